@@ -1,3 +1,4 @@
 #!/usr/bin/env node
-// The package.json beside this file makes it CommonJS: a process starts sooner without the loader of ES modules.
+// This file is the `flotilla` executable. The package.json in this directory marks it as CommonJS, because Node starts
+// faster without the ES module loader.
 require('../dist/bundle/start.cjs');

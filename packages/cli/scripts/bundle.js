@@ -29,7 +29,10 @@ const isComplete = !flags['for-up'];
 const loaded = createRequire(import.meta.url);
 const outdir = flags.into ?? `${root}packages/cli/dist/bundle`;
 
-/** Modules that a process may never need, and that take time and memory to load: `tls` alone reads some 150 root certificates. */
+/**
+ * Modules that the bundle loads only on first use, because a process may never need them and they take time and memory
+ * to load. For example, `tls` reads about 150 root certificates.
+ */
 const seldomNeeded = new Set([
   'child_process',
   'cluster',
@@ -44,9 +47,10 @@ const seldomNeeded = new Set([
 ]);
 
 /**
- * To import one of Node's modules reads each of its exports, also those that first load other parts of Node: `http` its fetch and WebSocket
- * client, `fs` its streams, `crypto` that of browsers. To require it does not. What is required is behind getters, which the others are
- * spared.
+ * Built-in modules that the bundle loads with `require` instead of `import`. An `import` reads every export of the
+ * module, including lazy exports that load other parts of Node: fetch and WebSocket for `http`, streams for `fs`, and
+ * Web Crypto for `crypto`. `require` avoids that, but each access to an export then goes through a getter, so all other
+ * built-in modules are still imported.
  */
 const required = new Set(['crypto', 'fs', 'http']);
 
@@ -69,7 +73,7 @@ const onDemand = {
   },
 };
 
-/** Has the exports of a module as getters. */
+/** Returns the source of a stub module whose exports are getters that load the module `name` on first use. */
 function lateModule(name) {
   const exported = Object.keys(loaded(name));
   return `
@@ -78,12 +82,17 @@ function lateModule(name) {
       Object.defineProperty(exports, name, { enumerable: true, get: () => (loaded ??= require('${name}'))[name] });`;
 }
 
-/** From Node 23 on, an imported CommonJS module also has an export named `module.exports`, which is no identifier. */
+/**
+ * The export names of `@peculiar/x509`. Since Node 23, an imported CommonJS module also has an export named
+ * `module.exports`, which is filtered out because it is not a valid identifier.
+ */
 const x509Exports = Object.keys(x509).filter((name) => name !== 'module.exports');
 
 /**
- * Some libraries are files of their own, beside the others and loaded by few. LevelDB's binary is found from beside the file that loads it.
- * The parts of `@peculiar/x509` must run after `reflect-metadata`. `@grpc/grpc-js`, `undici` and `age-encryption` are large, and V8 reads all of a script.
+ * An esbuild plugin that keeps some libraries in separate files of the bundle, which only a few processes load. LevelDB
+ * looks for its binary relative to the file that loads it. The modules of `@peculiar/x509` must run after
+ * `reflect-metadata`. `@grpc/grpc-js`, `undici` and `age-encryption` are large, and V8 would otherwise read them in
+ * every process.
  */
 const ownFiles = {
   name: 'own-files',
@@ -103,7 +112,7 @@ const ownFiles = {
   },
 };
 
-/** File name → text, for all that `readScript` can load. */
+/** The text of every script that `readScript` can load, by file name. The bundle embeds this table. */
 const scripts = {};
 for (const directory of workspaces.values()) {
   const files = readdirSync(`${root}${directory}/src`, { recursive: true });
@@ -121,15 +130,21 @@ const embeddedScripts = {
   },
 };
 
-/** LevelDB's binaries for the systems that the package is for. */
+/** The platforms for which the npm package ships LevelDB's prebuilt binaries. */
 const levelSystems = ['darwin-x64+arm64', 'linux-arm64', 'linux-x64', 'win32-x64'];
 
-/** A script is read a byte a character. esbuild escapes what is not ASCII, but not in patterns, such as that of a duration in `µs`. */
+/**
+ * Escapes all non-ASCII characters, because bundled scripts are loaded as one byte per character. esbuild escapes them
+ * in strings, but not in regular expressions, such as the one that matches durations in `µs`.
+ */
 function inAscii(text) {
   return text.replace(/[\u0080-\uffff]/g, (one) => `\\u${one.charCodeAt(0).toString(16).padStart(4, '0')}`);
 }
 
-/** Puts a digest of all that follows into the first line. */
+/**
+ * An esbuild plugin that starts each output file with a comment line that holds a SHA-256 digest of the rest of the
+ * file.
+ */
 const signed = {
   name: 'signed',
   setup({ initialOptions, onEnd }) {
@@ -144,7 +159,10 @@ const signed = {
   },
 };
 
-/** The catalogs and the command line load their parts lazily. */
+/**
+ * The compiled files that load components or commands lazily with `import()`: the component catalogs and all modules of
+ * the CLI.
+ */
 const lazyImporters = [
   ...[
     'assembly/cluster/dist/plan/standard-components.js',
@@ -158,7 +176,10 @@ const lazyImporters = [
 ]
   .filter((path) => path.endsWith('.js'))
   .map((path) => `${root}packages/${path}`);
-/** Matches what they import so. Each import that a plugin's filter matches costs a call from esbuild's process to this one. */
+/**
+ * Matches exactly the paths that `lazyImporters` load with `import()`. The filter is narrow because each import that a
+ * plugin's filter matches costs a call from the esbuild process to this process.
+ */
 const lazyPath = new RegExp(
   `^(${lazyImporters
     .flatMap((file) => [...readFileSync(file, 'utf8').matchAll(/import\(['"](.+?)['"]\)/g)])
@@ -173,7 +194,7 @@ const options = {
   format: 'esm',
   platform: 'node',
   target: 'node20',
-  // msgpackr's native part is for strings; what members send each other is numbers and bytes.
+  // Disable msgpackr's native addon. It only speeds up strings, and store members send each other numbers and bytes.
   define: { 'process.env.MSGPACKR_NATIVE_ACCELERATION_DISABLED': '"true"' },
   banner: {
     js: "import{createRequire as bundleRequire}from'node:module';const require=bundleRequire(import.meta.url);",
@@ -207,7 +228,7 @@ const script = {
   define: { ...options.define, 'import.meta.url': 'bundleUrl' },
   banner: { js: `"use strict";${bundleUrl}` },
 };
-/** These run the scripts that have kept code. */
+/** Build options for the small launcher scripts, which run the large scripts with a V8 code cache. */
 const starters = {
   ...script,
   entryPoints: {
@@ -228,7 +249,10 @@ const publicEntries = {
   client: 'packages/sdk/dist/client',
   cluster: 'packages/sdk/dist/cluster',
 };
-/** The typed client is in the package once. */
+/**
+ * An esbuild plugin that redirects imports of `@flotilla/api-client` to `client.cjs`, so that the public modules share
+ * one copy of the typed client.
+ */
 const throughClient = {
   name: 'through-client',
   setup({ onResolve }) {
@@ -238,14 +262,18 @@ const throughClient = {
 const publicFiles = Object.entries(publicEntries).map(([name, path]) => ({
   ...script,
   entryPoints: { [name]: `${path}.js` },
-  // Node prints the line that has thrown an uncaught error.
+  // Keep lines short, because Node prints the whole source line that threw an uncaught error.
   lineLimit: 120,
   plugins: name === 'cluster' ? [throughClient, ...plugins] : plugins,
 }));
-/** Scripts that are run with kept code: one function each, as `code-cache.ts` calls it. */
+/**
+ * Build options for the scripts that run with a V8 code cache. Each script is wrapped in one function, which
+ * `code-cache.ts` calls.
+ */
 const kept = {
   ...script,
-  // A script that was run with kept code can't import on Node 20: it requires instead.
+  // Compile `import()` to `require()`, because on Node 20 a script that was loaded from a code cache cannot use
+  // `import()`.
   supported: { 'dynamic-import': false },
   banner: { js: `(function(require,__filename,keepCode){${script.banner.js}` },
   footer: { js: '})' },
@@ -256,7 +284,10 @@ const processes = daemons.map(({ kind }) => ({
   entryPoints: { [`${kind}-process`]: main },
   plugins: [onlyImports((path) => path.includes('/components/') && basename(path) === `${kind}.js`), ...kept.plugins],
 }));
-/** A host's processes run for months, and V8 keeps the whole source of a script. */
+/**
+ * Build options for the long-running processes of a server or worker. Each gets a script with only the code that it
+ * needs, because these processes run for months and V8 keeps the whole source of a script in memory.
+ */
 const hostProcesses = Object.entries({
   agent: (path) => path.endsWith('/process-group') || isComponentOf('agent', path),
   'control-plane': (path) => path.endsWith('/process-group') || isComponentOf('control-plane', path),
@@ -264,7 +295,8 @@ const hostProcesses = Object.entries({
 }).map(([word, isNeeded]) => ({
   ...kept,
   entryPoints: { [`${word}-process`]: main },
-  // The command line also answers a person who types `flotilla agent`.
+  // Also include `run-program.js`, the CLI's parser, because a user may type a command such as `flotilla agent` by
+  // hand.
   plugins: [onlyImports((path) => path.endsWith('/run-program.js') || isNeeded(path)), ...kept.plugins],
 }));
 const program = { ...kept, entryPoints: { program: main } };
@@ -273,7 +305,7 @@ const clusterScript = {
   entryPoints: { 'cluster-script': 'packages/sdk/dist/test-cluster/cluster-script.js' },
   plugins: [onlyImports((path) => !/[/](node[/](?!nodes[.])|brain[.]js$)/.test(path)), ...kept.plugins],
 };
-/** The page for browsers, which the API server serves. */
+/** Build options for the web dashboard, which the API server serves. */
 const dashboard = {
   absWorkingDir: root,
   outdir: `${outdir}.new/dashboard`,
@@ -316,7 +348,7 @@ if (isComplete) {
 rmSync(outdir, { recursive: true, force: true });
 renameSync(`${outdir}.new`, outdir);
 
-/** Whether a process of a machine runs a component of this module. */
+/** Returns true if the machine process named `process` runs a component that is loaded from the module `path`. */
 function isComponentOf(process, path) {
   return machineCatalog.entries.some(
     ({ kind, group, summary, load }) =>
@@ -324,7 +356,10 @@ function isComponentOf(process, path) {
   );
 }
 
-/** Leaves out the components and commands that the catalog and the command line load lazily, except those that `isNeeded`. */
+/**
+ * Returns an esbuild plugin that omits the lazily loaded components and commands from a script, except those whose path
+ * `isNeeded` accepts.
+ */
 function onlyImports(isNeeded) {
   return {
     name: 'only-imports',

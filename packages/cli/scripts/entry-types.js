@@ -1,9 +1,13 @@
 /**
- * The types of what programs import from the npm package. TypeScript writes a description for each module, and ours import each other by the
- * names of workspaces, which the package does not have. So the descriptions that an entry point needs are copied, and import each other by place.
- * A name is followed through the index of its workspace to the module that has it: an index would bring all others along. The copies
- * describe CommonJS, so that programs of both module systems can import them. The package has no dependencies, so the descriptions of
- * the libraries that public types use are copied too.
+ * Writes the type declarations for the public modules of the npm package.
+ *
+ * TypeScript emits one declaration file per module, and these files import each other by workspace name
+ * (`@flotilla/…`), which does not resolve in the published package. This script therefore copies the declaration files
+ * that an entry point needs, and rewrites their imports to relative paths. Each imported name is traced through its
+ * workspace's index to the module that declares it, because importing the index would pull in all other modules.
+ *
+ * The copies are CommonJS declarations, so that both CommonJS and ES module programs can import them. The package has
+ * no dependencies, so the declarations of libraries that the public types use are copied too.
  */
 import { mkdirSync, readFileSync, readdirSync, writeFileSync } from 'node:fs';
 import { dirname, join, relative } from 'node:path';
@@ -15,14 +19,21 @@ const starred = /\bexport (?:type )?[*] from ['"]([^'"]+)['"];/g;
 const wholeEntry = /\bexport type [*] from ['"](@flotilla[/][^'"]+)['"];/g;
 const anySpecifier = /(\bfrom |\bimport\()(['"])([.][^'"]*)\2/g;
 
-/** The libraries whose types are in the package, and the folder of each one's `index.d.ts`. */
+/**
+ * The libraries whose type declarations are copied into the npm package. Each maps to the directory of its
+ * `index.d.ts`.
+ */
 export const typeLibraries = {
   'json-schema-to-ts': 'node_modules/json-schema-to-ts/lib/types',
   'ts-algebra': 'node_modules/ts-algebra/lib',
 };
 const librarySpecifier = new RegExp(`\\bfrom ['"](${Object.keys(typeLibraries).join('|')})['"]`, 'g');
 
-/** @param entries name → path of the compiled module from `root`, without its ending */
+/**
+ * Writes the type declarations of the public modules, and all declarations that they import, into `directory`.
+ * @param entries maps each public module's name to the path of its compiled file, relative to `root` and without the
+ *   extension
+ */
 export function writeEntryTypes({ entries, root, directory }) {
   const texts = new Map();
   const copied = new Set();
@@ -33,7 +44,8 @@ export function writeEntryTypes({ entries, root, directory }) {
       `/** @module flotilla/${name} */\nexport * from '${importPath(`${name}.d.cts`, `${path}.d.ts`)}';\n`,
     );
   }
-  // The libraries' imports have no file endings, which only CommonJS allows.
+  // Mark the libraries' declarations as CommonJS, because their imports have no file extensions, which only CommonJS
+  // allows.
   write('libraries/package.json', '{ "type": "commonjs" }\n');
   for (const [name, folder] of Object.entries(typeLibraries)) {
     for (const file of readdirSync(join(root, folder), { recursive: true }).filter((one) => one.endsWith('.d.ts'))) {
@@ -79,14 +91,17 @@ export function writeEntryTypes({ entries, root, directory }) {
     return importPath(place, file);
   }
 
-  /** The description of a workspace's entry point, such as `@flotilla/api/objects`. */
+  /** Returns the path of the declaration file for a workspace's entry point, such as `@flotilla/api/objects`. */
   function entryOf(specifier) {
     const [, workspace, subpath] = /^@flotilla[/]([\w-]+)(?:[/](.+))?$/.exec(specifier);
     const { exports } = JSON.parse(readFileSync(join(root, workspaces.get(workspace), 'package.json'), 'utf8'));
     return join(workspaces.get(workspace), exports[subpath === undefined ? '.' : `./${subpath}`].types);
   }
 
-  /** The module that declares what a workspace exports by this name. */
+  /**
+   * Finds the module that declares the export `name` of the workspace `specifier`. Returns its declaration file and the
+   * name in that file.
+   */
   function homeOf(specifier, name) {
     const home = declaration(entryOf(specifier), name);
     if (!home) throw new Error(`${specifier} exports no ${name}`);
@@ -95,7 +110,7 @@ export function writeEntryTypes({ entries, root, directory }) {
 
   function declaration(file, name) {
     const text = readDeclarations(file);
-    // Some modules export what they import.
+    // Follow both `import` and `export … from` statements, because some modules import a name and then re-export it.
     for (const [, , , names, specifier] of text.matchAll(named)) {
       const found = namesIn(names).find(({ as }) => as === name);
       if (!found) continue;
@@ -104,7 +119,7 @@ export function writeEntryTypes({ entries, root, directory }) {
         : homeOf(specifier, found.name);
     }
     if (new RegExp(`^export (?:declare )?(?:abstract )?[a-z]+ ${name}\\b`, 'm').test(text)) return { file, name };
-    // A namespace of types, such as `appsV1`.
+    // This form of export declares a namespace of types, such as `appsV1`.
     if (text.includes(`export type { ${name} };`)) return { file, name };
     for (const [, specifier] of text.matchAll(starred)) {
       const found = declaration(besides(file, specifier), name);
@@ -133,7 +148,10 @@ function withLibraryPaths(text, place) {
   );
 }
 
-/** `type A, b as c` → the names there and here. */
+/**
+ * Parses the list of an import or export statement, such as `type A, b as c`, into each entry's original name and its
+ * alias.
+ */
 function namesIn(list) {
   const words = list.split(',').map((word) => word.trim());
   return words.filter(Boolean).map((word) => {
@@ -146,14 +164,17 @@ function besides(file, specifier) {
   return join(dirname(file), specifier).replace(/(?:[.]d)?[.][jt]s$/, '.d.ts');
 }
 
-/** `packages/control-plane/api/dist/object.d.ts` → `api/object.d.cts` */
+/**
+ * Returns the path of a declaration file's copy in the package: `packages/control-plane/api/dist/object.d.ts` →
+ * `api/object.d.cts`.
+ */
 function placeOf(file) {
   return file
     .replace(/^packages[/](?:[\w-]+[/])??([\w-]+)[/](?:dist[/]|(?=gen[/]))/, '$1/')
     .replace(/[.]d[.]ts$/, '.d.cts');
 }
 
-/** How a description at `place` imports the copy of another one. */
+/** Returns the relative specifier with which the declaration file at `place` imports the copy of `file`. */
 function importPath(place, file) {
   const path = relative(dirname(place), placeOf(file)).replace(/[.]d[.]cts$/, '.cjs');
   return path.startsWith('.') ? path : `./${path}`;

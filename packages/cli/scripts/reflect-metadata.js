@@ -1,2 +1,5 @@
-/** A module of its own, so that a bundle runs it before all that it imports after it. */
+/**
+ * Imports `reflect-metadata`. The import is in a separate module so that the bundle runs it before the modules that are
+ * imported after this one.
+ */
 import 'reflect-metadata';

@@ -1,15 +1,21 @@
 /**
- * Compiles the packages' changed sources to `dist/` without checking their types, for `make up`. That takes seconds, where
- * `tsc -b` takes most of a minute. `make build` compiles the same packages again, with the check.
+ * Compiles the packages' changed sources to `dist/` without type checking, for `make up`. This takes seconds, whereas
+ * `tsc -b` takes almost a minute. `make build` compiles the same packages again, with type checking.
  */
 import { mkdirSync, readFileSync, readdirSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { transform } from 'esbuild';
 import { root, workspaces } from './workspaces.js';
 
-/** The simulator is not bundled, and the dashboard is bundled from its sources. */
+/**
+ * The packages that this script skips. The simulator is not part of the bundle, and the dashboard is bundled directly
+ * from its sources.
+ */
 const notCompiled = new Set(['simulator', 'dashboard']);
-/** The path of a relative import or export, without its extension `.ts` or `.cts`. */
+/**
+ * Matches the path of a relative import or export that ends in `.ts` or `.cts`. The group captures everything before
+ * the final `ts`.
+ */
 const relativeImport = /(\b(?:from|import) ?\(?\s*"[.][^"]*[.]c?)ts"/g;
 
 async function transpileFile(source, output) {
@@ -31,7 +37,8 @@ async function transpilePackage(directory) {
     .filter((file) => /(?<![.]d)[.]c?ts$/.test(file))
     .map((file) => ({ source: `${directory}/src/${file}`, output: `${directory}/dist/${file.replace(/ts$/, 'js')}` }))
     .filter(({ source, output }) => modifiedMs(source) > modifiedMs(output));
-  // Without its record of the last build, tsc does not take these files for its own.
+  // Delete tsc's incremental build record. Otherwise tsc would treat the files that esbuild writes here as its own
+  // up-to-date output.
   if (changed.length > 0) rmSync(`${directory}/dist/.tsbuildinfo`, { force: true });
   await Promise.all(changed.map(({ source, output }) => transpileFile(source, output)));
 }

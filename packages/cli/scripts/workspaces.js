@@ -1,4 +1,7 @@
-/** The directories of the repository's packages. The root's package.json lists them, each below the folder of its group. */
+/**
+ * Lists the directories of the repository's packages, as given by `workspaces` in the root package.json. Each package
+ * is inside the folder of its group.
+ */
 import { readFileSync } from 'node:fs';
 import { basename } from 'node:path';
 import { fileURLToPath } from 'node:url';

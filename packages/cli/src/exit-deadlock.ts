@@ -1,15 +1,18 @@
 /**
- * Works around a deadlock in `process.exit` (issue 54918 of nodejs/node). From Node 24 on, V8's compilers allocate on their own threads. If
- * the heap has reached its limit, such a thread waits for the main thread to collect garbage, while the exiting main thread waits for it.
- * The process then never ends, and only SIGKILL removes it.
+ * Works around a deadlock in `process.exit` (nodejs/node issue 54918). Since Node 24, V8's compilers allocate memory on
+ * background threads. If the heap has reached its limit, such a thread waits for the main thread to collect garbage,
+ * while the exiting main thread waits for that thread to finish. The process then hangs until it gets SIGKILL.
  */
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 
-/** The V8 of Node 24. */
+/** The first major version of V8 that has the deadlock. It is the version in Node 24. */
 const firstAffectedV8 = 13;
 
-/** Collects garbage as the process exits, which releases a waiting thread and leaves room for the others. That takes about 20 ms. */
+/**
+ * Registers an exit handler that collects garbage, which unblocks a waiting compiler thread and frees heap space for
+ * the other threads. The collection takes about 20 ms.
+ */
 export function preventExitDeadlock(): void {
   if (Number.parseInt(process.versions.v8, 10) < firstAffectedV8) return;
   process.once('exit', () => {

@@ -1,4 +1,7 @@
-/** Our verbs are a small part of kubectl's. For the rest, the user gets the same command line for kubectl. */
+/**
+ * Flotilla implements only a few of kubectl's verbs and flags. When the user types another one, this module builds a
+ * hint with the equivalent kubectl command line.
+ */
 import { OperatingError } from '@flotilla/base';
 import { Command, type CommanderError } from 'commander';
 import { type KubeconfigChoice, chooseKubeconfig, kubeconfigOfEnvironment } from './cluster-choice/choose-cluster.ts';
@@ -12,20 +15,27 @@ export const kubectlOnlyVerbs =
   cordon cp create debug describe diff drain edit events exec explain expose kustomize label patch port-forward replace
   rollout run scale set taint uncordon wait`.split(/\s+/);
 
-/** Whether kubectl may understand the arguments that commander has rejected. */
+/** Returns true if the arguments that commander rejected look like a kubectl command. */
 export function isForKubectl(args: readonly string[], { code }: CommanderError): boolean {
   if (!/unknownOption|invalidArgument|excessArguments|missingMandatoryOptionValue/.test(code)) return false;
-  // kubectl takes flags before the verb too.
+  // If the command starts with a flag, look for the verb in all arguments, because kubectl also accepts flags before
+  // the verb.
   const candidates = args[0]?.startsWith('-') ? args : args.slice(0, 1);
   return candidates.some((arg) => sharedVerbs.includes(arg) || kubectlOnlyVerbs.includes(arg));
 }
 
-/** kubectl reads `-n=shop` as `-n shop`. Commander would take the `=` for a part of the value. */
+/**
+ * Rewrites `-n=shop` as `-nshop` for the verbs shared with kubectl. kubectl reads `-n=shop` as `-n shop`, but commander
+ * would treat the `=` as part of the value.
+ */
 export function withKubectlSyntax(args: readonly string[]): readonly string[] {
   return sharedVerbs.includes(args[0] ?? '') ? args.map((arg) => arg.replace(/^(-[cflno])=(?=.)/, '$1')) : args;
 }
 
-/** The sentence with kubectl's command. Our flags that choose a cluster become `--kubeconfig`. */
+/**
+ * Returns the hint that shows the equivalent kubectl command. Flotilla's flags that select a cluster are replaced by
+ * `--kubeconfig`.
+ */
 export function kubectlHint(args: readonly string[], env: KubeconfigChoice['env']): string {
   const end = args.includes('--') ? args.indexOf('--') : args.length;
   const parser = withChoice(new Command()).option('--kubeconfig <file>');
@@ -37,7 +47,8 @@ export function kubectlHint(args: readonly string[], env: KubeconfigChoice['env'
     return `use kubectl for that: kubectl ${flag}${rest}`;
   } catch (error) {
     if (!(error instanceof OperatingError)) throw error;
-    // Without the flag, the command would act on whatever cluster kubectl defaults to.
+    // No kubeconfig was found, so suggest a `--kubeconfig` placeholder. Without that flag, kubectl would act on its
+    // default cluster, which may be the wrong one.
     return `use kubectl for that: kubectl --kubeconfig FILE ${rest}\n${error.message}`;
   }
 }

@@ -1,6 +1,6 @@
 /**
- * The `flotilla` command. A daemon's process loads that daemon and nothing else, so daemons are dispatched before the
- * code of the interactive commands is loaded.
+ * The entry point of the `flotilla` command. It dispatches to daemons before it loads the code of the interactive
+ * commands, so that a daemon's process loads only that daemon.
  */
 import { describeOptions } from '@flotilla/base';
 import { saveCodeCache } from '@flotilla/cluster/code-cache';
@@ -11,7 +11,7 @@ import { explainsItself } from './terminal/failure-text.ts';
 
 const envtest: DaemonCommand = {
   kind: 'envtest',
-  summary: 'print the directory of the envtest binaries; with flags, act as its kube-apiserver',
+  summary: "print the directory of the envtest binaries; with flags, run as envtest's kube-apiserver",
   load: async () => (await import('@flotilla/sdk/envtest')).envtest,
 };
 
@@ -26,24 +26,27 @@ async function main(): Promise<number> {
     );
     return 0;
   }
-  // With flags, `envtest` is the kube-apiserver that envtest starts.
+  // When `flotilla envtest` has flags, it acts as the kube-apiserver binary that controller-runtime's envtest starts.
   const daemon = word === 'envtest' && rest.length > 0 ? envtest : daemons.find(({ kind }) => kind === word);
   if (daemon) return wantsHelp ? printHelp(daemon) : runDaemon(daemon.kind, await daemon.load(), rest);
-  // A host's supervisor passes these words to children of its own.
+  // `control-plane` and `agent` are internal commands that a machine's supervisor runs as child processes, with an IPC
+  // channel.
   if ((word === 'control-plane' || word === 'agent') && process.send) {
     const { processGroup } = await import('@flotilla/machines/process-group');
     return runDaemon(word, processGroup(word), rest);
   }
-  // `startCluster` passes this word to a child of its own; people can't use it.
+  // `real-cluster` is an internal command that the SDK's `startCluster` runs as a child process. It needs an IPC
+  // channel, so users cannot run it.
   if (word === 'real-cluster' && process.send) {
     const { runRealCluster } = await import('@flotilla/sdk/real-cluster');
     return runRealCluster(rest.join(' '));
   }
-  // `flotilla chaos` passes this word to a child of its own.
+  // `chaos-guard` is an internal command that `flotilla chaos` runs as a child process.
   if (word === 'chaos-guard' && process.send) return (await import('./chaos/guard.ts')).runGuard();
   const { runProgram } = await import('./run-program.ts');
   const code = await runProgram([...process.argv.slice(0, 2), ...args]);
-  // `up` saves its code cache when the cluster is ready. With `--detach` another process does, and this one has run little.
+  // Do not save the V8 code cache for `up` here. `up` saves it when the cluster is ready, and with `--detach` the
+  // background process does so, while this process has run little code.
   if (code === 0 && word !== 'up') saveCodeCache();
   return code;
 }
@@ -55,7 +58,7 @@ async function printHelp(command: DaemonCommand): Promise<number> {
 }
 
 function fail(error: unknown): void {
-  // A daemon's output is its log, and the trace of a bug belongs there.
+  // Rethrow unexpected errors so that Node prints the stack trace, which belongs in a daemon's log.
   if (!explainsItself(error)) throw error;
   process.stderr.write(`flotilla: ${error.message}\n`);
   process.exit(1);

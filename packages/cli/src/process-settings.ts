@@ -1,10 +1,16 @@
-/** Gives the usual umask and resource limits to the commands that create files for pods, or run programs as a build does. */
+/**
+ * Sets a standard umask and raises the soft resource limits for commands that create files for pods or that run
+ * programs, such as image builds.
+ */
 import { clusterUmask, raiseSoftLimits } from '@flotilla/local-cluster';
 import type { Command } from 'commander';
 
-/** These write into a cluster's state and into the image store, which only their owner can enter. */
+/**
+ * Matches the commands that get the cluster's umask and limits. They write into a cluster's state directory or the
+ * image store, which only the owner can access.
+ */
 const forPods = /^(up|doctor|image|compose)\b/;
-/** These write the user's own files, and so honor the user's umask. */
+/** Matches the subcommands that keep the user's umask, because they write the user's own files. */
 const forUser = /^(image save|compose (cp|config|convert))$/;
 
 export function useClusterProcessSettings(program: Command): void {

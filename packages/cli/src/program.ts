@@ -1,6 +1,7 @@
 /**
- * The commands that people type. Daemons are dispatched earlier, in main.ts; here they only get their line in the
- * help. A command loads its code when it runs: `up` starts processes before it loads what it will only need later.
+ * Assembles all interactive commands of `flotilla`. Daemons are dispatched earlier, in main.ts, and are registered here
+ * only so that the help lists them. Each command loads its code when it runs, so that `up` can start processes before
+ * it loads code that it needs only later.
  */
 import { readFileSync } from 'node:fs';
 import { packageFiles } from '@flotilla/cluster';
@@ -34,14 +35,17 @@ import { addTimeoutFlags } from './timeout-flag.ts';
 import { addTokenCommands } from './token/commands.ts';
 import { addVolumeCommands } from './volume/commands.ts';
 
-/** The program throws a `CommanderError` with the exit code where commander would end the process. */
+/**
+ * Creates the commander program with all commands. Instead of exiting the process, the program throws a
+ * `CommanderError` that carries the exit code.
+ */
 export function createProgram(context: ProgramContext, startTimeout = context.waits?.startTimeout): Command {
   const manifest = JSON.parse(readFileSync(packageFiles.manifest, 'utf8')) as { readonly version: string };
   const version = `flotilla ${manifest.version} (Node ${process.version})`;
   const program = new Command('flotilla')
     .description('A Kubernetes cluster in one command.')
     .version(version, '--version', 'print the version')
-    // `compose -f FILE logs -f` has two different flags.
+    // Flags are positional so that the two `-f` in `compose -f FILE logs -f` are parsed as different flags.
     .enablePositionalOptions()
     // The subcommands inherit these settings.
     .exitOverride()

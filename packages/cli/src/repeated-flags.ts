@@ -1,17 +1,21 @@
-/** Commander keeps only the last value of a flag that is given twice. Here such a flag is honored twice or refused. */
+/**
+ * Rejects conflicting flags. By default, commander silently keeps only the last value of a flag that is given twice.
+ * With this module, a repeated flag either collects all its values or causes an error.
+ */
 import { isDeepStrictEqual } from 'node:util';
 import type { Command } from 'commander';
 
 /**
- * Makes a command and all its subcommands fail if a flag would discard what an earlier flag has set, as in `-n a -n b` or
- * `--build --no-build`. A flag whose parser gathers the values in an array may be repeated. Call it after all flags are added.
+ * Makes a command and all its subcommands fail if a flag would overwrite the value of an earlier flag, as in
+ * `-n a -n b` or `--build --no-build`. A flag whose parser collects its values in an array may be repeated. Call this
+ * function after all flags have been added.
  */
 export function refuseConflictingFlags(command: Command): void {
   const earlier = new Map<string, { readonly flag: string; readonly value: unknown }>();
   for (const option of command.options) {
     const attribute = option.attributeName();
     const flag = `--${option.name()}`;
-    // Commander's own listener comes first, and has stored the value.
+    // Commander's own listener runs before this one, so the flag's new value is already stored.
     command.on(`option:${option.name()}`, () => {
       const value: unknown = command.getOptionValue(attribute);
       const before = earlier.get(attribute);

@@ -1,4 +1,7 @@
-/** Runs a command that people typed: gives it the terminal, ends it on a signal, and turns errors into one sentence. */
+/**
+ * Runs an interactive `flotilla` command: connects it to the terminal, aborts it on a signal, and prints errors as
+ * short messages without stack traces.
+ */
 import { once } from 'node:events';
 import { OperatingError, errorCodeOf, systemClock, unlessAborted } from '@flotilla/base';
 import { CommanderError } from 'commander';
@@ -13,10 +16,16 @@ import { type Screen, createStreamScreen } from './terminal/screen.ts';
 import { createCommandWaits } from './terminal/waits.ts';
 import { requestCommands } from './timeout-flag.ts';
 
-/** When one of these is cut short, that must not look like a success. */
+/**
+ * The commands that exit with 130 when a signal interrupts them, because an interrupted run must not look like a
+ * success. Other commands exit with 0.
+ */
 const mustFinish = ['chaos', 'image', 'volume', 'compose', 'clusters', 'status'];
 
-/** Commands of minikube, kind and k3d → ours. By spelling alone, `stop` would lead to `top`. */
+/**
+ * Maps commands of minikube, kind and k3d to the Flotilla equivalent to suggest. Commander's spelling-based suggestion
+ * would be wrong, for example `top` for `stop`.
+ */
 const counterparts = new Map([
   ['start', '`flotilla up --detach`'],
   ['stop', '`flotilla down`'],
@@ -27,7 +36,7 @@ const counterparts = new Map([
   ['build', '`flotilla image build` or `flotilla compose build`'],
 ]);
 
-/** Runs the command with this process's streams, environment and signals. @returns the exit code */
+/** Runs the command in `argv` with this process's streams, environment and signals, and returns the exit code. */
 export async function runProgram(argv: readonly string[]): Promise<number> {
   const restartedCode = await restartInClusterEnvironment(argv.slice(2));
   if (restartedCode !== undefined) return restartedCode;
@@ -40,13 +49,16 @@ export async function runProgram(argv: readonly string[]): Promise<number> {
     process.stderr.write(`flotilla: ${failureText(error)}\n`);
     process.exit(1);
   });
-  // These commands pass the user's variables on to services and builds, so they keep the one that is removed next.
+  // `compose` and `image` get a copy of the environment that still has NODE_TLS_REJECT_UNAUTHORIZED, which is deleted
+  // below, because they pass the user's variables on to services and builds.
   const env = ['compose', 'image'].includes(argv[2] ?? '') ? { ...process.env } : process.env;
-  // It is meant for the user's own programs. Here it would switch off the check of the API server's certificate.
+  // The user may have set this variable for other programs. In this process it would disable verification of the API
+  // server's certificate.
   delete process.env['NODE_TLS_REJECT_UNAUTHORIZED'];
   const code = await runCommand(argv.slice(2), { screen: ownScreen(isStoppingPods), env, ...interrupts });
   if (interrupts.signal.aborted) return code;
-  // The process exits next, which would drop the output that a slow reader has not taken yet, such as the end of an archive.
+  // Flush the output before the process exits. Otherwise, output that a slow reader has not consumed yet, such as the
+  // end of an archive, would be lost.
   const flushed = Promise.all([process.stdout, process.stderr].map(untilFlushed)).then(() => code);
   return Promise.race([flushed, once(interrupts.signal, 'abort').then(() => 130)]);
 }
@@ -55,7 +67,10 @@ function untilFlushed(stream: NodeJS.WriteStream): Promise<void> {
   return new Promise((resolve) => (stream.writableLength === 0 ? resolve() : stream.write('', () => resolve())));
 }
 
-/** Writes errors to standard error. @param args the words after `flotilla`. @returns the exit code */
+/**
+ * Parses and runs a command, prints any error to standard error, and returns the exit code.
+ * @param args the arguments after `flotilla`
+ */
 export async function runCommand(args: readonly string[], context: ProgramContext): Promise<number> {
   const { env, signal } = context;
   const [word = ''] = args;
@@ -80,14 +95,16 @@ export async function runCommand(args: readonly string[], context: ProgramContex
     timedOut.throwIfAborted();
     return 0;
   } catch (thrown) {
-    // A command that is cut short fails in many ways. Only `init` and `join` have more to say: what they have undone.
+    // After a timeout, report the timeout instead of whichever error it caused. The exception is `SET_UP_FAILED` from
+    // `init` and `join`, whose message lists what was rolled back.
     const error: unknown = timedOut.aborted && errorCodeOf(thrown) !== 'SET_UP_FAILED' ? timedOut.reason : thrown;
-    // Commander has already printed the error; asking for help is no error.
+    // Commander has already printed its error message. It also throws after `--help`, with exit code 0.
     if (error instanceof CommanderError) {
       if (isForKubectl(args, error)) process.stderr.write(`flotilla: ${kubectlHint(args, env)}\n`);
       return error.exitCode;
     }
-    // An interrupted `init` or `join` says what it has undone, and a build where it was.
+    // After Ctrl-C, exit without an error message. The exceptions are `init` and `join`, which report what they rolled
+    // back, and a build, which reports the step that it had reached.
     if (signal.aborted && !['SET_UP_FAILED', 'BUILD_FAILED'].includes(errorCodeOf(error) ?? ''))
       return mustFinish.includes(word) ? 130 : 0;
     const message = failureText(error);
@@ -102,9 +119,10 @@ export async function runCommand(args: readonly string[], context: ProgramContex
 
 function ownScreen(isStoppingPods: () => boolean): Screen {
   process.stdout.on('error', (error) => {
-    // The terminal was closed, or Ctrl-C has also ended the `tee` behind a pipe. The pods still get their time.
+    // Ignore output errors while pods are stopping, so that the pods still get their grace period. Such errors occur if
+    // the terminal was closed, or if Ctrl-C also ended a piped `tee`.
     if (isStoppingPods()) return;
-    // The reader of the output has left: `flotilla get pods | head -1`.
+    // EPIPE means that the reader closed the pipe, as in `flotilla get pods | head -1`, so exit quietly.
     if (errorCodeOf(error) !== 'EPIPE') throw error;
     process.exit(0);
   });

@@ -1,6 +1,6 @@
 /**
- * The entry point of `flotilla`. It runs a script beside this one, from V8's code cache. Each daemon has a small script
- * of its own; `program.cjs` has all commands.
+ * The launcher of `flotilla`. It runs another script of the bundle, using V8's code cache. Each daemon has its own
+ * small script, and `program.cjs` contains all commands.
  */
 import { existsSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';

@@ -1,20 +1,24 @@
-/** Gives `--timeout` to every command that waits for a cluster, a registry or a repository. */
+/** Adds the `--timeout` flag to every command that waits for a cluster, an image registry or a backup repository. */
 import { type Command, InvalidArgumentError } from 'commander';
 import { type TimeoutFlag, parseTimeout } from './terminal/pod-wait.ts';
 import type { CommandWaits } from './terminal/waits.ts';
 
-/** These commands only send requests to an API server. They have nothing to undo, so they are simply left when the time is up. */
+/**
+ * The commands that only send requests to an API server. They have nothing to roll back, so they are simply abandoned
+ * when `--timeout` expires.
+ */
 export const requestCommands = 'addons apply clusters delete get simulate status token top url why'.split(' ');
 
-/** These commands end by their signal, as after Ctrl-C. */
+/** The commands that `--timeout` ends by aborting their signal, so that they clean up as they do after Ctrl-C. */
 const interruptibleCommands = 'backup compose image init join node recover restore snapshot up volume'.split(' ');
 
-/** These subcommands run until they are stopped, or wait for nothing. */
+/** The subcommands that get no `--timeout`, because they run until they are stopped or never wait. */
 const exceptions = /^(clusters agent|compose (config|convert|exec|logs|run|watch)|snapshot list)$/;
 
 /**
- * `down`, `destroy`, `node stop` and `stop-pods` have a `--timeout` of their own, after which they kill pods. So have `leave`,
- * and `down`, `stop` and `restart` of `compose`.
+ * Adds `--timeout` to the commands that wait. It skips commands that define their own `--timeout`, after which they
+ * kill pods: `down`, `destroy`, `node stop`, `stop-pods`, `leave`, `compose down`, `compose stop` and
+ * `compose restart`.
  */
 export function addTimeoutFlags(program: Command, startTimeout: CommandWaits['startTimeout'] | undefined): void {
   const visit = (command: Command, path: string): void => {
@@ -36,7 +40,10 @@ export function addTimeoutFlags(program: Command, startTimeout: CommandWaits['st
     if ([...requestCommands, ...interruptibleCommands].includes(command.name())) visit(command, command.name());
 }
 
-/** In a script for Docker Compose, `up --timeout 5` is the time that containers get to stop. */
+/**
+ * Parses `compose up --timeout`, and rejects a bare number. In Docker Compose, `up --timeout 5` is the time that
+ * containers get to stop, so an existing script would silently get a different meaning.
+ */
 function parseLimitWithUnit(text: string): number {
   if (!/^\d+$/.test(text)) return parseLimit(text);
   throw new InvalidArgumentError(

@@ -1,10 +1,17 @@
+/**
+ * Tests the real `flotilla` executable from a bash shell: completion, finding the project, dispatch to daemons, and
+ * output through pipes.
+ */
 import { spawnSync } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 import t from 'tap';
 
 const command = fileURLToPath(new URL('../bin/flotilla.js', import.meta.url));
 
-/** Defines `cluster NAME`, which gives the project in the working directory a cluster, and sets `$base` to where that is. */
+/**
+ * A bash snippet that defines the function `cluster NAME`. The function creates a fake cluster state for the project in
+ * the working directory, and sets `$base` to the directory that contains it.
+ */
 const clusterFunction = `cluster() {
   base=$XDG_STATE_HOME/flotilla/projects/0123456789abcdef
   mkdir -p "$base/$1"/{pki/store,logs}
@@ -17,7 +24,7 @@ function bash(script: string): string {
     .stdout;
 }
 
-void t.test('bash completes commands, flags and their choices', (t) => {
+void t.test("bash completion completes flotilla's commands, flags and flag values", (t) => {
   const cases = {
     'image bu': 'build',
     'get pods --all': '--all-namespaces',
@@ -32,7 +39,7 @@ void t.test('bash completes commands, flags and their choices', (t) => {
   t.end();
 });
 
-void t.test('`destroy` finds no cluster beyond its project', (t) => {
+void t.test('flotilla destroy does not search for a cluster above the root of the current project', (t) => {
   const script = `home=$(mktemp -d); cd "$home"; export XDG_STATE_HOME=$home; cluster mine
     mkdir -p plain/src clone/{.git,src} destroyed/{.flotilla,src}
     for project in plain clone destroyed; do (cd $project/src; flotilla destroy 2>&1 | head -1); done; rm -r "$home"`;
@@ -40,39 +47,45 @@ void t.test('`destroy` finds no cluster beyond its project', (t) => {
   t.end();
 });
 
-void t.test('a project is found from its subdirectories, and hints name the command as it was run', (t) => {
-  const script = `home=$(mktemp -d); cd "$home"; export XDG_STATE_HOME=$home; cluster mine
+void t.test(
+  'flotilla finds its project from a subdirectory, and suggested commands use the path by which it was run',
+  (t) => {
+    const script = `home=$(mktemp -d); cd "$home"; export XDG_STATE_HOME=$home; cluster mine
     mkdir -p src/deep src/.bin; ln -s "${command}" src/.bin/flotilla; cd src
     PATH=$PWD/.bin:$PATH "${process.execPath}" .bin/flotilla status; echo "exit $?"; rm -r "$home"`;
-  t.match(
-    bash(script),
-    /^flotilla: no cluster is up in the project \S+\/tmp\.\w+: `\.\/\.bin\/flotilla up` starts one\nexit 1\n$/,
-  );
-  t.end();
-});
+    t.match(
+      bash(script),
+      /^flotilla: no cluster is up in the project \S+\/tmp\.\w+: `\.\/\.bin\/flotilla up` starts one\nexit 1\n$/,
+    );
+    t.end();
+  },
+);
 
-void t.test('components and their tools are reached without the other commands', (t) => {
-  const script = `flotilla dns -h | head -1; flotilla brain snapshot --help | head -1; flotilla brain restore; echo "exit $?"; flotilla agent`;
-  t.match(
-    bash(script),
-    /^flotilla dns: \w.*\nflotilla brain snapshot status FILE: .*\nflotilla: name the snapshot first: .*\nexit 1\nerror: unknown command 'agent'/,
-  );
-  t.end();
-});
+void t.test(
+  'flotilla dispatches daemons and the brain subcommands directly, and rejects the internal agent command',
+  (t) => {
+    const script = `flotilla dns -h | head -1; flotilla brain snapshot --help | head -1; flotilla brain restore; echo "exit $?"; flotilla agent`;
+    t.match(
+      bash(script),
+      /^flotilla dns: \w.*\nflotilla brain snapshot status FILE: .*\nflotilla: name the snapshot first: .*\nexit 1\nerror: unknown command 'agent'/,
+    );
+    t.end();
+  },
+);
 
 void t.test('`flotilla help brain` prints the flags of that daemon', (t) => {
   t.match(bash('flotilla help brain'), /^flotilla brain: .*--data-dir/s);
   t.end();
 });
 
-void t.test('a slow reader gets all of the output', (t) => {
+void t.test('flotilla flushes all of its output before it exits, even if the reader of its pipe is slow', (t) => {
   // The pipe is full before the command writes, and its reader begins two seconds later.
   const script = `{ head -c 65536 /dev/zero; flotilla version; } | { sleep 2; tail -c +65537; }`;
   t.equal(bash(script), bash('flotilla version'));
   t.end();
 });
 
-void t.test('a reader that leaves early is no error', (t) => {
+void t.test('flotilla exits with 0 if the reader of its output closes the pipe early', (t) => {
   t.equal(bash('flotilla example | true; echo "exit ${PIPESTATUS[0]}"'), 'exit 0\n');
   t.end();
 });

@@ -1,4 +1,7 @@
-/** The command line as a whole: its help, its completion, and its answers to commands that it does not have. */
+/**
+ * Tests the `flotilla` command line as a whole: its help, its shell completion, its validation of flags, and its errors
+ * for unknown commands.
+ */
 import { failure, flotilla, output } from './support/flotilla.ts';
 import { readFileSync } from 'node:fs';
 import { daemons } from '@flotilla/cluster/daemon';
@@ -22,7 +25,7 @@ const program = createProgram({ screen: {}, env: {} } as never);
 const commands = new Map(commandsBelow(program));
 const hidden = ['__complete'];
 
-/** The commands under each heading of a help text. */
+/** Parses a help text, and returns the names of the commands under each heading. */
 function sectionsIn(help: string): Record<string, string> {
   const sections = help.split('\n\n').filter((section) => /^\S.*:\n {2}[a-z]/.test(section));
   return Object.fromEntries(
@@ -30,7 +33,7 @@ function sectionsIn(help: string): Record<string, string> {
   );
 }
 
-void t.test('the help lists the commands by what they are for', async (t) => {
+void t.test('flotilla --help groups the commands under headings by purpose', async (t) => {
   const help = await output('--help');
   t.match(help, /^Usage: flotilla \[options\] \[command\]\n\nA Kubernetes cluster/);
   t.match(help, /--version +print the version[^]*help \[command\] +display help/);
@@ -49,30 +52,33 @@ void t.test('the help lists the commands by what they are for', async (t) => {
   });
 });
 
-void t.test('each family has its documented commands, with their arguments and aliases', async (t) => {
-  const families = {
-    addons: 'list, enable <addons...>, disable <addons...>',
-    backup: 'schedule, now, list, file [file]',
-    compose:
-      'up [services...], watch [services...], down [services...], stop [services...], start [services...], restart [services...], kill [services...], rm [services...], run <service> [command...], exec <service> <command...>, cp <source> <destination>, ls, ps [services...], volumes, logs [services...], build [services...], pull [services...], push [services...], config [services...], convert [services...]',
-    files: 'rm <paths...>, chown <paths...>',
-    image:
-      'build <directory>, load <file>, save <images...>, pull <image>, push <image>, tag <image> <name>, ls, rm <images...>, prune',
-    node: 'add [name], stop <name>, start <name>, remove|delete <name>',
-    snapshot: 'list, save, schedule',
-    token: 'create, list, revoke|delete <token>',
-    volume:
-      'list|ls, create <name>, export <claim>, import <claim> <file>, move <claim>, restore <claim>, reset <claim>',
-  };
-  for (const [name, expected] of Object.entries(families)) {
-    const family = commands.get(name) as Command;
-    const help = family.createHelp();
-    const terms = help.visibleCommands(family).map((one) => help.subcommandTerm(one).replace(' [options]', ''));
-    t.equal(terms.join(', '), `${expected}, help [command]`);
-  }
-});
+void t.test(
+  'each command group, such as compose or volume, has its documented subcommands, arguments and aliases',
+  async (t) => {
+    const families = {
+      addons: 'list, enable <addons...>, disable <addons...>',
+      backup: 'schedule, now, list, file [file]',
+      compose:
+        'up [services...], watch [services...], down [services...], stop [services...], start [services...], restart [services...], kill [services...], rm [services...], run <service> [command...], exec <service> <command...>, cp <source> <destination>, ls, ps [services...], volumes, logs [services...], build [services...], pull [services...], push [services...], config [services...], convert [services...]',
+      files: 'rm <paths...>, chown <paths...>',
+      image:
+        'build <directory>, load <file>, save <images...>, pull <image>, push <image>, tag <image> <name>, ls, rm <images...>, prune',
+      node: 'add [name], stop <name>, start <name>, remove|delete <name>',
+      snapshot: 'list, save, schedule',
+      token: 'create, list, revoke|delete <token>',
+      volume:
+        'list|ls, create <name>, export <claim>, import <claim> <file>, move <claim>, restore <claim>, reset <claim>',
+    };
+    for (const [name, expected] of Object.entries(families)) {
+      const family = commands.get(name) as Command;
+      const help = family.createHelp();
+      const terms = help.visibleCommands(family).map((one) => help.subcommandTerm(one).replace(' [options]', ''));
+      t.equal(terms.join(', '), `${expected}, help [command]`);
+    }
+  },
+);
 
-void t.test('every command, argument and flag that the help shows is explained', async (t) => {
+void t.test('every command and flag that the help shows has a description', async (t) => {
   const unexplained = [...commands]
     .filter(([name]) => !hidden.includes(name))
     .flatMap(([name, command]) => [
@@ -83,9 +89,9 @@ void t.test('every command, argument and flag that the help shows is explained',
     ]);
   t.strictSame(unexplained, []);
   const parts = {
-    up: /default: the nearest\s+project's[^]*A cluster remembers --nodes/,
-    down: /\[name\][^]*name +the same as --cluster/,
-    get: /default: that of the kubeconfig's\s+context/,
+    up: /default:\s+the\s+nearest\s+project's[^]*A cluster remembers --nodes/,
+    down: /\[name\][^]*name +name of the cluster; the same as --cluster/,
+    get: /default:\s+the\s+namespace\s+of\s+the\s+kubeconfig's\s+context/,
     chaos: /components +whose leader[^]*Examples:\n {2}flotilla chaos/,
     certs: /A member is NAME/,
     endpoints: /FLOTILLA_PROTO_DIR/,
@@ -123,7 +129,7 @@ void t.test('withHelpFlagLast turns `help COMMAND` into `COMMAND --help`, and dr
   for (const [line, expected] of Object.entries(cases)) t.equal(withHelpFlagLast(line.split(' ')).join(' '), expected);
 });
 
-void t.test('flags have their documented choices and defaults', async (t) => {
+void t.test("flotilla's flags have their documented choices and defaults", async (t) => {
   const expected = {
     'backup list --output': 'json',
     'certs --days': '=365',
@@ -163,7 +169,7 @@ void t.test('flags have their documented choices and defaults', async (t) => {
   }
 });
 
-void t.test('flags that contradict each other are refused together', async (t) => {
+void t.test('flotilla rejects flags that contradict each other, such as up --new --adopt', async (t) => {
   const lines = [
     'up --new --adopt',
     'kubeconfig --path --merge',
@@ -179,75 +185,87 @@ void t.test('flags that contradict each other are refused together', async (t) =
   for (const line of lines) t.match(await failure(line), /cannot be used with[^]*\(use --help for usage\)/, line);
 });
 
-void t.test('a number or a duration that is out of range is refused with the range', async (t) => {
-  const cases = [
-    ['up --nodes', ['x1', '1x', '99999'], /Give a number from 0 to \d+\./],
-    ['up --members', ['2', '13', '31'], /Give 1, 3, 5 or 7/],
-    ['chaos --rounds', ['0', '101', '+1', '1.5'], /Give a number from 1 to 100\./],
-    ['compose logs --index', ['0', 'x1', '1x'], /positive integer/],
-    ['down --timeout', ['soon'], /Give a duration such as 10s/],
-    ['apply -f', ['http://a/b', 'https://a/b'], /URLs are not supported/],
-  ] as const;
-  for (const [flag, values, message] of cases)
-    for (const value of values) t.match(await failure(`${flag} ${value}`), message, `${flag} ${value}`);
-  t.match(await failure('chaos store scheduler controllers --rounds 100'), /^no cluster is up/);
-});
+void t.test(
+  'flotilla rejects an invalid number, duration or URL in a flag, and says which values are allowed',
+  async (t) => {
+    const cases = [
+      ['up --nodes', ['x1', '1x', '99999'], /Give a number from 0 to \d+\./],
+      ['up --members', ['2', '13', '31'], /Give 1, 3, 5 or 7/],
+      ['chaos --rounds', ['0', '101', '+1', '1.5'], /Give a number from 1 to 100\./],
+      ['compose logs --index', ['0', 'x1', '1x'], /positive integer/],
+      ['down --timeout', ['soon'], /Give a duration such as 10s/],
+      ['apply -f', ['http://a/b', 'https://a/b'], /URLs are not supported/],
+    ] as const;
+    for (const [flag, values, message] of cases)
+      for (const value of values) t.match(await failure(`${flag} ${value}`), message, `${flag} ${value}`);
+    t.match(await failure('chaos store scheduler controllers --rounds 100'), /^no cluster is up/);
+  },
+);
 
-void t.test('the version, the example and the directory for envtest are printed', async (t) => {
-  t.match(await output('version'), new RegExp(`^flotilla \\d+\\.\\d+\\.\\d+ \\(Node ${process.version}\\)\n$`));
-  t.equal(await output('--version'), await output('version'));
-  t.equal(await output('example'), readFileSync(new URL('../../../examples/web.yaml', import.meta.url), 'utf8'));
-  t.match(await output('envtest'), /^\/.*envtest\/?\n$/);
-});
+void t.test(
+  'flotilla version, example and envtest print the version, the example manifest and the envtest directory',
+  async (t) => {
+    t.match(await output('version'), new RegExp(`^flotilla \\d+\\.\\d+\\.\\d+ \\(Node ${process.version}\\)\n$`));
+    t.equal(await output('--version'), await output('version'));
+    t.equal(await output('example'), readFileSync(new URL('../../../examples/web.yaml', import.meta.url), 'utf8'));
+    t.match(await output('envtest'), /^\/.*envtest\/?\n$/);
+  },
+);
 
-void t.test('the commands of minikube that are missing lead to ours, and what Compose lacks is refused', async (t) => {
-  const advice = {
-    start: 'start; use `flotilla up --detach`',
-    stop: 'stop; use `flotilla down`',
-    service: 'service; use `flotilla url NAME`',
-    tunnel: 'tunnel; use `flotilla url NAME`',
-    profile: 'profile; use `flotilla list`',
-    load: 'load; use `flotilla image load`',
-    'compose run --dry-run web': "does not support the flag '--dry-run' here; nothing was done",
-    'compose down --rmi all': "does not support the flag '--rmi'",
-    'compose exec -d web ls': "does not support the flag '-d'",
-    'compose pause web': "does not support the command 'pause'",
-    'compose up --timeout 5': "Docker Compose's shutdown timeout is not supported",
-  };
-  for (const [line, expected] of Object.entries(advice)) t.match(await failure(line), expected);
-});
+void t.test(
+  'flotilla suggests its equivalent for a minikube command, and rejects unsupported Docker Compose flags and commands',
+  async (t) => {
+    const advice = {
+      start: 'start; use `flotilla up --detach`',
+      stop: 'stop; use `flotilla down`',
+      service: 'service; use `flotilla url NAME`',
+      tunnel: 'tunnel; use `flotilla url NAME`',
+      profile: 'profile; use `flotilla list`',
+      load: 'load; use `flotilla image load`',
+      'compose run --dry-run web': "does not support the flag '--dry-run' here; nothing was done",
+      'compose down --rmi all': "does not support the flag '--rmi'",
+      'compose exec -d web ls': "does not support the flag '-d'",
+      'compose pause web': "does not support the command 'pause'",
+      'compose up --timeout 5': "Docker Compose's shutdown timeout is not supported",
+    };
+    for (const [line, expected] of Object.entries(advice)) t.match(await failure(line), expected);
+  },
+);
 
-void t.test("what only kubectl can do is answered with kubectl's command for the same cluster", async (t) => {
-  const hint = 'use kubectl for that: kubectl';
-  t.equal(
-    await failure([...'exec web --kubeconfig /k -it -- sh -c'.split(' '), 'a b', '--config', 'x']),
-    `${hint} --kubeconfig /k exec web -it -- sh -c 'a b' --config x`,
-  );
-  t.equal(await failure('wait x', { env: { KUBECONFIG: '/k' } }), `${hint} wait x`);
-  t.match(await failure('annotate x'), `${hint} --kubeconfig FILE annotate x\nno cluster is up`);
-  for (const line of [
-    'get po -w',
-    'get po -o jsonpath',
-    'top pods',
-    'apply',
-    'delete --now',
-    'logs a b',
-    '-n shop get po',
-    '-n shop describe po',
-  ])
-    t.match(
-      await failure(`${line} --kubeconfig=/k`),
-      new RegExp(`^error: [^]*\nflotilla: ${hint} --kubeconfig /k ${line}$`),
-      line,
+void t.test(
+  'for a verb or flag that only kubectl supports, flotilla prints the kubectl command for the same cluster',
+  async (t) => {
+    const hint = 'use kubectl for that: kubectl';
+    t.equal(
+      await failure([...'exec web --kubeconfig /k -it -- sh -c'.split(' '), 'a b', '--config', 'x']),
+      `${hint} --kubeconfig /k exec web -it -- sh -c 'a b' --config x`,
     );
-  for (const line of ['get', 'up --what get', '--what', 'what']) t.notMatch(await failure(line), 'kubectl', line);
-  t.match(
-    await failure(`scale --state-dir ${addMachine('worker').root}`),
-    "FILE scale\na worker has no administrator's kubeconfig",
-  );
-});
+    t.equal(await failure('wait x', { env: { KUBECONFIG: '/k' } }), `${hint} wait x`);
+    t.match(await failure('annotate x'), `${hint} --kubeconfig FILE annotate x\nno cluster is up`);
+    for (const line of [
+      'get po -w',
+      'get po -o jsonpath',
+      'top pods',
+      'apply',
+      'delete --now',
+      'logs a b',
+      '-n shop get po',
+      '-n shop describe po',
+    ])
+      t.match(
+        await failure(`${line} --kubeconfig=/k`),
+        new RegExp(`^error: [^]*\nflotilla: ${hint} --kubeconfig /k ${line}$`),
+        line,
+      );
+    for (const line of ['get', 'up --what get', '--what', 'what']) t.notMatch(await failure(line), 'kubectl', line);
+    t.match(
+      await failure(`scale --state-dir ${addMachine('worker').root}`),
+      "FILE scale\na worker has no administrator's kubeconfig",
+    );
+  },
+);
 
-void t.test('a bug is one sentence, and its trace is in a file', async (t) => {
+void t.test('flotilla reports an unexpected error in one line, and saves the stack trace to a file', async (t) => {
   const { code, stderr } = await flotilla(['certs', '--dir', 'a\0b']);
   const [, file = ''] =
     /^flotilla: .*null bytes.*\. This is a bug in Flotilla; the details for a report are in (\S+error\.txt)\n$/.exec(
@@ -258,7 +276,7 @@ void t.test('a bug is one sentence, and its trace is in a file', async (t) => {
   t.match(await failure(`certs --dir ${write('file')}/below`), /ENOTDIR|EEXIST/, 'an error of the system is no bug');
 });
 
-void t.test('commands, flags, their choices and the names of clusters are completed', async (t) => {
+void t.test('flotilla __complete completes commands, flags, flag values and cluster names', async (t) => {
   addCluster('mine');
   const cases = {
     'image bu': 'build',
@@ -298,7 +316,7 @@ void t.test('commands, flags, their choices and the names of clusters are comple
   for (const shell of ['bash', 'zsh', 'fish']) t.match(await output(`completion ${shell}`), ' __complete -- ');
 });
 
-void t.test('no flag of any command discards the value that it was given before', async (t) => {
+void t.test('no flotilla flag silently discards its first value when it is given twice', async (t) => {
   const unparsed = commandsBelow(createProgram({ screen: {}, env: {} } as never));
   const dropping = unparsed.flatMap(([name, command]) =>
     command.options.flatMap((option) => {

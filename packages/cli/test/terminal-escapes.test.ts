@@ -1,4 +1,7 @@
-/** A pod's author chooses the text of its Events and of its status, and an administrator's terminal shows it. */
+/**
+ * Tests that terminal escape sequences in text from the cluster are removed. A pod's author controls the text of its
+ * Events and its status, and that text is shown on an administrator's terminal.
+ */
 import { execFile } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
@@ -31,7 +34,7 @@ function answerTo(path: string): readonly [code: number, body: object] {
   ];
 }
 
-void t.test('escape sequences in an Event or in an error of the API do not reach the terminal', async (t) => {
+void t.test('flotilla removes escape sequences from Events and API errors before it prints them', async (t) => {
   const server = createServer(({ url = '' }, response) => {
     const [code, body] = answerTo(url.split('?')[0] ?? '');
     response.writeHead(code, { 'content-type': 'application/json' }).end(JSON.stringify(body));

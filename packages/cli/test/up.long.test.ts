@@ -1,4 +1,7 @@
-/** The whole command, as a user runs it: real processes, real sockets, a directory of its own. */
+/**
+ * Tests the `flotilla` command end to end, as a user runs it, with real processes, real sockets and a temporary
+ * directory.
+ */
 import { type ChildProcess, execFile, execSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import {
@@ -21,7 +24,8 @@ import { processIdentity } from '@flotilla/cluster';
 import t from 'tap';
 import { parse, stringify } from 'yaml';
 
-// Real clusters on a busy machine: slow is no failure, but what takes so long never comes, milliseconds.
+// The timeout for each command and wait, in milliseconds. It is generous because real clusters are slow on a busy
+// machine, so reaching it means that something hangs.
 const neverMs = 180_000;
 
 const command = fileURLToPath(new URL('../bin/flotilla.js', import.meta.url));
@@ -35,10 +39,10 @@ interface Result {
 interface Place {
   readonly directory: string;
   readonly env: NodeJS.ProcessEnv;
-  /** A path in the state directory of the cluster `test`. */
+  /** Resolves a path inside the state directory of the cluster named `test`. */
   state(path: string): string;
   run(...args: string[]): Promise<Result>;
-  /** Writes a file into the directory. */
+  /** Writes a file into the test's project directory. */
   write(name: string, content: string): void;
   running(): {
     pid: number;
@@ -53,7 +57,7 @@ interface Tap {
 }
 
 function freshPlace(t: Tap): Place {
-  // No component may take a comma in a path for a list separator.
+  // The directory's name contains a comma, to check that no component treats a comma in a path as a list separator.
   const directory = mkdtempSync(join(tmpdir(), 'flotilla-up,-'));
   t.teardown(() => rmSync(directory, { recursive: true, force: true }));
   const env = { ...process.env, KUBECONFIG: '', XDG_STATE_HOME: directory };
@@ -77,7 +81,7 @@ function freshPlace(t: Tap): Place {
   };
 }
 
-/** The smallest cluster. */
+/** Returns the config of a small cluster with one store member, two API servers and one node. */
 function config(processes: 'one' | 'separate', extra = ''): string {
   return `
 name: test
@@ -89,7 +93,7 @@ kubelets: [{ name: node-1 }]
 ${extra}`;
 }
 
-/** No node starts this pod: no runtime supports this policy. */
+/** A pod that every node refuses to start, because no runtime supports `supplementalGroupsPolicy: Strict`. */
 const refusedPod = `
 apiVersion: v1
 kind: Pod
@@ -109,7 +113,10 @@ spec:
     - { name: hello, image: none, command: [node, -e, "console.log('hello from the pod')"] }
 `;
 
-/** Ignores SIGTERM; `marker` tells its process from others. */
+/**
+ * Returns the manifest of a pod that ignores SIGTERM. `marker` appears in its command line, so that the test can find
+ * its process.
+ */
 function stubbornPod(marker: string): string {
   const program = `process.on('SIGTERM', () => {}); setInterval(() => {}, 1000); console.log('stubborn') // ${marker}`;
   const containers = [{ name: 'stubborn', image: 'none', command: ['node', '-e', program] }];
@@ -128,13 +135,16 @@ interface Supervisor {
   readonly process: ChildProcess;
   /** The supervisor's stdout and stderr so far. */
   readonly output: string;
-  /** Resolves when it has printed the text. @throws Error with all that it printed, and the ends of its logs, when it never does */
+  /**
+   * Resolves once the supervisor has printed the text.
+   * @throws Error with the supervisor's output and the tails of the cluster's logs, if it exits or times out first
+   */
   printed(text: string): Promise<void>;
-  /** Resolves with its exit code and signal. */
+  /** Resolves with the supervisor's exit code and signal when it has exited. */
   readonly ended: Promise<readonly [number | null, NodeJS.Signals | null]>;
 }
 
-/** `flotilla up` in the foreground; ends with the test. */
+/** Starts `flotilla up` in the foreground as a child process, which is killed when the test ends. */
 function supervise(t: Tap, place: Place, ...args: readonly string[]): Supervisor {
   const supervisor = spawn(process.execPath, [command, 'up', '--config', 'test.yaml', ...args], {
     cwd: place.directory,
@@ -176,7 +186,7 @@ function endsOfLogs(logs: string): string {
     .join('\n');
 }
 
-/** Everything that runs with the directory in its command line or environment. */
+/** Returns the PIDs of all other processes that have `directory` in their command line or environment. */
 function processesOf(directory: string): readonly number[] {
   return readdirSync('/proc')
     .map(Number)
@@ -191,14 +201,14 @@ function readText(file: string): string {
   try {
     return readFileSync(file, 'utf8');
   } catch (error) {
-    // The process ended in between.
+    // Treat an unreadable file as empty. For a file in /proc, it means that the process has exited since it was listed.
     if (error instanceof Error) return '';
     throw error;
   }
 }
 
 void t.test(
-  'one process: a cluster comes up in the background, takes objects, goes down and is found again',
+  'a single-process cluster starts with up --detach, serves the object commands, and keeps its objects across down and up',
   async (t) => {
     const place = freshPlace(t);
     place.write('test.yaml', config('one'));
@@ -268,7 +278,7 @@ void t.test(
 );
 
 void t.test(
-  'separate processes: the killed come back, one address goes on answering, and all end with the supervisor',
+  'with separate processes, a killed API server is restarted while the API stays available, and all exit with the supervisor',
   async (t) => {
     const place = freshPlace(t);
     place.write('test.yaml', config('separate'));
@@ -311,111 +321,126 @@ void t.test(
   },
 );
 
-void t.test('Ctrl-C stops everything, pods that do not listen too, and also while it starts', async (t) => {
-  const place = freshPlace(t);
-  place.write('test.yaml', config('separate'));
-  place.write('stubborn.json', stubbornPod(place.directory));
-  // The start that is interrupted comes first, so that it has no pod to wait for.
-  for (const args of [[], ['--apply', 'stubborn.json']]) {
-    const supervisor = supervise(t, place, ...args);
-    await supervisor.printed(' is ready');
-    if (args.length > 0) {
-      await until('the log of the pod', async () => (await place.run('logs', 'stubborn')).stdout === 'stubborn\n');
-    }
-    supervisor.process.kill('SIGINT');
-    supervisor.process.kill('SIGINT');
-    if (args.length > 0) {
-      // Two signals at the same moment are one Ctrl-C.
-      await supervisor.printed('press Ctrl-C again');
+void t.test(
+  'Ctrl-C stops all processes of flotilla up, even during the start, and a second Ctrl-C kills pods that ignore SIGTERM',
+  async (t) => {
+    const place = freshPlace(t);
+    place.write('test.yaml', config('separate'));
+    place.write('stubborn.json', stubbornPod(place.directory));
+    // The run that is interrupted during its start comes first, because the cluster has no pod to wait for yet.
+    for (const args of [[], ['--apply', 'stubborn.json']]) {
+      const supervisor = supervise(t, place, ...args);
+      await supervisor.printed(' is ready');
+      if (args.length > 0) {
+        await until('the log of the pod', async () => (await place.run('logs', 'stubborn')).stdout === 'stubborn\n');
+      }
       supervisor.process.kill('SIGINT');
+      supervisor.process.kill('SIGINT');
+      if (args.length > 0) {
+        // The two signals above arrived together and count as one Ctrl-C, so another one is needed to kill the pod.
+        await supervisor.printed('press Ctrl-C again');
+        supervisor.process.kill('SIGINT');
+      }
+      t.same(await supervisor.ended, [0, null]);
+      t.same(processesOf(place.directory), []);
     }
-    t.same(await supervisor.ended, [0, null]);
-    t.same(processesOf(place.directory), []);
-  }
-});
-
-void t.test('what is wrong is said in one sentence, and the exit code is not 0', async (t) => {
-  const place = freshPlace(t);
-  const server = createServer();
-  server.listen(0, '127.0.0.1');
-  await once(server, 'listening');
-  t.teardown(() => server.close());
-  const { port } = server.address() as AddressInfo;
-  place.write('test.yaml', config('separate', `apiLoadBalancer: { port: ${port} }`));
-  t.match(await place.run('up', '--config', 'test.yaml'), {
-    code: 1,
-    stderr: `flotilla: port ${port}, for the API load balancer, is in use by another program: stop that program, or change apiLoadBalancer.port in test.yaml\n`,
-  });
-  place.write('broken.yaml', 'nodes: 3\n');
-  t.match(await place.run('up', '--config', 'broken.yaml', '--detach'), {
-    code: 1,
-    stderr: /^flotilla: broken\.yaml:1: nodes must be .* the nodes themselves are `kubelets`/,
-  });
-  t.match(await place.run('up', '--config', 'nowhere.yaml'), {
-    code: 1,
-    stderr: /cannot read the cluster config nowhere\.yaml/,
-  });
-  t.match(await place.run('brain', '--nonsense'), { code: 1, stderr: 'flotilla brain: unknown flag --nonsense\n' });
-  t.match(await place.run('kubelet'), { code: 1, stderr: /--tls-cert-file is required/ });
-  t.match(await place.run('apiserver', '--secure-port=x'), {
-    code: 1,
-    stderr: /--secure-port: "x" is not a whole number/,
-  });
-  place.write('alias.yaml', 'a: *nothing\n');
-  for (const args of [
-    ['up', '--config', 'test.yaml', '--state-dir', 'alias.yaml'],
-    ['up', '--config', 'alias.yaml'],
-    ['apply', '-f', 'alias.yaml'],
-    ['certs', '--dir', 'alias.yaml/certs'],
-  ]) {
-    t.match(await place.run(...args), { code: 1, stderr: /^flotilla: .*alias\.yaml.*\n$/ }, args.join(' '));
-  }
-  t.match(await place.run('get', 'pods', '-o', 'xml'), { code: 1, stderr: /wide, yaml, json/ });
-  t.match(await place.run('frobnicate'), { code: 1, stderr: /unknown command 'frobnicate'/ });
-  t.match(await place.run('get', 'pods', '--kubeconfig', 'none'), { code: 1, stderr: /kubeconfig none/ });
-});
-
-void t.test('the commands that up suggests work as printed, with --detach and --state-dir', fullSizeOnly, async (t) => {
-  const place = freshPlace(t);
-  place.write('test.yaml', config('one', 'runtime: process'));
-  const state = ['--state-dir', "Ann's state"];
-  t.teardown(() => place.run('down', ...state));
-  const { stdout, stderr } = await place.run('up', '--config', 'test.yaml', '--detach', ...state);
-  t.match(stdout, /It runs in the background/, stderr);
-  t.notMatch(stdout, /Ctrl-C|another terminal/);
-  const type = (hint: RegExp, then = '', printed = stdout): string => {
-    const line = hint.exec(printed)?.[0] ?? 'false';
-    return execSync(line + then, {
-      cwd: place.directory,
-      env: { ...process.env, KUBECONFIG: 'another' },
-      encoding: 'utf8',
-    });
-  };
-  t.match(type(/export KUBECONFIG.*/, '; cat "$KUBECONFIG"'), /flotilla-admin/);
-  t.match(type(/(?<= )\. .* &&/, ' echo $ETCDCTL_ENDPOINTS'), /^https:/);
-  t.match(type(/\S+flotilla\.js get.*/), /node-1/);
-  t.equal(type(/\S+flotilla\.js example.*/), 'deployment.apps/web created\nservice/web created\n');
-  const second = await place.run('up', '--config', 'test.yaml', '--detach', ...state);
-  // It exits with 1 while the pods of the example are starting.
-  t.match(type(/[^`]+flotilla\.js status[^`]*/, ' || test $? = 1', second.stderr), /^cluster test .* is up/);
-  t.equal(type(/\S+flotilla\.js down.*/), 'cluster test is down\n');
-});
-
-void t.test('a data directory of another cluster is refused, with the way out', fullSizeOnly, async (t) => {
-  const place = freshPlace(t);
-  place.write('test.yaml', config('separate', 'schedulers: 0\ncontrollers: 0'));
-  t.equal((await place.run('up', '--config', 'test.yaml', '--detach')).code, 0);
-  t.equal((await place.run('down')).code, 0);
-  // The same cluster with other first ports is another one to its members.
-  for (const file of ['drawn.json', 'first-ports.json']) rmSync(place.state(file));
-  const foreign = await place.run('up', '--config', 'test.yaml', '--detach');
-  t.equal(foreign.code, 1);
-  t.match(foreign.stderr, /^flotilla: brain-1: .*brain-1/);
-  t.same(processesOf(place.directory), []);
-});
+  },
+);
 
 void t.test(
-  'the store wants certificates, unless the config has it in clear text, and stays what it began as',
+  'flotilla reports a taken port, a bad config or a bad flag with a short message and exit code 1',
+  async (t) => {
+    const place = freshPlace(t);
+    const server = createServer();
+    server.listen(0, '127.0.0.1');
+    await once(server, 'listening');
+    t.teardown(() => server.close());
+    const { port } = server.address() as AddressInfo;
+    place.write('test.yaml', config('separate', `apiLoadBalancer: { port: ${port} }`));
+    t.match(await place.run('up', '--config', 'test.yaml'), {
+      code: 1,
+      stderr: `flotilla: port ${port}, for the API load balancer, is in use by another program: stop that program, or change apiLoadBalancer.port in test.yaml\n`,
+    });
+    place.write('broken.yaml', 'nodes: 3\n');
+    t.match(await place.run('up', '--config', 'broken.yaml', '--detach'), {
+      code: 1,
+      stderr: /^flotilla: broken\.yaml:1: nodes must be .* the nodes themselves are `kubelets`/,
+    });
+    t.match(await place.run('up', '--config', 'nowhere.yaml'), {
+      code: 1,
+      stderr: /cannot read the cluster config nowhere\.yaml/,
+    });
+    t.match(await place.run('brain', '--nonsense'), { code: 1, stderr: 'flotilla brain: unknown flag --nonsense\n' });
+    t.match(await place.run('kubelet'), { code: 1, stderr: /--tls-cert-file is required/ });
+    t.match(await place.run('apiserver', '--secure-port=x'), {
+      code: 1,
+      stderr: /--secure-port: "x" is not a whole number/,
+    });
+    place.write('alias.yaml', 'a: *nothing\n');
+    for (const args of [
+      ['up', '--config', 'test.yaml', '--state-dir', 'alias.yaml'],
+      ['up', '--config', 'alias.yaml'],
+      ['apply', '-f', 'alias.yaml'],
+      ['certs', '--dir', 'alias.yaml/certs'],
+    ]) {
+      t.match(await place.run(...args), { code: 1, stderr: /^flotilla: .*alias\.yaml.*\n$/ }, args.join(' '));
+    }
+    t.match(await place.run('get', 'pods', '-o', 'xml'), { code: 1, stderr: /wide, yaml, json/ });
+    t.match(await place.run('frobnicate'), { code: 1, stderr: /unknown command 'frobnicate'/ });
+    t.match(await place.run('get', 'pods', '--kubeconfig', 'none'), { code: 1, stderr: /kubeconfig none/ });
+  },
+);
+
+void t.test(
+  'the commands that flotilla up suggests work as printed when it is run with --detach and --state-dir',
+  fullSizeOnly,
+  async (t) => {
+    const place = freshPlace(t);
+    place.write('test.yaml', config('one', 'runtime: process'));
+    const state = ['--state-dir', "Ann's state"];
+    t.teardown(() => place.run('down', ...state));
+    const { stdout, stderr } = await place.run('up', '--config', 'test.yaml', '--detach', ...state);
+    t.match(stdout, /It runs in the background/, stderr);
+    t.notMatch(stdout, /Ctrl-C|another terminal/);
+    const type = (hint: RegExp, then = '', printed = stdout): string => {
+      const line = hint.exec(printed)?.[0] ?? 'false';
+      return execSync(line + then, {
+        cwd: place.directory,
+        env: { ...process.env, KUBECONFIG: 'another' },
+        encoding: 'utf8',
+      });
+    };
+    t.match(type(/export KUBECONFIG.*/, '; cat "$KUBECONFIG"'), /flotilla-admin/);
+    t.match(type(/(?<= )\. .* &&/, ' echo $ETCDCTL_ENDPOINTS'), /^https:/);
+    t.match(type(/\S+flotilla\.js get.*/), /node-1/);
+    t.equal(type(/\S+flotilla\.js example.*/), 'deployment.apps/web created\nservice/web created\n');
+    const second = await place.run('up', '--config', 'test.yaml', '--detach', ...state);
+    // Accept exit code 1, which `status` returns while the example's pods are still starting.
+    t.match(type(/[^`]+flotilla\.js status[^`]*/, ' || test $? = 1', second.stderr), /^cluster test .* is up/);
+    t.equal(type(/\S+flotilla\.js down.*/), 'cluster test is down\n');
+  },
+);
+
+void t.test(
+  "flotilla up fails, and leaves no process running, if a store member's data directory belongs to another cluster",
+  fullSizeOnly,
+  async (t) => {
+    const place = freshPlace(t);
+    place.write('test.yaml', config('separate', 'schedulers: 0\ncontrollers: 0'));
+    t.equal((await place.run('up', '--config', 'test.yaml', '--detach')).code, 0);
+    t.equal((await place.run('down')).code, 0);
+    // Delete the recorded ports, so that the next start picks new ones. The store member then sees its data directory as
+    // that of another cluster.
+    for (const file of ['drawn.json', 'first-ports.json']) rmSync(place.state(file));
+    const foreign = await place.run('up', '--config', 'test.yaml', '--detach');
+    t.equal(foreign.code, 1);
+    t.match(foreign.stderr, /^flotilla: brain-1: .*brain-1/);
+    t.same(processesOf(place.directory), []);
+  },
+);
+
+void t.test(
+  "a local cluster's store uses TLS unless the config says tls: false, and an existing store cannot switch to TLS",
   fullSizeOnly,
   async (t) => {
     const place = freshPlace(t);
@@ -435,7 +460,7 @@ void t.test(
     t.match(await place.run('up', '--config', 'test.yaml'), {
       code: 1,
       stderr:
-        /^flotilla: the store of cluster test began in clear text, .* write `tls: false` below `brain:` in test\.yaml/,
+        /^flotilla: the store of cluster test was created without TLS, .* write `tls: false` below `brain:` in test\.yaml/,
     });
     rmSync(place.state(''), { recursive: true });
     t.equal((await place.run('up', '--config', 'test.yaml', '--detach')).code, 0);
@@ -446,7 +471,7 @@ void t.test(
   },
 );
 
-void t.test('a component whose supervisor was gone before it had begun ends', async (t) => {
+void t.test('a component exits if its supervisor disconnects before the component has started', async (t) => {
   const { directory } = freshPlace(t);
   const flags = [
     `--data-dir=${directory}`,
@@ -462,24 +487,30 @@ void t.test('a component whose supervisor was gone before it had begun ends', as
   t.strictSame(await ended, [0, null]);
 });
 
-void t.test('--config takes the name of a config of the package, unless a file has that name', async (t) => {
+void t.test('--config accepts the name of a built-in config, unless a file with that name exists', async (t) => {
   const place = freshPlace(t);
   t.match(await place.run('status', '--config', 'local'), { code: 1, stderr: /cluster local is not up/ });
   place.write('local', config('one'));
   t.match(await place.run('status', '--config', 'local'), { code: 1, stderr: /cluster test is not up/ });
 });
 
-void t.test("envtest's kubectl does not start itself when its directory is in the PATH", async (t) => {
-  const assets = (await freshPlace(t).run('envtest')).stdout.trim();
-  const env = { PATH: `${assets}:${process.env['PATH']}` };
-  t.match(execSync('kubectl --help', { env, encoding: 'utf8', timeout: 60_000 }), /logs/);
-});
+void t.test(
+  "envtest's kubectl wrapper does not run itself recursively when its directory is in the PATH",
+  async (t) => {
+    const assets = (await freshPlace(t).run('envtest')).stdout.trim();
+    const env = { PATH: `${assets}:${process.env['PATH']}` };
+    t.match(execSync('kubectl --help', { env, encoding: 'utf8', timeout: 60_000 }), /logs/);
+  },
+);
 
-void t.test('help and version', async (t) => {
-  const place = freshPlace(t);
-  t.match(await place.run('version'), { code: 0, stdout: /^flotilla \d+\.\d+\.\d+/ });
-  t.same(await place.run('--version'), await place.run('version'));
-  t.match(await place.run('--help'), { code: 0, stdout: /up[^]*down[^]*status[^]*brain/ });
-  t.match(await place.run('brain', '--help'), { code: 0, stdout: /--initial-cluster[^]*\[ETCD_INITIAL_CLUSTER\]/ });
-  t.match(await place.run('up', '--help'), { code: 0, stdout: /--detach/ });
-});
+void t.test(
+  'the flotilla executable prints its version, its help, and the help of a command or a daemon',
+  async (t) => {
+    const place = freshPlace(t);
+    t.match(await place.run('version'), { code: 0, stdout: /^flotilla \d+\.\d+\.\d+/ });
+    t.same(await place.run('--version'), await place.run('version'));
+    t.match(await place.run('--help'), { code: 0, stdout: /up[^]*down[^]*status[^]*brain/ });
+    t.match(await place.run('brain', '--help'), { code: 0, stdout: /--initial-cluster[^]*\[ETCD_INITIAL_CLUSTER\]/ });
+    t.match(await place.run('up', '--help'), { code: 0, stdout: /--detach/ });
+  },
+);

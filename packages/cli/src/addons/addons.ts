@@ -1,4 +1,4 @@
-/** `flotilla addons list`, `enable` and `disable`. Each returns what to print. */
+/** Implements `flotilla addons list`, `enable` and `disable`. Each function returns the text to print. */
 import { existsSync } from 'node:fs';
 import { dirname, resolve } from 'node:path';
 import {
@@ -29,7 +29,11 @@ export function listAddons(kubeconfig: string): Promise<string> {
   });
 }
 
-/** Waits until the next command can use what was enabled. @throws OperatingError `ADDON_DISABLED` */
+/**
+ * Enables or disables add-ons. After enabling, waits until the add-ons are served, so that the user's next command can
+ * use them.
+ * @throws OperatingError `ADDON_DISABLED` if an add-on cannot run on this cluster or does not become available
+ */
 export function setAddonsState(
   kubeconfig: string,
   names: readonly string[],
@@ -56,7 +60,7 @@ function checkRegistryRuns(kubeconfig: string): void {
   if (process.platform === 'linux' && !existsSync(stateDirectoryAt(dirname(resolve(kubeconfig))).machine)) return;
   throw new OperatingError(
     'ADDON_DISABLED',
-    'the registry add-on is for `flotilla up` on Linux; on a server, `flotilla image build` and `load` share an image with all machines',
+    'the registry add-on is for `flotilla up` on Linux only. On a server, use `flotilla image build` or `flotilla image load`, which share an image with all machines',
   );
 }
 

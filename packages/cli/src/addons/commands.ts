@@ -1,4 +1,4 @@
-/** The flags of `flotilla addons`. */
+/** Defines the `flotilla addons` command, with its subcommands and flags. */
 import { addons } from '@flotilla/cluster';
 import { Argument, type Command } from 'commander';
 import { type ClusterChoice, chooseKubeconfig } from '../cluster-choice/choose-cluster.ts';
@@ -14,7 +14,7 @@ export function addAddonsCommands(program: Command, { screen, env, signal, waits
   const command = (name: string): Command =>
     withChoice(parent.command(name)).option(
       '--kubeconfig <file>',
-      "an administrator's kubeconfig (default: $KUBECONFIG, or that of the running cluster)",
+      "an administrator's kubeconfig file (default: $KUBECONFIG, or the running cluster's kubeconfig)",
     );
 
   command('list')

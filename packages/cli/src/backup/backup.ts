@@ -1,4 +1,4 @@
-/** `flotilla backup`, `restore`, `recover` and `snapshot`. */
+/** Implements `flotilla backup FILE`, `restore FILE`, `recover` and `snapshot`. */
 import { resolve } from 'node:path';
 import * as maintenance from '@flotilla/machines/maintenance';
 import { readPassphrase } from '../terminal/passphrase.ts';
@@ -39,7 +39,7 @@ export async function backup(
   const file = resolve(named ?? `flotilla-${timeText(context.clock.wallMs()).replaceAll(':', '-')}.tar.age`);
   await maintenance.takeBackup(file, () => readPassphrase({ file: flags.passphraseFile, isNew: true }), context);
   program.screen.write(
-    `The backup is ${file}. Keep it on another machine. It does not have the data of volumes, or images: \`flotilla backup schedule\` backs those up.\n`,
+    `The backup is ${file}. Keep it on another machine. It does not contain volume data or images: use \`flotilla backup schedule\` to back those up.\n`,
   );
 }
 
@@ -83,14 +83,14 @@ export function describeLostChanges(which: string, { areOldNodesRemoved = false 
   return [
     '',
     `All changes ${which} are lost, revocations included:`,
-    '  - nodes that were removed, tokens that were revoked and permissions that were withdrawn since are valid again;',
-    '  - nodes that joined or changed their key since are refused until they join again.',
+    '  - nodes that were removed, tokens that were revoked and permissions that were withdrawn since then are valid again;',
+    '  - nodes that joined or changed their key since then are refused until they join again.',
     ...(areOldNodesRemoved
       ? [
-          'The old machines are refused. One that is to serve again needs `flotilla leave --force`, and then joins like a new one.',
+          'The old machines are refused. To use one again, run `flotilla leave --force` on it, and then join it like a new machine.',
         ]
       : [
-          "Workers keep their pods. They return by themselves if they know this server's address, and else by `flotilla join`.",
+          "Workers keep their pods. They reconnect automatically if they know this server's address; otherwise, run `flotilla join` on them.",
           'The other servers are refused: run `flotilla node remove NAME` here, and `flotilla leave --force` on them before they join again.',
         ]),
   ];

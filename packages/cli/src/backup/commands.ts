@@ -1,4 +1,4 @@
-/** The flags of `flotilla backup`, `restore`, `recover`, `snapshot` and `volume restore`. */
+/** Defines the commands `flotilla backup`, `restore`, `recover`, `snapshot` and `volume restore`, with their flags. */
 import { type Command, Option } from 'commander';
 import type { PassphraseFlags, RecoverFlags, ScheduleFlags } from './backup.ts';
 import type { BackupListFlags, BackupScheduleFlags, RestoreFlags, VolumeRestoreFlags } from './repository-backups.ts';
@@ -21,35 +21,39 @@ function withRepository(command: Command): Command {
     .option('--repository <repo>', 'a restic repository: a directory, sftp:USER@HOST:PATH or s3:URL/BUCKET')
     .option('--password-file <file>', "file with the repository's password")
     .option('--env-file <file>', 'file with NAME=VALUE lines for restic, such as AWS_ACCESS_KEY_ID')
-    .option('--ssh-key <file>', "private key for SFTP, without a passphrase (default: root's SSH configuration)")
-    .option('--ssh-known-hosts <file>', "known_hosts file with the SFTP server's key (default: root's)");
+    .option(
+      '--ssh-key <file>',
+      "private key file for SFTP, without a passphrase (default: use root's SSH configuration)",
+    )
+    .option('--ssh-known-hosts <file>', "known_hosts file with the SFTP server's key (default: root's known_hosts)");
 }
 
 function addBackupGroup(program: Command, context: ProgramContext): void {
   const backup = program
     .command('backup')
-    .description('back up a cluster of machines to a repository or to one file; run it on a server');
+    .description('back up a multi-machine cluster to a restic repository or to a single file; run this on a server');
   withRepository(withMachineState(backup.command('schedule')))
-    .description('set up, show or change the backups of store, keys, volumes and shared images with restic')
-    .option('--interval <duration>', 'time between backups; with 0 only `backup now` takes one (at first: 24h)')
-    .option('--keep <count>', 'number of backups to keep of the store and of each claim (at first: 7)')
+    .description('set up, show or change scheduled restic backups of the store, keys, volumes and shared images')
+    .option('--interval <duration>', 'time between backups; with 0, only `backup now` takes backups (initially 24h)')
+    .option('--keep <count>', 'number of backups to keep of the store and of each PersistentVolumeClaim (initially 7)')
     .addOption(
-      new Option('--off', 'stop taking backups, and forget the repository and its password').conflicts([
-        ...repositoryFlags,
-        'interval',
-        'keep',
-      ]),
+      new Option(
+        '--off',
+        "stop taking backups, and remove the repository's location and password from the cluster",
+      ).conflicts([...repositoryFlags, 'interval', 'keep']),
     )
     .action(async (flags: BackupScheduleFlags) => (await loadRepository()).schedule(flags, context));
   withMachineState(backup.command('now'))
-    .description('take a backup into the repository; the exit code is 1 unless it is complete')
+    .description('back up to the configured repository now; exits with 1 if the backup is incomplete')
     .action(async (flags: StateFlags) => (await loadRepository()).now(flags, context));
   withRepository(withMachineState(backup.command('list')))
-    .description("list this cluster's complete backups; with --repository, those of all clusters in it, on any machine")
+    .description(
+      "list this cluster's complete backups; with --repository, list every cluster's backups in it, from any machine",
+    )
     .addOption(new Option('-o, --output <format>', 'print JSON instead of a table').choices(['json']))
     .action(async (flags: BackupListFlags) => (await loadRepository()).list(flags, context));
   withMachineState(backup.command('file [file]', { isDefault: true }))
-    .description("write only the store and the cluster's keys to one encrypted file; `backup FILE` does the same")
+    .description("write only the store and the cluster's keys to one encrypted file; `backup FILE` is short for this")
     .option(...passphrase)
     .action(async (file: string | undefined, flags: StateFlags & PassphraseFlags) =>
       (await load()).backup(file, flags, context),
@@ -58,33 +62,39 @@ function addBackupGroup(program: Command, context: ProgramContext): void {
 
 function addRestore(program: Command, context: ProgramContext): void {
   withRepository(withSetUp(program.command('restore [file]')))
-    .description('bring a cluster back from a repository or a backup file, with this new machine as its only server')
-    .option('--backup <id>', 'the backup of the store to use, from `backup list` (default: the newest)')
-    .option('--virtual-ip <address>', "the cluster's virtual address, or `none` (default: that of the backup)")
+    .description('restore a cluster from a repository or a backup file, with this new machine as its only server')
+    .option('--backup <id>', 'ID of the store backup to restore, from `backup list` (default: the newest)')
+    .option(
+      '--virtual-ip <address>',
+      "the cluster's virtual IP address, or `none` (default: the address in the backup)",
+    )
     .option(
       '--old-machines-are-off',
-      "declare the old cluster's machines off: remove their nodes, and restore all volumes here",
+      "confirm that the old cluster's machines are off; removes their nodes and restores all volumes here",
     )
     .addOption(new Option(...passphrase).conflicts('repository'))
     .action(async (file: string | undefined, flags: RestoreFlags & PassphraseFlags, command: Command) => {
       if (file === undefined) return (await loadRepository()).restore(flags, context);
       if ([...repositoryFlags, 'backup', 'oldMachinesAreOff'].some((name) => name in flags))
-        command.error('error: the flags for a repository do not apply to a backup file');
+        command.error('error: repository flags cannot be used when restoring from a backup file');
       return (await load()).restore(file, flags, context);
     });
 }
 
 export function addVolumeRestore(volume: Command, context: ProgramContext): void {
   withMachineState(volume.command('restore <claim>'))
-    .description("bring a claim's files back from the backup repository; run it on a server")
-    .option('-n, --namespace <name>', "the claim's namespace", 'default')
-    .option('--backup <id>', 'the backup to use, from `backup list` (default: the newest)')
-    .option('--to <node>', "the node that gets the files (default: the claim's own, or another if that was removed)")
+    .description("restore a PersistentVolumeClaim's files from the backup repository; run this on a server")
+    .option('-n, --namespace <name>', 'namespace of the PersistentVolumeClaim', 'default')
+    .option('--backup <id>', 'ID of the backup to restore, from `backup list` (default: the newest)')
+    .option(
+      '--to <node>',
+      "node to restore the files to (default: the claim's node, or another node if it was removed)",
+    )
     .option(
       '--node <node>',
-      'for a claim with different files on each node, the node whose backup is used; otherwise like --to',
+      'for a claim with separate files on each node, the node whose backup is restored; for other claims, the same as --to',
     )
-    .option('--replace', 'discard the files that the claim has')
+    .option('--replace', "discard the claim's existing files")
     .action(async (name: string, flags: VolumeRestoreFlags) =>
       (await loadRepository()).restoreVolume(name, flags, context),
     );
@@ -94,10 +104,10 @@ export function addBackupCommands(program: Command, context: ProgramContext): vo
   addBackupGroup(program, context);
   addRestore(program, context);
   withMachineState(program.command('recover'))
-    .description('after a lost quorum, go on with this server alone; its old data is kept')
-    .option('--snapshot <file>', "go back to this snapshot instead of using the server's data")
-    .option('--force', 'recover even though the cluster serves')
-    .option('--foreground', 'run until stopped instead of starting the systemd unit')
+    .description("recover from a lost quorum by continuing with only this server; the server's old data is kept")
+    .option('--snapshot <file>', "recover from this snapshot instead of the server's current data")
+    .option('--force', 'recover even if the cluster is still serving requests')
+    .option('--foreground', 'run in the foreground instead of starting the systemd unit')
     .action(async (flags: RecoverFlags) => (await load()).recover(flags, context));
 
   const snapshot = program.command('snapshot').description("manage this server's snapshots of the store");
@@ -105,10 +115,10 @@ export function addBackupCommands(program: Command, context: ProgramContext): vo
     .description('list the snapshots on this server')
     .action(async (flags: StateFlags) => (await load()).listSnapshots(flags, context));
   withMachineState(snapshot.command('save'))
-    .description('take a snapshot now')
+    .description('take a snapshot of the store now')
     .action(async (flags: StateFlags) => (await load()).saveSnapshot(flags, context));
   withMachineState(snapshot.command('schedule'))
-    .description('show or change the schedule of all servers')
+    .description('show or change the snapshot schedule of all servers')
     .option('--interval <duration>', 'time between snapshots, such as 1h; 0 turns them off')
     .option('--retention <count>', 'number of snapshots that each server keeps')
     .action(async (flags: ScheduleFlags) => (await load()).schedule(flags, context));

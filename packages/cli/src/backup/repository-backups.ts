@@ -1,4 +1,7 @@
-/** The commands for backups in a restic repository: `backup schedule`, `now` and `list`, `restore --repository` and `volume restore`. */
+/**
+ * Implements the commands for backups in a restic repository: `backup schedule`, `backup now`, `backup list`,
+ * `restore --repository` and `volume restore`.
+ */
 import { OperatingError } from '@flotilla/base';
 import { tuneForBackup } from '@flotilla/cluster';
 import {
@@ -50,7 +53,10 @@ export interface VolumeRestoreFlags extends StateFlags {
   readonly replace?: boolean;
 }
 
-/** @returns undefined without `--repository` */
+/**
+ * Reads the repository's location and credentials from the flags and the files that they name. Returns undefined if
+ * `--repository` is not given.
+ */
 function readAccess(flags: RepositoryFlags): RepositoryAccess | undefined {
   const { repository, passwordFile, envFile, sshKey, sshKnownHosts } = flags;
   if (repository !== undefined) return readRepositoryAccess({ ...flags, repository });
@@ -63,7 +69,7 @@ export async function schedule(flags: BackupScheduleFlags, program: ProgramConte
   if (flags.off === true) {
     await maintenance.removeBackupSchedule(context);
     return program.screen.write(
-      'Backups are off, and the cluster has forgotten the repository. The backups in it stay.\n',
+      'Backups are off, and the repository settings are removed from the cluster. Existing backups stay in the repository.\n',
     );
   }
   const change = {
@@ -90,10 +96,10 @@ export function describeSchedule(
           ...(access.location.startsWith('/')
             ? ['Only servers that have this directory take backups. Mount it on each of them.']
             : []),
-          '`flotilla backup now` takes a backup at once.',
+          '`flotilla backup now` takes a backup immediately.',
           '',
           'Store the password somewhere else, outside this cluster, together with what is needed to reach the repository.',
-          'Nobody can restore a backup without it, and the copy on the servers is lost with them.',
+          'No backup can be restored without the password, and if the servers are lost, so is their copy of it.',
         ]
       : []),
   ];
@@ -148,7 +154,9 @@ export async function restore(flags: RestoreFlags, program: ProgramContext): Pro
   const askIfOff = async (names: readonly string[]): Promise<boolean> => {
     const effect =
       names.length === 0 ? 'resumes the backups' : `removes ${names.join(', ')} and restores their volumes here`;
-    return process.stdin.isTTY && (await askYesOrNo(`Are all machines of the old cluster off? Yes ${effect}.`));
+    return (
+      process.stdin.isTTY && (await askYesOrNo(`Are all machines of the old cluster off? Answering yes ${effect}.`))
+    );
   };
   let failures: readonly string[] = [];
   await withService(flags, program, async (options) => {
@@ -160,7 +168,7 @@ export async function restore(flags: RestoreFlags, program: ProgramContext): Pro
   if (failures.length > 0)
     throw new OperatingError(
       'RESTORE_INCOMPLETE',
-      'not everything was restored: remove the causes that are listed above, and run the command again',
+      'not everything was restored: fix the problems that are listed above, and run the command again',
     );
 }
 

@@ -1,4 +1,7 @@
-/** `flotilla brain restore` and `flotilla brain snapshot status`, after `etcdutl`. Each returns the text to print. */
+/**
+ * Implements `flotilla brain restore` and `flotilla brain snapshot status`, which are modeled on `etcdutl`. Each
+ * function returns the text to print.
+ */
 import { OperatingError, type OptionTable, createLogger, describeOptions, parseOptions } from '@flotilla/base';
 import {
   type SnapshotFileStatus,
@@ -22,7 +25,10 @@ const restoreOptionTable = {
   },
 } as const satisfies OptionTable;
 
-/** `restore FILE` and the flags that the member will be started with. */
+/**
+ * Runs `flotilla brain restore`. `argv` is the snapshot file, followed by the flags with which the restored member will
+ * be started.
+ */
 export async function restore(argv: readonly string[]): Promise<string> {
   const [file, ...flags] = argv;
   if (file === undefined || file.startsWith('-')) {
@@ -36,7 +42,7 @@ export async function restore(argv: readonly string[]): Promise<string> {
   if (markCompacted !== bumpRevisionBy > 0) {
     throw new OperatingError(
       'INVALID_OPTIONS',
-      '--bump-revision and --mark-compacted go together: give both, or none of them',
+      '--bump-revision and --mark-compacted go together: give both or neither',
     );
   }
   const settings = brainSettings(values);
@@ -84,7 +90,10 @@ export function describeSubcommand(name: keyof typeof subcommands): string {
   return `${usage}: ${summary}\n\n${describeOptions(flags, envPrefix)}`;
 }
 
-/** `snapshot status FILE`. */
+/**
+ * Runs `flotilla brain snapshot status FILE`, which verifies a snapshot file, and returns the snapshot's status as
+ * text.
+ */
 export async function snapshot(argv: readonly string[]): Promise<string> {
   const [verb, file, ...flags] = argv;
   if (verb !== 'status' || file === undefined || file.startsWith('-')) {

@@ -1,4 +1,6 @@
-/** `flotilla certs`: certificates for TLS of the store, and how to use them. */
+/**
+ * Implements `flotilla certs`, which generates TLS certificates for the store and prints instructions for using them.
+ */
 import { isIP } from 'node:net';
 import { OperatingError } from '@flotilla/base';
 import {
@@ -10,20 +12,20 @@ import {
 } from '@flotilla/cluster';
 
 export interface CertsCommandOptions {
-  /** `NAME` or `NAME=HOST,…`. */
+  /** The store members to generate certificates for, each as `NAME` or `NAME=HOST,…`. */
   readonly members: readonly string[];
   readonly directory: string;
   readonly clients: readonly string[];
   readonly days: string;
   readonly force: boolean;
-  /** Milliseconds since the epoch. */
+  /** The current time, in milliseconds since the epoch. */
   readonly nowMs: number;
 }
 
 export const certsHelp = `
 A member is NAME or NAME=HOST,…, with the host names and IP addresses at which clients and peers reach it (default:
 localhost and 127.0.0.1). Without arguments, certificates are generated for the member "default" and the client "root".
-The first members in a directory get the client "root" too.
+When the CA is first created and no --client is given, a certificate for the client "root" is generated too.
 
 Examples:
   flotilla certs                                         one member on this machine, and a client "root"
@@ -35,11 +37,17 @@ An existing CA in the directory is reused, so members and clients can be added l
 members' machines: only this command needs it.
 `;
 
-/** @returns what to print. @throws OperatingError `INVALID_OPTIONS`, `CERTS_EXIST`, `CA_UNUSABLE` */
+/**
+ * Generates the certificates, and returns the text to print.
+ * @throws OperatingError `INVALID_OPTIONS` if a name, a host or `--days` is invalid
+ * @throws OperatingError `CERTS_EXIST` if a certificate already exists and `force` is not set
+ * @throws OperatingError `CA_UNUSABLE` if the existing CA cannot be used
+ */
 export async function runCerts(options: CertsCommandOptions): Promise<string> {
   const { directory, force, nowMs } = options;
   const problems: string[] = [];
-  // When the user names only members or only clients, the existing certificates stay.
+  // If the user names only members or only clients, do not add the default member or client, so that their existing
+  // certificates are kept. The exception is a new CA, which also gets the client "root".
   const isFirst = !hasAuthority(directory);
   const memberTexts = options.members.length === 0 && options.clients.length === 0 ? ['default'] : options.members;
   const members = memberTexts.map((member) => memberOf(member, problems));
@@ -47,9 +55,10 @@ export async function runCerts(options: CertsCommandOptions): Promise<string> {
     options.clients.length === 0 && (isFirst || options.members.length === 0) ? ['root'] : options.clients;
   for (const name of [...members.map((member) => member.name), ...clients]) {
     if (!/^[\w.-]+$/.test(name))
-      problems.push(`"${name}" is not a valid name: letters, digits, dots, dashes and underscores`);
+      problems.push(`"${name}" is not a valid name: use only letters, digits, dots, dashes and underscores`);
   }
-  if (clients.includes(peerName)) problems.push(`no client may be called ${peerName}: that is what members are called`);
+  if (clients.includes(peerName))
+    problems.push(`no client may be called ${peerName}: that name is reserved for the members' peer certificates`);
   if (new Set(members.map(({ name }) => name)).size < members.length) problems.push('a member is named twice');
   const days = Number(options.days);
   if (!Number.isInteger(days) || days < 1 || days > 3650)
@@ -73,8 +82,11 @@ function memberOf(text: string, problems: string[]): MemberHosts {
 
 function text({ authority, authorityIsNew, members, clients }: StoreCertificates, days: number): string {
   const rows: readonly (readonly [file: string, what: string])[] = [
-    [authority.certificate, `the CA${authorityIsNew ? ', new' : ', which was there'}: what members and clients trust`],
-    [authority.key, 'its key: keep it away from the members'],
+    [
+      authority.certificate,
+      `the CA${authorityIsNew ? ', new' : ', reused'}: members and clients trust this certificate`,
+    ],
+    [authority.key, "the CA's key: keep it away from the members"],
     ...members.flatMap(({ name, server, peer }) => [
       [server.certificate, `member ${name}, for its clients`] as const,
       [peer.certificate, `member ${name}, for the other members`] as const,
@@ -84,7 +96,7 @@ function text({ authority, authorityIsNew, members, clients }: StoreCertificates
   const width = Math.max(...rows.map(([file]) => file.length)) + 2;
   const first = clients[0];
   return [
-    `Made for ${days} days; each .crt has its key beside it, in a .key that only you can read:`,
+    `Generated certificates that are valid for ${days} days. Each .crt has a matching .key file that only you can read:`,
     '',
     ...rows.map(([file, what]) => `  ${file.padEnd(width)}${what}`),
     '',

@@ -1,4 +1,4 @@
-/** The flags of `flotilla certs`. */
+/** Defines the `flotilla certs` command and its flags. */
 import { systemClock } from '@flotilla/base';
 import type { Command } from 'commander';
 import type { ProgramContext } from '../terminal/context.ts';
@@ -17,7 +17,7 @@ export function addCertsCommand(program: Command, { screen }: ProgramContext): v
     .description('generate a CA and TLS certificates for store members and clients')
     .option('--dir <directory>', 'output directory', 'certs')
     .option('--client <name>', 'generate a certificate for this client; may be repeated', gather)
-    .option('--days <days>', 'validity in days', '365')
+    .option('--days <days>', 'number of days for which the certificates are valid', '365')
     .option('--force', 'replace existing certificates; the CA is kept')
     .addHelpText('after', () => certsHelp)
     .action(async (members: string[], { dir: directory, client: clients = [], days, force = false }: CertsFlags) => {

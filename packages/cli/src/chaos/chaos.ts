@@ -31,7 +31,7 @@ interface Run extends Subject, Targets {
   readonly fault: Fault;
   readonly rounds: number;
   readonly guard: Guard;
-  /** Prints a line, unless the output is JSON. */
+  /** Prints a line of progress. Does nothing if the output format is JSON. */
   readonly say: (line: string) => void;
   readonly signal: AbortSignal;
 }
@@ -39,7 +39,11 @@ interface Run extends Subject, Targets {
 /** The time limit for reading the store at the end, and for deleting the namespace. */
 const cleanupTimeoutMs = 300_000;
 
-/** @throws OperatingError if the cluster is unsuitable or degraded; `CHAOS_FAILED` after a report that is not ok */
+/**
+ * Runs `flotilla chaos` against a local cluster, and prints the report.
+ * @throws OperatingError `CLUSTER_UNSUITABLE` or `CLUSTER_DEGRADED` if the cluster cannot be tested
+ * @throws OperatingError `CHAOS_FAILED` after printing the report, if the test failed
+ */
 export async function runChaos(
   named: readonly LeaderRole[],
   flags: ChaosFlags,
@@ -54,7 +58,7 @@ export async function runChaos(
   const running = (): RunningCluster => {
     const current = chooseRunning({ stateDir: flags.stateDir, cluster: first.cluster });
     if (current.identity === first.identity) return current;
-    throw new OperatingError('NOT_UP', `cluster ${first.cluster} was restarted meanwhile`);
+    throw new OperatingError('NOT_UP', `cluster ${first.cluster} was restarted during the test`);
   };
   const store = { endpoints: first.brainEndpoints, tls: first.storeCredential };
   const admin = await openAdminClients({ kubeconfig: first.kubeconfig, store });
@@ -79,7 +83,10 @@ export async function runChaos(
   }
 }
 
-/** @throws OperatingError `CLUSTER_DEGRADED` */
+/**
+ * Checks that the cluster is fully healthy before any fault is injected.
+ * @throws OperatingError `CLUSTER_DEGRADED` if it is not
+ */
 export async function refuseIfDegraded(subject: Subject, signal: AbortSignal): Promise<void> {
   const problems = await checkHealth(subject, signal);
   if (problems.length === 0) return;
@@ -87,7 +94,10 @@ export async function refuseIfDegraded(subject: Subject, signal: AbortSignal): P
   throw new OperatingError('CLUSTER_DEGRADED', text);
 }
 
-/** Runs all rounds under load, and cleans up. Failures after the namespace was claimed are part of the report. */
+/**
+ * Runs all rounds of faults under load, and then deletes the test namespace. Errors that occur after the namespace was
+ * created are recorded in the report instead of being thrown.
+ */
 export async function runInNamespace(run: Run): Promise<ChaosReport> {
   const { admin, fault, skipped, guard, say, signal } = run;
   const { cluster, kubeconfig } = run.running();
@@ -111,7 +121,10 @@ export async function runInNamespace(run: Run): Promise<ChaosReport> {
   return { cluster, fault, ok, interrupted, skipped, timeline, verification, errors };
 }
 
-/** Whatever ends the rounds, this waits for the cluster to be whole, and verifies what was written so far. */
+/**
+ * Runs the rounds of faults, and then verifies the writes made so far, even if a round failed. After Ctrl-C, it first
+ * waits for the cluster to recover.
+ */
 async function attackAndVerify(
   run: Run,
   onError: (error: unknown) => void,
@@ -147,7 +160,10 @@ async function attackAndVerify(
   return { timeline, verification };
 }
 
-/** Runs a step that Ctrl-C must not cancel. @throws OperatingError `NOT_UP` at once if the cluster has stopped */
+/**
+ * Runs a cleanup or verification step with its own timeout, so that Ctrl-C does not cancel the step.
+ * @throws OperatingError `NOT_UP` without running the step, if the cluster has stopped
+ */
 async function whileUp({ running }: Subject, step: (signal: AbortSignal) => Promise<void>): Promise<void> {
   running();
   await step(timeoutSignal(cleanupTimeoutMs));

@@ -1,6 +1,7 @@
 /**
- * The guard of `flotilla chaos`: a process that undoes what the command leaves behind if it is killed. The command tells
- * the guard of each change, and the guard acts when their IPC channel closes.
+ * The guard of `flotilla chaos` is a separate process that cleans up if the command is killed: it resumes a paused
+ * process and deletes the test namespace. The command sends the guard each change that would need undoing, and the
+ * guard cleans up when their IPC channel closes.
  */
 import { once } from 'node:events';
 import { OperatingError, type Timer, systemClock, timeoutSignal } from '@flotilla/base';
@@ -15,16 +16,20 @@ interface Leftovers {
 }
 
 export interface Guard {
-  /** Changes what the guard would undo, and resolves once the guard knows. @throws OperatingError `GUARD_ENDED` */
+  /**
+   * Updates the set of things that the guard process would clean up, and resolves when the guard has acknowledged the
+   * update.
+   * @throws OperatingError `GUARD_ENDED` if the guard process has exited
+   */
   update(change: Leftovers): Promise<void>;
-  /** Lets the guard undo what is left, and exit. */
+  /** Disconnects from the guard process, which then cleans up anything that is left, and exits. */
   close(): void;
 }
 
 const cleanupTimeoutMs = 60_000;
 
 export function startGuard(): Guard {
-  // In a session of its own, the guard gets none of the signals that are meant for the command.
+  // The guard is detached into a new session so that it does not receive signals meant for the command, such as Ctrl-C.
   const child = spawn(process.execPath, [packageFiles.command, 'chaos-guard'], {
     detached: true,
     stdio: ['ignore', 'ignore', 'ignore', 'ipc'],
@@ -32,7 +37,7 @@ export function startGuard(): Guard {
   const ended = new Promise<undefined>((resolve) => {
     child.once('exit', () => resolve(undefined)).on('error', () => resolve(undefined));
   });
-  // The guard's first message says that it listens, and each further one acknowledges an update.
+  // The guard's first message signals that it is ready to receive updates. Each later message acknowledges one update.
   const nextMessage = (): Promise<true | undefined> =>
     Promise.race([new Promise<true>((resolve) => child.once('message', () => resolve(true))), ended]);
   const listening = nextMessage();
@@ -50,17 +55,22 @@ export function startGuard(): Guard {
   };
 }
 
-/** The guard's own process. @returns the exit code */
+/**
+ * Runs the guard process: waits until `flotilla chaos` disconnects, then resumes any paused process and deletes the
+ * test namespace. Returns the exit code.
+ */
 export async function runGuard(): Promise<number> {
   let leftovers: Leftovers = {};
   let limit: Timer | undefined;
   const resume = (): void => void (leftovers.paused && signalProcess(leftovers.paused, 'SIGCONT'));
-  // A failure to send means that the command is gone, which `disconnect` reports.
+  // Errors from `send` are ignored: they mean that the parent command has exited, which the `disconnect` event also
+  // reports.
   const answer = (): void => void process.send?.('ok', undefined, {}, () => undefined);
   process.on('message', (message: Leftovers) => {
     leftovers = message;
     limit?.cancel();
-    // The command may be suspended with Ctrl-Z, and never get to resume the process.
+    // Resume the paused process after a time limit, because the user may suspend the command with Ctrl-Z before the
+    // command resumes it.
     limit = message.paused && systemClock.after(message.paused.limitMs, resume);
     answer();
   });

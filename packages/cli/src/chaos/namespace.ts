@@ -1,18 +1,24 @@
-/** The namespace in which `flotilla chaos` writes. It is also a lock: two runs at once could take the store's quorum. */
+/**
+ * Creates and deletes the namespace in which `flotilla chaos` writes. The namespace also acts as a lock, because two
+ * concurrent runs could make the store lose its quorum.
+ */
 import { namespaces } from '@flotilla/api';
 import { type ApiClient, isAlreadyExists, isConflict, isNotFound, unlessNotFound } from '@flotilla/api-client';
 import { OperatingError, errorMessageOf, sleep, systemClock } from '@flotilla/base';
 import { processIdentity } from '@flotilla/cluster';
 
 export const chaosNamespace = 'flotilla-chaos';
-/** Holds the `processIdentity` of the command that created the namespace, which begins with its pid. */
+/**
+ * The annotation that records which process created the namespace. Its value is that process's `processIdentity`, which
+ * begins with the PID.
+ */
 const ownerAnnotation = 'flotilla.dev/chaos-process';
 const pollMs = 200;
 
 /**
- * Creates the namespace, after deleting one that an earlier run has left.
- * @returns its uid
- * @throws OperatingError `CHAOS_RUNNING`, `NAMESPACE_TAKEN`
+ * Creates the test namespace and returns its UID. First deletes a namespace that an earlier run left behind.
+ * @throws OperatingError `CHAOS_RUNNING` if another run is using the namespace
+ * @throws OperatingError `NAMESPACE_TAKEN` if the namespace exists but was not created by `flotilla chaos`
  */
 export async function claimNamespace(api: ApiClient, signal: AbortSignal): Promise<string> {
   const client = api.resource(namespaces);
@@ -29,7 +35,8 @@ export async function claimNamespace(api: ApiClient, signal: AbortSignal): Promi
   }
   const metadata = { name: chaosNamespace, annotations: { [ownerAnnotation]: processIdentity(process.pid) ?? '' } };
   try {
-    // Without the signal: a namespace that was created must be known, so that it is deleted.
+    // The create request gets no abort signal. If it were canceled, the namespace might be created without this command
+    // learning its UID, and would not be deleted.
     return (await client.create({ apiVersion: 'v1', kind: 'Namespace', metadata })).metadata.uid ?? '';
   } catch (error) {
     throw isAlreadyExists(error) ? busy : error;
@@ -37,8 +44,8 @@ export async function claimNamespace(api: ApiClient, signal: AbortSignal): Promi
 }
 
 /**
- * Deletes the namespace with this uid, and waits until it is gone. Retries until the signal is aborted.
- * @throws OperatingError `CLEANUP_FAILED`
+ * Deletes the test namespace if it has this UID, and waits until the deletion is complete. Retries after errors.
+ * @throws OperatingError `CLEANUP_FAILED` if the signal is aborted first
  */
 export async function deleteNamespace(api: ApiClient, uid: string, signal: AbortSignal): Promise<void> {
   const client = api.resource(namespaces);

@@ -1,4 +1,7 @@
-/** Decides which leaders of a cluster may be attacked, and whether the cluster is healthy enough for it. */
+/**
+ * Decides which components' leaders `flotilla chaos` may kill or pause, and whether the cluster is healthy enough for
+ * the test.
+ */
 import { electionProblem } from '@flotilla/api';
 import { OperatingError } from '@flotilla/base';
 import type { RunningCluster } from '@flotilla/cluster';
@@ -10,7 +13,10 @@ export type Fault = 'kill' | 'pause';
 
 type ClusterShape = Pick<RunningCluster, 'cluster' | 'pid' | 'processes' | 'config'>;
 
-/** A store of two members has no quorum without one of them. */
+/**
+ * The minimum number of replicas that each component needs to survive the loss of its leader. The store needs three,
+ * because two members lose their quorum when one fails.
+ */
 const minReplicas: Readonly<Record<LeaderRole, number>> = { store: 3, scheduler: 2, controllers: 2 };
 
 export const howToStartReplicas =
@@ -19,13 +25,14 @@ export const howToStartReplicas =
 
 export interface Targets {
   readonly targets: readonly LeaderRole[];
-  /** The components that were not named, and have too few replicas. */
+  /** The components that are skipped because they have too few replicas. Empty if the user named the components. */
   readonly skipped: readonly LeaderRole[];
 }
 
 /**
- * @param named the components that the user named. If there are none, all that have replicas are chosen.
- * @throws OperatingError `CLUSTER_UNSUITABLE`
+ * Chooses the components whose leaders will be killed or paused.
+ * @param named the components that the user named. If it is empty, all components with enough replicas are chosen.
+ * @throws OperatingError `CLUSTER_UNSUITABLE` if the cluster's configuration does not allow the test
  */
 export function chooseTargets(running: ClusterShape, named: readonly LeaderRole[], fault: Fault): Targets {
   const refusal = (reason: string): OperatingError =>
@@ -50,11 +57,14 @@ export function chooseTargets(running: ClusterShape, named: readonly LeaderRole[
 export interface Health {
   readonly running: Pick<RunningCluster, 'ready' | 'processes'>;
   readonly view: ClusterView;
-  /** The names of the processes that a signal has stopped. */
+  /** The names of the processes that are paused, for example by SIGSTOP. */
   readonly paused: readonly string[];
 }
 
-/** Lists what keeps a cluster from being whole. Users' pods and users' elections do not count. */
+/**
+ * Returns a description of each problem with the cluster's own processes, store members, leader elections and nodes.
+ * Users' pods and leader elections are ignored.
+ */
 export function findDegradations({ running, view, paused }: Health): readonly string[] {
   const { ready, processes } = running;
   return [

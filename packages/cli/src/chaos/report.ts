@@ -1,10 +1,10 @@
-/** The result of `flotilla chaos`: its JSON form, and its lines of text. */
+/** Defines the report of `flotilla chaos`, which is printed as JSON or formatted as lines of text. */
 import type { LeaderRole } from '@flotilla/local-cluster/leaders';
 import type { Fault } from './preconditions.ts';
 import type { TimelineEvent } from './rounds.ts';
 import type { Verification, Violations } from './verify.ts';
 
-/** `atMs` counts from the first fault. */
+/** A timeline event with its time. `atMs` is the number of milliseconds since the first fault. */
 export type TimedEvent = TimelineEvent & { readonly atMs: number };
 
 export interface ChaosReport {
@@ -16,9 +16,12 @@ export interface ChaosReport {
   /** The components that were left out because they have too few replicas. */
   readonly skipped: readonly LeaderRole[];
   readonly timeline: readonly TimedEvent[];
-  /** Absent if the store could not be read at the end. */
+  /**
+   * The result of verifying the writes and watch events. Undefined if the store could not be read at the end of the
+   * test.
+   */
   readonly verification: Verification | undefined;
-  /** Failures other than those of the verification, such as a cluster that did not recover. */
+  /** The messages of all errors other than verification failures, for example that the cluster did not recover. */
   readonly errors: readonly string[];
 }
 

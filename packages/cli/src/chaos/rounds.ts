@@ -1,4 +1,7 @@
-/** One round of `flotilla chaos`: a fault hits a leader, another takes over, and the cluster becomes whole again. */
+/**
+ * Runs one round of `flotilla chaos`: kills or pauses a leader, waits until another replica takes over, and waits until
+ * the cluster is fully healthy again.
+ */
 import { type Clock, OperatingError, errorMessageOf, sleep } from '@flotilla/base';
 import {
   type AdminClients,
@@ -17,12 +20,15 @@ import type { Pauses, Workload } from './workload.ts';
 
 /** The cluster under test. */
 export interface Subject {
-  /** Reads `running.json` again. @throws OperatingError `NOT_UP` if the cluster has stopped */
+  /**
+   * Returns the cluster's current processes and settings, by reading `running.json` again.
+   * @throws OperatingError `NOT_UP` if the cluster has stopped
+   */
   readonly running: () => RunningCluster;
   readonly admin: AdminClients;
   readonly elections: ElectionReader;
   readonly clock: Clock;
-  /** The time limit of each wait. */
+  /** The timeout for each wait of a round, such as the wait for a new leader, in milliseconds. */
   readonly limitMs: number;
 }
 
@@ -42,14 +48,20 @@ export interface RoundOptions extends Subject {
   readonly signal: AbortSignal;
 }
 
-/** The time limit of each wait, in addition to the TTL of the elections. */
+/** The base timeout for each wait of a round. `waitLimitMs` adds the cluster's leader election TTL to it. */
 const baseLimitMs = 180_000;
 
 export function waitLimitMs({ config = {} }: Pick<RunningCluster, 'config'>): number {
   return baseLimitMs + 1000 * ('electionTtlSeconds' in config ? Number(config.electionTtlSeconds) : 0);
 }
 
-/** @throws OperatingError `NO_RECOVERY`, `NOT_OUR_PROCESS`, `NOT_UP`; the signal's reason. A paused process is resumed in any case. */
+/**
+ * Kills or pauses the target's leader once, and waits for the failover and the recovery. A paused process is resumed
+ * even if the round fails. If the signal is aborted, rejects with the signal's reason.
+ * @throws OperatingError `NO_RECOVERY` if a wait times out
+ * @throws OperatingError `NOT_OUR_PROCESS` if the leader is not a running process of this cluster
+ * @throws OperatingError `NOT_UP` if the cluster has stopped
+ */
 export async function runRound(options: RoundOptions): Promise<void> {
   const { target, fault, workload, guard, onEvent, clock, signal } = options;
   const leader = await untilLeader(options, undefined);
@@ -77,7 +89,10 @@ export async function runRound(options: RoundOptions): Promise<void> {
   onEvent({ ...about, type: 'recovered', pausesMs: workload.takePauses() });
 }
 
-/** `running.json` may be out of date, so its pid counts only if that process is a child of the cluster's supervisor. */
+/**
+ * Finds the cluster's process with this name. The PID in `running.json` may be stale, so it is used only if that
+ * process is a child of the cluster's supervisor.
+ */
 function findProcess({ running }: Subject, name: string): KnownProcess {
   const { pid: supervisor, processes } = running();
   const pid = processes.find((one) => one.name === name)?.pid;
@@ -112,7 +127,10 @@ export function untilWhole(options: Subject & Pick<RoundOptions, 'signal'>): Pro
   return waitFor({ ...options, pollMs: 250 }, () => checkHealth(options, options.signal));
 }
 
-/** Returns what keeps the cluster from being whole. */
+/**
+ * Checks the cluster's health, and returns a description of each problem. The list is empty if the cluster is fully
+ * healthy.
+ */
 export async function checkHealth(subject: Subject, signal: AbortSignal): Promise<readonly string[]> {
   const { admin, elections } = subject;
   const objects = async (limited: AbortSignal) => ({
@@ -123,10 +141,16 @@ export async function checkHealth(subject: Subject, signal: AbortSignal): Promis
   const running = subject.running();
   const paused = running.processes.filter(({ pid }) => pid !== undefined && isPaused(pid)).map(({ name }) => name);
   const lacksNodes = view.apiAnswers && view.nodes.length === 0;
-  return [...findDegradations({ running, view, paused }), ...(lacksNodes ? ['it has no node for a pod'] : [])];
+  return [
+    ...findDegradations({ running, view, paused }),
+    ...(lacksNodes ? ['it has no node to schedule a pod on'] : []),
+  ];
 }
 
-/** Polls until `check` returns no obstacle. A failure of `check` is an obstacle too, as long as the cluster is up. */
+/**
+ * Polls until `check` returns an empty list of problems. An error from `check` is treated as one more problem and
+ * retried, as long as the cluster is up.
+ */
 async function waitFor(
   options: Subject & { readonly pollMs: number; readonly signal: AbortSignal },
   check: () => Promise<readonly string[]>,

@@ -1,6 +1,9 @@
-/** Compares the writes that were acknowledged with what the store holds, and with what a watch delivered. */
+/**
+ * Verifies a chaos run by comparing the acknowledged writes with the contents of the store and with the events that a
+ * watch delivered.
+ */
 
-/** The creation of one object, at a revision of the store. No two writes have the same name. */
+/** A write that created one object, with the store revision at which it was committed. Each write has a unique name. */
 export interface Write {
   readonly name: string;
   readonly revision: number;
@@ -8,22 +11,25 @@ export interface Write {
 
 export interface WriteHistory {
   readonly acknowledged: readonly Write[];
-  /** The writes that the store holds at the end. They may include writes whose answers were lost. */
+  /**
+   * The writes that are in the store at the end of the run. They may include unacknowledged writes whose responses were
+   * lost.
+   */
   readonly stored: readonly Write[];
   /** The watch's events, in the order of their arrival. */
   readonly events: readonly Write[];
 }
 
-/** Each list has the names of the writes that broke one guarantee. */
+/** The violations found by the verification. Each list holds the names of the writes that violated one guarantee. */
 export interface Violations {
-  /** Acknowledged, but not in the store at the acknowledged revision. */
+  /** Writes that were acknowledged but are not in the store at the acknowledged revision. */
   readonly lostWrites: readonly string[];
-  /** Acknowledged or stored, but never delivered. */
+  /** Writes that were acknowledged or stored, but for which the watch delivered no event. */
   readonly missingEvents: readonly string[];
   readonly duplicateEvents: readonly string[];
-  /** Delivered after an event with the same or a later revision. */
+  /** Writes whose watch event arrived after an event with the same or a later revision. */
   readonly reorderedEvents: readonly string[];
-  /** Delivered, but neither acknowledged nor stored at that revision. */
+  /** Writes for which the watch delivered an event, but that were neither acknowledged nor stored at that revision. */
   readonly phantomEvents: readonly string[];
 }
 

@@ -1,6 +1,7 @@
 /**
- * The load of `flotilla chaos`. Three probes each repeat one operation and time it: a write, the scheduling of a pod, and
- * a reconciliation. A watch follows the writes. No container is ever started.
+ * Generates the load during `flotilla chaos`. Three probes each repeat and time one operation: writing a ConfigMap,
+ * scheduling a pod, and having a controller reconcile a ReplicaSet. A watch records the events of the writes. No
+ * container is ever started.
  */
 import { type KubeObject, configMaps, pods, replicaSets } from '@flotilla/api';
 import { type ApiClient, parseResourceVersion } from '@flotilla/api-client';
@@ -12,21 +13,27 @@ import type { Write, WriteHistory } from './verify.ts';
 const probeNames = ['writes', 'scheduling', 'controllers'] as const;
 type ProbeName = (typeof probeNames)[number];
 
-/** For each probe, the longest time that one operation took, with its retries. Milliseconds. */
+/** For each probe, the longest time in milliseconds that one operation took, including its retries. */
 export type Pauses = Readonly<Record<ProbeName, number>>;
 
 export interface Workload {
-  /** Lists the probes that have not completed an operation which began after this monotonic time, with their last errors. */
+  /**
+   * Returns a message, with the last error, for each probe that has not yet completed an operation started after the
+   * monotonic time `atMs`.
+   */
   stalledSince(atMs: number): readonly string[];
-  /** Returns the pauses since the last call. */
+  /** Returns each probe's longest operation time since the previous call, and resets these times. */
   takePauses(): Pauses;
-  /** Stops the probes, reads the store, and lets the watch catch up with it. */
+  /**
+   * Stops the probes, reads the writes from the store, and waits until the watch has delivered them. Returns the
+   * history to verify.
+   */
   finish(signal: AbortSignal): Promise<WriteHistory>;
   close(): Promise<void>;
 }
 
 interface Probe {
-  /** When the last successful operation began. */
+  /** The monotonic time at which the probe's last successful operation began. */
   succeededMs: number;
   longestMs: number;
   lastError: string | undefined;
@@ -35,7 +42,10 @@ interface Probe {
 /** The time between two operations of a probe. */
 const intervalsMs: Pauses = { writes: 50, scheduling: 200, controllers: 200 };
 const pollMs = 25;
-/** Events that have not arrived this long after the last write count as missing. */
+/**
+ * How long to wait at the end of the run for the remaining watch events. Events that have not arrived by then are
+ * reported as missing.
+ */
 const watchCatchUpMs = 30_000;
 const writePrefix = 'write-';
 
@@ -46,7 +56,7 @@ export function startWorkload({ api, etcd }: AdminClients, clock: Clock): Worklo
   const newProbe = (): Probe => ({ succeededMs: -Infinity, longestMs: 0, lastError: undefined });
   const probes = { writes: newProbe(), scheduling: newProbe(), controllers: newProbe() };
   const operations: Readonly<Record<ProbeName, Operation>> = {
-    // A write is never cancelled: it could be stored without being acknowledged.
+    // The write gets no abort signal, because a canceled write could be stored without being acknowledged.
     async writes(number) {
       const object = {
         apiVersion: 'v1',
@@ -59,7 +69,8 @@ export function startWorkload({ api, etcd }: AdminClients, clock: Clock): Worklo
     controllers: (number, signal) => reconcileReplicaSet(api, `set-${number}`, { clock, signal }),
   };
   watching.run('watch', async (signal) => {
-    // The probes start after this list, so the watch must deliver each of their writes.
+    // The probes start after this list, and the watch starts at the list's resourceVersion, so the watch must deliver
+    // every write of the probes.
     const { resourceVersion } = await api.resource(configMaps).list({ namespace, signal });
     for (const name of probeNames) {
       probing.run(name, (stopped) =>
@@ -95,7 +106,8 @@ export function startWorkload({ api, etcd }: AdminClients, clock: Clock): Worklo
         if (signal.aborted || clock.monotonicMs() > deadlineMs) break;
         await sleep(clock, pollMs, signal);
       }
-      // A write that was cancelled on its way may be committed after the store was read.
+      // Drop events newer than the revision that was read, because a write that failed in flight may still be committed
+      // after the store was read.
       return { acknowledged, stored, events: events.filter((event) => event.revision <= revision) };
     },
     async close() {
@@ -105,7 +117,10 @@ export function startWorkload({ api, etcd }: AdminClients, clock: Clock): Worklo
   };
 }
 
-/** One attempt. It gets a new number each time, so that a retry never meets the object of an attempt whose answer was lost. */
+/**
+ * One attempt at a probe's operation. Each attempt gets a new number for its object's name, so that a retry never
+ * conflicts with an object from an attempt whose response was lost.
+ */
 type Operation = (number: number, signal: AbortSignal) => Promise<void>;
 
 interface Waiting {
@@ -140,7 +155,10 @@ function toWrite({ metadata }: KubeObject): Write {
   return { name: metadata.name ?? '', revision: parseResourceVersion(metadata.resourceVersion) };
 }
 
-/** Resumes a broken watch where it ended, and never relists: a relist would hide a missing event. */
+/**
+ * Watches the test's ConfigMaps and calls `onEvent` for each write. A broken watch is resumed from its last
+ * resourceVersion. It never relists, because a relist would hide a missing event.
+ */
 async function watchWrites(
   api: ApiClient,
   options: Waiting & { readonly resourceVersion: string; readonly onEvent: (write: Write) => void },
@@ -154,20 +172,24 @@ async function watchWrites(
         if (object.metadata.name?.startsWith(writePrefix) === true) onEvent(toWrite(object));
       }
     } catch (error) {
-      // If the watch can't be resumed, the verification reports its events as missing.
+      // Ignore the error and retry. If the watch can never be resumed, the verification reports the undelivered events
+      // as missing.
       if (!(error instanceof Error)) throw error;
     }
     await sleep(clock, pollMs, signal);
   }
 }
 
-/** Asks the store itself: an API server's cache could still have an object that the store has lost. */
+/**
+ * Reads the test's writes directly from the store, because an API server's cache could still have an object that the
+ * store has lost.
+ */
 async function readStoredWrites(
   etcd: AdminClients['etcd'],
   signal: AbortSignal,
 ): Promise<{ readonly stored: readonly Write[]; readonly revision: number }> {
   const directory = `${configMaps.resource.storagePrefix}${namespace}/`;
-  // The dot is the character after the dash.
+  // The range covers all keys with the prefix `write-`, because `.` follows `-` in ASCII.
   const range = { key: directory + writePrefix, rangeEnd: directory + writePrefix.replace('-', '.') };
   const { kvs, header } = await etcd.kv.range({ ...range, keysOnly: true }, { signal });
   const stored = kvs.map(({ key, modRevision }) => ({
@@ -177,7 +199,10 @@ async function readStoredWrites(
   return { stored, revision: header.revision };
 }
 
-/** A kubelet never starts this pod, because its volume does not exist. It meets the restricted Pod Security Standard. */
+/**
+ * The spec of the pods that test scheduling. A kubelet never starts such a pod, because the ConfigMap of its volume
+ * does not exist. The spec meets the restricted Pod Security Standard.
+ */
 const podSpec = {
   containers: [
     {
@@ -208,7 +233,10 @@ async function schedulePod(api: ApiClient, name: string, { clock, signal }: Wait
   await client.delete({ namespace, name }, { gracePeriodSeconds: 0 }, { signal });
 }
 
-/** Creates a ReplicaSet without replicas, and waits until its controller has written its status. */
+/**
+ * Creates a ReplicaSet with zero replicas, waits until the ReplicaSet controller has written its status, and deletes
+ * it.
+ */
 async function reconcileReplicaSet(api: ApiClient, name: string, { clock, signal }: Waiting): Promise<void> {
   const client = api.resource(replicaSets);
   const labels = { set: name };

@@ -1,4 +1,7 @@
-/** Chooses the cluster that a command works on: a named one, that of a config, or the only one that is up. */
+/**
+ * Chooses the cluster that a command works on: the cluster named by `--cluster` or `--config`, or else the only one
+ * that is running. Also chooses the kubeconfig for it.
+ */
 import { existsSync, readFileSync, statSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
 import { OperatingError } from '@flotilla/base';
@@ -25,7 +28,13 @@ export interface ClusterChoice {
   readonly cluster?: string | undefined;
 }
 
-/** @throws OperatingError `NOT_UP`, `AMBIGUOUS_CLUSTER`, `MACHINE_HIDDEN`, `PROJECT_CONFLICT` */
+/**
+ * Returns the running local cluster that the flags select, or the only running one if they select none.
+ * @throws OperatingError `NOT_UP` if the cluster is not running
+ * @throws OperatingError `AMBIGUOUS_CLUSTER` if several clusters are running and none is selected
+ * @throws OperatingError `MACHINE_HIDDEN` if this machine is a server or worker whose state the command cannot see
+ * @throws OperatingError `PROJECT_CONFLICT` if it is unclear which clusters belong to the project
+ */
 export function chooseRunning(choice: ClusterChoice): RunningCluster {
   const name = namedCluster(choice);
   const up = `${ownCommand} up${name === undefined ? '' : flagToStart(name, choice)}${stateFlag(choice.stateDir)}`;
@@ -54,7 +63,10 @@ export function chooseRunning(choice: ClusterChoice): RunningCluster {
   throw new OperatingError('AMBIGUOUS_CLUSTER', `several clusters are up (${names}): choose one with --cluster NAME`);
 }
 
-/** Further lines for an error: the flags that reach the user's other clusters, if this project has none, or none of that name. */
+/**
+ * Returns extra lines for an error message, with the flags that select the user's clusters in other projects. Returns
+ * an empty string if this project has a cluster (with that name, if `name` is given).
+ */
 export function otherProjectsHint(stateDir: string, name?: string): string {
   const isMeant = (state: StateDirectory): boolean => name === undefined || clusterName(state) === name;
   if (stateDir !== nearestStateBase || localClusters(stateDir).some(isMeant)) return '';
@@ -64,13 +76,19 @@ export function otherProjectsHint(stateDir: string, name?: string): string {
   return lines.length === 0 ? '' : `\nFor a cluster of another project, add:${lines.join('')}`;
 }
 
-/** The `--state-dir` that reaches a cluster from anywhere: its project's marker while the project exists. */
+/**
+ * Returns a `--state-dir` value that selects this cluster from any working directory: `PROJECT/.flotilla` if the
+ * cluster's project still exists, or else the parent of the cluster's state directory.
+ */
 export function stateDirFor(state: StateDirectory): string {
   const path = projectOfCluster(state)?.path;
   return path !== undefined && existsSync(path) ? join(path, projectMarker) : dirname(state.root);
 }
 
-/** Like `chooseRunning`, but also finds a cluster that is down, if it is named or the only one. */
+/**
+ * Returns the state directory of the selected local cluster. Unlike `chooseRunning`, it also finds a stopped cluster,
+ * if that cluster is named or is the only one.
+ */
 export function chooseLocalState(choice: ClusterChoice): StateDirectory {
   const name = namedCluster(choice);
   const [first, second] = localClusters(choice.stateDir).filter(
@@ -90,11 +108,14 @@ function flagToStart(name: string, { config, stateDir }: ClusterChoice): string 
   if (config === undefined && state && existsSync(state.lastStart)) return ` --name ${name}`;
   if ((config ?? resolveConfigFile(name)) === shippedConfig(name)) return ` --config ${name}`;
   if (config !== undefined) return ` --config ${pathWord(config)}`;
-  // Older versions did not record a cluster's config.
+  // The hint has a placeholder for the config file, because a cluster that an older version created has no record of
+  // its config.
   return state ? ' --config FILE' : ` --name ${name}`;
 }
 
-/** Returns the flags with which other commands find this cluster, each behind a space. */
+/**
+ * Returns the flags that a suggested command needs in order to select this cluster. Each flag is preceded by a space.
+ */
 export function flagsToChoose({ cluster, stateDir, env }: KubeconfigChoice & { readonly cluster: string }): string {
   const state = stateFlag(stateDir);
   const isHiddenByVariable = state === '' && (env['KUBECONFIG'] ?? '') !== '';
@@ -102,7 +123,10 @@ export function flagsToChoose({ cluster, stateDir, env }: KubeconfigChoice & { r
   return isHiddenByVariable || hasNeighbours ? `${state} --cluster ${cluster}` : state;
 }
 
-/** The clusters that are up on this machine: that of the named kubeconfig, the machine's own, and those in the state directory. */
+/**
+ * Returns the clusters that are running on this machine: the cluster of the named kubeconfig, the cluster that this
+ * machine is a server or worker of, and the clusters in the state directory.
+ */
 export function runningClusters(choice: KubeconfigChoice): readonly RunningCluster[] {
   const named = namedKubeconfig(choice);
   const states = [named === undefined ? undefined : stateOfKubeconfig(named), chooseMachine(choice)];
@@ -123,8 +147,9 @@ export interface KubeconfigChoice extends ClusterChoice {
 }
 
 /**
- * The state of this machine, if `init` or `join` has set it up: in `--state-dir`, or else in the default place, unless a
- * local cluster is named or up.
+ * Returns this machine's state directory if `flotilla init` or `join` has set the machine up. Looks in `--state-dir`,
+ * or else in the default location. Returns undefined if the flags name a local cluster, or if `--state-dir` is not
+ * given and a local cluster is running.
  */
 export function chooseMachine({ stateDir, cluster, config }: ClusterChoice): StateDirectory | undefined {
   if (cluster !== undefined || config !== undefined) return undefined;
@@ -134,8 +159,9 @@ export function chooseMachine({ stateDir, cluster, config }: ClusterChoice): Sta
 }
 
 /**
- * Keeps a command from falling back to a local cluster on a machine of `init` or `join` whose state it does not see.
- * @throws OperatingError `MACHINE_HIDDEN`, unless `--state-dir` is given or a local cluster is up
+ * Prevents a command from falling back to a local cluster on a machine that `flotilla init` or `join` has set up.
+ * @throws OperatingError `MACHINE_HIDDEN` if the command cannot see that machine's state, unless `--state-dir` is given
+ *   or a local cluster is running
  */
 export function refuseIfMachineIsHidden(choice: ClusterChoice): void {
   const { stateDir } = choice;
@@ -145,48 +171,73 @@ export function refuseIfMachineIsHidden(choice: ClusterChoice): void {
     process.getuid?.() === 0
       ? 'give the --state-dir with which it was set up'
       : 'only root can read its state, so run the command with sudo';
-  throw new OperatingError('MACHINE_HIDDEN', `this machine is in a cluster of \`init\` or \`join\`: ${remedy}`);
+  throw new OperatingError(
+    'MACHINE_HIDDEN',
+    `this machine was set up with \`flotilla init\` or \`flotilla join\`: ${remedy}`,
+  );
 }
 
-/** The kubeconfig that was named, that of the environment, that of the local cluster that is up, or this server's. */
+/**
+ * Returns the path of the kubeconfig to use: the file from `--kubeconfig` or `$KUBECONFIG`, or else the kubeconfig of
+ * this server or of the running local cluster.
+ */
 export function chooseKubeconfig(choice: KubeconfigChoice): string {
   return namedKubeconfig(choice) ?? machineKubeconfig(choice) ?? chooseRunning(choice).kubeconfig;
 }
 
-/** The name of this machine's node, if it is one of `init` or `join`. */
+/**
+ * Returns the name of this machine's node, or undefined if the machine was not set up with `flotilla init` or `join`.
+ */
 export function chooseNode(choice: ClusterChoice): string | undefined {
   const state = chooseMachine(choice);
   return state && readMachineRecord(state)?.nodeName;
 }
 
-/** The state beside a kubeconfig, or that of the local cluster whose merged context is its current one. It may not exist. */
+/**
+ * Returns the state directory of the cluster that a kubeconfig belongs to. That is the directory that contains the file
+ * or, for a merged kubeconfig, the state of the local cluster that the current context names. The returned directory
+ * may not exist.
+ */
 export function stateOfKubeconfig(kubeconfig: string): StateDirectory {
   const beside = stateDirectoryAt(dirname(resolve(kubeconfig)));
   if (existsSync(beside.storePki) || !existsSync(kubeconfig) || !statSync(kubeconfig).isFile()) return beside;
-  // Every command loads this module, and few need a YAML parser.
+  // Use a regular expression instead of a YAML parser, because every command loads this module and few commands need
+  // the parser.
   const context = /^\s*"?current-context"?: *["']?([^\s"']+)/m.exec(readFileSync(kubeconfig, 'utf8'))?.[1];
   return listedClusters().find((state) => kubeconfigContextName(state) === context) ?? beside;
 }
 
-/** The KubeSchedulerConfiguration of the local cluster that a kubeconfig belongs to, if it has one. */
+/**
+ * Returns the KubeSchedulerConfiguration of the local cluster that a kubeconfig belongs to, or undefined if there is
+ * none.
+ */
 export function findLocalSchedulerConfig(kubeconfig: string): string | undefined {
   return readRunning(stateOfKubeconfig(kubeconfig).running)?.schedulerConfig;
 }
 
-/** The running local cluster that the named kubeconfig belongs to. */
+/**
+ * Returns the running local cluster that the kubeconfig from `--kubeconfig` or `$KUBECONFIG` belongs to, if there is
+ * one.
+ */
 export function localClusterOfKubeconfig(choice: KubeconfigChoice): RunningCluster | undefined {
   const named = namedKubeconfig(choice);
   const state = named === undefined ? undefined : stateOfKubeconfig(named);
   return state && !existsSync(state.machine) ? readRunning(state.running) : undefined;
 }
 
-/** That of `--kubeconfig`, or of `$KUBECONFIG` unless a flag names a cluster. */
+/**
+ * Returns the kubeconfig path from `--kubeconfig`, or else from `$KUBECONFIG`. The variable is ignored if `--cluster`,
+ * `--config` or `--state-dir` selects a cluster.
+ */
 export function namedKubeconfig(choice: KubeconfigChoice): string | undefined {
   const named = choice.cluster !== undefined || choice.config !== undefined || choice.stateDir !== nearestStateBase;
   return choice.kubeconfig ?? (named ? undefined : kubeconfigOfEnvironment(choice.env));
 }
 
-/** As in kubectl, the first file of `$KUBECONFIG` that sets a current context decides. That file must define the context too. */
+/**
+ * Returns the file of `$KUBECONFIG` to use. As in kubectl, the first file that sets a current context takes precedence.
+ * The files are not merged, so that file must also define the context.
+ */
 export function kubeconfigOfEnvironment(env: KubeconfigChoice['env']): string | undefined {
   const files = (env['KUBECONFIG'] ?? '').split(':').filter((file) => file !== '');
   const setsContext = (file: string): boolean =>
@@ -195,7 +246,10 @@ export function kubeconfigOfEnvironment(env: KubeconfigChoice['env']): string | 
   return (files.length > 1 ? files.find(setsContext) : undefined) ?? files[0];
 }
 
-/** The named kubeconfig, unless a local cluster is up or it belongs to one that is down. */
+/**
+ * Returns the kubeconfig from `--kubeconfig` or `$KUBECONFIG` if it refers to a remote cluster. Returns undefined if a
+ * local cluster is running, or if the file belongs to a stopped local cluster.
+ */
 export function remoteKubeconfig(choice: KubeconfigChoice): string | undefined {
   const named = namedKubeconfig(choice);
   if (named === undefined || allRunning(choice.stateDir).length > 0) return undefined;

@@ -1,4 +1,4 @@
-/** The flags that choose a cluster, and the credential for it. */
+/** Defines the flags, shared by many commands, that select a cluster and its kubeconfig. */
 import { type Command, Option } from 'commander';
 import { OperatingError } from '@flotilla/base';
 import { contextNamespace } from '@flotilla/base/kubeconfig';
@@ -14,28 +14,32 @@ export interface KubeFlags extends ClusterChoice {
 export function withState(command: Command): Command {
   const option = new Option(
     '--state-dir <directory>',
-    "directory that holds the clusters' state; PROJECT/.flotilla stands for that project's clusters",
+    "directory that holds the clusters' state; give PROJECT/.flotilla to use that project's clusters",
   );
-  return command.addOption(option.default(nearestStateBase, "the nearest project's, below $XDG_STATE_HOME/flotilla"));
+  return command.addOption(
+    option.default(nearestStateBase, "the nearest project's directory in $XDG_STATE_HOME/flotilla"),
+  );
 }
 
 export function withChoice(command: Command): Command {
   return withState(command)
-    .option('--config <file>', 'select the cluster by its config', resolveConfigFile)
+    .option('--config <file>', 'select the cluster by its config file', resolveConfigFile)
     .option('--cluster <name>', 'select the cluster by name (default: the running cluster)');
 }
 
-/** For the commands that go with `up --name`. */
+/**
+ * Adds the flags that select a cluster, plus `--name` as an alias of `--cluster`, which matches `flotilla up --name`.
+ */
 export function withNamedChoice(command: Command): Command {
   const alias = new Option('--name <name>', 'the same as --cluster');
   alias.attributeName = () => 'cluster';
   return withChoice(command).addOption(alias);
 }
 
-/** For the commands that also take the cluster's name as their argument. */
+/** Adds the flags that select a cluster, plus an optional argument for the cluster's name. */
 export function withNameArgument(command: Command): Command {
   return withNamedChoice(command)
-    .argument('[name]', 'the same as --cluster')
+    .argument('[name]', 'name of the cluster; the same as --cluster')
     .hook('preAction', () => {
       const [name] = command.args;
       const { cluster = name } = command.opts<ClusterChoice>();
@@ -47,8 +51,10 @@ export function withNameArgument(command: Command): Command {
 
 export function withKube(command: Command): Command {
   return withChoice(command)
-    .option('--kubeconfig <file>', 'kubeconfig file (default: $KUBECONFIG, or that of the running cluster)')
-    .addOption(new Option('-n, --namespace <name>', 'namespace').default('default', "that of the kubeconfig's context"))
+    .option('--kubeconfig <file>', "kubeconfig file (default: $KUBECONFIG, or the running cluster's kubeconfig)")
+    .addOption(
+      new Option('-n, --namespace <name>', 'namespace').default('default', "the namespace of the kubeconfig's context"),
+    )
     .hook('preAction', useContextNamespace);
 }
 
@@ -59,7 +65,7 @@ async function useContextNamespace(command: Command): Promise<void> {
     const namespace = await contextNamespace(chooseKubeconfig({ ...flags, env: process.env }));
     command.setOptionValue('namespace', namespace ?? 'default');
   } catch (error) {
-    // The command reports that itself, if it needs a cluster.
+    // Ignore the failure to find a kubeconfig here. If the command needs a cluster, it reports the same error later.
     if (!(error instanceof OperatingError)) throw error;
   }
 }

@@ -1,17 +1,21 @@
-/** Words of the commands that we suggest, written so that a shell reads them as they are meant. */
+/**
+ * Formats the parts of commands that messages suggest to the user, with quoting so that they can be pasted into a
+ * shell.
+ */
 import { basename, delimiter, dirname, isAbsolute, relative, resolve } from 'node:path';
 import { shellQuote } from '@flotilla/cluster';
 import { nearestStateBase, shellDirectory } from './project.ts';
 
 /**
- * The command in a hint, as it works in another terminal. It is never run through npx, which would fetch whatever
- * package has our name in the registry.
+ * The name or path of this executable as it appears in suggested commands, in a form that also works in another
+ * terminal. It never uses npx, which would download whichever package has our name in the npm registry.
  */
 export const ownCommand = commandWord(process.argv[1] ?? 'flotilla');
 
 function commandWord(script: string): string {
   const directory = dirname(script);
-  // npm and the README put `node_modules/.bin` on the PATH of one shell only.
+  // A `node_modules/.bin` directory does not count as being on the PATH, because npm and the README's instructions add
+  // it for one shell only.
   const isOnPath = basename(directory) !== '.bin' && (process.env['PATH'] ?? '').split(delimiter).includes(directory);
   return isOnPath ? basename(script) : pathWord(script, './');
 }
@@ -20,7 +24,10 @@ export function shellWord(text: string): string {
   return /^[\w./-][\w./,:=@-]*$/.test(text) ? text : shellQuote(text);
 }
 
-/** A path below the working directory is written relative to it, behind `prefix`. Any other path is absolute. */
+/**
+ * Formats a path as a shell argument. A path inside the working directory is made relative and preceded by `prefix`.
+ * Any other path is made absolute.
+ */
 export function pathWord(path: string, prefix = ''): string {
   const fromHere = relative(shellDirectory, path) || '.';
   return fromHere.startsWith('..') || isAbsolute(fromHere) ? shellWord(resolve(path)) : prefix + shellWord(fromHere);

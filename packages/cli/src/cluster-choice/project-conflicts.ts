@@ -1,11 +1,17 @@
-/** The errors with which commands stop when it is unclear which clusters are a project's. Each offers the ways to go on. */
+/**
+ * Builds the errors that a command reports when it is unclear which clusters belong to a project. Each error lists the
+ * commands that resolve the conflict.
+ */
 import { OperatingError } from '@flotilla/base';
 import { type StateDirectory, projectsDirectory } from '@flotilla/cluster';
 import { type ProjectConflict, findProjectClusters, isConflict, pointerFile } from '@flotilla/local-cluster';
 import { ownCommand, pathWord, stateFlag } from './hints.ts';
 import { projectPath } from './project.ts';
 
-/** For a command that has not found its cluster. @throws OperatingError `PROJECT_CONFLICT` */
+/**
+ * Checks whether a project conflict is the reason why a command found no cluster.
+ * @throws OperatingError `PROJECT_CONFLICT` if the project has no clusters and it is unclear which ones belong to it
+ */
 export function refuseConflict(stateDir: string): void {
   const path = projectPath(stateDir);
   if (path === undefined) return;
@@ -33,7 +39,7 @@ export function conflictError(
       })
     : offer(`this directory had clusters when it was ${other}, but no longer points to them.`, {
         stateDir,
-        adoption: 'goes on with those clusters and their volumes',
+        adoption: 'keeps using those clusters and their volumes',
       });
 }
 
@@ -50,5 +56,5 @@ function offer(problem: string, { stateDir, adoption }: { readonly stateDir: str
     ...(adoption === undefined ? [] : [`${up} --adopt    # ${adoption}`]),
     `${up} --new      # starts an empty cluster, and deletes nothing`,
   ];
-  return new OperatingError('PROJECT_CONFLICT', [`${problem} To go on:`, ...ways].join('\n    '));
+  return new OperatingError('PROJECT_CONFLICT', [`${problem} To continue, run:`, ...ways].join('\n    '));
 }

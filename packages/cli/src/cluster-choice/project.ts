@@ -1,6 +1,7 @@
 /**
- * The directory in which the command was typed, and the clusters that a `--state-dir` stands for. That is either a plain
- * directory with a cluster in each subdirectory, or `PROJECT/.flotilla`, which stands for the clusters of that project.
+ * Determines the directory in which the user ran the command, and the clusters that a `--state-dir` refers to. A
+ * `--state-dir` is either a plain directory with one cluster in each subdirectory, or `PROJECT/.flotilla`, which refers
+ * to the clusters of that project.
  */
 import { existsSync, lstatSync, readdirSync, realpathSync } from 'node:fs';
 import { basename, dirname, join, resolve } from 'node:path';
@@ -10,23 +11,34 @@ import { findProjectClusters, hasState } from '@flotilla/local-cluster';
 
 const firstDirectory = workingDirectory();
 
-/** The working directory of the user's shell, which `up` leaves. It is `/` if that was removed. */
+/**
+ * The working directory in which the command was started. It is saved because `flotilla up` changes directory. It is
+ * `/` if the directory has been removed.
+ */
 export const shellDirectory = firstDirectory ?? '/';
 export const isShellDirectoryRemoved = firstDirectory === undefined;
 
-/** The default of `--state-dir`: the project here, or else the user's nearest one above if it has a cluster, as git finds `.git`. */
+/**
+ * The default value of `--state-dir`. It refers to the project in the working directory, or else to the user's nearest
+ * project in a parent directory if that project has a cluster, similar to how git finds `.git`.
+ */
 export const nearestStateBase = findNearestProject();
 
 function workingDirectory(): string | undefined {
   try {
     return process.cwd();
   } catch {
-    // It has been removed, which is no obstacle to the commands of a host.
+    // The working directory has been removed. This is not an error, because the commands for servers and workers do not
+    // need it.
     return undefined;
   }
 }
 
-/** The search ends with the project, so that a `destroy --yes` in one that has no cluster does not hit that of `~`. */
+/**
+ * Searches upward from the working directory for a project with clusters, and returns the path of its `.flotilla`
+ * marker. The search stops at the current project's root, so that `destroy --yes` in a project without a cluster does
+ * not destroy the cluster of the home directory.
+ */
 function findNearestProject(): string {
   for (let directory = shellDirectory; ; directory = dirname(directory)) {
     const marker = join(directory, projectMarker);
@@ -37,7 +49,11 @@ function findNearestProject(): string {
   }
 }
 
-/** A record counts even without the marker, which `git clean` removes. Another user's marker, as in /tmp, does not count. */
+/**
+ * Returns true if the directory is a project that has clusters. The project's record in the user's state directory is
+ * enough, even if `git clean` has removed the `.flotilla` marker. A marker that another user owns, for example in /tmp,
+ * is ignored.
+ */
 function knowsClusters(directory: string): boolean {
   try {
     const { match, clusters, unconfirmed } = findProjectClusters(directory);
@@ -45,7 +61,8 @@ function knowsClusters(directory: string): boolean {
     const pointsToClusters = unconfirmed.length + clusters.length > 0 || !['new', 'own'].includes(match.type);
     return pointsToClusters && isOwnDirectory(join(directory, projectMarker));
   } catch {
-    // Every command gets here, even `--help`. One that needs a cluster reads the records again, and reports the error.
+    // Do not throw, because every command runs this code, even `--help`. A command that needs a cluster reads the
+    // project records again and reports the error then.
     return true;
   }
 }
@@ -54,20 +71,26 @@ function isOwnDirectory(path: string): boolean {
   return existsSync(path) && lstatSync(path).uid === process.getuid?.();
 }
 
-/** The project that a `--state-dir` stands for, without symlinks. Undefined for a plain directory. */
+/**
+ * Returns the real path of the project that a `--state-dir` of the form `PROJECT/.flotilla` refers to. Returns
+ * undefined for any other directory.
+ */
 export function projectPath(stateDir: string): string | undefined {
   if (basename(stateDir) !== projectMarker) return undefined;
   const path = dirname(resolve(shellDirectory, stateDir));
   return existsSync(path) ? realpathSync(path) : path;
 }
 
-/** Names a `--state-dir` in a message. */
+/** Returns the wording for a `--state-dir` in a message: "the project PATH", or the directory itself. */
 export function describePlace(stateDir: string): string {
   const project = projectPath(stateDir);
   return project === undefined ? stateDir : `the project ${project}`;
 }
 
-/** All directories that may be a cluster's state, or a machine's. @throws OperatingError `STATE_UNUSABLE`, `STATE_BROKEN` */
+/**
+ * Returns all directories under a `--state-dir` that may hold the state of a cluster or a machine.
+ * @throws OperatingError `STATE_UNUSABLE` or `STATE_BROKEN` if the state cannot be read
+ */
 export function statesIn(stateDir: string): readonly StateDirectory[] {
   const project = projectPath(stateDir);
   if (project !== undefined) return findProjectClusters(project).clusters;
@@ -78,7 +101,7 @@ export function statesIn(stateDir: string): readonly StateDirectory[] {
   }
 }
 
-/** The local clusters that have state, up or down. */
+/** Returns the state directories of all local clusters, whether running or stopped. */
 export function localClusters(stateDir: string): readonly StateDirectory[] {
   return statesIn(stateDir).filter(isLocalCluster);
 }

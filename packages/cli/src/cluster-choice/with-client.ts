@@ -1,4 +1,7 @@
-/** An API client for the duration of one command. */
+/**
+ * Provides `withClient`, which opens an API client from a kubeconfig, runs a command with it, and then closes the
+ * client.
+ */
 import { type ApiClient, type KubeconfigOptions, createApiClient, loadKubeconfig } from '@flotilla/api-client';
 
 export async function withClient<T>(

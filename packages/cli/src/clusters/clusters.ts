@@ -1,4 +1,6 @@
-/** The commands of `flotilla clusters`. */
+/**
+ * Implements the subcommands of `flotilla clusters`, which join child clusters to a parent cluster and deploy to them.
+ */
 import { hostname } from 'node:os';
 import { type ApiClient, type KubeconfigOptions, isForbidden, loadKubeconfig, setAddons } from '@flotilla/api-client';
 import {
@@ -40,7 +42,10 @@ export async function withSession(
   await withClient(context.kubeconfig, (client) => use({ ...context, access, client }));
 }
 
-/** Runs a step that polls the add-on. It gets no time limit of its own, because it ends when there is no progress. */
+/**
+ * Runs a step that polls the multicluster add-on. The step gets an infinite timeout, because `waitForControllers`
+ * aborts it when the cluster makes no progress.
+ */
 function waitForAddon(
   { client, signal, waits }: Session,
   missing: string,
@@ -67,19 +72,20 @@ export async function invite(session: Session, { ttl, server }: InviteFlags): Pr
   if (!access.tls || !(await isFlotilla(session)))
     throw new OperatingError(
       'NOT_JOINABLE',
-      'a parent must be a cluster of `flotilla init` or `flotilla up`; a child may be any Kubernetes',
+      'a parent must be a cluster created by `flotilla init` or `flotilla up`; a child may be any Kubernetes cluster',
     );
   await waitForAddon(session, 'the multicluster add-on has not started', (...limits) =>
     addon.enableParent(client, ...limits),
   );
   const { hostname: host, port } = new URL(access.server);
   const own = `${host}:${port || 443}`;
-  // If the kubeconfig leads through a load balancer or NAT, the children need that way too.
+  // If the kubeconfig's address is not one of the API servers' own addresses, it goes through a load balancer or NAT,
+  // and the child clusters must use that address too.
   const all = await apiServers(client);
   const servers = server ?? (all?.includes(own) ? all : [own]);
   say(`flotilla clusters join ${await addon.createInvitation(client, { servers, authority: access.tls.ca, ttlMs })}`);
   process.stderr.write(
-    `\nRun this in each child within ${ttl}, adding --name NAME. Keep it secret: whoever joins receives deployments.\n`,
+    `\nRun this in each child within ${ttl}, adding --name NAME. Keep it secret: any cluster that joins with it receives deployments.\n`,
   );
   if (!server && isLoopbackAddress(host))
     process.stderr.write(
@@ -99,13 +105,14 @@ export async function list({ client, say }: Session): Promise<void> {
     return [name, state, k8sVersion, nodeCount, cpu, memory, namespace, own.map((pair) => pair.join('=')).join()];
   });
   if (rows.length === 0)
-    return say(`No children. \`${ownCommand} clusters invite\` prints the command with which one joins.`);
+    return say(`No children. \`${ownCommand} clusters invite\` prints the command that joins a child cluster.`);
   say(textTable([['NAME', 'STATUS', 'VERSION', 'NODES', 'CPU', 'MEMORY', 'NAMESPACE', 'LABELS'], ...rows]));
 }
 
 export async function printKubeconfig({ client, access, say }: Session, name: string): Promise<void> {
   await addon.findChild(client, name).catch((error: unknown) => {
-    // A visitor of one child need not see the list of all.
+    // Ignore a Forbidden error, because a user who may access one child cluster is not necessarily allowed to list all
+    // children.
     if (!isForbidden(error)) throw error;
   });
   const server = `${new URL(access.server).origin}${addon.socketPath(encodeURIComponent(name))}/proxy/direct`;
@@ -128,7 +135,7 @@ export async function remove(session: Session, name: string): Promise<void> {
   await waitForAddon(session, "the child's credential is not revoked", (...limits) =>
     addon.removeChild(client, name, ...limits),
   );
-  say(`cluster ${name} is removed, and its credential is revoked. It keeps running what it has.`);
+  say(`cluster ${name} is removed, and its credential is revoked. Its workloads keep running.`);
 }
 
 export interface JoinFlags {
@@ -151,7 +158,8 @@ export async function join(session: Session, invitation: string, flags: JoinFlag
     );
   addon.parseInvitation(invitation);
   const runsAgent = await isFlotilla(session);
-  // First, so that no interruption leaves a member without an agent.
+  // Enable the agent add-on before joining, so that an interruption cannot leave a joined child cluster without an
+  // agent.
   if (runsAgent) await setAddons(client, [addon.agentAddon], 'enabled');
   const membership = await addon.joinParent(client, { invitation, name, labels, id, namespace, adminRole });
   if (runsAgent)
@@ -159,7 +167,7 @@ export async function join(session: Session, invitation: string, flags: JoinFlag
       addon.untilConnected(membership, ...limits),
     );
   say(
-    `This cluster has joined as ${name}. The parent's administrators visit it with ${adminRole ? `the role ${adminRole}` : 'no role'}.`,
+    `This cluster has joined as ${name}. The parent's administrators access it with ${adminRole ? `the role ${adminRole}` : 'no role'}.`,
   );
   if (!runsAgent)
     say(`Now keep its agent running:\n\n${ownCommand} clusters agent --kubeconfig ${pathWord(kubeconfig)}`);
@@ -202,7 +210,7 @@ export async function leave(session: Session, { removeWork, force }: LeaveFlags)
     await addon.deregister(membership).catch((cause: unknown) => {
       throw new OperatingError(
         errorCodeOf(cause) ?? 'PARENT_UNREACHABLE',
-        `${errorMessageOf(cause)}\n--force leaves without telling the parent`,
+        `${errorMessageOf(cause)}\n--force leaves without notifying the parent`,
         { cause },
       );
     });

@@ -1,4 +1,4 @@
-/** The flags of `flotilla clusters`. */
+/** Defines the `flotilla clusters` command, with its subcommands and flags. */
 import type { Command } from 'commander';
 import { chooseKubeconfig } from '../cluster-choice/choose-cluster.ts';
 import type { InviteFlags, JoinFlags, LeaveFlags, Session } from './clusters.ts';
@@ -30,36 +30,38 @@ export function addClustersCommands(program: Command, { screen, env, signal, wai
   const gather = (value: string, before: readonly string[] = []): readonly string[] => [...before, value];
   const clusters = program
     .command('clusters')
-    .description('join other clusters to this one, visit them and deploy to them')
+    .description('join child clusters to a parent cluster, access them through the parent, and deploy to them')
     .addHelpText('after', example);
   const command = (usage: string, description: string): Command =>
     withChoice(clusters.command(usage).description(description)).option(
       '--kubeconfig <file>',
-      'kubeconfig file (default: $KUBECONFIG, or that of the running cluster)',
+      "kubeconfig file (default: $KUBECONFIG, or the running cluster's kubeconfig)",
     );
 
   clusters.commandsGroup('In the parent:');
-  command('invite', 'enable the multicluster add-on, and print the command with which children join')
+  command('invite', 'enable the multicluster add-on, and print the command that joins a child cluster to this one')
     .option('--ttl <duration>', 'time until the invitation expires', '1h')
     .option(
       '--server <host:port>',
-      'address at which children reach the API; may be repeated (default: all API servers)',
+      "address at which child clusters reach this cluster's API; may be repeated (default: all API servers)",
       gather,
     )
     .action((flags: KubeFlags & InviteFlags) => run(flags, ({ invite }, session) => invite(session, flags)));
-  command('list', 'list the children').action((flags: KubeFlags) => run(flags, ({ list }, session) => list(session)));
+  command('list', 'list the child clusters').action((flags: KubeFlags) =>
+    run(flags, ({ list }, session) => list(session)),
+  );
   command(
     'kubeconfig <name>',
-    'print a kubeconfig that reaches a child through the parent, with your credential',
+    'print a kubeconfig that accesses a child cluster through the parent, using your credentials',
   ).action((name: string, flags: KubeFlags) =>
     run(flags, ({ printKubeconfig }, session) => printKubeconfig(session, name)),
   );
   const manifestVerbs = [
     [
       'apply',
-      'store objects as templates for the children; Subscriptions, overrides and charts are applied as they are',
+      'store objects as templates for the child clusters; Subscriptions, overrides and charts are applied unchanged',
     ],
-    ['delete', 'delete what `apply` has stored'],
+    ['delete', 'delete objects that `clusters apply` has stored'],
   ] as const;
   for (const [verb, description] of manifestVerbs) {
     command(verb, description)
@@ -68,17 +70,17 @@ export function addClustersCommands(program: Command, { screen, env, signal, wai
         'manifest file or directory; - for standard input; may be repeated',
         gather,
       )
-      .option('-n, --namespace <name>', 'namespace of the objects that name none', 'default')
+      .option('-n, --namespace <name>', 'namespace for objects that do not specify one', 'default')
       .action((flags: KubeFlags & { filename: readonly string[] }) =>
         run(flags, ({ applyOrDeleteManifests }, session) => applyOrDeleteManifests(session, verb, flags)),
       );
   }
-  command('remove <name>', 'remove a child and revoke its credential; it keeps running what it has').action(
+  command('remove <name>', 'remove a child cluster and revoke its credential; its workloads keep running').action(
     (name: string, flags: KubeFlags) => run(flags, ({ remove }, session) => remove(session, name)),
   );
 
   clusters.commandsGroup('In a child:');
-  command('join <invitation>', 'join a parent, which can then deploy anything to this cluster')
+  command('join <invitation>', 'join a parent cluster, which can then deploy anything to this cluster')
     .requiredOption(
       '--name <name>',
       "this cluster's name in the parent: up to 30 lowercase letters, digits and hyphens",
@@ -86,19 +88,22 @@ export function addClustersCommands(program: Command, { screen, env, signal, wai
     .option('--label <key=value>', 'label by which Subscriptions select this cluster; may be repeated', gather)
     .option(
       '--admin-role <name>',
-      "ClusterRole of the parent's administrators when they visit, or `none`",
+      "ClusterRole that the parent's administrators get in this cluster, or `none`",
       'cluster-admin',
     )
-    .option('--id <uuid>', 'cluster ID, for manifests that name one (default: random)')
-    .option('--parent-namespace <name>', "this cluster's namespace in the parent, for manifests that name one")
+    .option('--id <uuid>', "this cluster's ID, for manifests that refer to a fixed ID (default: random)")
+    .option(
+      '--parent-namespace <name>',
+      "this cluster's namespace in the parent, for manifests that refer to a fixed one",
+    )
     .action((invitation: string, flags: KubeFlags & JoinFlags) =>
       run(flags, ({ join }, session) => join(session, invitation, flags)),
     );
   command('agent', 'run the agent of a child that is not a Flotilla cluster, until Ctrl-C').action((flags: KubeFlags) =>
     run(flags, ({ agent }, session) => agent(session)),
   );
-  command('leave', 'leave the parent; what it has deployed keeps running')
-    .option('--remove-work', 'also delete all that the parent has deployed')
-    .option('--force', "leave without telling the parent, if it can't be reached")
+  command('leave', 'leave the parent cluster; the workloads that it deployed keep running')
+    .option('--remove-work', 'also delete everything that the parent has deployed')
+    .option('--force', "leave without notifying the parent; use this if the parent can't be reached")
     .action((flags: KubeFlags & LeaveFlags) => run(flags, ({ leave }, session) => leave(session, flags)));
 }

@@ -1,9 +1,15 @@
-/** Shell completion. The scripts ask `flotilla __complete`, which reads the program's own declarations, so they never go stale. */
+/**
+ * Implements shell completion. The completion scripts call `flotilla __complete`, which reads the program's own command
+ * definitions, so an installed script never goes stale.
+ */
 import { Argument, type Command, type Option } from 'commander';
 import type { ProgramContext } from '../terminal/context.ts';
 import { clusterName, localClusters, nearestStateBase } from '../cluster-choice/project.ts';
 
-/** Each passes the words up to the cursor, and gets lines of `WORD<tab>DESCRIPTION`. Without any, it completes file names. */
+/**
+ * The completion script for each shell. A script passes the words up to the cursor to `flotilla __complete`, which
+ * prints one `WORD<tab>DESCRIPTION` line per candidate. If there are no candidates, the script completes file names.
+ */
 const scripts = {
   bash: `_flotilla() {
   local IFS=$'\\n'
@@ -51,15 +57,16 @@ export function addCompletionCommands(program: Command, { screen }: ProgramConte
 
 interface Position {
   readonly command: Command;
-  /** The number of arguments that the command has got. */
+  /** The number of positional arguments that have been typed for `command` so far. */
   readonly argumentCount: number;
-  /** The flag whose value comes next. */
+  /** The flag whose value is the next word, if the last word was a flag that takes a value. */
   readonly option?: Option | undefined;
 }
 
 function positionAfter(program: Command, words: readonly string[]): Position {
   let position: Position = { command: program, argumentCount: 0 };
-  // bash splits `--output=json` into three words.
+  // Drop `=`, because bash splits `--output=json` into three words. Drop `help`, so that `help COMMAND` completes like
+  // `COMMAND`.
   for (const word of words.filter((one) => one !== '=' && one !== 'help')) {
     const { command, argumentCount, option } = position;
     const subcommand = command.commands.find((one) => [one.name(), ...one.aliases()].includes(word));
@@ -70,7 +77,10 @@ function positionAfter(program: Command, words: readonly string[]): Position {
   return position;
 }
 
-/** `--cluster` names a local cluster. So do `--name` and the first argument, where a command has both flags. */
+/**
+ * Returns true if the word being completed is the name of a local cluster. That applies to the value of `--cluster`
+ * and, in commands that have both `--cluster` and `--name`, also to the value of `--name` and to the first argument.
+ */
 function wantsCluster({ command, argumentCount, option }: Position): boolean {
   if (!optionWithValue(command, '--cluster')) return false;
   if (option) return option.long === '--cluster' || option.long === '--name';

@@ -1,4 +1,4 @@
-/** The flags and the building blocks that the subcommands of `flotilla compose` share. */
+/** Contains the flags and helper functions that the subcommands of `flotilla compose` share. */
 import { type Command, CommanderError, InvalidArgumentError, Option } from 'commander';
 import type { Invocation, ProjectFlags } from './load.ts';
 import type { RegistryImages } from './registry.ts';
@@ -17,23 +17,29 @@ import { writeReport } from '../terminal/screen.ts';
 
 export type ClusterFlags = ClusterChoice & { readonly kubeconfig?: string };
 
-/** `run` may return an exit code. */
+/**
+ * Opens a session with the cluster and calls `run` in it. If `run` returns a nonzero number, the command exits with
+ * that code.
+ */
 type InSession = (
   services: readonly string[],
   flags: ClusterFlags,
   run: (session: Session) => Promise<number | void>,
 ) => Promise<void>;
 
-/** The building blocks of the subcommands' actions. */
+/** The helper functions with which the compose subcommands implement their actions. */
 export interface Actions {
   readonly invocation: (services: readonly string[]) => Invocation;
   readonly images: (flags: ImageFlags) => RegistryImages;
   /** Runs a command that needs the compose file. */
   readonly inSession: InSession;
-  /** Runs a command for which `-p NAME` is enough. */
+  /** Runs a command that also works without a compose file, given the project's name (`-p NAME`). */
   readonly inSessionByName: InSession;
   readonly kubeconfig: (flags: ClusterFlags) => string;
-  /** Whether the flags and the environment lead to a cluster whose nodes are not those of `flotilla up`. */
+  /**
+   * Returns true if the flags and the environment select a multi-machine or remote cluster, rather than a local cluster
+   * of `flotilla up`.
+   */
   readonly hasOwnMachines: (flags: ClusterFlags) => boolean;
 }
 
@@ -50,21 +56,24 @@ export function parsePositiveInteger(value: string): number {
 export const withCluster = (command: Command): Command =>
   withChoice(command).option(
     '--kubeconfig <file>',
-    'kubeconfig file (default: $KUBECONFIG, or that of the running cluster)',
+    "kubeconfig file (default: $KUBECONFIG, or the running cluster's kubeconfig)",
   );
 
 export const withImageStore = (command: Command): Command =>
   command
-    .option('--image-dir <directory>', "image store directory (default: the kubelet's)")
+    .option('--image-dir <directory>', "image store directory (default: the kubelet's image store)")
     .option(
       '--registries <file>',
-      "mirrors, certificates and credentials, as in k3s's registries.yaml (default: the cluster's)",
+      "file with registry mirrors, certificates and credentials, in the format of k3s's registries.yaml (default: the cluster's file)",
     );
 
 export const pullOption = (): Option =>
   new Option('--pull <policy>', 'when to pull images').choices(['always', 'missing', 'never']);
 
-/** Pulls print no progress anyway. */
+/**
+ * Returns the hidden `--quiet-pull` flag, which is accepted for compatibility with Docker Compose. It has no effect,
+ * because pulls print no progress.
+ */
 export const quietPullOption = (): Option => new Option('--quiet-pull').hideHelp();
 
 export function createComposeActions(

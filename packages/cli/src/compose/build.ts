@@ -1,4 +1,4 @@
-/** `flotilla compose build`, and the builds of `up` and `watch`. */
+/** Implements `flotilla compose build`, and the image builds that `up` and `watch` run. */
 import { resolve } from 'node:path';
 import { OperatingError } from '@flotilla/base';
 import {
@@ -15,14 +15,14 @@ import { type Invocation, loadInvokedProject } from './load.ts';
 
 /** The image store of the chosen cluster. */
 export interface Images {
-  /** Undefined if there is no such image. */
+  /** Returns the ID of the named image, or undefined if the store does not have it. */
   readonly idOf: (image: string) => Promise<string | undefined>;
   readonly build: (request: BuildRequest, report: (line: string) => void) => Promise<unknown>;
 }
 
 export interface BuildFlags {
   readonly buildArg?: readonly string[];
-  /** False for `--no-cache`. */
+  /** Whether to use the build cache. `--no-cache` sets it to false. */
   readonly cache?: boolean;
   readonly pull?: boolean | undefined;
   readonly quiet?: boolean;
@@ -34,7 +34,7 @@ export async function build(invocation: Invocation, flags: BuildFlags, images: I
   const project = selectServices(await loadInvokedProject(invocation), invocation.services, { dependencies });
   for (const warning of buildWarnings(project)) invocation.report(`warning: ${warning}`);
   const ids = await ensureImages(project, { ...flags, when: 'always', images, report: invocation.report });
-  if (ids.size === 0) invocation.report('warning: no service has a build');
+  if (ids.size === 0) invocation.report('warning: no service has a build section');
 }
 
 interface EnsureOptions extends BuildFlags {
@@ -43,7 +43,10 @@ interface EnsureOptions extends BuildFlags {
   readonly report: (line: string) => void;
 }
 
-/** @returns the image ID of each service whose image the project builds, if it is here */
+/**
+ * Builds the services' images as `options.when` requires. Returns the image ID, by service name, for each service whose
+ * image is built by this project and is present in the image store.
+ */
 export async function ensureImages(project: Project, options: EnsureOptions): Promise<ReadonlyMap<string, string>> {
   const { when, images } = options;
   const report = options.quiet ? () => undefined : options.report;
@@ -58,7 +61,8 @@ export async function ensureImages(project: Project, options: EnsureOptions): Pr
       report(` Image ${image}  Built`);
     }
   }
-  // A worker often runs the image that another service builds.
+  // Look up IDs by image rather than by `build` section, because one service (such as a worker) often runs the image
+  // that another service builds.
   const all = { ...project, services: { ...project.services, ...project.disabledServices } };
   const built = Object.entries(all.services).flatMap(([name, { build }]) =>
     build ? resolveServiceImage(all, name) : [],
@@ -75,7 +79,10 @@ export async function ensureImages(project: Project, options: EnsureOptions): Pr
 
 const failureMaxLines = 50;
 
-/** Prints warnings, and the last lines of a step that fails. */
+/**
+ * Builds an image without printing progress. Only warnings are printed and, if the build fails, the last lines of the
+ * failed step.
+ */
 async function buildQuietly(request: BuildRequest, { images, report }: EnsureOptions): Promise<void> {
   let step: string[] = [];
   try {
@@ -114,7 +121,8 @@ function requestOf(project: Project, name: string, flags: BuildFlags): BuildRequ
     secrets: Object.fromEntries(
       secrets.map(({ source, target = source }) => [target, readSecretOrConfig(project, 'secrets', source)]),
     ),
-    // The builder can't leave the cache out for single stages.
+    // `no_cache_filter` disables the cache for the whole build, because the builder cannot disable it for individual
+    // stages.
     noCache: flags.cache === false || Boolean(rest.no_cache_filter?.length) || rest.no_cache,
     ...(rest.network === 'none' && { network: 'none' }),
     pull: flags.pull ?? rest.pull,

@@ -1,4 +1,4 @@
-/** The subcommands and flags of `flotilla compose`, which are Docker Compose's. */
+/** Defines the subcommands and flags of `flotilla compose`, which match those of Docker Compose. */
 import { type Command, InvalidArgumentError, Option } from 'commander';
 import {
   type Actions,
@@ -29,9 +29,11 @@ import type { ProgramContext } from '../terminal/context.ts';
 import { parseTimeout } from '../terminal/pod-wait.ts';
 
 const withLogFormat = (command: Command): Command =>
-  command.option('--no-color', 'print no colors').option('--no-log-prefix', "don't print the replica's name");
+  command
+    .option('--no-color', "don't color the output")
+    .option('--no-log-prefix', "don't prefix each line with the replica's name");
 
-/** A longer one is a mistake, and would not fit into a pod. */
+/** The largest value that `--timeout` accepts. A longer stop timeout is a mistake, and a pod spec could not hold it. */
 const stopTimeoutMaxSeconds = 10_000_000;
 
 function parseStopTimeout(text: string): number {
@@ -43,11 +45,14 @@ function parseStopTimeout(text: string): number {
 const withStopTimeout = (command: Command): Command =>
   command.option(
     '-t, --timeout <seconds>',
-    'kill the containers that have not exited this long after the stop signal (default: their stop_grace_period)',
+    'seconds to wait after the stop signal before killing a container (default: its stop_grace_period)',
     parseStopTimeout,
   );
 
-/** Scripts use flags and commands of Docker Compose that are missing here. A similar one of ours would be bad advice. */
+/**
+ * Writes a usage error. An unknown flag or command is reported as unsupported, without the usual "did you mean"
+ * suggestion: it is probably a Docker Compose feature that Flotilla lacks, so suggesting a similar name would mislead.
+ */
 function writeUsageError(text: string, write: (text: string) => void): void {
   const [, kind, name] = /^error: unknown (option|command) '(.*)'/.exec(text) ?? [];
   if (name === undefined) return write(text);
@@ -59,7 +64,7 @@ function writeUsageError(text: string, write: (text: string) => void): void {
 export function addComposeCommands(program: Command, context: ProgramContext): void {
   const group = program
     .command('compose')
-    .description('build and run the project of a compose.yaml')
+    .description('build and run the services of a compose.yaml')
     .configureOutput({ outputError: writeUsageError })
     .option(
       '-f, --file <file>',
@@ -68,10 +73,17 @@ export function addComposeCommands(program: Command, context: ProgramContext): v
     )
     .option(
       '-p, --project-name <name>',
-      "project name, and its namespace (default: the directory's name); the commands that only act on what exists then need no file",
+      "project name, also used as its namespace (default: the directory's name); with it, commands that only act on existing services need no compose file",
     )
-    .option('--project-directory <directory>', "base of relative paths (default: the first file's directory)")
-    .option('--env-file <file>', 'variables for interpolation; may be repeated (default: .env)', collectRepeatedFlag)
+    .option(
+      '--project-directory <directory>',
+      "directory that relative paths are resolved from (default: the first compose file's directory)",
+    )
+    .option(
+      '--env-file <file>',
+      'file with variables for interpolation; may be repeated (default: .env)',
+      collectRepeatedFlag,
+    )
     .option('--profile <name>', 'enable the services of a profile; may be repeated', collectRepeatedFlag);
   const actions = createComposeActions(group, context);
   addUpCommands(group, actions);
@@ -88,35 +100,51 @@ function addUpCommands(group: Command, { inSession, images }: Actions): void {
   const up = group
     .command('up [services...]')
     .description(
-      'build missing images, start or update the services, and print their logs; Ctrl-C stops them, and removes nothing',
+      'build missing images, start or update the services, and print their logs; Ctrl-C stops the services without removing them',
     )
-    .option('-d, --detach', 'return when the services have started')
-    .option('--wait', 'return when the services are healthy')
-    .option('--wait-timeout <seconds>', 'with --wait, fail after this time', parsePositiveInteger)
+    .option('-d, --detach', 'return when the services have started, and leave them running')
+    .option('--wait', 'return when the services are healthy, and leave them running')
+    .option(
+      '--wait-timeout <seconds>',
+      'with --wait, fail if the services are not healthy after this many seconds',
+      parsePositiveInteger,
+    )
     .option('--build', 'build the images even if they exist')
-    .option('--no-build', 'build no image, not even a missing one')
+    .option('--no-build', "don't build images, even if they are missing")
     .option('--quiet-build', "don't print the progress of builds")
     .addOption(pullOption())
     .addOption(quietPullOption())
     .option('--no-deps', "don't start the services' dependencies")
-    .option('--force-recreate', 'recreate the replicas even if nothing has changed; their volumes stay')
+    .option('--force-recreate', 'recreate the replicas even if nothing has changed; their volumes are kept')
     .option(
       '-V, --renew-anon-volumes',
-      'recreate the replicas with new anonymous volumes; the old ones are left dangling',
+      'recreate the replicas with new anonymous volumes; the old volumes are left dangling',
     )
     .addOption(
-      new Option('--no-recreate', 'leave existing services as they are').conflicts([
+      new Option('--no-recreate', "don't recreate existing services, even if they have changed").conflicts([
         'forceRecreate',
         'renewAnonVolumes',
       ]),
     )
-    .option('--remove-orphans', 'remove services that are not in the file')
-    .option('--scale <service=replicas>', 'override the number of replicas; may be repeated', collectRepeatedFlag)
-    .addOption(foregroundOnly('-w, --watch', 'sync or rebuild when files change, as develop.watch says'))
-    .addOption(foregroundOnly('--abort-on-container-exit', 'stop all services when one exits'))
-    .addOption(foregroundOnly('--abort-on-container-failure', 'stop all services when one fails'))
+    .option('--remove-orphans', 'remove services that are not in the compose file')
+    .option(
+      '--scale <service=replicas>',
+      "override a service's number of replicas; may be repeated",
+      collectRepeatedFlag,
+    )
     .addOption(
-      foregroundOnly('--exit-code-from <service>', "stop all services when one exits, and return this one's code"),
+      foregroundOnly(
+        '-w, --watch',
+        'sync or rebuild services when files change, according to their develop.watch rules',
+      ),
+    )
+    .addOption(foregroundOnly('--abort-on-container-exit', 'stop all services when any service exits'))
+    .addOption(foregroundOnly('--abort-on-container-failure', 'stop all services when any service fails'))
+    .addOption(
+      foregroundOnly(
+        '--exit-code-from <service>',
+        "stop all services when any service exits, and exit with the named service's exit code",
+      ),
     )
     .option('--timestamps', 'print timestamps');
   withImageStore(withCluster(withLogFormat(up))).action((services: string[], flags: UpFlags & ClusterFlags) =>
@@ -125,7 +153,9 @@ function addUpCommands(group: Command, { inSession, images }: Actions): void {
 
   const watch = group
     .command('watch [services...]')
-    .description('start the services, and sync or rebuild when files change, as develop.watch says')
+    .description(
+      'start the services, then sync or rebuild them when files change, according to their develop.watch rules',
+    )
     .option('--no-up', "don't build and start the services first")
     .option('--quiet', "don't print the progress of builds");
   withImageStore(withCluster(watch)).action((services: string[], flags: { up: boolean } & ClusterFlags) =>
@@ -138,9 +168,12 @@ function addUpCommands(group: Command, { inSession, images }: Actions): void {
 function addLifecycleCommands(group: Command, { inSessionByName: inSession }: Actions): void {
   const down = group
     .command('down [services...]')
-    .description('stop and remove the services; volumes stay, but the next `up` uses only the named ones')
+    .description('stop and remove the services; volumes are kept, but the next `up` reuses only the named volumes')
     .option('-v, --volumes', "also delete the named volumes and the services' anonymous volumes, with their data")
-    .option('--remove-orphans', 'also remove services that are not in the file, and the containers of `run`');
+    .option(
+      '--remove-orphans',
+      'also remove services that are not in the compose file, and containers created by `compose run`',
+    );
   withCluster(withStopTimeout(down)).action((services: string[], flags: DownFlags & ClusterFlags) =>
     inSession(services, flags, async (session) => (await import('./down.ts')).down(session, flags)),
   );
@@ -154,15 +187,17 @@ function addLifecycleCommands(group: Command, { inSessionByName: inSession }: Ac
 
   const start = group
     .command('start [services...]')
-    .description('start stopped services and their dependencies; changes to the file need `up`');
+    .description('start stopped services and their dependencies; use `up` to apply changes to the compose file');
   withCluster(start).action((services: string[], flags: ClusterFlags) =>
     inSession(services, flags, async (session) => (await import('./stop.ts')).start(session)),
   );
 
   const restart = group
     .command('restart [services...]')
-    .description('restart the services, and keep their volumes and files; changes to the file need `up`')
-    .option('--no-deps', "don't restart the services that depend on them with restart: true");
+    .description(
+      'restart the services, and keep their volumes and files; use `up` to apply changes to the compose file',
+    )
+    .option('--no-deps', "don't restart dependent services, even if their depends_on has restart: true");
   withCluster(withStopTimeout(restart)).action(
     (services: string[], flags: StopFlags & { deps: boolean } & ClusterFlags) =>
       inSession(services, flags, async (session) => (await import('./stop.ts')).restart(session, flags)),
@@ -170,19 +205,19 @@ function addLifecycleCommands(group: Command, { inSessionByName: inSession }: Ac
 
   const kill = group
     .command('kill [services...]')
-    .description('kill the services at once, and keep their volumes and files; or send them another signal')
+    .description('kill the services immediately, or send them another signal; their volumes and files are kept')
     .option('-s, --signal <signal>', 'name or number of the signal', 'SIGKILL')
-    .option('--remove-orphans', 'also signal services that are not in the file');
+    .option('--remove-orphans', 'also signal services that are not in the compose file');
   withCluster(kill).action((services: string[], flags: KillFlags & ClusterFlags) =>
     inSession(services, flags, async (session) => (await import('./kill.ts')).kill(session, flags)),
   );
 
   const rm = group
     .command('rm [services...]')
-    .description('remove the services and containers of `run` that do not run, with their files outside of volumes')
-    .option('-f, --force', "don't ask")
+    .description('remove stopped services and stopped `compose run` containers, including their files outside volumes')
+    .option('-f, --force', "don't ask for confirmation")
     .option('-s, --stop', 'stop the services first')
-    .option('-v, --volumes', 'also delete their anonymous volumes, with their data');
+    .option('-v, --volumes', "also delete the services' anonymous volumes, with their data");
   withCluster(rm).action((services: string[], flags: RmFlags & ClusterFlags) =>
     inSession(services, flags, async (session) => (await import('./down.ts')).rm(session, flags)),
   );
@@ -192,11 +227,11 @@ function addInspectionCommands(group: Command, { inSessionByName: inSession, inv
   const ls = group
     .command('ls')
     .description("list the cluster's running projects")
-    .option('-a, --all', 'include those that are stopped')
-    .option('-q, --quiet', 'print only the names')
+    .option('-a, --all', 'include stopped projects')
+    .option('-q, --quiet', 'print only the project names')
     .option(
       '--filter <name=pattern>',
-      'only the projects whose name matches a regular expression; may be repeated',
+      'list only projects whose name matches a regular expression; may be repeated',
       collectRepeatedFlag,
     )
     .addOption(new Option('--format <format>', 'output format').choices(['table', 'json']).default('table'));
@@ -206,13 +241,13 @@ function addInspectionCommands(group: Command, { inSessionByName: inSession, inv
 
   const ps = group
     .command('ps [services...]')
-    .description('list the replicas')
-    .option('-a, --all', 'include those that have exited or are stopped, and the containers of `run`')
+    .description("list the services' replicas")
+    .option('-a, --all', 'include exited and stopped replicas, and containers created by `compose run`')
     .option('-q, --quiet', "print only the pods' names")
     .option('--services', "print only the services' names")
     .option(
       '--status <status>',
-      'only created, running, restarting, removing or exited; may be repeated',
+      'list only replicas with this status: created, running, restarting, removing or exited; may be repeated',
       collectRepeatedFlag,
     )
     .addOption(new Option('--format <format>', 'output format').choices(['table', 'json']).default('table'));
@@ -223,7 +258,7 @@ function addInspectionCommands(group: Command, { inSessionByName: inSession, inv
   const volumes = group
     .command('volumes')
     .description("list the project's named and anonymous volumes")
-    .option('-q, --quiet', "print only the claims' names")
+    .option('-q, --quiet', 'print only the names of the PersistentVolumeClaims')
     .addOption(new Option('--prune', 'delete the dangling anonymous volumes, with their data').conflicts('quiet'));
   withCluster(volumes).action((flags: VolumesFlags & ClusterFlags) =>
     inSession([], flags, async (session) => (await import('./volumes.ts')).volumes(session, flags)),
@@ -231,12 +266,12 @@ function addInspectionCommands(group: Command, { inSessionByName: inSession, inv
 
   const logs = group
     .command('logs [services...]')
-    .description("print the services' output")
-    .option('-f, --follow', 'stream it, also that of new replicas')
-    .option('-n, --tail <lines>', 'number of recent lines of each replica', 'all')
-    .option('--since <time>', 'only since a time, or a duration such as 42m')
+    .description("print the services' logs")
+    .option('-f, --follow', 'keep streaming the logs, including those of new replicas')
+    .option('-n, --tail <lines>', 'number of recent lines to print for each replica', 'all')
+    .option('--since <time>', 'print only lines since this time, or since a duration ago, such as 42m')
     .option('-t, --timestamps', 'print timestamps')
-    .option('--index <number>', 'only this replica, counted from 1', parsePositiveInteger);
+    .option('--index <number>', 'print only the logs of this replica, counted from 1', parsePositiveInteger);
   withCluster(withLogFormat(logs)).action((services: string[], flags: LogsFlags & ClusterFlags) =>
     inSession(services, flags, async (session) => (await import('./logs.ts')).logs(session, flags)),
   );
@@ -251,7 +286,7 @@ function addImageCommands(group: Command, { invocation, images, inSession, hasOw
     .command('build [services...]')
     .description("build the services' images; the next `up` rolls them out")
     .option('--build-arg <name=value>', 'set a build argument; may be repeated', collectRepeatedFlag)
-    .option('--no-cache', 'run all steps again')
+    .option('--no-cache', "don't use the build cache")
     .option('--pull', 'pull newer base images')
     .option('-q, --quiet', "don't print progress")
     .option('--with-dependencies', "also build the services' dependencies");
@@ -265,20 +300,27 @@ function addImageCommands(group: Command, { invocation, images, inSession, hasOw
     .option('--include-deps', "also pull the images of the services' dependencies")
     .option('--ignore-buildable', 'skip the images that can be built')
     .option('--ignore-pull-failures', 'succeed even if some images could not be pulled')
-    .addOption(new Option('--policy <policy>', "instead of the services' pull_policy").choices(['always', 'missing']))
+    .addOption(
+      new Option('--policy <policy>', "pull policy that overrides the services' pull_policy").choices([
+        'always',
+        'missing',
+      ]),
+    )
     .option('-q, --quiet', "don't print progress");
   withImageStore(withCluster(pull)).action(async (services: string[], flags: PullFlags & ClusterFlags & ImageFlags) => {
     const { pullHere, pullInCluster } = await import('./registry.ts');
     if (flags.imageDir !== undefined || !hasOwnMachines(flags))
       return pullHere(await loaded(services), flags, images(flags));
     if (flags.registries !== undefined)
-      pull.error('error: the nodes of this cluster pull with their own registries.yaml');
+      pull.error(
+        'error: --registries does not apply here, because the nodes of this cluster pull with their own registries.yaml',
+      );
     return inSession(services, flags, (session) => pullInCluster(session, flags));
   });
 
   const push = group
     .command('push [services...]')
-    .description('push the images of the services that have both build and image')
+    .description('push the images of the services that specify both `build` and `image`')
     .option('--include-deps', "also push the images of the services' dependencies")
     .option('--ignore-push-failures', 'succeed even if some images could not be pushed')
     .option('-q, --quiet', "don't print progress");
@@ -290,24 +332,24 @@ function addImageCommands(group: Command, { invocation, images, inSession, hasOw
 function addOfflineCommands(group: Command, { invocation }: Actions): void {
   group
     .command('config [services...]')
-    .description('print the project after merging and interpolation')
+    .description('print the compose configuration after merging and interpolation')
     .addOption(new Option('--format <format>', 'output format').choices(['yaml', 'json']).default('yaml'))
-    .option('-o, --output <file>', 'write to a file')
-    .option('-q, --quiet', 'only validate')
+    .option('-o, --output <file>', 'write to this file instead of standard output')
+    .option('-q, --quiet', 'validate the configuration without printing it')
     .option('--services', 'print the service names')
     .option('--volumes', 'print the volume names')
     .option('--networks', 'print the network names')
     .option('--images', 'print the image names')
     .option('--profiles', 'print the profile names')
-    .option('--environment', 'print the variables for interpolation')
+    .option('--environment', 'print the variables that are used for interpolation')
     .action(async (services: string[], flags: ConfigFlags) =>
       (await import('./config.ts')).config(invocation(services), flags),
     );
 
   group
     .command('convert [services...]')
-    .description('print plain manifests for any Kubernetes, secrets included')
-    .option('-o, --output <file>', 'write to a file')
+    .description('print the project as standard manifests for any Kubernetes cluster; the output includes secrets')
+    .option('-o, --output <file>', 'write to this file instead of standard output')
     .action(async (services: string[], flags: { output?: string }) =>
       (await import('./convert.ts')).convert(invocation(services), flags),
     );

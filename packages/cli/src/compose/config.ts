@@ -1,4 +1,7 @@
-/** `flotilla compose config`. */
+/**
+ * Implements `flotilla compose config`, which prints the project's merged configuration, or lists its services, volumes
+ * and other parts.
+ */
 import { writeFile } from 'node:fs/promises';
 import {
   type Project,
@@ -37,14 +40,21 @@ export async function config(invocation: Invocation, flags: ConfigFlags): Promis
   await writeOutput(flags.format === 'json' ? JSON.stringify(form, undefined, 2) : yamlText(form), flags, invocation);
 }
 
-/** Quotes what a reader of YAML 1.1 would not take for a string, such as `0440` and `yes`. */
+/**
+ * Formats a value as YAML. Strings that a YAML 1.1 parser would read as another type, such as `0440` and `yes`, are
+ * quoted.
+ */
 export function yamlText(value: unknown): string {
   return stringify(value, { compat: 'yaml-1.1', lineWidth: 0, aliasDuplicateObjects: false }).replace(/\n$/, '');
 }
 
-/** The text may hold secrets, so only its owner can read a new file. */
+/**
+ * Prints the text, or writes it to the `--output` file. A new file is readable only by its owner, because the text may
+ * contain secrets.
+ */
 export async function writeOutput(text: string, { output }: { output?: string }, { print }: Invocation): Promise<void> {
-  // JSON and YAML write these control characters only within double quotes, but leave them unescaped.
+  // Escape DEL and the C1 control characters, which the JSON and YAML serializers leave unescaped. A `\u` escape is
+  // valid here, because these characters appear only inside double-quoted strings.
   const escaped = text.replace(/[\x7f-\x9f]/g, (character) => `\\u00${character.charCodeAt(0).toString(16)}`);
   if (output === undefined) print(escaped);
   else await writeFile(output, `${escaped}\n`, { mode: 0o600 });

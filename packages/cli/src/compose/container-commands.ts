@@ -1,4 +1,4 @@
-/** The subcommands of `flotilla compose` that connect to a container: `run`, `exec` and `cp`. */
+/** Defines the subcommands of `flotilla compose` that connect to a container: `run`, `exec` and `cp`. */
 import { type Command, Option } from 'commander';
 import {
   type Actions,
@@ -17,15 +17,22 @@ import type { ImageFlags } from '../image/image.ts';
 
 const hidden = (flags: string): Option => new Option(flags).hideHelp();
 
-/** The flags of both `run` and `exec`. Those after the service's name belong to the command. */
+/**
+ * Adds the flags that `compose run` and `compose exec` share. Flags after the service's name are passed on to the
+ * command in the container.
+ */
 const withProcessFlags = (command: Command): Command =>
   command
     .passThroughOptions()
-    .option('-e, --env <name=value>', 'set a variable; may be repeated', collectRepeatedFlag)
-    .option('-u, --user <user>', 'USER[:GROUP], each a name in the container or a number')
+    .option('-e, --env <name=value>', 'set an environment variable; may be repeated', collectRepeatedFlag)
+    .option('-u, --user <user>', 'run as USER[:GROUP], each given as a name in the container or as a numeric ID')
     .option('-w, --workdir <directory>', 'working directory')
-    .option('-T, --no-tty', 'allocate no terminal (default: one if standard input and output are terminals)')
-    // Compose takes these too: `-it` out of habit, and the spelling of its earlier versions.
+    .option(
+      '-T, --no-tty',
+      "don't allocate a terminal (by default, one is allocated if standard input and output are terminals)",
+    )
+    // Docker Compose also accepts these hidden flags: users type `-it` out of habit, and `--no-TTY` is the spelling of
+    // its earlier versions.
     .addOption(hidden('-i, --interactive'))
     .addOption(hidden('-t, --tty'))
     .addOption(hidden('--no-TTY'))
@@ -38,14 +45,18 @@ export function addContainerCommands(group: Command, { inSession, inSessionByNam
     .description("run a command in a new container of a service, after starting the service's dependencies")
     .option('--rm', 'remove the container and its anonymous volumes when it has exited')
     .option('-d, --detach', "return when the container has started, and print its pod's name")
-    .option('--name <name>', 'name of the container, by which the others reach it')
+    .option('--name <name>', 'name of the container, at which other containers can reach it')
     .option('--entrypoint <command>', "replace the image's entrypoint, and discard the service's command")
-    .option('--env-from-file <file>', 'set the variables of a file; may be repeated', collectRepeatedFlag)
+    .option(
+      '--env-from-file <file>',
+      'set the environment variables listed in a file; may be repeated',
+      collectRepeatedFlag,
+    )
     .option('-l, --label <name=value>', 'set a label; may be repeated', collectRepeatedFlag)
     .option('-v, --volume <source:target>', 'mount a path or a volume; may be repeated', collectRepeatedFlag)
     .option('-p, --publish <host:container>', 'publish a port; may be repeated', collectRepeatedFlag)
     .addOption(new Option('-P, --service-ports', "publish the service's ports").conflicts('publish'))
-    .option('--use-aliases', "also answer to the service's names")
+    .option('--use-aliases', "also make the container reachable under the service's name and aliases")
     .option('--cap-add <capability>', 'add a Linux capability; may be repeated', collectRepeatedFlag)
     .option('--cap-drop <capability>', 'drop a Linux capability; may be repeated', collectRepeatedFlag)
     .option('--no-deps', "don't start or wait for the service's dependencies")
@@ -53,7 +64,7 @@ export function addContainerCommands(group: Command, { inSession, inSessionByNam
     .option('--quiet-build', "don't print the progress of builds")
     .addOption(pullOption())
     .addOption(quietPullOption())
-    .option('--remove-orphans', 'remove services that are not in the file, and containers of `run` that have exited')
+    .option('--remove-orphans', 'remove services that are not in the compose file, and exited `compose run` containers')
     .option('-q, --quiet', "don't print progress");
   withImageStore(withCluster(run)).action(
     (service: string, command: string[], flags: RunFlags & ClusterFlags & ImageFlags) =>
@@ -64,22 +75,27 @@ export function addContainerCommands(group: Command, { inSession, inSessionByNam
 
   const exec = withProcessFlags(group.command('exec <service> <command...>'))
     .description('run a command in a running replica')
-    .option('--index <number>', 'the replica, counted from 1', parsePositiveInteger);
+    .option('--index <number>', 'replica to run the command in, counted from 1', parsePositiveInteger);
   withCluster(exec).action((service: string, command: string[], flags: ExecFlags & ClusterFlags) =>
     inSessionByName([service], flags, async (session) => (await import('./exec.ts')).exec(session, command, flags)),
   );
 
   const cp = group
     .command('cp <source> <destination>')
-    .description('copy files between SERVICE:PATH and this machine; - is a tar archive on standard input or output')
+    .description(
+      'copy files between SERVICE:PATH and this machine; use - for a tar archive on standard input or output',
+    )
     .option(
       '--index <number>',
-      'the replica, counted from 1 (default: from the first, or to all)',
+      'replica to use, counted from 1 (default: copy from the first replica, or to all replicas)',
       parsePositiveInteger,
     )
-    .option('--all', 'include the containers of `run`')
-    .option('-a, --archive', "keep the files' owners (default: root in the container, and you here)")
-    .option('-L, --follow-link', 'copy what the source leads to, if it is a symbolic link');
+    .option('--all', 'include containers created by `compose run`')
+    .option(
+      '-a, --archive',
+      'preserve file owners (by default, copies belong to root in the container, and to you on this machine)',
+    )
+    .option('-L, --follow-link', 'if the source is a symbolic link, copy its target');
   withCluster(cp).action(async (source: string, destination: string, flags: CpFlags & ClusterFlags) => {
     const { cp: copyFiles, parseCopy } = await import('./cp.ts');
     const copy = parseCopy(source, destination);

@@ -1,4 +1,7 @@
-/** `flotilla compose convert`: the project as plain manifests, which need neither Flotilla nor its add-on. */
+/**
+ * Implements `flotilla compose convert`, which prints the project as standard Kubernetes manifests that need neither
+ * Flotilla nor its compose add-on.
+ */
 import { buildManifests } from '@flotilla/compose';
 import { resolveServiceImage, projectNamespace, selectServices, translate } from '@flotilla/compose/project';
 import { writeOutput, yamlText } from './config.ts';

@@ -1,4 +1,7 @@
-/** The container's side of `compose cp`. It runs the image's `sh` and `tar`, as root if the user may. */
+/**
+ * Reads and writes a container's files for `compose cp`. It runs the image's `sh` and `tar`, as root if the user has
+ * permission to do so.
+ */
 import { once } from 'node:events';
 import { posix } from 'node:path';
 import { PassThrough, type Readable } from 'node:stream';
@@ -11,20 +14,27 @@ import { type Entry, copyFailure, unpackEntries } from './cp-entries.ts';
 
 export interface PathInfo {
   readonly type: 'directory' | 'file' | 'absent';
-  /** The path itself, or where its link leads. */
+  /** The requested path, or the link's target if a symbolic link was followed. */
   readonly path: string;
 }
 
 export interface ContainerFiles {
-  /** @param follows whether a link at the end of the path is followed; if it is not, it counts as a file */
+  /**
+   * Returns whether a path in the container is a file, a directory or absent.
+   * @param options.follows whether to follow a symbolic link at the end of the path. A link that is not followed is
+   *   reported as a file.
+   */
   describe(path: string, options: { readonly follows: boolean }): Promise<PathInfo>;
-  /** Yields a file or a tree, and ends normally only if all of it was read. */
+  /** Yields the entries of a file or directory tree in the container. Throws if any part of it could not be read. */
   read(source: PathInfo): AsyncIterable<Entry>;
-  /** Unpacks a tar archive in a directory that exists. */
+  /** Unpacks a tar archive into an existing directory of the container. */
   write(archive: Readable, directory: string): Promise<void>;
 }
 
-/** Arguments: the path, and a word if a link is followed. */
+/**
+ * A shell script that prints a path's type and its resolved name. `$1` is the path. If `$2` is not empty, a symbolic
+ * link is followed.
+ */
 const describeScript = `
 command -v tar >/dev/null || exit 127
 path=$1
@@ -36,7 +46,11 @@ const messageMaxLength = 4096;
 const runsInSandbox = ({ status }: Pod): boolean =>
   status?.containerStatuses?.[0]?.containerID?.startsWith('sandbox://') === true;
 
-/** Only the sandbox can give root back its rights over files. Without those, the container's own user reaches more of its files. */
+/**
+ * Returns true if `compose cp` should run as root in this pod. If the container has dropped DAC_OVERRIDE, only the
+ * sandbox runtime can restore that capability. With other runtimes, the container's own user can then access more of
+ * its files than root can.
+ */
 export function copiesAsRoot(pod: Pod): boolean {
   const { privileged, capabilities: { add = [], drop = [] } = {} } = pod.spec.containers[0]?.securityContext ?? {};
   const isDropped = drop.includes('DAC_OVERRIDE') || (drop.includes('ALL') && !add.includes('DAC_OVERRIDE'));
@@ -46,7 +60,10 @@ export function copiesAsRoot(pod: Pod): boolean {
 export function openContainerFiles(session: Session, pod: Pod): ContainerFiles {
   let user = copiesAsRoot(pod) ? '0:0' : undefined;
 
-  /** @throws OperatingError `COMPOSE_COPY_FAILED` unless the script succeeds */
+  /**
+   * Runs a shell script with arguments in the container.
+   * @throws OperatingError `COMPOSE_COPY_FAILED` if the script fails
+   */
   async function sh(
     [script = '', ...args]: readonly string[],
     {
@@ -67,7 +84,8 @@ export function openContainerFiles(session: Session, pod: Pod): ContainerFiles {
         message = (message + bytes.toString()).slice(0, messageMaxLength);
       },
     });
-    // GNU tar exits with 1 after a complete archive, if a program has written to one of its files meanwhile.
+    // This is only a warning: GNU tar exits with 1 if a file changed while it was being read, but the archive is still
+    // complete.
     if (code === 1 && /^(tar: .*: file changed as we read it\n)+$/.test(message))
       return session.report(`warning: ${message.trim()}`);
     if (code === 127) throw copyFailure(`cp needs sh and tar in the image of ${pod.metadata.name}`);
@@ -128,7 +146,10 @@ export function openContainerFiles(session: Session, pod: Pod): ContainerFiles {
 
 const pollMs = 100;
 
-/** Calls `use` with a running pod that has the files of a replica which is stopped or has exited. */
+/**
+ * Starts a temporary pod that exposes the files of a stopped or exited replica, calls `use` with that pod, and then
+ * removes it.
+ */
 export async function withFilesPod(
   session: Session,
   { service, index }: { readonly service: ServiceState; readonly index: number },
@@ -162,7 +183,10 @@ export async function withFilesPod(
 
 const stateOf = ({ status }: Pod) => status?.containerStatuses?.[0]?.state ?? {};
 
-/** Replaces any earlier pod for the service's files. Returns the new one once it runs or has failed. */
+/**
+ * Starts the temporary pod that exposes a stopped service's files, replacing any earlier such pod. Returns the pod once
+ * it is running or has failed.
+ */
 async function startFilesPod(session: Session, service: ServiceState, wanted: Pod): Promise<Pod> {
   const { api, signal } = session;
   await releaseFiles(session, service.object);

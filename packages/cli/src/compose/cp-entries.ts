@@ -1,4 +1,7 @@
-/** A file or a tree on its way between this machine and a container: a sequence of entries, from and to tar archives. */
+/**
+ * Converts between tar archives and sequences of file entries, the form in which `compose cp` transfers a file or
+ * directory tree between this machine and a container.
+ */
 import { posix } from 'node:path';
 import { Readable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
@@ -6,24 +9,30 @@ import { OperatingError } from '@flotilla/base';
 import { extract, pack } from 'tar-stream';
 
 export interface Entry {
-  /** Below the root of the copy, without `..`. The root itself has the empty path, and comes first. */
+  /**
+   * The entry's path relative to the root of the copy. It never contains `..`. The root itself has the empty path and
+   * is the first entry.
+   */
   readonly path: string;
-  /** `link` is a hard link. */
+  /** The type of the entry. `link` means a hard link. */
   readonly type: 'file' | 'directory' | 'symlink' | 'link';
   readonly mode: number;
   readonly uid: number;
   readonly gid: number;
   readonly mtime: Date;
   readonly size: number;
-  /** The target of a symbolic link, or the `path` of the entry that a hard link repeats. */
+  /** For a symbolic link, its target. For a hard link, the `path` of the earlier entry that it links to. */
   readonly target?: string | undefined;
-  /** Returns the bytes of a file. The consumer reads them before it asks for the next entry. */
+  /** Returns the contents of a file. The consumer must read them before it requests the next entry. */
   readonly read: () => AsyncIterable<Uint8Array>;
 }
 
 export const copyFailure = (message: string): OperatingError => new OperatingError('COMPOSE_COPY_FAILED', message);
 
-/** Returns a tar archive in which the root has this name. With the empty name, the archive has only what is below the root. */
+/**
+ * Packs entries into a tar archive whose root is named `rootName`. If `rootName` is empty, the archive has only the
+ * root's contents.
+ */
 export function packEntries(entries: AsyncIterable<Entry> | Iterable<Entry>, rootName: string): Readable {
   const archive = pack();
   async function fill(): Promise<void> {
@@ -47,9 +56,10 @@ export function packEntries(entries: AsyncIterable<Entry> | Iterable<Entry>, roo
 }
 
 /**
- * Reads the tar archive of one file or directory. It comes from a container, which may be hostile.
- * @param warn gets a line for each device, socket or FIFO, which are left out
- * @throws OperatingError `COMPOSE_COPY_FAILED` for an entry that is not below the first one
+ * Yields the entries of a tar archive that holds one file or directory. The archive is untrusted, because it comes from
+ * a container.
+ * @param warn is called for each device, socket or FIFO, which are skipped
+ * @throws OperatingError `COMPOSE_COPY_FAILED` if an entry's path is outside that of the first entry
  */
 export async function* unpackEntries(bytes: Readable, warn: (message: string) => void): AsyncGenerator<Entry> {
   const archive = extract();

@@ -1,4 +1,4 @@
-/** This machine's side of `compose cp`. */
+/** Reads and writes the files on the local machine for `compose cp`. */
 import {
   accessSync,
   chmodSync,
@@ -22,7 +22,10 @@ import { Readable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
 import { type Entry, copyFailure } from './cp-entries.ts';
 
-/** Lists a file or a tree without following links. It fails on a file that is unreadable, before anything was sent. */
+/**
+ * Lists the entries of a local file or directory tree, without following symbolic links. Throws if a file is
+ * unreadable, so that the copy fails before anything is sent.
+ */
 export function listEntries(root: string, warn: (message: string) => void, path = ''): readonly Entry[] {
   const file = path === '' ? root : join(root, path);
   const stats = lstatSync(file);
@@ -43,14 +46,16 @@ export function listEntries(root: string, warn: (message: string) => void, path 
 }
 
 export interface WriteOptions {
-  /** Whether the files get the owners that they had in the container. */
+  /** Whether the copied files keep the owners that they had in the container. */
   readonly keepsOwners: boolean;
 }
 
 /**
- * Writes entries at `destination`, and merges them into the directories that exist. They are first collected in a temporary
- * directory, so a copy that breaks off changes nothing. No entry is written through a link, and none is setuid or setgid.
- * @throws OperatingError `COMPOSE_COPY_FAILED` if a directory would replace a file, or a file a directory; nothing is changed then
+ * Writes entries to `destination`, merging them into existing directories. The entries are first staged in a temporary
+ * directory, so an interrupted copy changes nothing. No entry is written through a symbolic link, and setuid and setgid
+ * bits are removed.
+ * @throws OperatingError `COMPOSE_COPY_FAILED` if a directory would replace a file or the reverse; nothing is changed
+ *   in that case
  */
 export async function writeEntries(
   entries: AsyncIterable<Entry>,
@@ -66,7 +71,8 @@ export async function writeEntries(
     for (const path of moves) renameSync(join(staged, path), join(destination, path));
     const moved = new Set(moves);
     const isNew = (path: string): boolean => moved.has(path) || (path !== '' && isNew(parentOf(path)));
-    // A directory comes after its contents, because it may be read-only. One that existed stays as it was.
+    // Set owners, modes and times in reverse order, so that a directory is handled after its contents, because its mode
+    // may be read-only. Directories that already existed are left unchanged.
     for (const { path, type, mode, uid, gid, mtime } of [...written.values()].reverse()) {
       if (!isNew(path)) continue;
       const file = join(destination, path);
@@ -81,7 +87,10 @@ export async function writeEntries(
 
 const parentOf = (path: string): string => path.slice(0, Math.max(0, path.lastIndexOf('/')));
 
-/** Returns the entries by their paths. Each is created anew, in a directory that an earlier entry has created. */
+/**
+ * Writes the entries below the staging path `root`, and returns them by path. Each entry must be new, and its parent
+ * must be a directory that an earlier entry created.
+ */
 async function stage(entries: AsyncIterable<Entry>, root: string): Promise<ReadonlyMap<string, Entry>> {
   const written = new Map<string, Entry>();
   for await (const entry of entries) {
@@ -100,7 +109,10 @@ async function stage(entries: AsyncIterable<Entry>, root: string): Promise<Reado
   return written;
 }
 
-/** Returns the paths to rename: the files, and the directories that the destination lacks. */
+/**
+ * Returns the paths to move from the staging directory to the destination: each directory that the destination lacks,
+ * as a whole, and each other file.
+ */
 function planMoves(
   staged: string,
   destination: string,

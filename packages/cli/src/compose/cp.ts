@@ -1,4 +1,4 @@
-/** `flotilla compose cp`, with the rules of `docker cp` for what ends up where. */
+/** Implements `flotilla compose cp`, which interprets source and destination paths by the same rules as `docker cp`. */
 import { existsSync, realpathSync, statSync } from 'node:fs';
 import { basename, dirname, join, resolve } from 'node:path';
 import { pipeline } from 'node:stream/promises';
@@ -22,20 +22,23 @@ export interface CpFlags {
 export interface Copy {
   readonly service: string;
   readonly direction: 'in' | 'out';
-  /** As it was typed. `-` is a tar archive on standard input or output. */
+  /** The path on this machine, as the user typed it. `-` means a tar archive on standard input or output. */
   readonly local: string;
-  /** An absolute path in the container, with the `/` or `/.` that was typed at its end. */
+  /** The absolute path in the container. A trailing `/` or `/.` is kept, because it changes what is copied. */
   readonly remote: string;
 }
 
-/** @throws OperatingError `INVALID_OPTIONS` unless exactly one side is `SERVICE:PATH` */
+/**
+ * Parses the source and destination arguments of `compose cp`.
+ * @throws OperatingError `INVALID_OPTIONS` unless exactly one of them has the form `SERVICE:PATH`
+ */
 export function parseCopy(source: string, destination: string): Copy {
   const [from, to] = [source, destination].map((text) => /^([^./:][^:]*):(.*)$/s.exec(text));
   const [, service, path] = from ?? to ?? [];
   const local = from ? destination : source;
   if ((from && to) || service === undefined || !path || local === '') {
     const message =
-      'give SERVICE:PATH on one side, and a path of this machine on the other; write ./NAME if that has a colon';
+      'give SERVICE:PATH on one side, and a path on this machine on the other; write ./NAME if the local path contains a colon';
     throw new OperatingError('INVALID_OPTIONS', message);
   }
   return { service, direction: from ? 'out' : 'in', local, remote: path.startsWith('/') ? path : `/${path}` };
@@ -69,18 +72,27 @@ export async function cp(session: Session, copy: Copy, flags: CpFlags): Promise<
   }
 }
 
-/** The path names the contents of a directory, and not the directory. */
+/**
+ * Returns true if the path, such as `dir/.`, refers to the contents of a directory rather than to the directory itself.
+ */
 const meansContents = (path: string): boolean => /(^|\/)\.\.?\/*$|^\/+$/.test(path);
-/** Such a path follows a link, and must be a directory. */
+/**
+ * Returns true if the path's ending, such as `/` or `/.`, requires it to be a directory. A symbolic link at such a path
+ * is followed.
+ */
 const meansDirectory = (path: string): boolean => path.endsWith('/') || meansContents(path);
 
 interface Side {
-  /** As it was typed. */
+  /** The path as the user typed it. */
   readonly text: string;
   readonly found: PathInfo;
 }
 
-/** Returns the path that the source's root gets. @throws OperatingError `COMPOSE_COPY_FAILED` */
+/**
+ * Returns the path that the copied file or directory will have at the destination.
+ * @throws OperatingError `COMPOSE_COPY_FAILED` if the source does not exist, or a path is not a directory where one is
+ *   required
+ */
 function findTarget(source: Side, destination: Side): string {
   const { type, path } = destination.found;
   const isDirectory = source.found.type === 'directory';
@@ -103,7 +115,7 @@ async function copyOut(
   if (source.found.type === 'absent') throw copyFailure(`${remote} does not exist in the container`);
   if (local === '-') {
     if (process.stdout.isTTY)
-      throw new OperatingError('INVALID_OPTIONS', 'an archive is not for a terminal: redirect it');
+      throw new OperatingError('INVALID_OPTIONS', 'refusing to write an archive to a terminal: redirect it');
     const archive = packEntries(files.read(source.found), meansContents(remote) ? '.' : basename(remote));
     return pipeline(archive, process.stdout, { end: false, signal: session.signal });
   }
@@ -113,7 +125,8 @@ async function copyOut(
   const path = stats && !isSpecial ? realpathSync(local) : resolve(local);
   const target = findTarget(source, { text: local, found: { type, path } });
   if (!existsSync(dirname(target))) throw copyFailure(`there is no directory ${dirname(target)}`);
-  // A device or a pipe, such as /dev/stdout, gets the file's bytes.
+  // If the destination is a device or a pipe, such as /dev/stdout, write the file's contents to it instead of replacing
+  // it.
   if (isSpecial) for await (const { read } of files.read(source.found)) await writeOutputFile(target, read());
   else {
     if (flags.archive && process.getuid?.() !== 0)
@@ -146,7 +159,7 @@ async function copyIn(
     target === destination.found.path ? destination.found : await files.describe(target, { follows: false });
   if (present.type !== 'absent' && present.type !== type) throw copyFailure(`can't replace ${target} with a ${type}`);
   const owned = flags.archive ? entries : entries.map((entry) => ({ ...entry, uid: 0, gid: 0 }));
-  // A directory that exists keeps its owner and mode.
+  // Send only the contents if the directory already exists, so that it keeps its owner and mode.
   if (present.type === 'directory') return files.write(packEntries(owned, ''), target);
   if ((await files.describe(dirname(target), { follows: true })).type !== 'directory')
     throw copyFailure(`there is no directory ${dirname(target)} in the container`);

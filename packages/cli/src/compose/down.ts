@@ -1,4 +1,4 @@
-/** `flotilla compose down` and `rm`. */
+/** Implements `flotilla compose down` and `flotilla compose rm`. */
 import { unlessAborted } from '@flotilla/base';
 import {
   type FollowedState,
@@ -51,7 +51,8 @@ export async function down(session: Session, flags: DownFlags): Promise<void> {
     report(`warning: containers of \`run\` are left (${describe(kept)}): --remove-orphans removes them`);
   await releaseSharedResources(session);
   if (flags.volumes) {
-    // As in Docker Compose, the anonymous volumes of orphans and those that were already dangling stay.
+    // As in Docker Compose, `--volumes` does not delete the anonymous volumes of orphan services, or volumes that were
+    // already dangling.
     const anonymous = anonymousClaimsOf(state, [...chosen, ...oneOffsIn(state, chosen)]);
     const isNamed = namedVolumeFilter(session, state);
     await removeVolumesOrSayWhy(session, (volume) => anonymous.includes(volume.claim) || isNamed(volume));
@@ -59,14 +60,14 @@ export async function down(session: Session, flags: DownFlags): Promise<void> {
   await reportDanglingVolumes(session);
 }
 
-/** Returns the test for the named volumes that `down --volumes` deletes. */
+/** Returns a predicate that selects the named volumes that `down --volumes` deletes. */
 function namedVolumeFilter({ project, services }: Session, state: ProjectState): (volume: ProjectVolume) => boolean {
   if (project.files.length > 0) {
     const selected = selectServices(project, services, { dependencies: false });
     const claims = namedClaims(services.length > 0 ? withoutUnusedResources(selected) : selected);
     return ({ claim }) => claims.includes(claim);
   }
-  // Without the file, they are those that `up` has created for the project.
+  // Without a compose file, select the named volumes that `up` created for this project.
   const mounted = services.flatMap((name) => state.get(name)?.object.spec.task.mounts ?? []);
   return ({ claim, anonymous, isBorrowed }) =>
     !anonymous && !isBorrowed && (services.length === 0 || mounted.some(({ source }) => source === claim));
@@ -103,7 +104,9 @@ export interface RmFlags {
   readonly volumes?: boolean;
 }
 
-/** Removes the services and one-off containers that do not run. It never deletes a named volume. */
+/**
+ * Runs `compose rm`, which removes stopped services and stopped one-off containers. It never deletes a named volume.
+ */
 export async function rm(session: Session, flags: RmFlags): Promise<void> {
   if (flags.stop) await stop(session, {});
   const chosen = chosenServices(session);
@@ -118,7 +121,8 @@ export async function rm(session: Session, flags: RmFlags): Promise<void> {
 
   const followed = await followState(session, session.group);
   const state = followed.current();
-  // Another command may have started a service while the question was open.
+  // Check again which services are stopped, because another command may have started one while the confirmation prompt
+  // was waiting.
   const names = stoppedIn(state).filter((name) => listed.includes(name));
   await unlessAborted(remove(session, names, followed), session.signal);
   const anonymous = anonymousClaimsOf(state, names);

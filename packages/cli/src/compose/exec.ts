@@ -1,4 +1,7 @@
-/** `flotilla compose exec`, and the connection to a container that other commands use too. */
+/**
+ * Implements `flotilla compose exec`, and the functions that other compose commands use to run a command in a
+ * container.
+ */
 import { once } from 'node:events';
 import type { Readable } from 'node:stream';
 import { type Pod, kubeletCommands } from '@flotilla/api';
@@ -9,9 +12,9 @@ import { oneOffsIn } from './selection.ts';
 import type { Session } from './session.ts';
 
 export interface ExecFlags {
-  /** False for `-T`. */
+  /** Whether a terminal may be allocated. `-T` sets it to false. */
   readonly tty?: boolean;
-  /** False for `--interactive=false`. */
+  /** Whether standard input is forwarded to the command. `--interactive=false` sets it to false. */
   readonly interactive?: boolean;
   readonly env?: readonly string[] | undefined;
   readonly workdir?: string | undefined;
@@ -19,11 +22,11 @@ export interface ExecFlags {
   readonly index?: number;
 }
 
-/** @returns the command's exit code */
+/** Runs a command in a running replica of the service, and returns the command's exit code. */
 export async function exec(session: Session, command: readonly string[], flags: ExecFlags): Promise<number> {
   const [name = ''] = session.services;
   const state = await readState(session);
-  // As in Docker Compose, a one-off container will do if the service has no other.
+  // As in Docker Compose, fall back to a one-off (`compose run`) container if the service has no running replica.
   const candidates = flags.index === undefined ? [name, ...oneOffsIn(state, [name])] : [name];
   const pod = candidates.flatMap((key) => runningPods(state.get(key)))[(flags.index ?? 1) - 1];
   if (!pod) {
@@ -52,7 +55,10 @@ export function runningPods(service: ServiceState | undefined): readonly Pod[] {
   );
 }
 
-/** Kubernetes' exec has neither variables nor a directory, so the container's shell sets them. */
+/**
+ * Wraps a command in `sh -c` calls that set its environment variables and working directory, because Kubernetes' exec
+ * API supports neither.
+ */
 export function wrapWithEnvAndWorkdir(
   command: readonly string[],
   { env = [], workdir }: ExecFlags,
@@ -79,20 +85,28 @@ export function wrapWithEnvAndWorkdir(
 interface Execution {
   readonly pod: Pod;
   readonly command: readonly string[];
-  /** Default: the container's user. */
+  /** The user to run the command as. Default: the container's user. */
   readonly user?: string | undefined;
-  /** With the `user` root: it may read and change all files, even if the container has dropped those capabilities. */
+  /**
+   * If true and `user` is root, the command may read and modify all files, even if the container has dropped the
+   * capabilities for that.
+   */
   readonly hasFileRights?: boolean;
   /** Called when the node has accepted the command. */
   readonly onStart?: () => void;
   readonly stdin?: Readable | undefined;
   /** Connects the command to this process's terminal. */
   readonly tty?: boolean;
-  /** Default: the output goes to this process's standard output and error. */
+  /**
+   * Receives the command's output. Default: the output is written to this process's standard output and standard error.
+   */
   readonly onOutput?: PodExecution['onOutput'];
 }
 
-/** @returns the command's exit code. @throws what `execInPod` throws */
+/**
+ * Runs a command in the pod's first container, and returns the command's exit code. Errors from `execInPod` are passed
+ * on.
+ */
 export async function runInPod(session: Session, execution: Execution): Promise<number> {
   const { access, namespace, signal } = session;
   const { pod, command, user, hasFileRights, onStart, stdin, tty = false, onOutput = printOutput } = execution;
@@ -116,7 +130,10 @@ export async function runInPod(session: Session, execution: Execution): Promise<
   }
 }
 
-/** A slow reader holds the output back, so that it does not pile up in this process. */
+/**
+ * Writes a container's output to this process's stdout or stderr. When the stream's buffer fills, returns a promise
+ * that resolves on `drain`, so that a slow reader applies backpressure.
+ */
 function printOutput(bytes: Buffer, name: 'stdout' | 'stderr'): Promise<unknown> | undefined {
   const stream = process[name];
   const wasFull = stream.writableNeedDrain;
@@ -128,7 +145,11 @@ export async function signalPod(session: Session, pod: Pod, name: string): Promi
   await runKubeletCommand(session, { pod, command: [kubeletCommands.signal, name], onOutput: () => undefined });
 }
 
-/** Runs one of the `kubeletCommands`. @throws OperatingError `COMPOSE_UNSUPPORTED` if the kubelet took it for a program */
+/**
+ * Runs one of the `kubeletCommands`, which are special exec commands that the kubelet handles itself.
+ * @throws OperatingError `COMPOSE_UNSUPPORTED` if the kubelet does not recognize the command and tries to run it as a
+ *   program
+ */
 export async function runKubeletCommand(session: Session, execution: Execution): Promise<void> {
   if ((await runInPod(session, execution)) === 0) return;
   const message = `the kubelet of node ${execution.pod.spec.nodeName} does not support this command: restart it with this version of Flotilla`;

@@ -1,4 +1,4 @@
-/** `flotilla compose kill`. */
+/** Implements `flotilla compose kill`, which kills services or sends them a signal. */
 import { isFinished } from '@flotilla/api';
 import { unlessAborted } from '@flotilla/base';
 import { type ServiceState, followState, readState, stopServices } from '@flotilla/compose/project';
@@ -30,7 +30,8 @@ export async function kill(session: Session, flags: KillFlags): Promise<void> {
     } else {
       await Promise.all(runningPods(service).map((pod) => signalPod(session, pod, flags.signal)));
       const { generation } = service.object.metadata;
-      // Another command may remove the service, or start it again.
+      // Also stop waiting if the service's generation changes, because another command may remove the service or start
+      // it again.
       if (isFatal)
         await followed.until(
           (now) => now.get(name)?.object.metadata.generation !== generation || isStopped(now.get(name)),
@@ -43,8 +44,9 @@ export async function kill(session: Session, flags: KillFlags): Promise<void> {
 }
 
 /**
- * Docker does not restart a container that was killed, so most services are stopped with a timeout of 0. If a signal alone
- * ends all replicas for good, they keep their exit codes and logs.
+ * Returns true if SIGKILL alone ends all of the service's replicas permanently, in which case they keep their exit
+ * codes and logs. Other services must be stopped with a timeout of 0 instead, because their replicas would restart, and
+ * Docker does not restart a killed container.
  */
 function staysEnded(service: ServiceState): boolean {
   const { task, replicas = 1 } = service.object.spec;

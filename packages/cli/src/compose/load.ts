@@ -1,4 +1,4 @@
-/** Loads the project that the flags of `flotilla compose` name. */
+/** Loads the compose project that the flags of `flotilla compose` select. */
 // oxlint-disable-next-line flotilla/bounded-read -- it reads the user's own input
 import { text } from 'node:stream/consumers';
 import { type Project, loadProject } from '@flotilla/compose/project';
@@ -11,14 +11,14 @@ export interface ProjectFlags {
   readonly profile?: readonly string[];
 }
 
-/** The input and output of a command of `flotilla compose`. */
+/** The arguments, environment and output functions of one `flotilla compose` command. */
 export interface Invocation {
   readonly projectFlags: ProjectFlags;
   /** The services named on the command line. */
   readonly services: readonly string[];
   readonly env: Readonly<Record<string, string | undefined>>;
   readonly signal: AbortSignal;
-  /** Prints a line of the command's result. */
+  /** Prints a line of the command's result to standard output. */
   readonly print: (line: string) => void;
   /** Prints a line of progress, or a warning, to standard error. */
   readonly report: (line: string) => void;

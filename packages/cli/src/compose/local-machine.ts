@@ -1,4 +1,7 @@
-/** Fits a project to the machine of a local cluster before anything starts: its ports, and its user's resource limits. */
+/**
+ * Adapts and checks a compose project for the machine that runs a local cluster: which ports can be bound, which are in
+ * use, and which resource limits the user may set.
+ */
 import { createSocket } from 'node:dgram';
 import { createServer } from 'node:net';
 import { ulimitNames } from '@flotilla/api';
@@ -18,24 +21,38 @@ import type { Session } from './session.ts';
 
 type Services = ReadonlyMap<string, StackService>;
 
-/** A substitute that the project publishes itself is moved on by this much: 80, 8080, 18080. */
+/**
+ * The amount added to a substitute port if the project already publishes that port itself. For example, port 80
+ * normally becomes 8080, but becomes 18080 if the project also publishes 8080.
+ */
 const furtherOffset = 10_000;
-/** A port that is in use gets this long to become free. Another command, or a program of the user's, may be ending. */
+/**
+ * How long to wait for a port that is in use to become free. The command or program that holds the port may be about to
+ * exit.
+ */
 const inUseTimeoutMs = 3_000;
-/** If a port that the cluster gives up is still in use after this long, another program has probably taken it. */
+/**
+ * How long to wait for the cluster to release a stopped service's port. If the port is still in use after that, another
+ * program has probably bound it.
+ */
 const releaseTimeoutMs = 60_000;
 const releasePollMs = 100;
 
-/** A local cluster moves the ports that its user can't bind. */
+/**
+ * Returns the port on which a local cluster actually serves a published port. That is a substitute, such as 8080 for
+ * 80, if the user is not allowed to bind the port.
+ */
 export async function localPortOf(port: number): Promise<number> {
   return ((await isPortRefused(port)) ? chooseSubstitutePort({ spec: {} }, { port }) : undefined) ?? port;
 }
 
 /**
- * Returns the project with another number for each port that the user can't bind, and that the cluster would not move or would move onto
+ * Returns a copy of the project in which privileged ports are replaced by ports that the user can bind. A port is
+ * replaced only if the cluster would not substitute it by itself, or if the cluster's substitute would collide with
  * another port of the project.
- * @throws OperatingError `COMPOSE_INVALID` for such a port of a service in the network mode `host`, where it can't have another number
- * @param toLocalPort Default: `localPortOf`
+ * @param toLocalPort maps a port to its usual substitute. Default: `localPortOf`
+ * @throws OperatingError `COMPOSE_INVALID` if a service with `network_mode: host` needs a privileged port, which cannot
+ *   be replaced
  */
 export async function withBindablePorts(
   project: Project,
@@ -59,7 +76,8 @@ export async function withBindablePorts(
     const moved = service.ports?.map((port) => {
       const wanted = numberOf(port);
       const usual = local.get(wanted) ?? wanted;
-      // The cluster moves only the ports of load balancers, and not those of a single address or node.
+      // The cluster substitutes only the ports of LoadBalancer Services, so a port with a `host_ip` or with
+      // `mode: host` must be replaced here.
       if (usual === wanted || !(taken.has(usual) || port.host_ip || port.mode === 'host')) return port;
       let free = usual;
       while (taken.has(free)) free += furtherOffset;
@@ -106,9 +124,10 @@ function isInUse({ port, protocol }: LocalPort): Promise<boolean> {
 }
 
 /**
- * Refuses a port that two services want, or that something else holds: its answers would be taken for the service's.
- * @param before the project's services as they are now
- * @throws OperatingError `PORT_IN_USE`
+ * Checks that every port the services publish is available on this machine. Otherwise another program's responses could
+ * be mistaken for the service's.
+ * @param before the current state of the project's services
+ * @throws OperatingError `PORT_IN_USE` if two services publish the same port, or if another program is using a port
  */
 export async function checkLocalPorts(services: Services, before: ProjectState): Promise<void> {
   const [held, wanted] = [await listHeldPorts(before), await listLocalPorts(services)];
@@ -132,8 +151,8 @@ export async function checkLocalPorts(services: Services, before: ProjectState):
 }
 
 /**
- * Runs `end`, and then waits until the ports of the services that it has stopped or removed are free on this machine. A local cluster
- * closes them some time after the pods have gone, and the user's next command may want them.
+ * Runs `end`, which stops or removes services, and then waits until their ports are free on this machine. A local
+ * cluster closes the ports some time after the pods are deleted, and the user's next command may need them.
  */
 export async function withPortsReleased<T>(
   { isLocal, report, waits }: Pick<Session, 'isLocal' | 'report' | 'waits'>,
@@ -148,7 +167,7 @@ export async function withPortsReleased<T>(
   let open = (await listHeldPorts(before)).filter(({ protocol }) => protocol !== 'SCTP');
   const hide = waits?.show(() => `the cluster has not closed port ${open[0]?.port}`);
   while (open.length > 0 && systemClock.monotonicMs() < deadlineMs) {
-    // Another command may have started the service again.
+    // Stop waiting for ports that a service holds again, because another command may have restarted the service.
     const held = new Set((await listHeldPorts(followed.current())).map(keyOf));
     const left: LocalPort[] = [];
     for (const one of open) if (!held.has(keyOf(one)) && (await isInUse(one))) left.push(one);
@@ -161,7 +180,10 @@ export async function withPortsReleased<T>(
   return result;
 }
 
-/** Returns a warning for each ulimit that the cluster can't grant. Its nodes have the hard limits of the user who started it. */
+/**
+ * Returns a warning for each ulimit that a local cluster cannot grant. The cluster's nodes inherit the hard limits of
+ * the user who started the cluster.
+ */
 export function findLoweredLimits(services: Services, readCeilings = readGrantableLimits): readonly string[] {
   return [...services].flatMap(([service, { spec }]) =>
     (process.platform === 'linux' ? (spec.task.ulimits ?? []) : []).flatMap(({ name, hard }) => {

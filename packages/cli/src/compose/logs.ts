@@ -1,4 +1,7 @@
-/** `flotilla compose logs`, and the output of `up`: the lines of many containers, each behind its replica's name. */
+/**
+ * Implements `flotilla compose logs` and the log output of `compose up`. The logs of many containers are merged, and
+ * each line is prefixed with its replica's name.
+ */
 import type { Pod } from '@flotilla/api';
 import { restQuery } from '@flotilla/api-client/rest';
 import { OperatingError, errorCodeOf, durationMs, errorMessageOf, systemClock, readLogLines } from '@flotilla/base';
@@ -7,7 +10,7 @@ import { connectionTo } from '@flotilla/cluster/kube';
 import { timeText } from '../terminal/units.ts';
 import type { Session } from './session.ts';
 
-/** A flag that begins with `--no-` is false. */
+/** The flags that control the format of log lines. `--no-color` and `--no-log-prefix` set their fields to false. */
 export interface LogFormatFlags {
   readonly color?: boolean;
   readonly logPrefix?: boolean;
@@ -23,10 +26,10 @@ export interface LogsFlags extends LogFormatFlags {
 
 type Selection = LogsFlags & { readonly services: readonly string[] };
 
-/** One run of a replica's container. */
+/** A source of log lines: one run of a replica's container. A restarted container is a new source. */
 interface Source {
   readonly id: string;
-  /** Such as `web-1`. */
+  /** The replica's name for the line prefix, such as `web-1`. */
   readonly label: string;
   readonly pod: Pod;
 }
@@ -51,7 +54,10 @@ export async function logs(session: Session, flags: LogsFlags): Promise<void> {
   for (const source of sourcesIn(state, selection)) await print(source, flags.tail);
 }
 
-/** Prints the logs of all containers, for as long as the session lives. Those in `before` have only their new lines printed. */
+/**
+ * Streams the logs of the selected services' containers, including containers that start later, until the session ends.
+ * For containers that already existed in `before`, only new lines are printed.
+ */
 export function followLogs(session: Session, options: Selection & { followed: FollowedState; before?: ProjectState }) {
   const print = logPrinter(session, { ...options, follow: true });
   const old = new Set(sourcesIn(options.before ?? new Map(), options).map(({ id }) => id));
@@ -78,7 +84,10 @@ function sourcesIn(state: ProjectState, { services, index }: Selection): readonl
   });
 }
 
-/** The function that it returns never rejects: a log that can't be read gets a warning. */
+/**
+ * Returns a function that prints one container's log. That function never rejects: if the log cannot be read, it prints
+ * a warning.
+ */
 function logPrinter(session: Session, flags: Selection): (source: Source, tail: string | undefined) => Promise<void> {
   const query = {
     follow: flags.follow ? 'true' : undefined,

@@ -1,4 +1,4 @@
-/** `flotilla compose ls`. */
+/** Implements `flotilla compose ls`, which lists the compose projects in the cluster. */
 import { OperatingError, errorMessageOf } from '@flotilla/base';
 import { listProjects } from '@flotilla/compose/project';
 import { withClient } from '../cluster-choice/with-client.ts';

@@ -1,4 +1,7 @@
-/** `flotilla compose ps`: a row for each replica, and one for a service that has none yet or is stopped. */
+/**
+ * Implements `flotilla compose ps`. It prints one row per replica, and one row for each service that is stopped or has
+ * no replicas yet.
+ */
 import type { Pod } from '@flotilla/api';
 import type { PublishedPort, StackService } from '@flotilla/compose';
 import { type ProjectState, readState } from '@flotilla/compose/project';
@@ -14,7 +17,7 @@ export interface PsFlags {
   readonly format: 'table' | 'json';
 }
 
-/** In Docker's terms. */
+/** The state of a replica, with the field names and values that Docker uses. */
 interface Condition {
   readonly State: 'created' | 'running' | 'restarting' | 'removing' | 'exited';
   readonly Status: string;
@@ -36,7 +39,10 @@ export async function ps(session: Session, flags: PsFlags): Promise<void> {
   print(textTable([columns.map((one) => one.toUpperCase()), ...rows.map((row) => columns.map((one) => row[one]))]));
 }
 
-/** @param ports the text for each service */
+/**
+ * Returns the rows of `compose ps`: one per pod, or one for a service without pods.
+ * @param ports the text of the PORTS column, by service name
+ */
 export function listReplicas(state: ProjectState, ports?: ReadonlyMap<string, string>) {
   return [...state].flatMap(([name, { object, pods }]) => {
     const common = {
@@ -79,7 +85,9 @@ function conditionOf({ metadata, spec, status }: Pod, service: StackService): Co
   };
 }
 
-/** Returns each service's ports as text. A local cluster serves them on loopback. */
+/**
+ * Returns each service's published ports as text, by service name. For a local cluster, the address shown is 127.0.0.1.
+ */
 async function portsIn(state: ProjectState, { isLocal }: Session): Promise<ReadonlyMap<string, string>> {
   async function formatPublishedPort({
     hostIP,

@@ -1,4 +1,4 @@
-/** `flotilla compose pull` and `push`. */
+/** Implements `flotilla compose pull` and `flotilla compose push`. */
 import { namespaces } from '@flotilla/api';
 import { unlessNotFound } from '@flotilla/api-client';
 import { OperatingError } from '@flotilla/base';
@@ -16,7 +16,7 @@ import type { Images } from './build.ts';
 import type { Invocation } from './load.ts';
 import type { Session } from './session.ts';
 
-/** The image store of the chosen cluster, with its way to registries. */
+/** The image store of the chosen cluster, with functions that pull images from registries and push images to them. */
 export interface RegistryImages extends Images {
   readonly pull: (image: string) => Promise<unknown>;
   readonly push: (image: string, report: (line: string) => void) => Promise<unknown>;
@@ -37,13 +37,17 @@ export interface PushFlags extends TransferFlags {
   readonly ignorePushFailures?: boolean;
 }
 
-/** An invocation whose project is loaded. */
+/** A compose invocation together with its loaded project. */
 type Loaded = Invocation & Pick<Session, 'project'>;
 
-/** Pulls an image, or with `isOptional` only one that is missing. Returns false if it has left the image as it was. */
+/**
+ * Pulls an image. With `isOptional`, it pulls the image only if it is missing. Returns false if the pull was skipped.
+ */
 type Puller = (image: string, options: { readonly isOptional: boolean }) => Promise<boolean>;
 
-/** Pulls into this machine's image store, which a cluster of `flotilla up` uses. No cluster has to run. */
+/**
+ * Pulls the services' images into this machine's image store, which local clusters use. No cluster needs to be running.
+ */
 export function pullHere(invocation: Loaded, flags: PullFlags, images: RegistryImages): Promise<void> {
   return pull(invocation, flags, async (image, { isOptional }) => {
     if (isOptional && (await images.idOf(image)) !== undefined) return false;
@@ -52,7 +56,10 @@ export function pullHere(invocation: Loaded, flags: PullFlags, images: RegistryI
   });
 }
 
-/** Lets the nodes pull, each for its own platform and with its own credentials. */
+/**
+ * Makes the cluster's nodes pull the services' images. Each node pulls for its own platform and with its own
+ * credentials.
+ */
 export async function pullInCluster(session: Session, flags: PullFlags): Promise<void> {
   const { api, namespace: name, signal } = session;
   if (!(await unlessNotFound(api.resource(namespaces).get({ name }))))
@@ -85,7 +92,10 @@ async function pull(invocation: Loaded, flags: PullFlags, puller: Puller): Promi
   await transferAll(invocation, transfers, { verb: 'pull', progress, ignoresFailures: flags.ignorePullFailures });
 }
 
-/** As in Docker Compose, it pushes the images of the services that have both `build` and `image`, with the further tags of the build. */
+/**
+ * Pushes the images of the services that have both `build` and `image`, as Docker Compose does. The additional tags in
+ * `build.tags` are pushed too.
+ */
 export async function push(invocation: Loaded, flags: PushFlags, images: RegistryImages): Promise<void> {
   const progress = flags.quiet ? () => undefined : invocation.report;
   const transfers = new Map<string, Transfer>();
@@ -104,9 +114,9 @@ function selectedServices({ project, services }: Loaded, { includeDeps = false }
 }
 
 interface Transfer {
-  /** Returns the word for the line of progress. */
+  /** Pulls or pushes the image. Returns the outcome for the progress line, such as `Pulled`. */
   readonly run: () => Promise<string>;
-  /** Follows the message of a failure. */
+  /** A hint that is appended to the error message if the transfer fails. */
   readonly advice: string | undefined;
 }
 
@@ -116,7 +126,7 @@ interface TransferOptions {
   readonly ignoresFailures: boolean | undefined;
 }
 
-/** One image that fails does not hold up the others. */
+/** Pulls or pushes the images one after another. If one transfer fails, the remaining images are still transferred. */
 async function transferAll(
   { report, signal }: Invocation,
   transfers: ReadonlyMap<string, Transfer>,
@@ -137,7 +147,10 @@ async function transferAll(
     throw new OperatingError('COMPOSE_FAILED', `failed to ${verb} ${failed.join(', ')}`);
 }
 
-/** Returns the new image's ID for each service whose replicas run an image that its tag no longer names. `up` recreates those. */
+/**
+ * Finds the services whose replicas run an outdated image, because the tag now points to a newer one. Returns the newer
+ * image's ID by service name, so that `up` recreates those services.
+ */
 export async function findNewerImages(
   { isLocal }: Session,
   { project, state, images }: { readonly project: Project; readonly state: ProjectState; readonly images: Images },
@@ -146,7 +159,8 @@ export async function findNewerImages(
   for (const [name, service] of state) {
     const { image } = service.object.spec.task;
     if (!(name in project.services) || image !== resolveServiceImage(project, name)) continue;
-    // Only the sandbox runtime uses this machine's store, and only its replicas report the IDs of that store.
+    // Compare with this machine's image store only for replicas of the sandbox runtime. Other runtimes do not use that
+    // store, so they report different image IDs.
     const usesStore = service.pods.some(({ status }) =>
       status?.containerStatuses?.[0]?.containerID?.startsWith('sandbox://'),
     );

@@ -1,6 +1,7 @@
 /**
- * `flotilla compose run`. The one-off container is a StackService of its own, so it gets all that the controller does for a service.
- * Unless it is detached, its program waits until this command has attached, and so no output is lost.
+ * Implements `flotilla compose run`. The one-off container is a separate StackService, so the controller manages it
+ * like any other service. Unless the container is detached, its program does not start until this command has attached,
+ * so no output is lost.
  */
 import { randomBytes } from 'node:crypto';
 import { homedir } from 'node:os';
@@ -43,7 +44,7 @@ import { awaitsRemoval, findOrphanServices } from './selection.ts';
 import { type Session, awaitServices, enableAddon, reportService } from './session.ts';
 import { start } from './up.ts';
 
-/** A flag that begins with `--no-` is false. */
+/** The flags of `compose run`. A `--no-x` flag sets the field `x` to false. */
 export interface RunFlags extends ServiceOverrides {
   readonly detach?: boolean;
   readonly rm?: boolean;
@@ -59,7 +60,7 @@ export interface RunFlags extends ServiceOverrides {
   readonly removeOrphans?: boolean;
 }
 
-/** A one-off container that has been written. */
+/** A one-off container whose StackService has been created in the cluster. */
 interface OneOff {
   readonly key: string;
   readonly written: StackService;
@@ -68,9 +69,12 @@ interface OneOff {
   readonly postStart: readonly string[] | undefined;
 }
 
-/** @returns the container's exit code */
+/**
+ * Runs `compose run`, and returns the container's exit code. With `--detach`, it returns 0 once the container has
+ * started.
+ */
 export async function run(loud: Session, flags: RunFlags, images: Images): Promise<number> {
-  // Lines of progress are indented, and warnings are not.
+  // `--quiet` drops progress lines but keeps warnings. Progress lines are the ones that are indented.
   const quietReport = (line: string): void => void (line.startsWith(' ') || loud.report(line));
   const session = flags.quiet ? { ...loud, report: quietReport } : loud;
   const oneOff = await create(session, { ...flags, quietBuild: flags.quietBuild ?? flags.quiet ?? false }, images);
@@ -81,7 +85,8 @@ export async function run(loud: Session, flags: RunFlags, images: Images): Promi
     await reportPorts(session, current());
     session.signal.throwIfAborted();
   } catch (error) {
-    // Only a detached container can have begun its work by now.
+    // Remove the container, because its program has not started yet. The exception is a detached container after
+    // Ctrl-C, whose program may already be running.
     if (!(flags.detach && session.signal.aborted)) await discard(session, oneOff);
     throw error;
   }
@@ -102,13 +107,19 @@ export async function run(loud: Session, flags: RunFlags, images: Images): Promi
   return code;
 }
 
-/** Builds what is missing, starts the dependencies, and writes the one-off container. The controller lets it wait for them. */
+/**
+ * Builds missing images, starts the service's dependencies, and creates the one-off container's StackService. The
+ * controller delays the container until the dependencies are ready.
+ */
 async function create(session: Session, flags: RunFlags, images: Images): Promise<OneOff> {
   const { report, env } = session;
   const [service = ''] = session.services;
   const name = flags.name ?? `${session.project.name}-${service}-run-${randomBytes(6).toString('hex')}`;
   if (!/^[a-zA-Z0-9][-\w.]{0,199}$/.test(name))
-    throw new OperatingError('INVALID_OPTIONS', `a container's name has letters, digits, -, _ and ., not ${name}`);
+    throw new OperatingError(
+      'INVALID_OPTIONS',
+      `a container's name may contain only letters, digits, -, _ and ., not ${name}`,
+    );
   const key = oneOffKey(name);
   const project = withPullPolicy(
     selectServices(session.project, [service], { dependencies: flags.deps !== false }),
@@ -152,12 +163,14 @@ async function create(session: Session, flags: RunFlags, images: Images): Promis
     );
   if (session.isLocal) await checkLocalPorts(services, followed.current());
 
-  // The dependencies come from the unchanged project: a flag of this command must not recreate them.
+  // Start the dependencies from the project without this command's overrides, so that a flag of `compose run` does not
+  // cause them to be recreated.
   const dependencies = Object.keys(project.services).filter((other) => other !== service);
   if (dependencies.length > 0) {
     const needed = selectServices(project, dependencies, { dependencies: false });
     const upFlags = { ...(flags.build && { build: true }), quietBuild: builds.quiet };
-    // Another `run` may be about to use a Secret that no service uses yet.
+    // Do not prune unused Secrets and ConfigMaps, because a concurrent `compose run` may have created one that no
+    // service uses yet.
     const { goals } = await start(session, needed, { flags: upFlags, images, followed, prunes: false });
     await awaitServices(session, goals, { followed, toleratesExits: true });
   }
@@ -173,7 +186,10 @@ function withPullPolicy(project: Project, { pull }: RunFlags): Project {
   return withServices(project, (one) => (pull === undefined || one.build ? one : { ...one, pull_policy: pull }));
 }
 
-/** Returns the pod once its container runs with its ports published, or has ended. @throws OperatingError `COMPOSE_FAILED` */
+/**
+ * Waits until the one-off container is running with its ports published, or has exited, and returns its pod.
+ * @throws OperatingError `COMPOSE_FAILED` if the container cannot start or is removed
+ */
 async function awaitContainer(session: Session, { key, written, followed }: OneOff): Promise<Pod> {
   let found: Pod | undefined;
   let shown = '';
@@ -187,7 +203,7 @@ async function awaitContainer(session: Session, { key, written, followed }: OneO
     if (found) return true;
     if (outcome === 'failed' || text === 'Stopped')
       throw new OperatingError('COMPOSE_FAILED', `the container could not start: ${text.replace(/^Failed: /, '')}`);
-    // Only a reason is worth a line.
+    // Print a status only if it has changed and includes a reason, which follows a colon.
     if (text !== shown && text.includes(': ')) reportService(session, key, text);
     shown = text;
     return false;
@@ -199,17 +215,21 @@ async function awaitContainer(session: Session, { key, written, followed }: OneO
   return found as Pod;
 }
 
-/** Lets the program start, connects it to this process's streams and signals, and returns its exit code. */
+/**
+ * Tells the kubelet to start the container's program, connects the program to this process's standard streams and
+ * signals, and returns its exit code.
+ */
 async function attach(session: Session, oneOff: OneOff & { readonly pod: Pod }, flags: RunFlags): Promise<number> {
   const { pod, key, followed, postStart } = oneOff;
-  // This is also the code of a container that another command has removed.
+  // The default exit code is that of SIGKILL. It is returned if another command removes the container.
   let code = killedCode;
   const ended = followed.until((state) => {
     const service = state.get(key);
     const now = service?.pods.find(({ metadata }) => metadata.uid === pod.metadata.uid);
     const exit = now?.status?.containerStatuses?.[0]?.state?.terminated;
     code = exit?.exitCode ?? code;
-    // The next command may want the same ports.
+    // After the exit, also wait until the container's ports are unpublished, because the user's next command may need
+    // the same ports.
     return !now || (exit !== undefined && !service?.object.status?.ports?.length);
   });
   markHandled(ended);
@@ -243,11 +263,17 @@ async function attach(session: Session, oneOff: OneOff & { readonly pod: Pod }, 
 
 /** The exit code of a process that SIGKILL has ended. */
 const killedCode = 137;
-/** A hook that ends with its container is not reported if the program's own end arrives within this time. */
+/**
+ * How long to wait for the container's exit after the `post_start` hook was killed or lost its connection. If the
+ * container exits within this time, the hook's failure is not reported.
+ */
 const exitDelayMs = 1_000;
 const hookOutputMaxLength = 1_000;
 
-/** Runs the hook beside the program, and warns if it fails. The session's signal must be aborted when the program has exited. */
+/**
+ * Runs the `post_start` hook concurrently with the container's program, and warns if the hook fails. The caller must
+ * abort the session's signal when the program has exited.
+ */
 async function runPostStart(session: Session, pod: Pod, command: readonly string[]): Promise<void> {
   let output = '';
   const onOutput = (bytes: Buffer): void => void (output = (output + bytes.toString()).slice(-hookOutputMaxLength));
@@ -261,10 +287,13 @@ async function runPostStart(session: Session, pod: Pod, command: readonly string
   session.report(`warning: post_start has failed: ${blankControlCharacters(why)}`);
 }
 
-/** A main process ignores each signal that it has no handler for, so the third Ctrl-C becomes SIGKILL. */
+/**
+ * The number of Ctrl-C presses after which SIGKILL is sent instead of SIGINT. This is needed because a container's main
+ * process (PID 1) ignores signals that it has no handler for.
+ */
 const interruptsToKill = 3;
 
-/** Sends this process's signals to the container, until the returned function is called. */
+/** Forwards the signals that this process receives to the container. Returns a function that stops the forwarding. */
 function forwardSignals(session: Session, pod: Pod): () => void {
   let interrupts = 0;
   const forward = (name: NodeJS.Signals): void => {

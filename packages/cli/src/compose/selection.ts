@@ -1,14 +1,17 @@
-/** Picks from a project's state what a command acts on. */
+/** Selects the services and one-off containers of a project that a compose command acts on. */
 import { isFinished } from '@flotilla/api';
 import { type Project, type ProjectState, type ServiceState, selectServices } from '@flotilla/compose/project';
 import type { Session } from './session.ts';
 
-/** Returns the services that the command names, or else all that are enabled. */
+/** Returns the services named on the command line, or all enabled services if none is named. */
 export function chosenServices({ project, services }: Session): readonly string[] {
   return Object.keys(selectServices(project, services, { dependencies: false }).services);
 }
 
-/** Returns the keys of the one-off containers of these services. Default: of all, also of those that the file no longer has. */
+/**
+ * Returns the keys of the one-off (`compose run`) containers of the given services. Without `services`, returns all of
+ * them, including those of services that are no longer in the compose file.
+ */
 export function oneOffsIn(state: ProjectState, services?: readonly string[]): readonly string[] {
   return [...state].flatMap(([key, { object }]) => {
     const { oneOff } = object.spec;
@@ -16,7 +19,9 @@ export function oneOffsIn(state: ProjectState, services?: readonly string[]): re
   });
 }
 
-/** Whether nothing of a service runs, and nothing will without another command. */
+/**
+ * Returns true if none of the service's containers is running, and none will start until the user runs another command.
+ */
 export function isStopped(service: ServiceState | undefined): boolean {
   const phase = service?.object.status?.phase;
   return (
@@ -24,12 +29,15 @@ export function isStopped(service: ServiceState | undefined): boolean {
   );
 }
 
-/** Whether it is a container of `run --rm` that has ended, and that the controller has yet to remove. */
+/** Returns true for a container of `compose run --rm` that has exited but that the controller has not removed yet. */
 export function awaitsRemoval(service: ServiceState | undefined): boolean {
   return service?.object.spec.oneOff?.removeAfterSeconds !== undefined && isStopped(service);
 }
 
-/** Returns the services that the file does not have any more. As in Docker Compose, one-off containers that have ended count too. */
+/**
+ * Returns the orphans: services in the cluster that are no longer in the compose file. As in Docker Compose, one-off
+ * containers that have exited are orphans too.
+ */
 export function findOrphanServices({ services, disabledServices }: Project, state: ProjectState): readonly string[] {
   return [...state].flatMap(([name, service]) => {
     if (service.object.spec.oneOff) return isStopped(service) && !awaitsRemoval(service) ? name : [];

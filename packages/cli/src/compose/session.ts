@@ -1,4 +1,7 @@
-/** The session of a command that works on a cluster: the project, a client, and the wait for services. */
+/**
+ * Opens the session of a compose command that works on a cluster, with the loaded project and an API client. Also waits
+ * for services and reports their progress.
+ */
 import { type ApiClient, type ApiClientOptions, createApiClient, loadKubeconfig } from '@flotilla/api-client';
 import {
   OperatingError,
@@ -29,11 +32,17 @@ import type { CommandWaits } from '../terminal/waits.ts';
 import { type Invocation, loadInvokedProject } from './load.ts';
 
 export interface ClusterInvocation extends Invocation, Pick<Interrupts, 'forwardSignals'> {
-  /** Whether the command only acts on what is in the cluster, so that the project's name is enough. Default: it needs the file. */
+  /**
+   * True if the command only acts on services that exist in the cluster, so that the project's name can replace the
+   * compose file. Default: false.
+   */
   readonly worksByName?: boolean;
-  /** @throws OperatingError if no cluster is up */
+  /**
+   * Returns the path of the selected cluster's kubeconfig.
+   * @throws OperatingError if no cluster is running
+   */
   readonly kubeconfig: () => string;
-  /** On a machine of `init` or `join`: the name of its node. */
+  /** The name of this machine's node, if the machine was set up with `flotilla init` or `join`. */
   readonly node: string | undefined;
   readonly waits?: CommandWaits | undefined;
 }
@@ -41,13 +50,13 @@ export interface ClusterInvocation extends Invocation, Pick<Interrupts, 'forward
 export interface Session extends Invocation, Site, Pick<Interrupts, 'forwardSignals'> {
   readonly project: Project;
   readonly access: Pick<ApiClientOptions, 'server' | 'tls' | 'token'>;
-  /** Whether it is a cluster of `flotilla up`, whose nodes see this machine's files. */
+  /** True for a local cluster of `flotilla up`, whose nodes can access this machine's files. */
   readonly isLocal: boolean;
   readonly node: ClusterInvocation['node'];
   readonly waits?: ClusterInvocation['waits'];
-  /** Whether the nodes have the images that are built here. */
+  /** True if images that are built on this machine are available to the cluster's nodes without a registry. */
   readonly sharesImages: boolean;
-  /** Lives as long as the command, also after Ctrl-C. */
+  /** The task group for background work such as watches. It stays open until the command ends, even after Ctrl-C. */
   readonly group: TaskGroup;
 }
 
@@ -78,8 +87,9 @@ export async function withSession<T>(invocation: ClusterInvocation, use: (sessio
 }
 
 /**
- * Returns the project, or only its name. As in Docker Compose, `-p` without `-f` means the project in the cluster, whatever file
- * lies in the current directory, and `COMPOSE_PROJECT_NAME` stands in for a file that is missing.
+ * Returns the project loaded from its compose file, or only the project's name if it is to be read from the cluster. As
+ * in Docker Compose, `-p` without `-f` selects the project in the cluster and ignores any compose file in the current
+ * directory, and `COMPOSE_PROJECT_NAME` is used if no compose file is found.
  */
 async function findProject(invocation: ClusterInvocation): Promise<Project | string> {
   const { projectName, file } = invocation.projectFlags;
@@ -107,7 +117,9 @@ async function readStoredProject(
   return storedProject(state, { name, environment, mentioned: services });
 }
 
-/** Enables the add-on, and waits for it as long as there is progress. */
+/**
+ * Enables the compose add-on and waits until it has started. The wait fails only if the cluster stops making progress.
+ */
 export function enableAddon(context: Pick<Session, 'api' | 'signal' | 'waits'>): Promise<void> {
   const missing = 'the compose add-on has not started: see `flotilla status`';
   return waitForControllers({ ...context, clock: systemClock }, missing, (signal) =>
@@ -115,7 +127,10 @@ export function enableAddon(context: Pick<Session, 'api' | 'signal' | 'waits'>):
   );
 }
 
-/** @param name of a service, or the key of a one-off container */
+/**
+ * Prints a progress line about a service or a one-off container.
+ * @param name the name of a service, or the key of a one-off container
+ */
 export function reportService({ report }: Invocation, name: string, text: string): void {
   const container = oneOffNameOf(name);
   report(` ${container === undefined ? `Service ${name}` : `Container ${container}`}  ${blankControlCharacters(text)}`);
@@ -124,13 +139,13 @@ export function reportService({ report }: Invocation, name: string, text: string
 interface WaitOptions {
   readonly followed: FollowedState;
   readonly signal?: AbortSignal;
-  /** A service in the phase `Failed` is only reported. */
+  /** If true, a service in the phase `Failed` is reported but does not make the wait fail. */
   readonly toleratesExits?: boolean;
 }
 
 /**
- * Reports the services' progress until all have reached their goals.
- * @throws OperatingError `COMPOSE_FAILED` as soon as one has failed, or when `signal` is aborted
+ * Waits until every service has reached its goal, such as started or healthy, and prints the services' progress.
+ * @throws OperatingError `COMPOSE_FAILED` as soon as a service fails, or when `signal` is aborted
  */
 export async function awaitServices(
   session: Session,

@@ -1,4 +1,7 @@
-/** `flotilla compose stop`, `start` and `restart`. They act on the services as they were last written: changes to the file need `up`. */
+/**
+ * Implements `flotilla compose stop`, `start` and `restart`. These commands act on the services as they are stored in
+ * the cluster. Only `up` applies changes to the compose file.
+ */
 import { OperatingError, unlessAborted } from '@flotilla/base';
 import {
   type FollowedState,
@@ -40,7 +43,7 @@ export function stopAndReport(
   );
 }
 
-/** Starts the services that are stopped or have exited, and those that they depend on. */
+/** Starts the selected services and their dependencies, if they are stopped or have exited. */
 export async function start(session: Session): Promise<void> {
   const state = await readState(session);
   const project = selectServices(session.project, session.services, { dependencies: true });
@@ -77,7 +80,11 @@ export async function restart(session: Session, flags: StopFlags & { readonly de
   await restartAndWait(session, chosen, await followState(session, session.group), flags);
 }
 
-/** A service would wait for ever for a dependency that `rm` or `down` has removed. @throws OperatingError `COMPOSE_NOT_UP` */
+/**
+ * Checks that the services' required dependencies still exist. Otherwise a service would wait forever for a dependency
+ * that `rm` or `down` has removed.
+ * @throws OperatingError `COMPOSE_NOT_UP` if a dependency is missing
+ */
 function checkDependenciesExist(services: ProjectState, state: ProjectState): void {
   const existing = new Set([...state.values()].map(({ object }) => object.metadata.name));
   for (const [name, { object }] of services) {

@@ -1,4 +1,4 @@
-/** `flotilla compose up` and `watch`. */
+/** Implements `flotilla compose up` and `flotilla compose watch`. */
 import { OperatingError, timeoutSignal, unlessAborted } from '@flotilla/base';
 import {
   type FollowedState,
@@ -27,7 +27,7 @@ import { stopAndReport } from './stop.ts';
 import { reportDanglingVolumes } from './volumes.ts';
 import { watchProject } from './watch.ts';
 
-/** A flag that begins with `--no-` is false. */
+/** The flags of `compose up`. A `--no-x` flag sets the field `x` to false. */
 export interface UpFlags extends LogFormatFlags {
   readonly detach?: boolean;
   readonly build?: boolean;
@@ -50,7 +50,7 @@ export interface UpFlags extends LogFormatFlags {
 /** The exit code after Ctrl-C. */
 const interrupted = 130;
 
-/** @returns the exit code */
+/** Runs `compose up`, and returns the command's exit code. */
 export async function up(session: Session, flags: UpFlags, images: Images): Promise<number> {
   const project = chosenProject(session, flags);
   const isDetached = flags.detach ?? flags.wait ?? false;
@@ -74,7 +74,8 @@ export async function up(session: Session, flags: UpFlags, images: Images): Prom
   const logs = followLogs(session, { ...flags, services: named, followed, before });
   const stops = ({ code }: Exit): boolean =>
     Boolean(flags.abortOnContainerExit ?? flags.exitCodeFrom) || (flags.abortOnContainerFailure === true && code !== 0);
-  // As in Docker Compose, `up setup` returns when that service has exited, and leaves its dependencies running.
+  // Wait only for the services named on the command line. As in Docker Compose, `up SERVICE` returns when that service
+  // has exited, and leaves its dependencies running.
   const awaited = session.services.length > 0 ? session.services : names;
   const reported = new Set<string>();
   const exitsIn = (state: ProjectState): Exit[] =>
@@ -91,7 +92,7 @@ export async function up(session: Session, flags: UpFlags, images: Images): Prom
       exits.some((exit) => exit.name === name) || isStoppedSince(state.get(name), goals.get(name));
     return !flags.watch && (awaited.every(hasEnded) || exits.some(stops));
   });
-  // A service that has exited is no reason to leave the others; one that can't start is.
+  // `up` keeps following the other services when one service exits, but fails when a service cannot start.
   const started = awaitServices(session, goals, { followed, toleratesExits: true }).then(async () => {
     session.waits?.cancelTimeout();
     await reportPorts(session, followed.current());
@@ -104,17 +105,18 @@ export async function up(session: Session, flags: UpFlags, images: Images): Prom
   const exits = exitsIn(followed.current());
   const hasRunOut = !session.signal.aborted && !exits.some(stops) && awaited.length < names.length;
   if (exits.length < names.length && !hasRunOut) {
-    if (session.signal.aborted) session.report('Stopping; press Ctrl-C again to leave at once');
+    if (session.signal.aborted) session.report('Stopping; press Ctrl-C again to exit immediately');
     await stopAndReport(session, names, followed);
   }
   await logs.drained();
   if (session.signal.aborted) return interrupted;
-  // As in Compose, a service's own exit code counts only if a flag says so. One that never ran is a failure of `up`.
+  // As in Docker Compose, `up` returns a service's exit code only with `--exit-code-from` or an
+  // `--abort-on-container-*` flag. Otherwise it returns 1 if a service never ran, and 0 if all did.
   if (flags.exitCodeFrom === undefined) return exits.find(stops)?.code ?? Number(exits.some(({ hasRun }) => !hasRun));
   return exits.find(({ name }) => name === flags.exitCodeFrom)?.code ?? 137;
 }
 
-/** Whether another command has stopped the service after this one wrote it. */
+/** Returns true if another command has stopped the service since this command applied it. */
 function isStoppedSince(service: ServiceState | undefined, goal: Goal | undefined): boolean {
   const { phase, observedGeneration = 0 } = service?.object.status ?? {};
   return phase === 'Stopped' && observedGeneration > (goal?.written.metadata.generation ?? 0);
@@ -126,7 +128,7 @@ interface Exit {
   readonly hasRun: boolean;
 }
 
-/** Unlike `up --watch`, it prints no logs, and leaves the services running. */
+/** Runs `compose watch`. Unlike `up --watch`, it prints no logs, and leaves the services running when it exits. */
 export async function watchCommand(
   session: Session,
   given: { up: boolean; quiet?: boolean },
@@ -172,7 +174,10 @@ interface Start {
   readonly followed?: FollowedState;
 }
 
-/** Warns, builds, and writes the project. Unless `prunes` is false, it then deletes the Secrets and ConfigMaps that no service uses. */
+/**
+ * Prints the project's warnings, builds its images, and applies its services to the cluster. Unless `prunes` is false,
+ * it then deletes the Secrets and ConfigMaps that no service uses.
+ */
 export async function start(
   session: Session,
   project: Project,
@@ -201,7 +206,8 @@ export async function start(
   else if (orphans.length > 0)
     report(`warning: found orphan services (${orphans.join(', ')}): --remove-orphans removes them`);
   const renewsVolumes = flags.renewAnonVolumes === true;
-  // As in Docker Compose, the flags force only the services that were named, and not their dependencies.
+  // As in Docker Compose, `--force-recreate` and `--renew-anon-volumes` apply only to the services named on the command
+  // line, not to their dependencies.
   const named = session.services.length > 0 && !given ? session.services : Object.keys(project.services);
   const forced = flags.forceRecreate || renewsVolumes ? named : [];
   const recreates = flags.recreate !== false;

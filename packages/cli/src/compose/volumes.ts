@@ -1,4 +1,4 @@
-/** `flotilla compose volumes`, and the note about dangling volumes that other commands print. */
+/** Implements `flotilla compose volumes`, and the note about dangling volumes that other compose commands print. */
 import { type ProjectVolume, listVolumes, removeVolumes } from '@flotilla/compose/project';
 import { textTable } from '../terminal/text-table.ts';
 import type { Session } from './session.ts';

@@ -1,4 +1,7 @@
-/** Applies a project's `develop.watch` rules to changed files: it copies them into the containers, restarts a service or rebuilds it. */
+/**
+ * Watches a project's files and applies its `develop.watch` rules when they change: it copies the files into the
+ * containers, restarts the service, or rebuilds the service.
+ */
 import { once } from 'node:events';
 import { existsSync, lstatSync, readFileSync, readlinkSync } from 'node:fs';
 import { join, posix, relative, resolve } from 'node:path';
@@ -23,16 +26,22 @@ export interface WatchOptions {
 
 interface Trigger extends WatchRule {
   readonly service: string;
-  /** Whether the path, and everything below it, is of no interest. */
+  /** Returns true if changes to the path, and to everything below it, are ignored. */
   readonly ignores: (path: string) => boolean;
   readonly includes: (path: string) => boolean;
   /** The paths that have changed since the last batch. */
   readonly changed: Set<string>;
 }
 
-/** An editor or `git checkout` writes several files in a row. */
+/**
+ * How long to collect file changes before acting on them, because an editor or `git checkout` writes several files in
+ * quick succession.
+ */
 const batchMs = 100;
-/** Version control, a cluster's state, and the temporary files of Vim, Emacs and JetBrains' editors. */
+/**
+ * Patterns that are never watched: version control data, cluster state, and the temporary files of Vim, Emacs and
+ * JetBrains editors.
+ */
 const alwaysIgnored = [
   '**/.git',
   '**/.flotilla',
@@ -46,13 +55,13 @@ const alwaysIgnored = [
   '**/.idea',
 ];
 
-/** Runs until the session's signal is aborted. */
+/** Watches the project's files and applies its `develop.watch` rules, until the session's signal is aborted. */
 export async function watchProject(session: Session, options: WatchOptions): Promise<void> {
   const { signal, report } = session;
   const triggers = triggersOf(options.project);
   const changes = new EventTarget();
   const watchers = triggers.map((trigger) => {
-    // With `initial_sync`, the files that are there count as changed.
+    // With `initial_sync`, all existing files are treated as changed when the watch starts.
     const ignoreInitial = !(trigger.initial_sync && trigger.action !== 'rebuild');
     return watch(trigger.path, { ignored: trigger.ignores, ignoreInitial, followSymlinks: false })
       .on('all', (_, path) => {
@@ -72,7 +81,7 @@ export async function watchProject(session: Session, options: WatchOptions): Pro
         const batch = own.map((trigger) => ({ ...trigger, changed: new Set(trigger.changed) }));
         for (const { changed } of own) changed.clear();
         await react(session, { ...options, name, batch }).catch((error: unknown) => {
-          // A typo in a source file must not end the watch.
+          // Report a failed sync or rebuild as a warning, so that a typo in a source file does not end the watch.
           if (signal.aborted || !explainsItself(error)) throw error;
           report(`warning: ${error.message}`);
         });
@@ -104,7 +113,10 @@ function triggersOf(project: Project): readonly Trigger[] {
   });
 }
 
-/** @param patterns as in `.dockerignore` */
+/**
+ * Returns a function that tests whether a path below `base` matches the patterns, which have the syntax of
+ * `.dockerignore`.
+ */
 function matcher(base: string, patterns: readonly string[]): (path: string) => boolean {
   const rules = parseIgnoreRules(patterns);
   return (path) => {
@@ -124,7 +136,7 @@ async function react(
   const { build, develop } = project.services[name] ?? {};
   const restarts = has('restart') || has('sync+restart');
   const syncs = develop?.watch?.some(({ action }) => action.startsWith('sync')) === true;
-  // If a restarted container starts from its image, the files have to get there by a build.
+  // If the container would lose synced files when it restarts, the image must be rebuilt to include them.
   const losesFiles = restarts && syncs && !canSyncAndRestart(service);
   if (build && (has('rebuild') || losesFiles)) return options.rebuild(name, { forceRecreate: restarts });
   if (losesFiles) session.report(`warning: service ${name} has no build, and restarts without the changed files`);
@@ -132,7 +144,10 @@ async function react(
   if (service && restarts) await restartAndWait(session, new Map([[name, service]]), followed);
 }
 
-/** Files can be copied only into a running container, and only the sandbox runtime keeps them when it restarts. */
+/**
+ * Returns true if files can be copied into the service's containers and will survive a restart. That requires running
+ * containers and the sandbox runtime, the only one that keeps such files.
+ */
 function canSyncAndRestart(service: ServiceState | undefined): boolean {
   const ids = runningPods(service).map(({ status }) => status?.containerStatuses?.[0]?.containerID ?? '');
   return ids.length > 0 && ids.every((id) => id.startsWith('sandbox://'));
@@ -156,7 +171,10 @@ async function syncFiles(
   }
 }
 
-/** Returns the commands that make a container's files equal to the changed ones, and the rule's own command. */
+/**
+ * Returns the commands to run in a container to sync the changed files: `rm` for deleted paths, `tar` for the others,
+ * and then the rule's `exec` command, if any.
+ */
 async function syncSteps(session: Session, trigger: Trigger) {
   const archive = pack();
   const removed: string[] = [];

@@ -1,4 +1,4 @@
-/** `flotilla dashboard`. */
+/** Defines `flotilla dashboard`, which serves the web dashboard through a local proxy and prints its link. */
 import { once } from 'node:events';
 import { OperatingError } from '@flotilla/base';
 import type { Command } from 'commander';
@@ -8,7 +8,7 @@ import type { ProgramContext } from '../terminal/context.ts';
 
 export function addDashboardCommand(program: Command, { screen, env, signal }: ProgramContext): void {
   withKube(program.command('dashboard'))
-    .description('serve the dashboard, with the permissions of your kubeconfig')
+    .description('serve the web dashboard on this machine, with the permissions of your kubeconfig')
     .option('--port <number>', 'port on 127.0.0.1; 0 picks a free port', '0')
     .action(async (flags: KubeFlags & { port: string }, command: Command) => {
       const { startDashboardProxy, whyUnavailable } = await import('./dashboard-proxy.ts');
@@ -19,7 +19,9 @@ export function addDashboardCommand(program: Command, { screen, env, signal }: P
         throw new OperatingError('DASHBOARD_UNUSABLE', problem);
       }
       const place = command.getOptionValueSource('namespace') === 'cli' ? `#/?namespace=${flags.namespace}` : '';
-      screen.write(`${proxy.link}${place}\n\nThe link has your rights: keep it to yourself. Ctrl-C ends it.\n`);
+      screen.write(
+        `${proxy.link}${place}\n\nAnyone who has this link has your permissions: keep it to yourself. Press Ctrl-C to stop.\n`,
+      );
       if (!signal.aborted) await once(signal, 'abort');
       proxy.close();
     });

@@ -1,9 +1,10 @@
 /**
- * Serves the dashboard to a browser. A browser has neither the cluster's CA nor the user's certificate, so this
- * proxy on loopback forwards its requests to the API server, with the credential of a kubeconfig.
+ * Serves the dashboard to a browser. A browser has neither the cluster's CA nor the user's client certificate, so this
+ * proxy on loopback forwards the browser's requests to the API server with the credentials of a kubeconfig.
  *
- * Every user of the machine and every web page can reach loopback. So each path begins with a secret that only the link
- * has. A cookie would not be safe: browsers send it to all ports of a host, those of pods too.
+ * Every user of the machine and every web page can connect to loopback, so each path must begin with a secret that
+ * appears only in the printed link. A cookie would not be safe, because browsers send cookies to all ports of a host,
+ * including ports that pods publish.
  */
 import { randomBytes, timingSafeEqual } from 'node:crypto';
 import { once } from 'node:events';
@@ -22,7 +23,10 @@ import { followKubeconfig, loadKubeconfig } from '@flotilla/base/kubeconfig';
 import { ownCommand } from '../cluster-choice/hints.ts';
 
 export interface DashboardProxy {
-  /** The address of the dashboard. Anybody on this machine who knows it has the rights of the kubeconfig, until `close`. */
+  /**
+   * The dashboard's URL, including the secret. Until `close` is called, anyone on this machine who knows it has the
+   * kubeconfig's permissions.
+   */
   readonly link: string;
   close(): void;
 }
@@ -32,8 +36,10 @@ const responseHeaders = /^(content-type|content-length|cache-control|etag|warnin
 const upgradeHeaders = { connection: 'Upgrade', upgrade: 'websocket' };
 
 /**
- * @param port on 127.0.0.1. Default: any free one.
- * @throws OperatingError `DASHBOARD_UNUSABLE`, and those of `loadKubeconfig`.
+ * Starts the dashboard proxy on 127.0.0.1. Errors from `loadKubeconfig` are passed on.
+ * @param port the port to listen on. Default: any free port.
+ * @throws OperatingError `DASHBOARD_UNUSABLE` if the kubeconfig's server URL is not supported or the port cannot be
+ *   bound
  */
 export async function startDashboardProxy(kubeconfig: string, port = 0): Promise<DashboardProxy> {
   const access = await loadKubeconfig(kubeconfig);
@@ -51,7 +57,10 @@ export async function startDashboardProxy(kubeconfig: string, port = 0): Promise
   });
   const prefix = `/${randomBytes(16).toString('base64url')}/`;
 
-  /** Begins the same request at the API server; undefined for a request without the secret. */
+  /**
+   * Starts a copy of the browser's request to the API server. Returns undefined if the request's path does not begin
+   * with the secret.
+   */
   const forward = ({ url = '', method, headers }: IncomingMessage, more = {}): ClientRequest | undefined => {
     if (!timingSafeEqual(Buffer.from(url.slice(0, prefix.length).padEnd(prefix.length), 'latin1'), Buffer.from(prefix)))
       return undefined;
@@ -94,7 +103,10 @@ export async function startDashboardProxy(kubeconfig: string, port = 0): Promise
   };
 }
 
-/** The API server's reason for not serving the dashboard, such as a disabled add-on. Undefined if it serves, or does not answer. */
+/**
+ * Returns the API server's reason for not serving the dashboard, such as a disabled add-on. Returns undefined if the
+ * dashboard is served, or if the API server does not respond.
+ */
 export function whyUnavailable({ link }: DashboardProxy): Promise<string | undefined> {
   return new Promise((resolve) => {
     get(link, { agent: false, signal: timeoutSignal(3_000) }, (answer) =>
@@ -116,7 +128,8 @@ function relayResponse(call: ClientRequest, response: ServerResponse): void {
   response.on('close', () => call.destroy());
   call.on('error', (error) => refuse(response, 502, `The API server does not answer: ${error.message}`));
   call.on('response', (answer) => {
-    // Pods answer through the API server's proxy too. Their pages must run no script here, where it could read the secret.
+    // Every response except the dashboard's own page gets a policy that forbids scripts. Pods' pages are reachable
+    // through the API server's proxy, and a script in one could read the secret from the URL.
     const ownPolicy = call.path === '/dashboard/' ? answer.headers['content-security-policy']?.toString() : undefined;
     response.writeHead(answer.statusCode ?? 502, {
       ...chosen(answer.headers, responseHeaders),
@@ -128,7 +141,10 @@ function relayResponse(call: ClientRequest, response: ServerResponse): void {
   });
 }
 
-/** A rejection just ends the connection: browsers do not show the reason to a page. */
+/**
+ * Relays a WebSocket between the browser and the API server. If the API server rejects the upgrade, the connection is
+ * simply closed, because browsers do not expose the reason to a page.
+ */
 function relayWebSocket(call: ClientRequest, browser: Socket): void {
   const end = (): void => void browser.destroy();
   browser.on('close', () => call.destroy());

@@ -1,11 +1,11 @@
-/** The flags and the help of `flotilla endpoints`. */
+/** Defines the `flotilla endpoints` command, with its flags and help text. */
 import { type Command, Option } from 'commander';
 import type { ProgramContext } from '../terminal/context.ts';
 import type { EndpointsFlags } from './endpoints.ts';
 import { withNamedChoice } from '../cluster-choice/cluster-flags.ts';
 
 const help = `
-It describes the local cluster that is up, or the cluster of this server. It does not read $KUBECONFIG.
+The command describes the running local cluster or, on a server, that server's cluster. It ignores $KUBECONFIG.
 
 Variables (the store and the API server have different certificate authorities):
   FLOTILLA_PROTO_DIR                      include directory of the .proto files

@@ -17,11 +17,14 @@ export interface EndpointsFlags extends ClusterChoice {
   readonly output: 'env' | 'json';
 }
 
-/** How to reach one gRPC service. The four TLS fields are absent if it speaks plain text. */
+/** The address and TLS settings of one gRPC service. The four TLS fields are absent if the service does not use TLS. */
 interface ServiceAccess {
-  /** `host:port`. */
+  /** The service's address, as `host:port`. */
   readonly endpoint: string;
-  /** A name in the server's certificate. TLS does not allow an IP address as the server name. */
+  /**
+   * The name to expect in the server's certificate. It is separate from `endpoint` because TLS does not allow an IP
+   * address as the server name.
+   */
   readonly serverName?: string | undefined;
   readonly caCert?: string | undefined;
   readonly cert?: string | undefined;
@@ -31,14 +34,21 @@ interface ServiceAccess {
 interface Endpoints {
   readonly protoDir: string;
   readonly api: ServiceAccess;
-  /** `endpoints` lists all members, and `endpoint` is the first of them. */
+  /** How to connect to the store. `endpoints` lists all store members, and `endpoint` is the first of them. */
   readonly store: ServiceAccess & { readonly endpoints: readonly string[] };
 }
 
-/** Every serving certificate that Flotilla issues for a store or an API server includes this name. */
+/**
+ * The TLS server name for clients to use. Every serving certificate that Flotilla issues for a store member or an API
+ * server includes it.
+ */
 const ownServerName = 'localhost';
 
-/** @throws OperatingError `NOT_UP`, `NOT_A_SERVER`, `AMBIGUOUS_CLUSTER`, `MACHINE_HIDDEN` */
+/**
+ * Returns the output of `flotilla endpoints`: shell `export` lines, or JSON.
+ * @throws OperatingError `NOT_UP`, `NOT_A_SERVER`, `AMBIGUOUS_CLUSTER` or `MACHINE_HIDDEN` if no single running cluster
+ *   is found
+ */
 export function endpointsText(flags: EndpointsFlags): string {
   const machine = chooseMachine(flags);
   const running = machine ? readRunningServer(machine) : chooseRunning(flags);

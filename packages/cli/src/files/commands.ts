@@ -1,4 +1,4 @@
-/** The subcommands and flags of `flotilla files`. */
+/** Defines the `flotilla files` command, with its subcommands and flags. */
 import { type Command, InvalidArgumentError } from 'commander';
 import type { ProgramContext } from '../terminal/context.ts';
 import type { FilesFlags } from './files.ts';
@@ -6,20 +6,22 @@ import type { FilesFlags } from './files.ts';
 export function addFilesCommands(program: Command, context: ProgramContext): void {
   const group = program
     .command('files')
-    .description("remove or take over the files that containers have left in your directories under other users' ids");
+    .description(
+      'remove or take ownership of files that containers have created in your directories under other user IDs',
+    );
   const actions = [
     [
       'rm',
       'remove',
-      'remove the files that your subordinate ids own, such as those of a database; your own files stay',
+      "remove the files owned by your subordinate user IDs, such as a database container's files; your own files are kept",
     ],
-    ['chown', 'chown', 'make yourself the owner of the files that your subordinate ids own'],
+    ['chown', 'chown', 'take ownership of the files owned by your subordinate user IDs'],
   ] as const;
   for (const [name, action, description] of actions) {
     group
       .command(`${name} <paths...>`)
       .description(description)
-      .option('--from <uid>', 'only the files of this user of a container, such as 999', parseUid)
+      .option('--from <uid>', 'only affect the files of this container user ID, such as 999', parseUid)
       .option('-y, --yes', 'do not ask for confirmation')
       .action(async (paths: readonly string[], flags: FilesFlags) =>
         (await import('./files.ts')).runFiles(action, { ...flags, paths }, context),

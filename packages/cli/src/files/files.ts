@@ -1,4 +1,7 @@
-/** `flotilla files rm` and `flotilla files chown`. */
+/**
+ * Implements `flotilla files rm` and `flotilla files chown`, which act on files that containers created under the
+ * user's subordinate user IDs.
+ */
 import { OperatingError } from '@flotilla/base';
 import { type SubordinateFiles, selectSubordinateFiles, visitSubordinateFiles } from '@flotilla/local-cluster';
 import { pathWord } from '../cluster-choice/hints.ts';
@@ -14,7 +17,12 @@ type Action = 'remove' | 'chown';
 
 const countFiles = (count: number): string => (count === 1 ? '1 file' : `${count} files`);
 
-/** @throws OperatingError `INVALID_OPTIONS`, `NOT_CONFIRMED`, `OWNERS_FAILED` */
+/**
+ * Removes or takes ownership of the containers' files under each path, after asking for confirmation.
+ * @throws OperatingError `INVALID_OPTIONS` if a path or `--from` is invalid
+ * @throws OperatingError `NOT_CONFIRMED` if the user does not confirm
+ * @throws OperatingError `OWNERS_FAILED` if the files cannot be changed
+ */
 export async function runFiles(
   action: Action,
   { paths, from: uid, yes = false }: FilesFlags & { readonly paths: readonly string[] },
@@ -33,7 +41,10 @@ export async function runFiles(
   }
 }
 
-/** Returns false if there is nothing to confirm. */
+/**
+ * Asks the user to confirm the action, and returns true if they do. Returns false without asking if no files match.
+ * @throws OperatingError `NOT_CONFIRMED` if the user declines, or if there is no terminal to ask on
+ */
 async function confirm(action: Action, files: SubordinateFiles, signal: AbortSignal): Promise<boolean> {
   const { matching } = await visitSubordinateFiles('count', files, signal);
   if (matching === 0) return false;

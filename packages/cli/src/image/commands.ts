@@ -1,4 +1,4 @@
-/** The subcommands and flags of `flotilla image`. */
+/** Defines the `flotilla image` command, with its subcommands and flags. */
 import { type Command, Option } from 'commander';
 import { withState } from '../cluster-choice/cluster-flags.ts';
 import type { BuildFlags } from './image-build.ts';
@@ -14,29 +14,29 @@ export function addImageCommands(program: Command, { screen, env, signal, waits 
   withRegistries(group.command('build <directory>'))
     .description('build an image from a Dockerfile, and restart the workloads that use its tag')
     .option('-t, --tag <name>', 'name of the image, such as web:dev; may be repeated', gather)
-    .option('-f, --file <file>', 'the Dockerfile; - for standard input (default: DIRECTORY/Dockerfile)')
+    .option('-f, --file <file>', 'path of the Dockerfile; - for standard input (default: DIRECTORY/Dockerfile)')
     .option('--target <stage>', 'stage to build (default: the last one)')
-    .option('--build-arg <name=value>', 'value of an ARG; may be repeated', gather)
+    .option('--build-arg <name=value>', 'set the value of an ARG; may be repeated', gather)
     .option('--secret <id=name,src=file>', 'secret for RUN --mount=type=secret, from src=FILE or env=VARIABLE', gather)
-    .option('--label <name=value>', 'label of the image; may be repeated', gather)
-    .option('--no-cache', 'run every step again')
+    .option('--label <name=value>', 'add a label to the image; may be repeated', gather)
+    .option('--no-cache', "don't use the build cache")
     .option('--pull', 'pull the base images even if they are present')
-    .addOption(new Option('--network <mode>', 'network of RUN').choices(['default', 'none']))
-    .option('--platform <platform>', "must be this machine's, such as linux/amd64")
+    .addOption(new Option('--network <mode>', 'network mode for RUN instructions').choices(['default', 'none']))
+    .option('--platform <platform>', "target platform, such as linux/amd64; only this machine's platform is supported")
     .action(async (directory: string, flags: BuildFlags) =>
       (await import('./image-build.ts')).runBuild(directory, flags, context),
     );
   withDirectory(group.command('load <file>'))
     .description(
-      'load images from an archive written by docker save, podman save or skopeo (- for standard input); on a server, for all machines',
+      'load images from an archive written by docker save, podman save or skopeo (- for standard input); on a server, also share them with all machines',
     )
     .option('--name <name>', 'name for an untagged image in the archive')
     .action(async (file: string, flags: ImageFlags & { name?: string }) => {
       for (const line of await (await load()).loadArchive(flags, file, context)) say(line);
     });
   withDirectory(group.command('save <images...>'))
-    .description('write images to an archive, which flotilla image load and docker load read')
-    .option('-o, --output <file>', 'the archive (default: standard output)')
+    .description('write images to an archive that `flotilla image load` and `docker load` can read')
+    .option('-o, --output <file>', 'archive file to write (default: standard output)')
     .action(async (images: string[], flags: ImageFlags & { output?: string }) =>
       (await load()).saveImages(flags, images, context),
     );
@@ -59,7 +59,9 @@ export function addImageCommands(program: Command, { screen, env, signal, waits 
     .description('list images')
     .action(async (flags: ImageFlags) => say(await (await load()).listImages(flags, context)));
   withDirectory(group.command('rm <images...>'))
-    .description('remove tags, and an image with its last tag or by its ID; running containers are not affected')
+    .description(
+      'remove tags or images; an image is removed when you give its ID or its last tag; running containers are not affected',
+    )
     .action(async (images: string[], flags: ImageFlags) => {
       await (await load()).removeImages(flags, images, context);
       for (const image of images) say(`removed ${image}`);
@@ -74,10 +76,14 @@ export function addImageCommands(program: Command, { screen, env, signal, waits 
 }
 
 function withRegistries(command: Command): Command {
-  const help = "mirrors, certificates and credentials, as in k3s's registries.yaml (default: the cluster's)";
+  const help =
+    "file with registry mirrors, certificates and credentials, in the format of k3s's registries.yaml (default: the cluster's file)";
   return withDirectory(command).option('--registries <file>', help);
 }
 
 function withDirectory(command: Command): Command {
-  return withState(command).option('--image-dir <directory>', "image store directory (default: the kubelet's)");
+  return withState(command).option(
+    '--image-dir <directory>',
+    "image store directory (default: the kubelet's image store)",
+  );
 }

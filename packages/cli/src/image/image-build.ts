@@ -1,4 +1,7 @@
-/** `flotilla image build`: builds an image where the nodes find it, and rolls the workloads that use its tags. */
+/**
+ * Implements `flotilla image build` and `flotilla image prune`. A build puts the image into the store that the nodes
+ * use, and restarts the workloads that use its tags.
+ */
 import { readFileSync } from 'node:fs';
 // oxlint-disable-next-line flotilla/bounded-read -- it reads the user's own input
 import { text } from 'node:stream/consumers';
@@ -32,14 +35,19 @@ export async function runBuild(directory: string, flags: BuildFlags, context: Im
   const image = await buildImage(flags, request, context);
   const server = findServerContext(flags, context);
   if (!server && tags.length > 0 && image.names.every((name) => name.endsWith(':latest')))
-    context.report('a pod asks a registry for the tag latest: use another tag, or imagePullPolicy: IfNotPresent');
+    context.report(
+      'pods pull the tag latest from a registry by default: use another tag, or imagePullPolicy: IfNotPresent',
+    );
   for (const kubeconfig of tags.length > 0 ? clustersWithImage(flags, context) : []) {
     const { restartImageUsers } = await import('./image-rollout.ts');
     await restartImageUsers(image, { kubeconfig, isShared: server !== undefined, report: context.report });
   }
 }
 
-/** @throws OperatingError `INVALID_OPTIONS` */
+/**
+ * Converts the flags of `image build` into a build request, and reads the build's secrets.
+ * @throws OperatingError `INVALID_OPTIONS` if a `--secret` is malformed or cannot be read
+ */
 export async function createBuildRequest(
   directory: string,
   flags: BuildFlags,
@@ -61,16 +69,19 @@ export async function createBuildRequest(
   };
 }
 
-/** The kubeconfigs of the clusters whose nodes find an image that is built with these flags. */
+/** Returns the kubeconfigs of the running clusters whose nodes can use an image that is built with these flags. */
 export function clustersWithImage(flags: ImageFlags, context: ImageContext): readonly string[] {
   const server = findServerContext(flags, context);
   if (server) return [server.state.kubeconfig];
-  // The nodes of a cluster use the default store, so an image in another one concerns none.
+  // Nodes use only the default image store, so an image built into another `--image-dir` affects no cluster.
   if (flags.imageDir !== undefined) return [];
   return runningClusters({ ...flags, env: context.env }).map(({ kubeconfig }) => kubeconfig);
 }
 
-/** Builds into this machine's store. On a server it also shares the image with all machines. */
+/**
+ * Builds an image into this machine's image store. On a server, it also shares the image with all machines of the
+ * cluster.
+ */
 export function buildImage(flags: ImageFlags, request: BuildRequest, context: ImageContext): Promise<BuiltImage> {
   const { report, signal } = context;
   const server = findServerContext(flags, context);
@@ -95,7 +106,10 @@ export function buildImage(flags: ImageFlags, request: BuildRequest, context: Im
   });
 }
 
-/** Removes the unused images without a tag, or with `all` every unused one. Returns how much of the layers it has freed. */
+/**
+ * Empties the build cache and removes unused untagged images, or with `all` every unused image. Returns the size of the
+ * freed layers, formatted in megabytes.
+ */
 export function pruneImages(flags: ImageFlags & { readonly all?: boolean }, { report }: ImageContext): Promise<string> {
   return withImages(flags, async ({ store, list }) => {
     const before = store.usedBytes();
@@ -109,7 +123,10 @@ export function pruneImages(flags: ImageFlags & { readonly all?: boolean }, { re
   });
 }
 
-/** A name without a value gets that of `fallback`, or is left out. */
+/**
+ * Parses `NAME=VALUE` strings into a record. A name without a value takes its value from `fallback`, or is omitted if
+ * `fallback` has none.
+ */
 function parsePairs(pairs: readonly string[], fallback: ImageContext['env']): Record<string, string> {
   return Object.fromEntries(
     pairs.flatMap((pair) => {
@@ -119,7 +136,10 @@ function parsePairs(pairs: readonly string[], fallback: ImageContext['env']): Re
   );
 }
 
-/** As in Docker, a bare id names a variable, or else a file. */
+/**
+ * Reads the secret that a `--secret` flag describes, and returns its ID and contents. As in Docker, an ID without `src`
+ * or `env` names an environment variable if that is set, and otherwise a file.
+ */
 function readSecret(flag: string, env: ImageContext['env']): readonly [string, Uint8Array] {
   const fail = (why: string, cause?: unknown): OperatingError =>
     new OperatingError('INVALID_OPTIONS', `--secret: ${why}`, { cause });

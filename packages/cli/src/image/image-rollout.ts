@@ -1,4 +1,4 @@
-/** Rolls the workloads whose pods run an earlier image under a tag that was just built. */
+/** Restarts the workloads whose pods run an older image under a tag that was just rebuilt. */
 import {
   type PodSpec,
   daemonSets,
@@ -16,12 +16,15 @@ import { withClient } from '../cluster-choice/with-client.ts';
 
 export interface RolloutOptions {
   readonly kubeconfig: string;
-  /** Kubelets use a shared image whatever the pull policy is. */
+  /**
+   * True if the image is shared with all machines of the cluster. Kubelets then use it regardless of a pod's
+   * imagePullPolicy.
+   */
   readonly isShared: boolean;
   readonly report: (line: string) => void;
 }
 
-/** The annotation of `kubectl rollout restart`. */
+/** The pod template annotation that `kubectl rollout restart` sets to trigger a rollout. */
 const restartedAt = 'kubectl.kubernetes.io/restartedAt';
 
 export function restartImageUsers(image: BuiltImage, options: RolloutOptions): Promise<void> {

@@ -1,4 +1,7 @@
-/** The commands of `flotilla image`: they list and change the images of this machine, and on a server the cluster's shared ones. */
+/**
+ * Implements the subcommands of `flotilla image`, which list and change the images in this machine's image store. On a
+ * server, they also manage the images that are shared with all machines of the cluster.
+ */
 import { Readable, addAbortSignal } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
 import { OperatingError, errorCodeOf, systemClock, writeOutputFile } from '@flotilla/base';
@@ -34,7 +37,10 @@ export type ImageContext = Pick<MachineContext, 'env' | 'signal' | 'waits' | 're
 
 type MachineContext = Parameters<typeof machine.shareImages>[0];
 
-/** Only a server needs this code, which takes longer to load than a build from the cache. */
+/**
+ * Lazily loads the code for multi-machine clusters. Only servers need it, and loading it takes longer than a fully
+ * cached image build.
+ */
 const loadMachine = () => import('@flotilla/machines');
 
 const shareImages: typeof machine.shareImages = async (...args) => (await loadMachine()).shareImages(...args);
@@ -43,7 +49,10 @@ async function sharedBy(server: MachineContext | undefined): Promise<readonly Sh
   return server ? (await loadMachine()).listSharedImages(server) : [];
 }
 
-/** Defined on a server of `flotilla init` or `join`, unless the flags name a store. */
+/**
+ * Returns the machine context if this machine is a server set up with `flotilla init` or `join`. Returns undefined on
+ * other machines, and if `--image-dir` is given.
+ */
 export function findServerContext(flags: ImageFlags, context: ImageContext): MachineContext | undefined {
   if (flags.imageDir !== undefined) return undefined;
   refuseIfMachineIsHidden(flags);
@@ -71,7 +80,10 @@ export async function listImages(flags: ImageFlags, context: ImageContext): Prom
   return textTable([['IMAGE', 'ID', 'SIZE', 'IN USE', ...(server ? ['SHARED'] : [])], ...rows]);
 }
 
-/** Returns a line for each image in the file. */
+/**
+ * Loads the images of an archive into the image store and, on a server, shares them with all machines. Returns one line
+ * of output per image.
+ */
 export async function loadArchive(
   flags: ImageFlags & { readonly name?: string },
   file: string,
@@ -82,7 +94,7 @@ export async function loadArchive(
     throw new OperatingError('INVALID_OPTIONS', 'pipe an archive into this command');
   const source = file === '-' ? process.stdin : file;
   if (server) return (await shareImages(server, source, flags.name)).map((name) => `loaded ${name} for all machines`);
-  const where = isWorker(flags) ? ' for this machine only; load it on a server for all' : '';
+  const where = isWorker(flags) ? ' for this machine only; load it on a server to share it with all machines' : '';
   return (await withImages(flags, ({ load }) => load(source, flags.name))).map((name) => `loaded ${name}${where}`);
 }
 
@@ -90,7 +102,10 @@ function isWorker(flags: ImageFlags): boolean {
   return flags.imageDir === undefined && chooseMachine(flags) !== undefined;
 }
 
-/** On a server, shares images of this machine's store. Returns each name, and for which machines it holds. */
+/**
+ * On a server, shares the named images of this machine's store with all machines. Returns one line of output per image,
+ * with its name and the machines that can use it.
+ */
 export async function publishImages(
   flags: ImageFlags,
   context: ImageContext,
@@ -98,10 +113,15 @@ export async function publishImages(
 ): Promise<readonly string[]> {
   const server = findServerContext(flags, context);
   if (server) return (await shareImages(server, library.save(names))).map((name) => `${name} for all machines`);
-  return names.map((name) => (isWorker(flags) ? `${name} for this machine only; do it on a server for all` : name));
+  return names.map((name) =>
+    isWorker(flags) ? `${name} for this machine only; run this on a server to share it with all machines` : name,
+  );
 }
 
-/** On a server, copies the shared image of this name into the machine's store. Returns false if none is shared. */
+/**
+ * On a server, copies the cluster's shared image with this name into the machine's own image store. Returns false if no
+ * such image is shared.
+ */
 export async function adoptShared(server: MachineContext | undefined, library: ImageLibrary, image: string) {
   if (!server) return false;
   const name = formatImageName(parseImageName(image));
@@ -113,7 +133,10 @@ export async function adoptShared(server: MachineContext | undefined, library: I
   return shared !== undefined;
 }
 
-/** The new name of a shared image is shared too. */
+/**
+ * Gives an image another name, and returns the lines to print. If the image is shared with all machines, the new name
+ * is shared too.
+ */
 export function tagImage(
   flags: ImageFlags,
   { image, name }: { readonly image: string; readonly name: string },
@@ -135,7 +158,10 @@ export function saveImages(
   const { signal } = context;
   return withImages(flags, async (library) => {
     if (output === '-' && process.stdout.isTTY)
-      throw new OperatingError('INVALID_OPTIONS', 'an archive is not for a terminal: give -o FILE, or redirect it');
+      throw new OperatingError(
+        'INVALID_OPTIONS',
+        'refusing to write an archive to a terminal: give -o FILE, or redirect it',
+      );
     for (const image of images) await adoptShared(findServerContext(flags, context), library, image);
     const archive = library.save(images);
     if (output === '-') await pipeline(archive, process.stdout, { signal });
@@ -143,7 +169,7 @@ export function saveImages(
   });
 }
 
-/** Returns the digest in the registry. */
+/** Pushes an image to its registry, and returns the digest that the image has there. */
 export function pushImage(flags: ImageFlags, image: string, context: ImageContext): Promise<string> {
   return withImages(withRegistries(flags, context), async (library) => {
     await adoptShared(findServerContext(flags, context), library, image);
@@ -151,7 +177,7 @@ export function pushImage(flags: ImageFlags, image: string, context: ImageContex
   });
 }
 
-/** The credential that `docker login` saved for the image's registry. */
+/** Returns the credential that `docker login` saved for the image's registry, if there is one. */
 export function authFor(image: string) {
   return credentialsFor(parseImageName(image), [ownCredentials()])[0];
 }
@@ -162,14 +188,20 @@ export function pullImage(flags: ImageFlags, name: string, context: ImageContext
   );
 }
 
-/** Without `--registries`, a command reaches registries as the nodes of the running cluster do. */
+/**
+ * Returns the flags with a default for `--registries`: the registries file of the running cluster, so that the command
+ * accesses registries in the same way as the cluster's nodes.
+ */
 export function withRegistries(flags: ImageFlags, { env }: ImageContext): ImageFlags {
   if ((flags.registries ?? flags.imageDir) !== undefined) return flags;
   const clusters = runningClusters({ ...flags, env });
   return { ...flags, registries: clusters.find(({ cluster }) => cluster === (flags.cluster ?? cluster))?.registries };
 }
 
-/** @throws OperatingError `IMAGE_NOT_FOUND`, and then removes none */
+/**
+ * Removes the named images or tags. On a server, it also stops sharing them.
+ * @throws OperatingError `IMAGE_NOT_FOUND` if any name is unknown; nothing is removed in that case
+ */
 export async function removeImages(flags: ImageFlags, names: readonly string[], context: ImageContext): Promise<void> {
   const server = findServerContext(flags, context);
   const shared = await sharedBy(server);
@@ -186,7 +218,7 @@ export async function removeImages(flags: ImageFlags, names: readonly string[], 
       );
     for (const name of names) {
       if (list().some(({ id, pinned }) => pinned && id === find(name)?.image.id))
-        context.report(`WARNING: containers use ${name}; the next one must pull it`);
+        context.report(`WARNING: containers use ${name}; new containers will have to pull it`);
       await removeTag(name);
     }
   });
@@ -201,7 +233,7 @@ export async function withImages<T>(
   try {
     return await use(library);
   } catch (error) {
-    // Node's own message names the file, which is enough.
+    // Wrap system errors without adding text, because Node's message already names the file.
     if (errorCodeOf(error) === undefined || error instanceof OperatingError) throw error;
     throw new OperatingError('IMAGES_UNUSABLE', (error as Error).message, { cause: error });
   } finally {

@@ -1,20 +1,28 @@
-/** Runs `flotilla up` again without the Node.js options of the user's shell, which can't be undone in a process that has started with them. */
+/**
+ * Re-executes `flotilla up` without the Node.js options from the user's environment, because those options cannot be
+ * undone once a process has started with them.
+ */
 import { once } from 'node:events';
 import { constants } from 'node:os';
 import { spawn } from '@flotilla/base/child-process';
 import { clusterEnvironment, isClusterEnvironment } from '@flotilla/local-cluster';
 
-/** Set for a supervisor whose parent only stands in for it. */
+/**
+ * An environment variable that is set for a supervisor whose parent is only a wrapper process. Such a supervisor exits
+ * when its parent does.
+ */
 const standInVariable = 'FLOTILLA_STAND_IN';
 
-/** With these flags, this process does not become the supervisor. */
+/** The flags with which `flotilla up` does not become the cluster's supervisor, and so needs no restart. */
 const withoutSupervisor = ['--detach', '--service', '--help', '-h'];
 
 /**
- * Replaces this process if it would become a supervisor with such options. Node before 22.15 can't do that. There this process starts
- * the supervisor, passes signals on, and takes it along when it is killed.
- * @param args the words after `flotilla`
- * @returns the supervisor's exit code, or undefined if this process may run the command itself
+ * Re-executes `flotilla up` in a clean environment if this process would otherwise become a supervisor with the user's
+ * Node.js options. Node before 22.15 has no `process.execve`. There, this process spawns the supervisor as a child and
+ * forwards signals to it, and the child exits if this process is killed.
+ * @param args the arguments after `flotilla`
+ * @returns the supervisor's exit code, or undefined if no restart is needed and this process should run the command
+ *   itself
  */
 export async function restartInClusterEnvironment(args: readonly string[]): Promise<number | undefined> {
   if (args[0] !== 'up' || args.some((word) => withoutSupervisor.includes(word))) return undefined;

@@ -1,4 +1,7 @@
-/** The flags of `flotilla down`, `list`, `kubeconfig`, `destroy` and `doctor`. Those of `up` are in up-command.ts. */
+/**
+ * Defines the commands `flotilla down`, `list`, `kubeconfig`, `destroy` and `doctor`, with their flags. `flotilla up`
+ * is defined in up-command.ts.
+ */
 import { type Command, Option } from 'commander';
 import { type ClusterChoice, namedCluster } from '../cluster-choice/choose-cluster.ts';
 import { withNameArgument, withNamedChoice, withState } from '../cluster-choice/cluster-flags.ts';
@@ -10,8 +13,8 @@ import type { ListFlags } from './list.ts';
 export function addLocalCommands(program: Command, context: ProgramContext): void {
   const { screen } = context;
   withPodTimeout(withNameArgument(program.command('down')))
-    .description('stop a cluster, and give each pod its grace period to exit')
-    .option('--service', 'also remove the service of `up --service`')
+    .description('stop a local cluster, and give each pod its grace period to exit')
+    .option('--service', 'also remove the systemd unit or launchd agent that `up --service` installed')
     .action(async (_name: unknown, flags: ClusterChoice & TimeoutFlag & { service?: boolean }) => {
       const { removeService, runDown } = await import('./down.ts');
       const podWait = createPodWait(flags, context);
@@ -19,20 +22,20 @@ export function addLocalCommands(program: Command, context: ProgramContext): voi
       else screen.write(`cluster ${await runDown(flags, podWait)} is down\n`);
     });
   withState(program.command('list'))
-    .description('list your clusters, in all directories')
+    .description('list your local clusters, from all projects')
     .addOption(new Option('-o, --output <format>', 'output format').choices(['json']))
     .action(async (flags: ListFlags) => screen.write(`${(await import('./list.ts')).listText(flags)}\n`));
   withNamedChoice(program.command('kubeconfig'))
-    .description("print a cluster's kubeconfig, or merge it into yours")
+    .description("print a cluster's kubeconfig, or merge it into your own kubeconfig")
     .option(
       '--merge [file]',
-      'add its context to this file (default: $KUBECONFIG, or ~/.kube/config), and switch to it',
+      "add the cluster's context to this file (default: $KUBECONFIG, or ~/.kube/config), and switch to that context",
     )
-    .option('--keep-context', 'do not switch the current context')
-    .addOption(new Option('--path', 'print the path of the file instead of its content').conflicts('merge'))
+    .option('--keep-context', 'with --merge, do not switch the current context')
+    .addOption(new Option('--path', "print the kubeconfig's path instead of its content").conflicts('merge'))
     .action(async (flags: KubeconfigFlags) => (await import('./kubeconfig.ts')).runKubeconfig(flags, context));
   withPodTimeout(withNameArgument(program.command('destroy')))
-    .description('stop a cluster, and remove its objects and volumes')
+    .description('stop a local cluster, and delete its objects and volumes')
     .option('-y, --yes', 'do not ask for confirmation')
     .action(async (_name: unknown, flags: ClusterChoice & TimeoutFlag & { yes?: boolean }) => {
       const { runDestroy } = await import('./destroy.ts');
@@ -45,6 +48,8 @@ export function addLocalCommands(program: Command, context: ProgramContext): voi
     });
   program
     .command('doctor')
-    .description('check what this machine allows, and show how to fix what it lacks')
+    .description(
+      'check whether this machine has the features that Flotilla needs, and show how to fix any that are missing',
+    )
     .action(async () => (await import('./doctor.ts')).runDoctor(context));
 }

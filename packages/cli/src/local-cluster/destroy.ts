@@ -14,13 +14,19 @@ import { chooseMachine, otherProjectsHint } from '../cluster-choice/choose-clust
 import { runDown } from './down.ts';
 
 export interface DestroyOptions {
-  /** Default: the only cluster of `stateDir`. */
+  /** The name of the cluster to destroy. Default: the only cluster in `stateDir`. */
   readonly name: string | undefined;
   readonly stateDir: string;
   readonly yes?: boolean;
 }
 
-/** @returns the name of the cluster. @throws OperatingError `NO_CLUSTER`, `PROJECT_CONFLICT`, `AMBIGUOUS_CLUSTER`, `NOT_CONFIRMED`, `STILL_UP` */
+/**
+ * Stops a local cluster and deletes its state, after asking for confirmation. Returns the cluster's name.
+ * @throws OperatingError `NO_CLUSTER`, `AMBIGUOUS_CLUSTER` or `PROJECT_CONFLICT` if the options do not identify exactly
+ *   one cluster of this project
+ * @throws OperatingError `NOT_CONFIRMED` if the user does not confirm
+ * @throws OperatingError `STILL_UP` if the cluster does not stop
+ */
 export async function runDestroy(
   options: DestroyOptions,
   createPodWait: () => PodWait,
@@ -34,7 +40,7 @@ export async function runDestroy(
     await confirm(`cluster ${cluster}, with all its objects and volumes (${pathWord(realpathSync(state.root))})`);
   const lock = await lockCluster(state, 'destroy', { ...context, clock: systemClock });
   try {
-    // Another `destroy` has been faster.
+    // A concurrent `destroy` may have removed the cluster while this command waited for the lock.
     if (!existsSync(state.root)) return cluster;
     if (readRunning(state.running)) await runDown({ stateDir, cluster }, createPodWait());
     await removeRegistrations(state).catch((error: unknown) =>
@@ -51,7 +57,10 @@ export async function runDestroy(
   }
 }
 
-/** Only the untrusted pointer connects a renamed project to its clusters, and that is not enough to destroy one. */
+/**
+ * Throws if the cluster is recorded under another project path, for example because the project was renamed. The only
+ * link between the two is then the pointer file in the project, which is not trusted enough to destroy a cluster.
+ */
 function refuseIfNotAdopted(state: StateDirectory, stateDir: string): void {
   const [path, recorded] = [projectPath(stateDir), projectOfCluster(state)?.path];
   if (path === undefined || recorded === undefined || recorded === path) return;

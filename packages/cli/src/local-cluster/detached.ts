@@ -1,11 +1,17 @@
-/** `flotilla up --detach`: starts the foreground command in a session of its own, and returns when it is ready. */
+/**
+ * Implements `flotilla up --detach`, which runs `flotilla up` as a background process in a new session, and returns
+ * when the cluster is ready.
+ */
 import { closeSync, openSync } from 'node:fs';
 import { OperatingError } from '@flotilla/base';
 import { type ChildProcess, spawn } from '@flotilla/base/child-process';
 import { type StateDirectory, prepareStateDirectory } from '@flotilla/cluster';
 import { clusterEnvironment } from '@flotilla/local-cluster';
 
-/** Set in the environment of the background process: it means that the parent waits for messages. */
+/**
+ * The environment variable that marks the background process of `up --detach` (value `1`) or `up --service` (value
+ * `service`). With `--detach`, the parent waits for progress messages from that process.
+ */
 export const detachedVariable = 'FLOTILLA_DETACHED';
 
 type DetachedMessage =
@@ -13,10 +19,14 @@ type DetachedMessage =
   | { readonly type: 'ready' }
   | { readonly type: 'failed'; readonly message: string };
 
-/** @throws OperatingError `UP_FAILED` with the error message of the background process */
+/**
+ * Starts `flotilla up` as a background process, and passes its output to `write` until the cluster is ready.
+ * @throws OperatingError `UP_FAILED` with the background process's error message, if the start fails
+ */
 export async function upDetached(state: StateDirectory, write: (text: string) => void): Promise<void> {
   prepareStateDirectory(state);
-  // With the path that the user ran, so that the background process's hints name it too.
+  // Reuse the script path that the user ran (`argv[1]`), so that commands suggested by the background process show the
+  // same path.
   const args = process.argv.slice(1).filter((word) => word !== '--detach');
   const log = openSync(state.log('up'), 'a', 0o600);
   const child = spawn(process.execPath, args, {
@@ -47,11 +57,14 @@ function untilReady(
   });
 }
 
-/** Sends a message to the parent process, if the parent still listens. */
+/**
+ * Sends a message to the parent `up --detach` process. Does nothing if there is no such parent, or if it has
+ * disconnected.
+ */
 export function tellParent(message: DetachedMessage): Promise<void> {
   return new Promise((resolve) => {
     if (process.env[detachedVariable] === undefined || !process.send || !process.connected) return resolve();
-    // Errors are ignored: the parent may be gone.
+    // Send errors are ignored, because the parent may have exited.
     process.send(message, undefined, {}, () => resolve());
   });
 }

@@ -1,11 +1,17 @@
-/** `flotilla doctor`: prints what this machine allows, what each lack costs, and what to type. */
+/**
+ * Implements `flotilla doctor`, which checks this machine's features. For each missing feature, it prints what will not
+ * work and the command that fixes it.
+ */
 import { OperatingError } from '@flotilla/base';
 import { projectsDirectory } from '@flotilla/cluster';
 import { checkLimitsAndFileSystems } from '@flotilla/local-cluster';
 import { diagnoseMachine } from '@flotilla/local-cluster/doctor';
 import type { ProgramContext } from '../terminal/context.ts';
 
-/** @throws OperatingError `SANDBOX_UNAVAILABLE` after the report, if images will not run */
+/**
+ * Checks this machine and prints the findings.
+ * @throws OperatingError `SANDBOX_UNAVAILABLE` after printing them, if container images cannot run on this machine
+ */
 export async function runDoctor({ screen, env }: ProgramContext): Promise<void> {
   const { runsImages, findings } = await diagnoseMachine(env);
   const ofState = await checkLimitsAndFileSystems(projectsDirectory());

@@ -1,4 +1,7 @@
-/** `flotilla down`: asks the supervisor of a cluster to stop it, and waits until it has. It shows which pods take their time. */
+/**
+ * Implements `flotilla down`, which sends SIGTERM to a cluster's supervisor and waits until the cluster has stopped.
+ * Meanwhile it shows which pods are slow to exit.
+ */
 import { basename, dirname } from 'node:path';
 import { OperatingError, errorCodeOf } from '@flotilla/base';
 import {
@@ -21,20 +24,28 @@ import {
   chooseRunning,
 } from '../cluster-choice/choose-cluster.ts';
 
-/** The time that idle components get after the pods have stopped. The supervisor kills them sooner. */
+/**
+ * How long `down` waits without progress for the components to exit after the pods have stopped. The supervisor kills
+ * remaining components sooner than this.
+ */
 const stallMs = 10_000;
 
-/** @returns the name of the cluster that was stopped. @throws OperatingError `NOT_UP`, `STILL_UP` */
+/**
+ * Stops the selected local cluster, and returns its name.
+ * @throws OperatingError `NOT_UP` if no such local cluster is running
+ * @throws OperatingError `STILL_UP` if the cluster does not stop
+ */
 export async function runDown(choice: ClusterChoice, podWait: PodWait): Promise<string> {
   if (chooseMachine(choice)) {
     const text =
-      '`down` is for local clusters. `systemctl stop flotilla` stops Flotilla on this machine, and `flotilla leave` takes it out of its cluster';
+      '`down` is for local clusters. `systemctl stop flotilla` stops Flotilla on this machine, and `flotilla leave` removes the machine from its cluster';
     throw new OperatingError('NOT_UP', text);
   }
   const running = chooseRunning(choice);
   if (running.config !== undefined && running.honorsGracePeriods !== true)
     await (await import('@flotilla/local-cluster/older-cluster')).stopOlderCluster(running, podWait);
-  // The supervisor stops the pods. This command connects to the kubelets first, so that it misses nothing of that.
+  // Connect to the kubelets before signaling the supervisor, which stops the pods, so that this command misses none of
+  // the pods' shutdown progress.
   const shutdown = await openPodShutdown(nodeDirectories(stateDirectoryAt(dirname(running.kubeconfig))), podWait);
   askToStop(running.pid);
   await shutdown.follow();
@@ -43,8 +54,9 @@ export async function runDown(choice: ClusterChoice, podWait: PodWait): Promise<
 }
 
 /**
- * Waits until the supervisor has exited. The time that pods take to stop is progress.
- * @param unreachedNodes the directories of the kubelets that did not listen. One that was still starting may yet stop its pods.
+ * Waits until the supervisor has exited. Time spent waiting for pods to stop does not count toward the stall timeout.
+ * @param unreachedNodes the directories of the kubelets that could not be contacted. They are retried, because a
+ *   kubelet that was still starting may have pods to stop.
  */
 async function waitForSupervisor(
   { cluster, pid, identity, processes }: RunningCluster,
@@ -71,7 +83,10 @@ async function waitForSupervisor(
     throw new OperatingError('STILL_UP', `gave up after ${stallMs / 1000} s without progress: ${problem}`);
 }
 
-/** `flotilla down --service`. @returns a sentence for the user */
+/**
+ * Runs `flotilla down --service`: stops the cluster if it is running, and uninstalls its service. Returns the message
+ * to print.
+ */
 export async function removeService(choice: ClusterChoice, podWait: PodWait): Promise<string> {
   const state = chooseLocalState(choice);
   const cluster = basename(state.root);
@@ -83,7 +98,7 @@ function askToStop(pid: number): void {
   try {
     process.kill(pid, 'SIGTERM');
   } catch (error) {
-    // The supervisor has just ended by itself.
+    // ESRCH is not an error here: it means that the supervisor has just exited.
     if (errorCodeOf(error) !== 'ESRCH') throw error;
   }
 }

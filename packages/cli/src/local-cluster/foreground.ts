@@ -1,4 +1,7 @@
-/** `flotilla up` in the foreground. */
+/**
+ * Runs `flotilla up` in the foreground: starts the cluster, prints the next steps, and shows a live view until the user
+ * stops it.
+ */
 import { existsSync } from 'node:fs';
 import { dirname } from 'node:path';
 import {
@@ -40,7 +43,7 @@ import { serviceSpec } from './service.ts';
 
 export interface UpCommandOptions extends StartRequest, Interrupts {
   readonly stateDir: string;
-  /** `--nodes`, if it was given. */
+  /** The value of `--nodes`, or undefined if the flag was not given. */
   readonly nodes?: number | undefined;
   /** A manifest to apply once the cluster is ready. */
   readonly apply?: string | undefined;
@@ -48,27 +51,31 @@ export interface UpCommandOptions extends StartRequest, Interrupts {
   readonly env: Readonly<Record<string, string | undefined>>;
   readonly signal: AbortSignal;
   readonly waits?: CommandWaits | undefined;
-  /** Called when the cluster is ready and the user knows what to type. `failure` says why `apply` was rejected. */
+  /**
+   * Called once the cluster is ready and the next steps have been printed. `failure` is the error message if the
+   * `apply` manifest was rejected.
+   */
   readonly onReady: (failure?: string) => void;
 }
 
-/** The live view has room for few addresses; `flotilla url` shows the others. */
+/** The maximum number of URLs in the live view, which has little space. `flotilla url` lists all of them. */
 const maxUrlsInSight = 3;
 
 export async function runUp(options: UpCommandOptions): Promise<void> {
   const { config, configFile, stateDir, apply, env, signal, waits } = options;
   const screen = createLiveScreen(options.screen);
-  // The terminal is restored however the process exits, and before its last error is printed.
+  // Restore the terminal on every kind of exit, and do so before an uncaught error is printed.
   process.once('uncaughtExceptionMonitor', screen.close).once('exit', screen.close);
-  // The live view would hide the lines about the pods that are stopping.
+  // Close the live view on Ctrl-C, because it would hide the progress lines of the pods that are stopping.
   signal.addEventListener('abort', screen.close);
   // Read the manifest first, so that a mistake in it shows before the cluster starts.
   const manifests = apply === undefined ? [] : readManifests(apply);
   const startedMs = systemClock.monotonicMs();
   const seconds = (): string => ((systemClock.monotonicMs() - startedMs) / 1000).toFixed(2);
-  // A mistake in this file would otherwise show only in a kubelet's log.
+  // Validate the registries file now, because a mistake in it would otherwise appear only in a kubelet's log.
   readRegistrySettings(config.images.registries ?? undefined);
-  // Relative paths in `apiServerFlags` mean the same from every subdirectory.
+  // Change to the project's root, so that relative paths in `apiServerFlags` resolve in the same way whichever
+  // subdirectory `up` is run from.
   if (stateDir === nearestStateBase) process.chdir(dirname(stateDir));
   const initial = config.initialObjects ? readManifests(config.initialObjects) : [];
   const report = (text: string): void => screen.print(`${seconds().padStart(6)} s  ${text}`);
@@ -76,7 +83,7 @@ export async function runUp(options: UpCommandOptions): Promise<void> {
   waits?.printWith(report);
   const system = { clock: systemClock, randomness: systemRandomness };
   const sessionWarnings = await leaveLoginSession(env);
-  // These depend on the working directory.
+  // Compute these values before `leaveProject` changes the working directory, because they depend on it.
   const [directory, service, steps] = [
     process.cwd(),
     serviceSpec(options.state, env),
@@ -116,7 +123,8 @@ export async function runUp(options: UpCommandOptions): Promise<void> {
         const how =
           cluster.unready === undefined ? `after ${seconds()} s` : 'but not ready; `status` shows what is missing';
         const greeting = `Cluster ${config.name} is up ${how}. ${where}`;
-        // What users have stored, such as a webhook, may reject these. That must not keep the cluster from starting.
+        // A failure to create the initial objects is only a warning. An admission webhook that a user has installed may
+        // reject them, and that must not prevent the cluster from starting.
         await applyTo(cluster, initial, { tell: screen.print, onlyCreates: true }).catch((error: unknown) =>
           screen.print(`Warning: ${config.initialObjects}: ${errorMessageOf(error)}`),
         );
@@ -157,8 +165,9 @@ export async function runUp(options: UpCommandOptions): Promise<void> {
 }
 
 /**
- * Moves into the state directory, so that the project can be renamed, removed or unmounted while the cluster runs. A cluster with
- * `apiServerFlags` stays, because those may have relative paths.
+ * Changes the working directory to the cluster's state directory, so that the project can be renamed, removed or
+ * unmounted while the cluster runs. Does nothing for a cluster with `apiServerFlags`, because those flags may contain
+ * relative paths.
  */
 function leaveProject({ state, config }: StartRequest): void {
   if (config.apiServerFlags.length > 0 || readRunning(state.running) || existsSync(state.machine)) return;
@@ -166,22 +175,26 @@ function leaveProject({ state, config }: StartRequest): void {
   process.chdir(state.root);
 }
 
-/** Returns a sentence for each limit that is tight, and for each file system that lacks features. */
+/** Returns a warning for each system limit that is too low, and for each file system that lacks required features. */
 async function listMachineWarnings({ state }: LocalCluster): Promise<readonly string[]> {
   try {
     return Object.values(await checkLimitsAndFileSystems(state.root)).flatMap(({ found, lack }) =>
       lack ? `${found}. ${lack.cost}${lack.remedy.map((line) => `\n    ${line}`).join('')}` : [],
     );
   } catch (error) {
-    // The cluster is running by now, and a failed check must not stop it.
+    // Report a failed check as a warning, because the cluster is already running and should not be stopped for this.
     return [`the limits and file systems could not be checked: ${errorMessageOf(error)}`];
   }
 }
 
-/** Gets the cgroups that a login session lacks. @returns the warnings for the user */
+/**
+ * Moves this process into a systemd user scope if needed, because a login session has no delegated cgroups for pods.
+ * Returns warnings about missing cgroups and about what will happen at logout.
+ */
 async function leaveLoginSession(env: UpCommandOptions['env']): Promise<readonly string[]> {
   const scope = await enterUserScope(systemClock);
-  // `up --service` says this itself, and nobody expects the command in a desktop's terminal to outlive that desktop.
+  // Warn about logout only for `--detach`, or when running in a login session. `up --service` prints its own notice,
+  // and nobody expects a command in a desktop terminal to outlive the desktop.
   const mayOutliveLogin = env[detachedVariable] === '1' || scope.type !== 'not-needed';
   const logout = mayOutliveLogin ? await findLogoutProblem() : undefined;
   return [
@@ -240,7 +253,7 @@ interface ShowOptions extends Omit<UpCommandOptions, 'screen'> {
   readonly following: TaskGroup;
 }
 
-/** Prints what to type next, then keeps a live view until the signal is aborted. */
+/** Prints the suggested next commands, then shows a live view of the cluster until the signal is aborted. */
 async function show(cluster: ShownCluster, options: ShowOptions): Promise<void> {
   const { name, greeting, steps, state, admin, processes } = cluster;
   const { screen, following, signal } = options;
@@ -255,7 +268,8 @@ async function show(cluster: ShownCluster, options: ShowOptions): Promise<void> 
   const { startDashboardProxy } = await import('../dashboard/dashboard-proxy.ts');
   const proxy = await startDashboardProxy(state.kubeconfig);
   const dashboard = `Dashboard: ${proxy.link}`;
-  // A service has no parent to tell. `up --service` reads this output as far as the line of the logs.
+  // A service has no parent process to send the failure to, so print it. `up --service` reads this output from the log
+  // file, up to the `Logs:` line.
   if (cluster.failure && options.env[detachedVariable] === 'service') screen.print(`flotilla: ${cluster.failure}`);
   screen.print(['', greeting, '', ...steps, '', dashboard, logs].join('\n'));
   const warnings = cluster.failure === undefined || isDetached(options.env) ? [] : [`! ${cluster.failure}`];
@@ -271,7 +285,10 @@ async function show(cluster: ShownCluster, options: ShowOptions): Promise<void> 
   await runLiveView({ admin, screen, frame, processes, clock: systemClock, signal }).finally(proxy.close);
 }
 
-/** Returns the commands to type next, a line each. The live view keeps them in sight, so they are few. */
+/**
+ * Returns the commands that the user may want to run next, one per line. The list is short because the live view always
+ * shows it.
+ */
 export function nextSteps(
   { name, state }: Pick<ShownCluster, 'name' | 'state'>,
   { stateDir, env, apply }: Pick<ShowOptions, 'stateDir' | 'env' | 'apply'>,
@@ -279,7 +296,8 @@ export function nextSteps(
   const flags = flagsToChoose({ cluster: name, stateDir, env });
   const get = `get ${apply === undefined ? 'nodes' : 'pods'}`;
   return [
-    // $KUBECONFIG is a list that colons separate.
+    // A path that contains a colon cannot be put into $KUBECONFIG, which is a colon-separated list, so suggest a shell
+    // function instead.
     state.kubeconfig.includes(':')
       ? `kubectl() { command kubectl --kubeconfig ${shellQuote(state.kubeconfig)} "$@"; }`
       : `export KUBECONFIG=${pathWord(state.kubeconfig, '$PWD/')}`,

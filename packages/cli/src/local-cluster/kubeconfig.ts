@@ -1,4 +1,7 @@
-/** `flotilla kubeconfig`: prints the administrator's kubeconfig, or merges it into the user's. */
+/**
+ * Implements `flotilla kubeconfig`, which prints the administrator's kubeconfig or merges it into the user's
+ * kubeconfig.
+ */
 import { existsSync, readFileSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { delimiter, dirname, join, resolve, sep } from 'node:path';
@@ -10,10 +13,10 @@ import { type ClusterChoice, chooseLocalState, machineKubeconfig } from '../clus
 import type { ProgramContext } from '../terminal/context.ts';
 
 export interface KubeconfigFlags extends ClusterChoice {
-  /** The file to merge into, or true for kubectl's. */
+  /** The kubeconfig file to merge into, or true for the file that kubectl uses. */
   readonly merge?: string | true;
   readonly keepContext?: boolean;
-  /** Prints the file's absolute path instead of its content. */
+  /** If true, the kubeconfig's absolute path is printed instead of its content. */
   readonly path?: boolean;
 }
 
@@ -46,7 +49,10 @@ export async function runKubeconfig(flags: KubeconfigFlags, { screen, env }: Pro
     say('kubectl reads that file after `unset KUBECONFIG`.');
 }
 
-/** Each start overwrites the kubeconfig in a state directory. Older versions had that in the project. */
+/**
+ * Returns true if the file is in a cluster's state directory, where each start overwrites the kubeconfig. Older
+ * versions kept that directory in the project, under `.flotilla`.
+ */
 function isGenerated(file: string): boolean {
   return file.split(sep).includes(projectMarker) || existsSync(stateDirectoryAt(dirname(file)).storePki);
 }

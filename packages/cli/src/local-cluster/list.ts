@@ -1,4 +1,4 @@
-/** `flotilla list`: the user's local clusters, wherever they are. */
+/** Implements `flotilla list`, which lists the user's local clusters from all projects. */
 import { existsSync, realpathSync } from 'node:fs';
 import { basename, dirname } from 'node:path';
 import { type StateDirectory, projectMarker, readRunning } from '@flotilla/cluster';

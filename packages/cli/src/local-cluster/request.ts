@@ -1,4 +1,7 @@
-/** Combines the flags of `flotilla up` with those of the cluster's last start. */
+/**
+ * Works out which cluster `flotilla up` starts, and with which config, by combining the command's flags with the flags
+ * remembered from the cluster's last start.
+ */
 import { existsSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { OperatingError } from '@flotilla/base';
@@ -18,34 +21,47 @@ export interface StartFlags extends ClusterSize {
   readonly stateDir: string;
   readonly name?: string | undefined;
   readonly config?: string | undefined;
-  /** Overrides `images.registries` of the config. False forgets the last one. */
+  /**
+   * The file that overrides the config's `images.registries`. False (`--no-registries`) clears the value remembered
+   * from the last start.
+   */
   readonly registries?: string | false | undefined;
-  /** Overrides `manifests` of the config. False forgets the last one. */
+  /**
+   * The directory that overrides the config's `manifests`. False (`--no-manifests`) clears the value remembered from
+   * the last start.
+   */
   readonly manifests?: string | false | undefined;
-  /** A manifest to apply once the cluster is ready. It is not remembered. */
+  /** A manifest to apply once the cluster is ready. Unlike the other flags, it is not remembered for later starts. */
   readonly apply?: string | undefined;
 }
 
 export interface StartRequest {
   readonly state: StateDirectory;
   readonly config: ClusterConfig;
-  /** For messages. */
+  /** The path of the config file, for use in messages. */
   readonly configFile: string;
-  /** To be saved once the cluster is up, so that flags with which it fails are not repeated. */
+  /**
+   * The flags to remember for the next start. They are saved only once the cluster is up, so that flags that made a
+   * start fail are not reused.
+   */
   readonly start: LastStart;
-  /** A new `--nodes` replaces what `flotilla node` has changed. */
+  /**
+   * True if `--nodes` differs from the last start. The new value then overrides the changes made with `flotilla node`.
+   */
   readonly resetsNodes: boolean;
 }
 
 /**
- * Changes nothing.
- * @param base the directory in which a new cluster gets its state
- * @throws OperatingError `INVALID_OPTIONS`, `CONFIG_UNREADABLE`, `CONFIG_INVALID`
+ * Builds the start request from the flags and the cluster's last start. It has no side effects.
+ * @param base the directory in which a new cluster's state directory is created
+ * @throws OperatingError `INVALID_OPTIONS` if a flag is invalid
+ * @throws OperatingError `CONFIG_UNREADABLE` or `CONFIG_INVALID` if the config cannot be loaded
  */
 export function toStartRequest(flags: StartFlags, base: string): StartRequest {
   const given = flags.config === undefined ? undefined : loadClusterConfig(flags.config);
   const known = localClusters(flags.stateDir)
-    // A backup beside its original has the same sequence.
+    // Sort copies after originals. A copied state directory, such as a backup, has the same start sequence number as
+    // its original, and the original should win.
     .toSorted((a, b) => Number(isCopy(a)) - Number(isCopy(b)))
     .map((state) => ({ name: clusterName(state), last: readLastStart(state) }))
     .toSorted((a, b) => (b.last?.sequence ?? 0) - (a.last?.sequence ?? 0));
@@ -59,10 +75,12 @@ export function toStartRequest(flags: StartFlags, base: string): StartRequest {
     );
   }
   const last = existing?.last;
-  // Older versions recorded no start.
+  // A cluster that an older version created has no record of its last start, so fall back to the shipped config with
+  // the cluster's name.
   const shipped = shippedConfig(existing && existsSync(shippedConfig(name)) ? name : defaultConfigName);
   const configFile = flags.config ?? last?.config ?? shipped;
-  // Another config says anew how large the cluster is.
+  // Reuse the remembered `--nodes` and `--members` only if the config file is the same. A different config defines the
+  // cluster's size itself.
   const size = resolve(configFile) === last?.config ? last : undefined;
   const registries = flags.registries ?? last?.registries;
   const manifests = flags.manifests ?? last?.manifests;
@@ -92,7 +110,8 @@ function requireRemembered(file: string | undefined, remedy: string): void {
 
 function withFlags(config: ClusterConfig, start: LastStart): ClusterConfig {
   const { members = 1, registries = config.images.registries, manifests = config.manifests } = start;
-  // Members in one process could only fail together.
+  // With several store members, the default config switches to separate processes, because members that share one
+  // process could only fail together.
   const isReplicated = members > 1 && start.config === shippedConfig(defaultConfigName);
   const processes = isReplicated ? 'separate' : config.processes;
   return withSize({ ...config, processes, manifests, images: { ...config.images, registries } }, start);

@@ -1,6 +1,7 @@
 /**
- * `flotilla up --service`. The service runs a plain `up`, which repeats the last start. Its first run gets the user's
- * flags through a file instead, so that they are remembered only if they work.
+ * Implements `flotilla up --service`, which runs a cluster as a systemd user unit or a launchd agent. The service runs
+ * `up` without the user's flags, and so repeats the cluster's last start. The first run reads the user's flags from a
+ * file, so that they are remembered only if that start succeeds.
  */
 import { appendFileSync, existsSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { basename, dirname, join, resolve } from 'node:path';
@@ -26,7 +27,10 @@ import type { ProgramContext } from '../terminal/context.ts';
 import { detachedVariable } from './detached.ts';
 import type { StartFlags } from './request.ts';
 
-/** A service has none of the shell's variables. These affect a cluster. */
+/**
+ * Matches the environment variables that affect a cluster. They are copied into the service's definition, because a
+ * service does not inherit the shell's environment.
+ */
 const keptVariables =
   /^(PATH|(HTTPS?|NO)_PROXY|NODE_EXTRA_CA_CERTS|SSL_CERT_(FILE|DIR)|FLOTILLA_NODE_OPTIONS|DOCKER_CONFIG|XDG_\w+_HOME)$/i;
 const pollMs = 250;
@@ -45,7 +49,10 @@ export function serviceSpec(state: StateDirectory, env: ProgramContext['env']): 
   };
 }
 
-/** In the first run of a service: the flags of `up --service`. */
+/**
+ * On a service's first run, returns the flags that were given to `up --service`, and deletes the file that held them.
+ * Otherwise returns no flags.
+ */
 export function takeServiceFlags({ name = '', stateDir }: StartFlags, env: ProgramContext['env']): Partial<StartFlags> {
   const state = env[detachedVariable] === 'service' ? findState(stateDir, name) : undefined;
   const file = state && flagsFile(state);
@@ -56,11 +63,19 @@ export function takeServiceFlags({ name = '', stateDir }: StartFlags, env: Progr
 }
 
 interface ServiceOptions extends ProgramContext {
-  /** The commands to type next. The service's own hints are for another directory. */
+  /**
+   * Returns the suggested next commands. They replace the suggestions that the service prints, which are relative to a
+   * different working directory.
+   */
   readonly nextSteps: () => readonly string[];
 }
 
-/** A cluster that is up already keeps running. @throws OperatingError `SERVICE_FAILED`, `UP_FAILED`, `ALREADY_UP` */
+/**
+ * Installs the cluster's service and starts it. A cluster that is already running is not restarted.
+ * @throws OperatingError `ALREADY_UP` if the cluster is running and other start flags are given
+ * @throws OperatingError `SERVICE_FAILED` if the service cannot be installed or started
+ * @throws OperatingError `UP_FAILED` if the cluster does not start
+ */
 export async function upAsService(state: StateDirectory, flags: StartFlags, options: ServiceOptions): Promise<void> {
   const { screen, env, nextSteps } = options;
   const { nodes, members, config, registries, manifests, apply } = flags;
@@ -93,7 +108,10 @@ export async function upAsService(state: StateDirectory, flags: StartFlags, opti
   screen.write(`Service: ${pathWord(service.file)}\n${whenItStarts()} \`${down} --service\` removes it.\n`);
 }
 
-/** @returns what `up` has printed until it was ready */
+/**
+ * Starts the service and waits until the cluster is ready. Returns the output that the service's `up` has logged until
+ * then.
+ */
 async function startService(state: StateDirectory, { signal, waits }: ProgramContext): Promise<string> {
   const [service, log] = [clusterUserService(state), state.log('up')];
   appendFileSync(log, '', { mode: 0o600 });
@@ -108,7 +126,7 @@ async function startService(state: StateDirectory, { signal, waits }: ProgramCon
       signal.throwIfAborted();
       const isRunning = await service.isRunning();
       const bytes = readFileSync(log);
-      // A log that is shorter has been rotated.
+      // If the log is now shorter than the saved offset, it has been rotated, so read it from the start.
       output = bytes.subarray(bytes.length < offset ? 0 : offset).toString();
       if (!isRunning) {
         const reason = /^flotilla: ([^]*)\n/m.exec(output)?.[1];
@@ -125,5 +143,5 @@ async function startService(state: StateDirectory, { signal, waits }: ProgramCon
 function whenItStarts(): string {
   if (process.platform !== 'linux') return 'It starts the cluster when you log in.';
   if (isLingering()) return 'It starts the cluster at each boot.';
-  return `It runs the cluster while you are logged in; after \`${lingerCommand()}\`, from each boot on.`;
+  return `It runs the cluster while you are logged in. To start it at each boot, run \`${lingerCommand()}\`.`;
 }

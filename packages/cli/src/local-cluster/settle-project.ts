@@ -1,4 +1,7 @@
-/** Before `up` starts a cluster: settles which clusters are the project's, and moves those of older versions out of it. */
+/**
+ * Runs before `flotilla up` starts a cluster. It determines which clusters belong to the project, and moves the state
+ * of clusters that older versions created out of the project's directory.
+ */
 import { existsSync } from 'node:fs';
 import { basename } from 'node:path';
 import { OperatingError, errorMessageOf } from '@flotilla/base';
@@ -21,15 +24,19 @@ import { serviceSpec } from './service.ts';
 
 export interface SettleFlags {
   readonly stateDir: string;
-  /** Resolves a conflict in favor of the existing clusters. */
+  /** `--adopt`: resolves a conflict over the project's clusters by taking over the existing clusters. */
   readonly adopt?: boolean;
-  /** Resolves a conflict with an empty cluster. */
+  /** `--new`: resolves a conflict over the project's clusters by starting an empty cluster. */
   readonly new?: boolean;
 }
 
 /**
- * @returns the directory in which a new cluster gets its state
- * @throws OperatingError `PROJECT_CONFLICT`, `INVALID_OPTIONS`, `STATE_UNUSABLE`, `MIGRATION_FAILED`
+ * Registers the project, resolves any conflict over its clusters, and migrates old clusters out of its directory.
+ * Returns the directory in which a new cluster's state is created.
+ * @throws OperatingError `PROJECT_CONFLICT` if it is unclear which clusters belong to the project
+ * @throws OperatingError `INVALID_OPTIONS` if `--adopt` or `--new` is given without a conflict
+ * @throws OperatingError `STATE_UNUSABLE` if the project does not exist
+ * @throws OperatingError `MIGRATION_FAILED` if an old cluster cannot be moved
  */
 export async function settleProject(flags: SettleFlags, context: ProgramContext): Promise<string> {
   const { stateDir } = flags;
@@ -50,7 +57,7 @@ export async function settleProject(flags: SettleFlags, context: ProgramContext)
         'A Compose project is named after its directory. To keep its volumes, put the old name into compose.yaml as `name`.',
       );
   } else if (known && known.fingerprint !== project.fingerprint && found.clusters.length > 0)
-    say('This directory has replaced an earlier one at the same path, and goes on with the clusters of that path.');
+    say('This directory has replaced an earlier one at the same path, and keeps using the clusters of that path.');
   try {
     writePointer(path, project.id);
   } catch (error) {
@@ -63,7 +70,11 @@ export async function settleProject(flags: SettleFlags, context: ProgramContext)
   return project.base;
 }
 
-/** The directory that `settleProject` has returned for this `--state-dir`. @throws OperatingError `PROJECT_CONFLICT` */
+/**
+ * Returns the directory that an earlier call of `settleProject` returned for this `--state-dir`, without changing
+ * anything.
+ * @throws OperatingError `PROJECT_CONFLICT` if the project has changed since then
+ */
 export function settledBase(stateDir: string): string {
   const path = projectPath(stateDir);
   if (path === undefined) return stateDir;
@@ -72,12 +83,18 @@ export function settledBase(stateDir: string): string {
   throw new OperatingError('PROJECT_CONFLICT', `the project ${path} has changed during the start: try again`);
 }
 
-/** The unconfirmed directories whose names no cluster of the project has. */
+/**
+ * Returns the unconfirmed state directories that `--adopt` could take over: those whose names differ from all of the
+ * project's clusters.
+ */
 function adoptable({ clusters, unconfirmed }: ProjectClusters): readonly StateDirectory[] {
   return unconfirmed.filter((state) => !clusters.map(clusterName).includes(clusterName(state)));
 }
 
-/** @returns undefined if the project gets a new record */
+/**
+ * Chooses the existing project record to use, according to `--adopt` and `--new`. Returns undefined if the project
+ * needs a new record.
+ */
 function chooseRecord(found: ProjectClusters, flags: SettleFlags & { readonly path: string }): Project | undefined {
   const { match } = found;
   const strangers = adoptable(found);
@@ -95,7 +112,11 @@ function chooseRecord(found: ProjectClusters, flags: SettleFlags & { readonly pa
   return own ?? other;
 }
 
-/** Keeps `up` from starting an empty cluster beside what may be the user's old one. @throws OperatingError `PROJECT_CONFLICT` */
+/**
+ * Prevents `up` from creating an empty cluster while the project contains an unconfirmed state directory, which may be
+ * the user's old cluster.
+ * @throws OperatingError `PROJECT_CONFLICT` if there is such a directory and `--new` is not given
+ */
 export function refuseToStartEmpty(state: StateDirectory, flags: SettleFlags): void {
   const path = projectPath(flags.stateDir);
   if (path === undefined || flags.new === true || existsSync(state.root)) return;
@@ -140,7 +161,8 @@ async function moveOut(
     say(
       `\`${ownCommand} kubeconfig --path${stateFlag(flags.stateDir)} --name ${name}\` prints its kubeconfig's new path.`,
     );
-    // The cluster may not be the one that starts now, and its service must find it after the next boot.
+    // Update the moved cluster's service and merged kubeconfigs now. It may not be the cluster that is being started,
+    // and its service must find the new path after the next boot.
     await refreshRegistrations(serviceSpec(state, env)).catch((error: unknown) =>
       say(
         `Warning: a merged kubeconfig or the service of cluster ${name} may have the old path: ${errorMessageOf(error)}`,

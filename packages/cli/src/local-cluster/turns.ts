@@ -12,12 +12,21 @@ import { explainsItself } from '../terminal/failure-text.ts';
 type Waiting = Pick<ProgramContext, 'signal' | 'waits'>;
 
 const pollMs = 100;
-/** `down` is also the way to end a start that is stuck. */
+/**
+ * How long `down` waits for a concurrent `up` to finish starting. The wait is limited because `down` is also how a user
+ * ends a start that is stuck.
+ */
 const downTimeoutMs = 30_000;
-/** `up` takes the lock itself, and the others show a cluster as it is. */
+/**
+ * The commands that do not wait for a concurrent `up`. `up` takes the cluster's lock itself, and `status` and `list`
+ * show the cluster's current state.
+ */
 const withoutWait = ['up', 'status', 'list'];
 
-/** Polls while `describe` returns what is missing. @returns whether it had to wait. @throws the signal's reason */
+/**
+ * Polls until `describe` returns undefined, and meanwhile shows its result as the reason for waiting. Returns true if
+ * it had to wait. If the signal is aborted, rejects with the signal's reason.
+ */
 async function waitWhile(describe: () => string | undefined, { signal, waits }: Waiting): Promise<boolean> {
   let missing = describe();
   if (missing === undefined) return false;
@@ -33,7 +42,7 @@ async function waitWhile(describe: () => string | undefined, { signal, waits }: 
   }
 }
 
-/** Takes the cluster's lock for `up`, and waits for the end of a supervisor that is stopping. */
+/** Takes the cluster's lock for `up`. If the cluster is still stopping, also waits until its supervisor has exited. */
 export async function lockForStart(state: StateDirectory, context: Waiting): ReturnType<typeof lockCluster> {
   const lock = await lockCluster(state, 'up', { ...context, clock: systemClock });
   const whatStops = (): string | undefined => {
@@ -49,7 +58,10 @@ export async function lockForStart(state: StateDirectory, context: Waiting): Ret
   }
 }
 
-/** Makes every command that uses a local cluster wait until an `up` that is starting it has finished. */
+/**
+ * Adds a hook to every command that uses a local cluster, so that the command waits while a concurrent `up` is starting
+ * that cluster.
+ */
 export function addWaitsForStart(parent: Command, context: ProgramContext): void {
   for (const command of parent.commands) {
     if (command.commands.length > 0) addWaitsForStart(command, context);
@@ -80,17 +92,21 @@ function findAddressedClusters(
   try {
     const kubeconfig = namedKubeconfig({ ...flags, stateDir, env: readsVariable ? env : {} });
     if (kubeconfig === undefined) return { base: findBase(stateDir), cluster: flags.cluster };
-    // For the kubeconfig of a remote cluster this is a directory that no `up` locks.
+    // For a remote cluster's kubeconfig, this yields a directory that `up` never locks, so the command does not wait.
     const { root } = stateOfKubeconfig(kubeconfig);
     return { base: dirname(root), cluster: basename(root) };
   } catch (error) {
-    // The command reports a damaged record or an unreadable file itself, if it needs that.
+    // Ignore a damaged project record or an unreadable file here. If the command needs that file, it reports the error
+    // itself.
     if (explainsItself(error)) return {};
     throw error;
   }
 }
 
-/** The parent of the state directories that a `--state-dir` stands for. */
+/**
+ * Returns the directory that contains the cluster state directories for a `--state-dir`. Returns undefined for a
+ * project that has no record of its own.
+ */
 function findBase(stateDir: string): string | undefined {
   const path = projectPath(stateDir);
   if (path === undefined) return stateDir;

@@ -1,4 +1,7 @@
-/** The flags of `flotilla up`. */
+/**
+ * Defines the `flotilla up` command and its flags, and starts the cluster in the foreground, in the background or as a
+ * service.
+ */
 import { isAbsolute } from 'node:path';
 import { OperatingError } from '@flotilla/base';
 import { readRunning, resolveConfigFile } from '@flotilla/cluster';
@@ -26,33 +29,48 @@ interface UpFlags extends StartFlags, SettleFlags {
 
 export function addUpCommand(program: Command, context: ProgramContext): void {
   withState(program.command('up'))
-    .description('start and supervise a cluster; Ctrl-C stops it')
-    .option('--name <name>', "name of the cluster (default: the config's, the last one started here, or `single`)")
-    .option('--nodes <number>', "number of nodes (default: the config's)", parseNodes)
-    .option('--members <number>', "number of store members of a new cluster (default: the config's)", parseMembers)
+    .description('start and supervise a local cluster; Ctrl-C stops it')
+    .option(
+      '--name <name>',
+      'name of the cluster (default: the name in the config, or else the cluster last started here, or else `single`)',
+    )
+    .option('--nodes <number>', 'number of nodes (default: from the config)', parseNodes)
+    .option('--members <number>', 'number of store members, for a new cluster (default: from the config)', parseMembers)
     .option(
       '--config <file>',
-      'cluster config file, or `single` (one node; the default) or `local` (three nodes, three store members)',
+      'cluster config file, or a built-in config: `single` (one node; the default) or `local` (three nodes, three store members)',
       resolveConfigFile,
     )
     .option(
       '--registries <file>',
-      "mirrors, plain-HTTP registries, certificates and credentials, as in k3s's registries.yaml",
+      "file with registry mirrors, plain-HTTP registries, certificates and credentials, in the format of k3s's registries.yaml",
     )
-    .option('--no-registries', 'forget the last --registries')
-    .option('--manifests <directory>', 'folder of manifests to apply at each start, and when it changes')
-    .option('--no-manifests', 'forget the last --manifests')
+    .option('--no-registries', 'stop using the --registries file that the cluster remembers')
+    .option('--manifests <directory>', 'directory of manifests to apply at each start, and whenever its files change')
+    .option('--no-manifests', 'stop using the --manifests directory that the cluster remembers')
     .option('--apply <file>', 'manifest to apply once the cluster is ready')
     .option('--detach', 'return when the cluster is ready, and leave it running')
-    .option('--service', 'like --detach, and start it again after a reboot (a systemd user unit or a launchd agent)')
-    .option('--adopt', 'in a copied or moved project: take over the clusters that it points to')
-    .addOption(new Option('--new', 'in a copied or moved project: start an empty cluster instead').conflicts('adopt'))
-    .addHelpText('after', '\nA cluster remembers --nodes, --members, --config, --registries and --manifests.')
+    .option(
+      '--service',
+      'like --detach, but also start the cluster again after a reboot (with a systemd user unit or a launchd agent)',
+    )
+    .option('--adopt', "if the project directory was copied or moved, take over the original project's clusters")
+    .addOption(
+      new Option(
+        '--new',
+        'if the project directory was copied or moved, start an empty cluster instead of adopting',
+      ).conflicts('adopt'),
+    )
+    .addHelpText(
+      'after',
+      '\nA cluster remembers --nodes, --members, --config, --registries and --manifests, and reuses them at its next start.',
+    )
     .action((flags: UpFlags) => up({ ...flags, ...takeServiceFlags(flags, context.env) }, context));
 }
 
 async function up(flags: UpFlags, context: ProgramContext): Promise<void> {
-  // The background process of `--detach` gets the same flags. Its parent has settled the project, and holds the lock.
+  // This is the background process of `--detach`, which gets the same flags as its parent. The parent has already
+  // resolved the project and holds the cluster's lock, so skip both steps.
   if (context.env[detachedVariable] === '1')
     return start(toStartRequest(flags, settledBase(flags.stateDir)), flags, { ...context, release: () => undefined });
   requireWorkingDirectory(flags.stateDir);
@@ -70,13 +88,17 @@ async function up(flags: UpFlags, context: ProgramContext): Promise<void> {
   }
 }
 
-/** Settles the project and locks the cluster. After a wait it begins anew, since the other command may have changed both. */
+/**
+ * Resolves the project's clusters and locks the cluster to start. If it had to wait for the lock, it starts over,
+ * because the other command may have changed the project or the cluster.
+ */
 async function settleAndLock(
   flags: UpFlags,
   context: ProgramContext,
   hasWaited = false,
 ): Promise<ClusterLock & { readonly request: StartRequest }> {
-  // The first round has resolved the conflict that these flags are for.
+  // On a retry, drop `--adopt` and `--new`, because the first attempt has already resolved the conflict that they were
+  // given for.
   const settling = hasWaited ? { ...flags, adopt: false, new: false } : flags;
   const request = toStartRequest(flags, await settleProject(settling, context));
   refuseToStartEmpty(request.state, flags);
@@ -86,21 +108,28 @@ async function settleAndLock(
   return settleAndLock(flags, context, true);
 }
 
-/** True if the running cluster is what this request would have started. */
+/**
+ * Returns true if the running cluster was started with the same settings as this request, and no `--apply` is given.
+ */
 function isStartedAlike({ state, start: wanted }: StartRequest, { apply }: UpFlags): boolean {
   const last = readLastStart(state);
   const fields = ['config', 'registries', 'manifests', 'nodes', 'members'] as const;
   return apply === undefined && fields.every((field) => last?.[field] === wanted[field]);
 }
 
-/** @param context its `release` releases the cluster's lock, which other commands wait for until the cluster is ready */
+/**
+ * Starts the cluster in the background, as a service or in the foreground, according to the flags.
+ * @param context includes `release`, which releases the cluster's lock. Other commands wait for that lock until the
+ *   cluster is ready.
+ */
 async function start(
   request: StartRequest,
   flags: UpFlags,
   context: ProgramContext & { readonly release: () => void },
 ): Promise<void> {
   if (flags.detach === true && flags.service !== true) {
-    // The background process gets `--timeout` too, and knows what is missing.
+    // Leave `--timeout` to the background process, which gets the same flag and can report what it is still waiting
+    // for.
     context.waits?.cancelTimeout();
     return upDetached(request.state, context.screen.write);
   }
@@ -108,7 +137,7 @@ async function start(
   if (flags.service === true) {
     const { state, config } = request;
     const env = { ...context.env, [detachedVariable]: 'service' };
-    // The service runs an `up` of its own.
+    // Release the lock now, because the service runs its own `up`, which needs the lock.
     context.release();
     return upAsService(state, flags, {
       ...context,
@@ -122,7 +151,11 @@ async function start(
   return runUp({ ...flags, ...request, ...context, onReady });
 }
 
-/** Without this check, the project of a directory that was removed would be `/`. @throws OperatingError `STATE_UNUSABLE` */
+/**
+ * Checks that the working directory still exists, unless `--state-dir` is absolute. Otherwise `/` would be used as the
+ * project.
+ * @throws OperatingError `STATE_UNUSABLE` if the working directory was removed
+ */
 function requireWorkingDirectory(stateDir: string): void {
   if (!isShellDirectoryRemoved) return;
   if (isAbsolute(stateDir)) return process.chdir('/');
@@ -139,5 +172,7 @@ function parseNodes(text: string): number {
 
 function parseMembers(text: string): number {
   if (/^[1357]$/.test(text)) return Number(text);
-  throw new InvalidArgumentError('Give 1, 3, 5 or 7: an even number tolerates no more failures than the one below.');
+  throw new InvalidArgumentError(
+    'Give 1, 3, 5 or 7: an even number tolerates no more failures than the odd number below it.',
+  );
 }

@@ -1,4 +1,4 @@
-/** `flotilla check-config`. */
+/** Implements `flotilla check-config`, which validates the machine's config file. */
 import { resolve } from 'node:path';
 import { readMachineRecord, stateDirectoryAt } from '@flotilla/cluster';
 import { acceptConfig, checkMachineConfig, machineConfigFile } from '@flotilla/machines/check-config';
@@ -6,11 +6,18 @@ import type { ProgramContext } from '../terminal/context.ts';
 import type { StateFlags } from './machine.ts';
 
 export interface CheckConfigFlags extends StateFlags {
-  /** The supervisor passes this to a child of its own, which makes a valid config the machine's. */
+  /**
+   * If true, a valid config becomes the machine's active config. This hidden flag is used by the supervisor, which runs
+   * `check-config` as a child process.
+   */
   readonly accept?: boolean;
 }
 
-/** A machine that is not set up yet is checked as a server. @throws OperatingError `CONFIG_UNREADABLE` or `CONFIG_INVALID` */
+/**
+ * Validates the machine's config file for the machine's role, and prints the result. A machine that is not set up yet
+ * is checked as a server.
+ * @throws OperatingError `CONFIG_UNREADABLE` or `CONFIG_INVALID` if the file cannot be read or is invalid
+ */
 export async function checkConfig(
   { stateDir, accept = false }: CheckConfigFlags,
   { screen }: ProgramContext,

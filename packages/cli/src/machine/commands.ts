@@ -1,4 +1,6 @@
-/** The flags of `flotilla init`, `join`, `check-config`, `resume`, `stop-pods` and `leave`. */
+/**
+ * Defines the commands `flotilla init`, `join`, `check-config`, `resume`, `stop-pods` and `leave`, with their flags.
+ */
 import { defaultMachineState } from '@flotilla/cluster';
 import { type Command, Option } from 'commander';
 import type { CheckConfigFlags } from './check-config.ts';
@@ -10,41 +12,51 @@ const load = () => import('./machine.ts');
 
 export function addMachineCommands(program: Command, context: ProgramContext): void {
   withSetUp(program.command('init'))
-    .description('create a cluster on this machine, which others can join')
+    .description('create a cluster with this machine as its first server; other machines can then join it')
     .option('--pod-cidr <cidr>', 'range of pod addresses (default: 10.244.0.0/16)')
     .option('--service-cidr <cidr>', 'range of Service addresses (default: 10.96.0.0/12)')
     .option(
       '--virtual-ip <address>',
-      "a free address of the servers' subnet, which one of them holds for the API, Ingresses and LoadBalancers",
+      "unused address in the servers' subnet; one server at a time holds it for the API, Ingresses and LoadBalancers",
     )
-    .option('--datastore-endpoint <urls>', 'keep the cluster in this existing etcd; URLs separated by commas')
+    .option(
+      '--datastore-endpoint <urls>',
+      "store the cluster's state in an existing etcd; give its URLs, separated by commas",
+    )
     .option('--datastore-cafile <file>', "CA bundle that verifies the datastore's certificate")
     .option('--datastore-certfile <file>', 'client certificate for the datastore')
     .option('--datastore-keyfile <file>', 'private key for --datastore-certfile')
     .action(async (flags: InitFlags) => (await load()).init(flags, context));
   withSetUp(program.command('join <string>'))
-    .description('add this machine to a cluster, as a server or a worker; `token create` prints the string')
+    .description('add this machine to a cluster, as a server or a worker; `token create` prints the join string')
     .action(async (text: string, flags: SetUpFlags) => (await load()).join(text, flags, context));
   withMachineState(program.command('check-config'))
-    .description('check /etc/flotilla/config.yaml, which sets OIDC, audit, reserved resources, evictions and timings')
+    .description(
+      'validate /etc/flotilla/config.yaml, which configures OIDC, audit, reserved resources, evictions and timings',
+    )
     .addOption(new Option('--accept').hideHelp())
     .action(async (flags: CheckConfigFlags) => (await import('./check-config.ts')).checkConfig(flags, context));
   withMachineState(program.command('resume'))
-    .description('run a machine that has been set up, until stopped; the systemd unit runs this')
+    .description('run Flotilla in the foreground on a machine that is already set up; the systemd unit runs this')
     .action(async (flags: StateFlags) => (await load()).resume(flags, context));
   withPodTimeout(withMachineState(program.command('stop-pods')))
-    .description("stop this machine's pods gracefully, until Flotilla starts again; systemd runs this at a shutdown")
+    .description(
+      "stop this machine's pods gracefully, and keep them stopped until Flotilla starts again; systemd runs this at shutdown",
+    )
     .action(async (flags: StateFlags & TimeoutFlag) => (await load()).stopPods(flags, context));
   withMachineState(program.command('leave'))
-    .description('drain this machine, remove it from its cluster, and clean it; the files of its volumes are kept')
+    .description("drain this machine, remove it from its cluster, and clean it up; its volumes' files are kept")
     .option(
       '--force',
-      'skip the drain, and clean the machine even if it is the last server or the cluster is unreachable',
+      'skip the drain, and clean up the machine even if it is the last server or the cluster is unreachable',
     )
-    .option('-y, --yes', 'do not ask before stranding the claims whose data is on this machine')
+    .option(
+      '-y, --yes',
+      'do not ask for confirmation if PersistentVolumeClaims would lose access to their data on this machine',
+    )
     .option(
       '--timeout <duration>',
-      'give up a drain after this time, such as 10m, and kill the pods that outlive a drain by as much; 0 kills those at once (default: wait as long as there is progress)',
+      'time limit for the drain, such as 10m; pods left after the drain get the same time again before they are killed; 0 does not limit the drain, but kills those pods immediately (default: wait as long as there is progress)',
       parseTimeout,
     )
     .action(async (flags: LeaveFlags & TimeoutFlag) => (await load()).leave(flags, context));
@@ -68,11 +80,17 @@ export function withSetUp(command: Command): Command {
     )
     .option('--node-name <name>', "name of this machine's node (default: the host name)")
     .addOption(
-      new Option('--runtime <name>', 'what runs the pods (default: sandbox)').choices(['sandbox', 'containerd']),
+      new Option('--runtime <name>', 'container runtime for the pods (default: sandbox)').choices([
+        'sandbox',
+        'containerd',
+      ]),
     )
     .option('--container-runtime-endpoint <socket>', "containerd's socket", 'unix:///run/containerd/containerd.sock')
-    .option('--tls-san <name>', "further name or address in a server's API certificate; may be repeated", gather)
-    .option('--foreground', 'run until stopped instead of installing a systemd unit; the same command resumes')
+    .option('--tls-san <name>', "additional name or address for a server's API certificate; may be repeated", gather)
+    .option(
+      '--foreground',
+      'run in the foreground instead of installing a systemd unit; run the same command again to resume',
+    )
     .addHelpText(
       'after',
       '\nFurther settings are read from /etc/flotilla/config.yaml, which docs/machine-config.md describes.',

@@ -1,4 +1,7 @@
-/** `flotilla init`, `join`, `resume`, `stop-pods`, `leave` and `node remove`. */
+/**
+ * Implements `flotilla init`, `join`, `resume`, `stop-pods`, `leave` and `node remove`, the commands for the machines
+ * of a multi-machine cluster.
+ */
 import { existsSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { OperatingError, systemClock } from '@flotilla/base';
@@ -33,7 +36,7 @@ export interface SetUpFlags extends ServiceFlags {
   readonly containerRuntimeEndpoint: string;
   readonly tlsSan?: readonly string[];
   readonly externalAddress?: readonly string[];
-  /** Only `init` and `restore` have it. */
+  /** The value of `--virtual-ip`. Only `init` and `restore` have this flag. */
   readonly virtualIp?: string;
 }
 
@@ -55,7 +58,7 @@ export interface RemoveFlags extends ClusterChoice, LeaveFlags {
   readonly kubeconfig?: string;
 }
 
-/** The supervisor does not load this. */
+/** Lazily loads the code that sets up and removes machines, so that the long-running supervisor does not load it. */
 const load = () => import('@flotilla/machines');
 
 export function machineContext(
@@ -66,7 +69,8 @@ export function machineContext(
   const seconds = (): string => ((systemClock.monotonicMs() - startedMs) / 1000).toFixed(2);
   const warnings = new Set<string>();
   const report = (text: string): void => {
-    // With `--foreground`, the command and then its supervisor check the config, and find the same warnings.
+    // Print each warning only once. With `--foreground`, both the command and the supervisor check the config, and they
+    // report the same warnings.
     if (warnings.has(text)) return;
     if (text.startsWith('warning: ')) warnings.add(text);
     screen.write(`${seconds().padStart(6)} s  ${text}\n`);
@@ -98,7 +102,10 @@ export function init(flags: InitFlags, program: ProgramContext): Promise<void> {
   return setUp(createInitRequest(flags), flags, program);
 }
 
-/** @throws OperatingError `INVALID_OPTIONS` */
+/**
+ * Converts the flags of `flotilla init` into a setup request.
+ * @throws OperatingError `INVALID_OPTIONS` if a `--datastore-*` flag is given without another one that it needs
+ */
 export function createInitRequest(flags: InitFlags): MachineRequest {
   const { podCidr, serviceCidr, datastoreEndpoint, datastoreCafile: authority } = flags;
   const files = { certificate: flags.datastoreCertfile, key: flags.datastoreKeyfile };
@@ -115,7 +122,8 @@ export function createInitRequest(flags: InitFlags): MachineRequest {
 }
 
 export async function join(text: string, flags: SetUpFlags, program: ProgramContext): Promise<void> {
-  // Every user of the machine can read the command line, which has the token.
+  // Overwrite the process title to hide the join token, because every user of the machine can read a process's command
+  // line.
   process.title = 'flotilla join';
   const { parseJoinString } = await load();
   await setUp({ type: 'join', ...machineFlags(flags), join: parseJoinString(text) }, flags, program);
@@ -130,7 +138,10 @@ async function setUp(request: MachineRequest, flags: SetUpFlags, program: Progra
   });
 }
 
-/** Runs a command that starts the machine, and prints the lines that it returns. With `--foreground` it then stays. */
+/**
+ * Runs a command that starts Flotilla on this machine, and prints the lines that the command returns. With
+ * `--foreground`, it then waits until Flotilla is stopped.
+ */
 export async function withService(
   flags: ServiceFlags,
   program: ProgramContext,
@@ -154,7 +165,8 @@ export function nextSteps(
   { record, joinString, firewallAdvice = [] }: SetUpResult,
   { state: { root, kubeconfig }, env }: MachineContext,
 ): readonly string[] {
-  // The kubeconfig is root's, so a user of sudo can't just export its path.
+  // Prefix the suggested commands with `sudo` if this command was run with sudo, because only root can read the
+  // kubeconfig.
   const sudo = env['SUDO_USER'] === undefined ? '' : 'sudo ';
   const stateFlag = root === defaultMachineState ? '' : ` --state-dir ${pathWord(root)}`;
   const { virtualAddress } = record.settings;
@@ -180,7 +192,7 @@ export function nextSteps(
       : [
           '\nTo add a worker within 24 h, run as root on it:',
           `\nflotilla join ${joinString}`,
-          '\nThree servers survive the loss of one. This prints the string for each further server:',
+          '\nThree servers survive the loss of one. To get the join string for each further server, run:',
           ...indented(`${ownCommand} token create --role server${stateFlag}`),
         ]),
   ];
@@ -196,7 +208,10 @@ export async function stopPods(flags: StateFlags & TimeoutFlag, program: Program
   program.screen.write("This machine's pods have stopped. They start again when Flotilla starts or restarts.\n");
 }
 
-/** The warning is shown with `--yes` too. */
+/**
+ * Returns a function that prints a warning and asks the user to confirm. With `--yes` it skips the question but still
+ * prints the warning.
+ */
 export function createConfirmation({ yes = false }: LeaveFlags, question: string): (warning: string) => Promise<void> {
   return async (warning) => {
     writeReport(warning);
@@ -209,7 +224,8 @@ export function createConfirmation({ yes = false }: LeaveFlags, question: string
 
 export async function leave(flags: LeaveFlags & TimeoutFlag, program: ProgramContext): Promise<void> {
   const { leaveCluster } = await load();
-  // The drain gets this time, and so do the pods that are left after it. With 0 they are killed, but the drain is not cut short.
+  // `--timeout` limits the drain, and then separately limits the wait for pods that remain after the drain. With 0, the
+  // remaining pods are killed immediately, but the drain has no limit.
   if (flags.timeout && flags.force !== true) program.waits?.startTimeout(flags.timeout);
   await leaveCluster(machineContext(flags, program), {
     force: flags.force ?? false,

@@ -1,4 +1,4 @@
-/** The flags of `flotilla node`. */
+/** Defines the `flotilla node` command, with its subcommands and flags. */
 import type { Command } from 'commander';
 import type { ClusterChoice } from '../cluster-choice/choose-cluster.ts';
 import type { ProgramContext } from '../terminal/context.ts';
@@ -14,11 +14,11 @@ export function addNodeCommands(program: Command, context: ProgramContext): void
   const node = program.command('node').description('add, stop, start and remove nodes');
   withChoice(node.command('add [name]'))
     .description('add a node to a running local cluster')
-    .option('--label <key=value>', 'label of the node; may be repeated', gather)
-    .option('--taint <key=value:effect>', 'taint of the node; may be repeated', gather)
+    .option('--label <key=value>', 'label for the new node; may be repeated', gather)
+    .option('--taint <key=value:effect>', 'taint for the new node; may be repeated', gather)
     .action(async (name: string | undefined, flags: AddFlags) => (await load()).add(name, flags, context));
   withPodTimeout(withChoice(node.command('stop <name>')))
-    .description('stop a node of a local cluster without a drain, as if its machine were shut down')
+    .description('stop a node of a local cluster without draining it, as if its machine were shut down')
     .action(async (name: string, flags: ClusterChoice & TimeoutFlag) => (await load()).stop(name, flags, context));
   withChoice(node.command('start <name>'))
     .description('start a stopped node again')
@@ -26,11 +26,17 @@ export function addNodeCommands(program: Command, context: ProgramContext): void
   withChoice(node.command('remove <name>'))
     .alias('delete')
     .description(
-      'remove a local node, or one whose machine is gone, with its member of the store, its key and its pods',
+      'remove a node of a local cluster, or a node whose machine no longer exists, along with its store member, key and pods',
     )
-    .option('--kubeconfig <file>', "an administrator's kubeconfig, which is enough to remove a worker")
-    .option('--force', 'do not drain a node that is still Ready')
-    .option('-y, --yes', 'do not ask before stranding the claims whose data is on the node')
+    .option(
+      '--kubeconfig <file>',
+      "an administrator's kubeconfig file; with it, a worker can be removed from any machine",
+    )
+    .option('--force', 'do not drain the node, even if it is still Ready')
+    .option(
+      '-y, --yes',
+      'do not ask for confirmation if PersistentVolumeClaims would lose access to their data on the node',
+    )
     .action(async (name: string, flags: RemoveFlags) =>
       (await import('../machine/machine.ts')).removeNode(name, flags, context),
     );

@@ -1,4 +1,4 @@
-/** `flotilla node add`, `stop` and `start`. */
+/** Implements `flotilla node add`, `stop` and `start`, which change the nodes of a running local cluster. */
 import { OperatingError, systemClock } from '@flotilla/base';
 import { type LocalNodeContext, addLocalNode, startLocalNode, stopLocalNode } from '@flotilla/local-cluster/nodes';
 import { type TimeoutFlag, createPodWait } from '../terminal/pod-wait.ts';

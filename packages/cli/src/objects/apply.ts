@@ -1,4 +1,4 @@
-/** `flotilla apply`. */
+/** Implements `flotilla apply`, which creates or updates the objects of a manifest. */
 import { isDeepStrictEqual } from 'node:util';
 import { isRecord } from '@flotilla/base';
 import {
@@ -12,7 +12,10 @@ import {
 import type { Manifest } from '@flotilla/cluster/manifests';
 import { readMetadataFields, qualifiedKind } from './targets.ts';
 
-/** Creates each object, or changes it to what the manifest says. Calls `tell` after each. */
+/**
+ * Creates each object, or patches it to match the manifest. Calls `tell` with a result line for each object. With
+ * `onlyCreates`, existing objects are left unchanged.
+ */
 export async function applyManifests(
   connection: KubeConnection,
   manifests: readonly Manifest[],
@@ -48,12 +51,15 @@ async function applyOne(
   const patch = (type: string) =>
     connection.send({ method: 'PATCH', path: path + query, body: { type, value: object } });
   const strategic = await patch('application/strategic-merge-patch+json');
-  // A custom resource takes no strategic patch.
+  // Fall back to a JSON merge patch on 415, because custom resources do not support strategic merge patches.
   const after = bodyOrThrow(strategic.status === 415 ? await patch('application/merge-patch+json') : strategic);
   return isDeepStrictEqual(appliedPart(before, manifest), appliedPart(after, manifest)) ? 'unchanged' : 'configured';
 }
 
-/** Returns the part of a stored object that the manifest can change. A controller may write the status at any moment. */
+/**
+ * Returns the part of a stored object that the manifest can change, to tell "configured" from "unchanged". The status
+ * is omitted unless the manifest sets it, because a controller may write it at any time.
+ */
 function appliedPart(stored: unknown, { object }: Manifest): unknown {
   return {
     ...(isRecord(stored) && stored),

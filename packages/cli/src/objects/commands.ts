@@ -1,4 +1,7 @@
-/** The flags of the commands that read and write objects: `flotilla get`, `top`, `apply`, `delete`, `url` and `logs`. */
+/**
+ * Defines the commands that read and write objects, with their flags: `flotilla get`, `top`, `apply`, `delete`, `url`
+ * and `logs`.
+ */
 import type { KubeConnection } from '@flotilla/cluster/kube';
 import { type Command, InvalidArgumentError, Option } from 'commander';
 import { type KubeconfigChoice, chooseKubeconfig } from '../cluster-choice/choose-cluster.ts';
@@ -40,14 +43,15 @@ function addReadCommands(program: Command, { screen, env, signal }: ProgramConte
       withConnection({ ...flags, env }, async (connection) => {
         const { getObjects } = await import('./get.ts');
         const namespace = flags.allNamespaces ? undefined : flags.namespace;
-        // Tables are printable already, and JSON and YAML must keep their values.
+        // Write without filtering control characters: tables are already sanitized, and JSON and YAML must keep their
+        // exact values.
         const tell = (text: string): void => screen.writeRaw(`${text}\n`);
         await getObjects(connection, args, { namespace, selector: flags.selector, output: flags.output, tell });
       }),
     );
 
   withKube(program.command('top'))
-    .description('show the usage, request and recommendation of each container')
+    .description("show each container's CPU and memory usage, request and recommendation")
     .option('-A, --all-namespaces', 'list pods across all namespaces')
     .action(async (flags: KubeFlags & { allNamespaces?: boolean }) => {
       const { top } = await import('./top.ts');
@@ -81,7 +85,7 @@ function addWriteCommands(program: Command, { screen, env }: ProgramContext): vo
     .option('-f, --filename <file>', fileHelp, gatherFiles)
     .option('-l, --selector <labels>', 'label selector, such as app=web')
     .option('--all', 'delete all objects of the given types in the namespace')
-    .option('--ignore-not-found', 'treat a missing object as deleted')
+    .option('--ignore-not-found', 'succeed even if an object does not exist')
     .action(async (args: string[], flags: KubeFlags & { filename?: string[]; selector?: string; all?: boolean }) => {
       const manifests = await loadManifests(flags.filename);
       const { deleteObjects } = await import('./delete.ts');
@@ -94,7 +98,9 @@ function addWriteCommands(program: Command, { screen, env }: ProgramContext): vo
 function addPodAccessCommands(program: Command, { screen, env, signal }: ProgramContext): void {
   const say = (line: string): void => screen.write(`${line}\n`);
   withKube(program.command('url [name]'))
-    .description('print the URL at which NAME, service/NAME or ingress/NAME answers; without a name, list all')
+    .description(
+      'print the URL of a Service or an Ingress, given as NAME, service/NAME or ingress/NAME; without a name, list all URLs',
+    )
     .action((name: string | undefined, flags: KubeFlags) =>
       withConnection({ ...flags, env }, async (connection) => {
         const { allUrls, formatServiceUrls } = await import('./url.ts');

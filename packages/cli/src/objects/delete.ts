@@ -1,4 +1,4 @@
-/** `flotilla delete`. */
+/** Implements `flotilla delete`, which deletes objects by name, selector or manifest. */
 import { OperatingError, errorMessageOf } from '@flotilla/base';
 import {
   type Fields,
@@ -27,7 +27,10 @@ export interface DeleteOptions extends Scope {
   readonly tell: (line: string) => void;
 }
 
-/** Deletes all that it can. @throws OperatingError that names the rest */
+/**
+ * Deletes the selected objects, and continues after a failure.
+ * @throws OperatingError `DELETE_FAILED` at the end, with an error for each object that could not be deleted
+ */
 export async function deleteObjects(
   connection: KubeConnection,
   args: readonly string[],
@@ -50,7 +53,8 @@ export async function deleteObjects(
     : resolveTargets(resources, args, { namespace, selector });
   const objects = (await Promise.all(targets.map((target) => objectsOf(connection, target)))).flat();
   if (objects.length === 0) tell('No resources found');
-  // An object that was only listed may have gone with its owner since.
+  // By default, ignore NotFound for objects selected by a selector or `--all`, because such an object may have been
+  // deleted with its owner since it was listed.
   const { ignoreNotFound = !hasNames && !hasFile } = options;
   const failures: string[] = [];
   for (const object of objects) {

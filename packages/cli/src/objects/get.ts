@@ -1,4 +1,4 @@
-/** `flotilla get`. It prints what kubectl prints. */
+/** Implements `flotilla get`, whose output matches that of `kubectl get`. */
 import { OperatingError, errorMessageOf } from '@flotilla/base';
 import {
   type Fields,
@@ -15,7 +15,7 @@ import { type Scope, type Target, readMetadataFields, targetPath, qualifiedKind,
 const tableAccept = 'application/json;as=Table;v=v1;g=meta.k8s.io,application/json';
 
 export interface GetOptions extends Scope {
-  /** Default: a table with the usual columns. */
+  /** The output format. Default: a table with the standard columns. */
   readonly output?: 'wide' | 'yaml' | 'json' | 'name' | undefined;
   readonly tell: (text: string) => void;
 }
@@ -24,7 +24,10 @@ interface Found extends Target {
   readonly body: Fields;
 }
 
-/** Prints all that it could read. @throws OperatingError that names the rest */
+/**
+ * Prints the selected objects, even if some of them cannot be read.
+ * @throws OperatingError `GET_FAILED` after printing, with the errors for the objects that could not be read
+ */
 export async function getObjects(
   connection: KubeConnection,
   args: readonly string[],
@@ -49,7 +52,10 @@ export async function getObjects(
   process.stderr.write(`No resources found${isInNamespace ? ` in ${scope.namespace} namespace.` : ''}\n`);
 }
 
-/** One named object is printed as it is, and anything else as a List. */
+/**
+ * Formats objects as names, JSON or YAML. In JSON and YAML, a single named object is printed by itself, and any other
+ * result is wrapped in a List.
+ */
 function objectsText(found: readonly Found[], targets: readonly Target[], { output }: GetOptions): string {
   if (output === 'name')
     return found
@@ -59,7 +65,7 @@ function objectsText(found: readonly Found[], targets: readonly Target[], { outp
   const isSingle = targets.length === 1 && targets[0]?.name !== undefined;
   const value = isSingle ? items[0] : { apiVersion: 'v1', kind: 'List', items };
   if (output === 'json') return JSON.stringify(value, undefined, 4);
-  // kubectl reads YAML 1.1, in which a bare `yes` or `on` is not a string.
+  // Quote strings for YAML 1.1, because kubectl parses that version, in which an unquoted `yes` or `on` is a boolean.
   return stringify(value, { compat: 'yaml-1.1', lineWidth: 0 }).replace(/\n$/, '');
 }
 
@@ -94,7 +100,10 @@ function tablesText(found: readonly Found[], targets: readonly Target[], { outpu
   return texts.join('\n\n');
 }
 
-/** An aggregated API server may not serve tables. */
+/**
+ * Returns the response as a Table. If the server returned plain objects, as an aggregated API server may, builds a
+ * table with only a Name column.
+ */
 function tableOf(found: Found): Fields {
   if (found.body['kind'] === 'Table') return found.body;
   const rows = objectsOf(found).map((object) => ({ object, cells: [nameOf(object)] }));

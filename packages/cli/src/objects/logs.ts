@@ -1,4 +1,4 @@
-/** `flotilla logs`. */
+/** Implements `flotilla logs`, which prints the log of a pod's container. */
 import { type LabelSelector, type Pod, labelSelectorText, compileLabelSelector } from '@flotilla/api';
 import { restPath, restQuery } from '@flotilla/api-client/rest';
 import { OperatingError, errorMessageOf } from '@flotilla/base';
@@ -6,7 +6,10 @@ import { type KubeConnection, discoverResources, findResource, bodyOrThrow } fro
 import { type Target, targetPath, resolveTargets } from './targets.ts';
 
 export interface LogsOptions {
-  /** A pod's name, or `TYPE/NAME` for one of its pods. */
+  /**
+   * The pod whose log is printed: a pod's name, or `TYPE/NAME` (such as `deploy/web`) to pick one of that object's
+   * pods.
+   */
   readonly of: string;
   readonly namespace: string;
   readonly container?: string | undefined;
@@ -47,7 +50,7 @@ async function podOf(connection: KubeConnection, { of, namespace }: LogsOptions)
   const [target] = resolveTargets(resources, [of.includes('/') ? of : `pods/${of}`], { namespace }) as [Target];
   if (target.resource === pods) return (await get(target)) as Pod;
   const given = ((await get(target)) as { readonly spec?: { readonly selector?: object } }).spec?.selector ?? {};
-  // Services and ReplicationControllers have a plain map.
+  // The selector of a Service or ReplicationController (core group) is a plain label map, so wrap it in `matchLabels`.
   const labels = target.resource.group === '' ? { matchLabels: given } : given;
   const selector = labelSelectorText(compileLabelSelector(labels as LabelSelector));
   const items = selector

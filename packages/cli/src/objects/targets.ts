@@ -1,28 +1,39 @@
-/** kubectl's ways to name objects: `TYPE[,TYPE…] [NAME…]` and `TYPE/NAME…`. A TYPE may be a category, such as `all`. */
+/**
+ * Parses kubectl's syntax for naming objects: `TYPE[,TYPE…] [NAME…]` and `TYPE/NAME…`. A TYPE may be a category, such
+ * as `all`.
+ */
 import { restQuery } from '@flotilla/api-client/rest';
 import { OperatingError, isRecord } from '@flotilla/base';
 import { type ApiResource, type Fields, findResource, resourcePath } from '@flotilla/cluster/kube';
 
-/** One object, or without a name all that the selector matches. */
+/**
+ * The objects that a request addresses: one named object or, if `name` is absent, all objects of the resource that
+ * match the selector.
+ */
 export interface Target extends Scope {
   readonly resource: ApiResource;
   readonly name?: string;
 }
 
 export interface Scope {
-  /** Undefined for all namespaces. */
+  /** The namespace to work in. Undefined means all namespaces. */
   readonly namespace: string | undefined;
   readonly selector?: string | undefined;
 }
 
-/** @throws OperatingError `INVALID_OPTIONS`, `UNKNOWN_RESOURCE` */
+/**
+ * Resolves command line arguments, such as `pods web` or `svc/web`, into targets.
+ * @throws OperatingError `INVALID_OPTIONS` if the arguments are malformed or conflict with the flags
+ * @throws OperatingError `UNKNOWN_RESOURCE` if a type is not known
+ */
 export function resolveTargets(
   resources: readonly ApiResource[],
   args: readonly string[],
   scope: Scope,
 ): readonly Target[] {
   const named = (resource: ApiResource, name: string): Target => {
-    // Its path would be that of the whole collection, or of the namespace.
+    // Reject the names "", "." and "..", because the request's URL would then address the whole collection or the
+    // namespace.
     if (/^\.{0,2}$/.test(name)) throw invalidOptionsError(`"${name}" is not a valid name`);
     if (scope.selector) throw invalidOptionsError('give names or a selector, not both');
     if (scope.namespace === undefined && resource.namespaced)
@@ -53,7 +64,7 @@ export function targetPath(target: Target): string {
   return resourcePath(target.resource, target) + restQuery({ labelSelector: target.selector });
 }
 
-/** As kubectl prints it: `service`, `deployment.apps`. */
+/** Returns a resource's kind as kubectl prints it, such as `service` or `deployment.apps`. */
 export function qualifiedKind({ kind, group }: ApiResource): string {
   return `${kind.toLowerCase()}${group && `.${group}`}`;
 }

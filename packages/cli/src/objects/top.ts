@@ -1,4 +1,7 @@
-/** `flotilla top`: the usage, request and recommendation of each container. */
+/**
+ * Implements `flotilla top`, which shows each container's CPU and memory usage, request and VerticalPodAutoscaler
+ * recommendation.
+ */
 import { type Pod, isBatchPod, isFinished, pods } from '@flotilla/api';
 import { isForbidden, isNotFound, keyOf } from '@flotilla/api-client';
 import {
@@ -18,7 +21,10 @@ import { withClient } from '../cluster-choice/with-client.ts';
 
 const columns = ['POD', 'CONTAINER', 'CPU', 'REQUEST', 'RECOMMENDED', 'MEMORY', 'REQUEST', 'RECOMMENDED'];
 
-/** @param namespace undefined for all namespaces */
+/**
+ * Returns the table that `flotilla top` prints.
+ * @param namespace the namespace to list, or undefined for all namespaces
+ */
 export async function top(kubeconfig: string, namespace: string | undefined, signal: AbortSignal): Promise<string> {
   const where = { namespace, signal };
   const [{ items }, usage, autoscalers] = await withClient(kubeconfig, (api) =>
@@ -28,7 +34,8 @@ export async function top(kubeconfig: string, namespace: string | undefined, sig
       api
         .resource(verticalPodAutoscalers)
         .list(where)
-        // Until the add-on is first enabled, the kind is unknown and no role has rights to it.
+        // Tolerate NotFound and Forbidden. Until the capacity add-on is first enabled, the VerticalPodAutoscaler kind
+        // does not exist and no role grants access to it.
         .catch((error: unknown) => {
           if (isNotFound(error) || isForbidden(error)) return undefined;
           throw error;

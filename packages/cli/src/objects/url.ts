@@ -1,4 +1,6 @@
-/** `flotilla url`: where Services and Ingresses answer on this machine. */
+/**
+ * Implements `flotilla url`, which prints the URLs at which Services and Ingresses can be reached from this machine.
+ */
 import type { Event, Ingress, KubeObject, Service } from '@flotilla/api';
 import { ingressUrls, portUrl, serviceProblem, serviceUrls } from '@flotilla/api/urls';
 import {
@@ -13,9 +15,12 @@ import {
 import { type KubeConnection, bodyOrThrow } from '@flotilla/cluster/kube';
 import { ingressLine, serviceLine } from '../view/urls.ts';
 
-/** An address that does not answer within this time is not served on this machine. */
+/**
+ * The connection timeout for checking a URL. An address that does not accept a connection within this time is
+ * considered unreachable from this machine.
+ */
 const dialTimeoutMs = 2000;
-/** An object that was just created gets this long for its address. */
+/** How long to wait for a newly created Service or Ingress to get an address. */
 const addressTimeoutMs = 5000;
 const pollMs = 100;
 const controllerHint = 'does its controller run (`flotilla addons list`)?';
@@ -27,7 +32,10 @@ interface Scope {
 
 type Finding = { readonly urls: readonly string[] } | { readonly problem: string; readonly isPending?: boolean };
 
-/** A line for each Ingress and Service of the namespace that has a URL. @throws OperatingError `NOT_SERVED_HERE` if none has */
+/**
+ * Returns one line for each Ingress and Service in the namespace that has a URL.
+ * @throws OperatingError `NOT_SERVED_HERE` if none has a URL
+ */
 export async function allUrls(scope: Scope): Promise<string> {
   const ingresses = await list<Ingress>(scope, 'ingresses');
   const lines = [
@@ -39,7 +47,10 @@ export async function allUrls(scope: Scope): Promise<string> {
   throw new OperatingError('NOT_SERVED_HERE', message);
 }
 
-/** An Ingress keeps its status after its controller has stopped, as when the add-on is disabled. */
+/**
+ * Returns an Ingress's line of output, with a note if its URLs do not accept connections. The check is needed because
+ * an Ingress keeps its status after its controller has stopped, for example when the add-on is disabled.
+ */
 async function checkedLine(scope: Scope, stored: Ingress): Promise<string | undefined> {
   const { ingress, hint = controllerHint } = await withBalancerPorts(scope, stored);
   const { urls, failure } = await answering(ingressUrls(ingress));
@@ -48,9 +59,10 @@ async function checkedLine(scope: Scope, stored: Ingress): Promise<string | unde
 }
 
 /**
- * Another controller, such as Traefik, publishes only the address of its LoadBalancer Service. A local cluster may serve
- * that Service at other ports than 80 and 443, so this adds them to the status. `hint` says how to reach the controller.
- * Any other Ingress is returned as it is.
+ * Adds the actual HTTP and HTTPS ports to the status of an Ingress that a third-party controller, such as Traefik,
+ * serves. Such a controller publishes only the address of its LoadBalancer Service, but a local cluster may expose that
+ * Service on ports other than 80 and 443. `hint` tells the user how to reach the controller. Any other Ingress is
+ * returned unchanged.
  */
 async function withBalancerPorts(
   { connection }: Scope,
@@ -60,7 +72,7 @@ async function withBalancerPorts(
   const ip = entry?.ip;
   if (ip?.startsWith('127.') !== true || entry?.ports !== undefined) return { ingress };
   const answer = await connection.send({ method: 'GET', path: '/api/v1/services' });
-  // A user who may read only one namespace gets the URLs that the status gives.
+  // If the user may not list Services in all namespaces, use the Ingress's status unchanged.
   if (answer.status === 403) return { ingress };
   const served = (bodyOrThrow(answer) as { readonly items: readonly Service[] }).items
     .filter(({ spec }) => spec.ports?.some(({ port }) => port === 80))
@@ -79,9 +91,11 @@ async function withBalancerPorts(
 }
 
 /**
- * A line for each port of a Service, or each path of an Ingress, that answers.
- * @param target `service/NAME`, `ingress/NAME`, or a name: then a Service that is exposed comes before an Ingress
- * @throws OperatingError `NOT_SERVED_HERE` with what would help; `INVALID_OPTIONS`
+ * Returns the reachable URLs of one Service or Ingress, with one line per Service port or Ingress path.
+ * @param target `service/NAME`, `ingress/NAME`, or a bare name. For a bare name, a LoadBalancer or NodePort Service
+ *   takes precedence over an Ingress.
+ * @throws OperatingError `NOT_SERVED_HERE` with advice, if no URL is reachable
+ * @throws OperatingError `INVALID_OPTIONS` if `target` is malformed
  */
 export async function formatServiceUrls(scope: Scope, target: string): Promise<string> {
   const deadlineMs = systemClock.monotonicMs() + addressTimeoutMs;
@@ -114,7 +128,8 @@ async function ofService(scope: Scope, service: Service): Promise<Finding> {
   const { urls, failure } = await answering(
     published.length > 0 || problem !== undefined ? published : unpublishedUrls(service),
   );
-  // Scripts expect one URL for a port, however many addresses it has.
+  // Keep only the first URL for each port, because scripts expect one URL per port even if the Service has several
+  // addresses.
   const ports = urls.map((url) => new URL(url).port);
   if (urls.length > 0) return { urls: urls.filter((_, i) => ports.indexOf(ports[i] ?? '') === i) };
   const silent = `service ${service.metadata.name} does not answer on this machine`;
@@ -125,7 +140,10 @@ async function ofService(scope: Scope, service: Service): Promise<Finding> {
   return { problem: `${silent}: ${(await lastWarning(scope, service)) ?? 'it has no address'}`, isPending: true };
 }
 
-/** Cluster IPs are addresses of this machine where they are loopback addresses. Only a local cluster publishes node ports. */
+/**
+ * Returns candidate URLs for a Service that is not a LoadBalancer. A cluster IP is reachable from this machine if it is
+ * a loopback address. Otherwise the node port is tried on 127.0.0.1, where only a local cluster publishes it.
+ */
 function unpublishedUrls({ spec: { type, clusterIP = '', ports = [] } }: Service): readonly string[] {
   if (type === 'LoadBalancer') return [];
   return ports.flatMap((port) => {
@@ -146,12 +164,16 @@ async function ofIngress(scope: Scope, stored: Ingress): Promise<Finding> {
   return { problem: `ingress ${ingress.metadata.name} ${where}: ${why}`, isPending: !first };
 }
 
-/** The URLs that accept a connection. `failure` is the first error as ` (REASON)`, or empty. */
+/**
+ * Returns the URLs that accept a TCP connection. `failure` is the first connection error, formatted as ` (REASON)`, or
+ * empty if there was none.
+ */
 async function answering(urls: readonly string[]): Promise<{ urls: readonly string[]; failure: string }> {
   const tried = urls.map(async (url) => {
     const { protocol, hostname, port } = new URL(url);
     if (protocol === 'udp:') return [];
-    // Browsers and curl resolve these names themselves; the system's resolver may not.
+    // Connect to 127.0.0.1 for `*.localhost` names, as browsers and curl do, because the system's resolver may not
+    // resolve them.
     const host = /(^|\.)localhost$/u.test(hostname) ? '127.0.0.1' : hostname.replace(/[[\]]/gu, '');
     const place = { host, port: Number(port) || (protocol === 'https:' ? 443 : 80) };
     (await dialTcp(place, { signal: timeoutSignal(dialTimeoutMs) })).destroy();

@@ -1,4 +1,4 @@
-/** The flags of `flotilla why` and `flotilla simulate`. */
+/** Defines the commands `flotilla why` and `flotilla simulate`, with their flags. */
 import { OperatingError } from '@flotilla/base';
 import { resolveSchedulerConfigFile } from '@flotilla/cluster';
 import { type Command, Option } from 'commander';
@@ -18,17 +18,17 @@ interface SimulateFlags extends KubeFlags {
 const schedulerConfig = (): Option =>
   new Option(
     '--scheduler-config <file>',
-    'a KubeSchedulerConfiguration, or the shipped `packing` or `cell` (default: that of a local cluster)',
+    "KubeSchedulerConfiguration file, or a built-in one: `packing` or `cell` (default: the local cluster's configuration)",
   ).argParser(resolveSchedulerConfigFile);
 
 export function addSchedulingCommands(program: Command, { screen, env, signal }: ProgramContext): void {
   const say = (line: string): void => screen.write(`${line}\n`);
 
   withKube(program.command('why <pod>'))
-    .description('explain the scheduling of a pod: the score of each node, or why the pod does not fit')
+    .description("explain a pod's scheduling: each node's score, or why the pod does not fit there")
     .addOption(schedulerConfig())
     .action(async (named: string, flags: KubeFlags & { schedulerConfig?: string }) => {
-      // `apply` and kubectl print a pod with its kind in front.
+      // Accept a `pod/` prefix, because `flotilla apply` and kubectl print pod names with it.
       const pod = named.replace(/^(?:pods?|po)\//u, '');
       if (pod.includes('/'))
         throw new OperatingError('INVALID_OPTIONS', `${named} is not a pod: \`flotilla get pods\` lists them`);
@@ -39,13 +39,15 @@ export function addSchedulingCommands(program: Command, { screen, env, signal }:
     });
 
   withKube(program.command('simulate'))
-    .description('show how many nodes the work needs, whether it survives a failure, and what a manifest would change')
-    .option('-f, --filename <file>', 'manifest file or directory to apply first; - for standard input')
-    .option('--compact', 'find the fewest nodes that hold the work (default without -f)')
-    .option('--failures', 'try the loss of each node and each zone (default without -f)')
+    .description(
+      'simulate scheduling: show how many nodes the workloads need, whether they survive a node or zone failure, and what a manifest would change',
+    )
+    .option('-f, --filename <file>', 'manifest file or directory to apply in the simulation; - for standard input')
+    .option('--compact', 'find the smallest number of nodes on which the workloads fit (default without -f)')
+    .option('--failures', 'simulate the loss of each node and each zone (default without -f)')
     .option(
       '--snapshot <file>',
-      'use the output of `kubectl get nodes,pods,rs,sts,svc,pdb,pv,pvc,sc,pc,limits,runtimeclasses -A -o yaml` instead of a cluster',
+      'instead of a cluster, read a file with the output of `kubectl get nodes,pods,rs,sts,svc,pdb,pv,pvc,sc,pc,limits,runtimeclasses -A -o yaml`',
     )
     .addOption(schedulerConfig())
     .addOption(

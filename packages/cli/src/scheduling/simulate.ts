@@ -1,4 +1,7 @@
-/** `flotilla simulate`: the scheduler's own code, asked about a snapshot of a cluster with a manifest applied to it. */
+/**
+ * Implements `flotilla simulate`, which runs the real scheduler's code on a snapshot of a cluster, optionally with a
+ * manifest applied to the snapshot.
+ */
 import {
   type Kind,
   type KubeObject,
@@ -38,7 +41,7 @@ export interface SimulateOptions {
   readonly filename: string | undefined;
   readonly namespace: string;
   readonly questions: readonly Question[];
-  /** A KubeSchedulerConfiguration; undefined for Kubernetes' defaults. */
+  /** The path of a KubeSchedulerConfiguration file, or undefined to use Kubernetes' defaults. */
   readonly configFile: string | undefined;
   readonly output: 'table' | 'picture' | 'json';
   readonly signal: AbortSignal;
@@ -69,7 +72,10 @@ export async function simulationText(options: SimulateOptions): Promise<string> 
   return (output === 'picture' ? simulationPicture : simulationTables)(simulation) || `${filename} would make no pods.`;
 }
 
-/** The pods that the controllers would create and delete. Undefined for a manifest without a workload. */
+/**
+ * Returns the pods that the controllers would create and delete if the manifest were applied. Returns undefined if the
+ * manifest has no workload.
+ */
 async function changeOf(
   coming: readonly KubeObject[],
   there: readonly KubeObject[],
@@ -101,7 +107,10 @@ async function changeOf(
   };
 }
 
-/** A snapshot need not have ReplicaSets: that of a Deployment is known by its name. */
+/**
+ * Returns true if the pod belongs to the workload. A Deployment's pods are recognized by the name of their ReplicaSet,
+ * because a snapshot may not include the ReplicaSets themselves.
+ */
 function isPodOf({ kind, metadata: { namespace, name } }: KubeObject, pod: Pod): boolean {
   if (pod.metadata.namespace !== namespace) return false;
   if (kind === pods.kind) return pod.metadata.name === name;
@@ -110,17 +119,24 @@ function isPodOf({ kind, metadata: { namespace, name } }: KubeObject, pod: Pod):
   return owner?.kind === 'ReplicaSet' && owner.name === `${name}-${pod.metadata.labels?.['pod-template-hash']}`;
 }
 
-/** The cluster with the objects of a manifest, except its pods and claims: the simulation adds those one by one. */
+/**
+ * Builds a snapshot from the cluster's objects (`there`) and the manifest's objects (`coming`). The manifest's pods and
+ * PersistentVolumeClaims are omitted, because the simulation adds them one by one.
+ */
 function snapshotWith(there: readonly KubeObject[], coming: readonly KubeObject[]): ClusterSnapshot {
   const ofKinds = (...kinds: readonly Kind[]) => coming.filter(({ kind }) => kinds.some((one) => one.kind === kind));
-  // The volume controller makes a new volume available.
+  // Mark the manifest's PersistentVolumes as Available, as the volume controller would.
   const volumes = ofKinds(persistentVolumes).map((volume) => ({ ...volume, status: { phase: 'Available' } }));
   const apart = new Set(ofKinds(pods, persistentVolumeClaims, persistentVolumes, nodes));
-  // The later version of an object counts. Nodes and volumes that exist keep the state that they have in the cluster.
+  // If an object appears twice, the later one wins. The manifest's nodes and volumes come first so that existing ones
+  // keep their state from the cluster. Its other objects come last and override the cluster's.
   return buildSnapshot([...volumes, ...ofKinds(nodes), ...there, ...coming.filter((object) => !apart.has(object))]);
 }
 
-/** Nodes and pods may be written by hand, so they are checked and get their defaults. */
+/**
+ * Reads the objects of a snapshot file. Nodes and pods are validated and defaulted, because they may be written by
+ * hand.
+ */
 const objectsOf = (file: string): readonly KubeObject[] =>
   readManifests(file).map(({ apiVersion, kind, name, object }) => {
     try {
@@ -132,7 +148,10 @@ const objectsOf = (file: string): readonly KubeObject[] =>
     }
   });
 
-/** Without the label that a kubelet would set, anti-affinity would not keep pods apart. */
+/**
+ * Decodes a Node from a snapshot file, and adds the `kubernetes.io/hostname` label that a kubelet would set. Without
+ * that label, pod anti-affinity would have no effect.
+ */
 function nodeOf(written: unknown): Node {
   const node = nodes.resource.defaults(decodeObject(nodes, written).object) as Node;
   const labels = { 'kubernetes.io/hostname': node.metadata.name, ...node.metadata.labels };
@@ -146,7 +165,10 @@ const objectsIn = (kubeconfig: string, signal: AbortSignal): Promise<readonly Ku
     return [...[...caches.values()].flatMap((cache) => cache.list()), ...lists.flatMap(({ items }) => items)];
   });
 
-/** The objects of a manifest as an API server would store them, with all defaults. @throws ApiError for invalid ones */
+/**
+ * Reads a manifest's objects and returns them as an API server would store them, with all defaults.
+ * @throws ApiError if an object is invalid
+ */
 async function defaulted(file: string, fallback: string, there: readonly KubeObject[]): Promise<readonly KubeObject[]> {
   const client = createMemoryServer().client();
   return Promise.all(
@@ -168,7 +190,10 @@ async function defaulted(file: string, fallback: string, there: readonly KubeObj
 
 const scaledKinds = ['Deployment', 'StatefulSet', 'ReplicaSet', 'ReplicationController'];
 
-/** A manifest that leaves `replicas` to an autoscaler does not scale its workload to the default of 1. */
+/**
+ * If a workload's manifest omits `replicas`, as it does with an autoscaler, sets the field to the current number of
+ * pods. Otherwise the simulation would scale the workload to the default of 1.
+ */
 function withReplicas(object: KubeObject & { readonly spec?: unknown }, there: readonly KubeObject[]): typeof object {
   if (!scaledKinds.includes(object.kind) || !isRecord(object.spec)) return object;
   const all = there.filter((one): one is Pod => one.kind === pods.kind);

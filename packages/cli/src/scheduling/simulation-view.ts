@@ -1,8 +1,8 @@
-/** The result of `flotilla simulate` for a terminal: as tables, or as a picture of the nodes. */
+/** Formats the result of `flotilla simulate` for a terminal, as tables or as bar charts of the nodes' usage. */
 import type { Compaction, Failure, NodeUsage, Outcome, Simulation } from '@flotilla/scheduler';
 import { textTable } from '../terminal/text-table.ts';
 
-/** The upper limit for the count of further pods. */
+/** The upper limit when the simulation counts how many additional pods would still fit. */
 export const mostFurtherPods = 10_000;
 
 const counted = (count: number, noun: string): string => `${count} ${noun}${count === 1 ? '' : 's'}`;
@@ -91,7 +91,7 @@ function compactionVerdicts(compaction: Compaction): readonly string[] {
   const listed = (pods: readonly string[], text: string): readonly string[] =>
     pods.length === 0 ? [] : [`Not counted: ${counted(pods.length, 'pod')} ${text}, such as ${pods[0]}.`];
   return [
-    `The work needs ${counted(nodes, 'node')} (${range}), and has ${usableNodes}. Its requests add up to ${counted(sumOfRequests, 'node')}.`,
+    `The workload needs ${counted(nodes, 'node')} (${range}), and the cluster has ${usableNodes}. The pods' requests add up to ${counted(sumOfRequests, 'node')}.`,
     ...listed(unschedulable, 'that no node can hold'),
     ...listed(pending, 'left pending'),
   ];

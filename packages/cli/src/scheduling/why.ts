@@ -1,4 +1,6 @@
-/** `flotilla why`: the scheduler's own code, asked about one pod of a cluster. */
+/**
+ * Implements `flotilla why`, which runs the real scheduler's code to explain how each node scores or rejects one pod.
+ */
 import { type Pod, events, pods, assessReadiness } from '@flotilla/api';
 import { type ApiClient, keyOf } from '@flotilla/api-client';
 import {
@@ -18,7 +20,7 @@ interface Asked {
   readonly kubeconfig: string;
   readonly pod: string;
   readonly namespace: string;
-  /** A KubeSchedulerConfiguration; undefined for Kubernetes' defaults. */
+  /** The path of a KubeSchedulerConfiguration file, or undefined to use Kubernetes' defaults. */
   readonly configFile: string | undefined;
   readonly signal: AbortSignal;
 }
@@ -41,14 +43,20 @@ function headline(pod: Pod): string {
   return `${keyOf(pod)} has no node yet${condition?.message === undefined ? '.' : `: ${condition.message}`}`;
 }
 
-/** The last lines for a pod that has a node and is not ready: the node's own reason, such as fields that it refuses. */
+/**
+ * For a pod that is scheduled but not ready, returns output lines with the reason that its node reports, such as
+ * unsupported fields. Returns no lines for other pods.
+ */
 function troubleOnNode(pod: Pod): readonly string[] {
   if ((pod.spec.nodeName ?? '') === '') return [];
   const readiness = assessReadiness({ ...pod, kind: pods.kind });
   return readiness.state === 'ready' ? [] : ['', `The pod is not ready: ${readiness.why}`];
 }
 
-/** The latest Warning event of each reason. Some causes show nowhere else: `OnlyOneUser` explains many a crash loop. */
+/**
+ * Returns output lines with the pod's latest Warning event for each reason. Some causes appear only in events. For
+ * example, `OnlyOneUser` explains many crash loops.
+ */
 async function warningsOf({ metadata, spec }: Pod, client: ApiClient, signal: AbortSignal): Promise<readonly string[]> {
   if ((spec.nodeName ?? '') === '') return [];
   const fieldSelector = `involvedObject.uid=${metadata.uid},type=Warning,reason!=FailedScheduling`;

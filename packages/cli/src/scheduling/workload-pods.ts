@@ -1,4 +1,7 @@
-/** The pods that the controllers would make for an object of a manifest, with the claims that are made for those pods. */
+/**
+ * Predicts the pods that the controllers would create for an object of a manifest, and the PersistentVolumeClaims that
+ * would be created for those pods.
+ */
 import {
   type CronJob,
   type DaemonSet,
@@ -26,13 +29,19 @@ import {
 import type { ComingPod } from '@flotilla/scheduler';
 
 interface WorkloadPods {
-  /** The pods that are made at once. */
+  /** The pods that the workload's controller creates immediately. */
   readonly pods: readonly ComingPod[];
-  /** Makes further pods like them, counted from 0. Undefined for a DaemonSet, which has one pod a node. */
+  /**
+   * Creates an additional pod of the same workload, with `index` counting from 0. Undefined for a DaemonSet, which has
+   * exactly one pod per node.
+   */
   readonly further: ((index: number) => ComingPod) | undefined;
 }
 
-/** The fields by which Deployments, ReplicaSets, ReplicationControllers and Jobs say what to make. */
+/**
+ * The spec fields of Deployments, ReplicaSets, ReplicationControllers and Jobs that determine which pods are created,
+ * and how many.
+ */
 interface WorkloadSpec {
   readonly replicas?: number | undefined;
   readonly parallelism?: number | undefined;
@@ -42,11 +51,14 @@ interface WorkloadSpec {
 
 interface Cluster {
   readonly nodes: readonly Node[];
-  /** All objects; admission reads some of them. */
+  /** All objects of the cluster and the manifest. The simulated admission of pods reads some of them. */
   readonly objects: readonly KubeObject[];
 }
 
-/** @returns undefined for an object that makes no pods. A CronJob counts as one of its Jobs. */
+/**
+ * Returns the pods that would be created for an object, or undefined if the object creates no pods. A CronJob is
+ * treated as one of its Jobs.
+ */
 export async function workloadPods(object: KubeObject, { nodes, objects }: Cluster): Promise<WorkloadPods | undefined> {
   if (object.kind === pods.kind) return copiesOf(await foreseenPod(object as Pod, objects));
   const { spec = {} }: { readonly spec?: WorkloadSpec } =
@@ -83,10 +95,14 @@ function copiesOf(pod: Pod): WorkloadPods {
   return { pods: [coming(pod)], further: (index) => coming(copy(index)) };
 }
 
-/** A pod gets defaults that its template does not get, such as requests from limits. */
+/**
+ * Creates a pod from the template in an in-memory API server, to apply the defaults that pods get but templates do not,
+ * such as requests copied from limits.
+ */
 function podWithDefaults(template: PodTemplateSpec): Promise<Pod> {
   const metadata = { name: 'template', namespace: 'default', labels: template.metadata.labels };
-  // A template may mount the volumes of a StatefulSet's claim templates, which are not in its own list.
+  // Remove the volume mounts so that the pod passes validation. A StatefulSet's template may mount volumes from its
+  // claim templates, which are not in the template's `volumes`.
   const unmounted = <T extends object>(containers: readonly T[] = []): T[] =>
     containers.map((container) => ({ ...container, volumeMounts: [], volumeDevices: [] }));
   const { containers, initContainers } = template.spec;
@@ -94,7 +110,10 @@ function podWithDefaults(template: PodTemplateSpec): Promise<Pod> {
   return createMemoryServer().client().resource(pods).create({ apiVersion: 'v1', kind: 'Pod', metadata, spec });
 }
 
-/** The pod with a uid, and with the claims of its ephemeral volumes beside the given ones. */
+/**
+ * Prepares a pod for the simulation: gives it a UID, and pairs it with `claims` plus a PersistentVolumeClaim for each
+ * of its ephemeral volumes.
+ */
 function coming(made: Pod, claims: readonly PersistentVolumeClaim[] = []): ComingPod {
   const { namespace, name } = made.metadata;
   const pod = { ...made, metadata: { ...made.metadata, uid: `${namespace}/${name}` } };

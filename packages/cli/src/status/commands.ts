@@ -1,4 +1,4 @@
-/** The flags of `flotilla status`. */
+/** Defines the `flotilla status` command and its flags. */
 import { type Command, CommanderError, InvalidArgumentError, Option } from 'commander';
 import type { ClusterChoice } from '../cluster-choice/choose-cluster.ts';
 import { withNameArgument } from '../cluster-choice/cluster-flags.ts';
@@ -8,21 +8,25 @@ import { parseTimeout } from '../terminal/pod-wait.ts';
 interface StatusFlags extends ClusterChoice {
   readonly kubeconfig?: string;
   readonly output?: 'json';
-  /** Milliseconds. */
+  /** The time limit for each check, in milliseconds. */
   readonly timeout: number;
 }
 
 export function addStatusCommand(program: Command, context: ProgramContext): void {
   const { screen, env } = context;
   withNameArgument(program.command('status'))
-    .description('check a cluster, show what is wrong and what to do, and exit with 1 unless all is well')
+    .description("check a cluster's health and show each problem with its remedy; exits with 1 if there is a problem")
     .option(
       '--kubeconfig <file>',
-      'show the cluster of this kubeconfig (default: the one on this machine, or that of $KUBECONFIG)',
+      "check the cluster of this kubeconfig file (default: this machine's cluster, or the cluster of $KUBECONFIG)",
     )
-    .addOption(new Option('-o, --output <format>', 'print the findings and the tables for a program').choices(['json']))
     .addOption(
-      new Option('--timeout <duration>', 'report a check as not made if it takes longer than this')
+      new Option('-o, --output <format>', 'print the findings and tables in a machine-readable format').choices([
+        'json',
+      ]),
+    )
+    .addOption(
+      new Option('--timeout <duration>', 'time limit for each check; a slower check is reported as not checked')
         .argParser(parsePositiveTimeout)
         .default(15_000, '15s'),
     )

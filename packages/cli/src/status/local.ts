@@ -1,4 +1,4 @@
-/** `flotilla status` for a cluster of `flotilla up`. */
+/** Implements `flotilla status` for a local cluster, one that `flotilla up` started. */
 import { dirname } from 'node:path';
 import type { Finding } from '@flotilla/api';
 import { type RunningCluster, stateDirectoryAt } from '@flotilla/cluster';
@@ -30,7 +30,10 @@ export async function localStatus(
   }
 }
 
-/** Returns what the supervisor knows, and what the members say when no API server can ask them. */
+/**
+ * Returns the findings that do not need an API server: the problems and failing processes that the supervisor has
+ * recorded and, if no API server responds, the status that the store members report directly.
+ */
 function supervisorFindings(
   { kubeconfig, processes, problems = [], ready }: RunningCluster,
   view: ClusterView,

@@ -1,4 +1,7 @@
-/** Names the pods that run on without a volume, because their kubelet may not restart them. */
+/**
+ * Finds, for `flotilla status`, the pods that have lost a Secret or token volume and keep running without it, because
+ * `restartPolicy: Never` prevents the kubelet from restarting them.
+ */
 import { type Finding, events, pods } from '@flotilla/api';
 import { unlessNotFound } from '@flotilla/api-client';
 import { errorMessageOf, timeoutSignal } from '@flotilla/base';

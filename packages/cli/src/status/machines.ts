@@ -1,4 +1,6 @@
-/** `flotilla status` for a cluster of machines: what is wrong comes first. */
+/**
+ * Formats the output of `flotilla status` for a multi-machine cluster. Problems are printed first, followed by tables.
+ */
 import { faultTolerance } from '@flotilla/machines';
 import type { ClusterStatus } from '@flotilla/machines/maintenance';
 import { textTable } from '../terminal/text-table.ts';

@@ -1,4 +1,7 @@
-/** `flotilla status`: checks a local cluster, this machine's cluster, or a kubeconfig's, and shows its state. */
+/**
+ * Implements `flotilla status`, which checks a local cluster, this machine's cluster or the cluster of a kubeconfig,
+ * and shows its state.
+ */
 import { systemClock } from '@flotilla/base';
 import {
   type KubeconfigChoice,
@@ -11,7 +14,10 @@ import { machineContext } from '../machine/machine.ts';
 import type { ProgramContext } from '../terminal/context.ts';
 import type { ShownStatus } from '../view/findings.ts';
 
-/** @param timeoutMs the time limit of the checks */
+/**
+ * Checks the selected cluster, and returns the findings together with the text to print.
+ * @param timeoutMs the time limit of the checks
+ */
 export async function readStatus(
   choice: KubeconfigChoice,
   timeoutMs: number,

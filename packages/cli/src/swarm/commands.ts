@@ -1,4 +1,4 @@
-/** The flags of `flotilla docker-env`. */
+/** Defines the `flotilla docker-env` command and its flags. */
 import { resolve } from 'node:path';
 import type { Command } from 'commander';
 import { type ClusterChoice, chooseKubeconfig } from '../cluster-choice/choose-cluster.ts';
@@ -16,10 +16,10 @@ export function addDockerEnvCommand(program: Command, { screen, env, signal }: P
     .description('point `docker stack` and `docker service` at the cluster: eval "$(flotilla docker-env)"')
     .option(
       '--kubeconfig <file>',
-      'act with the rights of this kubeconfig (default: $KUBECONFIG, or that of the running cluster)',
+      "use the permissions of this kubeconfig file (default: $KUBECONFIG, or the running cluster's kubeconfig)",
     )
-    .option('--foreground', 'serve the socket until Ctrl-C, instead of in the background')
-    .option('--stop', 'stop serving the socket')
+    .option('--foreground', 'serve the Docker API socket in the foreground until Ctrl-C, instead of in the background')
+    .option('--stop', 'stop serving the Docker API socket')
     .action(async (flags: DockerEnvFlags) => {
       const { serveEngine, dockerSocketPath, startEngine, stopEngine } = await import('./docker-env.ts');
       const kubeconfig = resolve(chooseKubeconfig({ ...flags, env }));

@@ -1,6 +1,6 @@
 /**
- * `flotilla docker-env`: serves Swarm's API on a Unix socket. Whoever opens the socket has the rights of the kubeconfig, so it lies in a
- * directory that only its user can enter.
+ * Implements `flotilla docker-env`, which serves Docker's Swarm API on a Unix socket. Anyone who can open the socket
+ * has the kubeconfig's permissions, so the socket is in a directory that only the user can access.
  */
 import { createHash } from 'node:crypto';
 import { once } from 'node:events';
@@ -17,7 +17,7 @@ import { enableCompose } from '@flotilla/compose';
 import { engineListener, swarmNamespace } from '@flotilla/compose/swarm';
 
 interface Engine {
-  /** An absolute path. */
+  /** The absolute path of the kubeconfig whose credentials the server uses. */
   readonly kubeconfig: string;
   readonly socket: string;
   readonly signal: AbortSignal;
@@ -25,10 +25,14 @@ interface Engine {
 
 const stopPath = '/flotilla/stop';
 const checkIntervalMs = 30_000;
-/** The server ends when its cluster has not answered this many checks in a row. */
+/** The socket server exits after this many consecutive health checks of its cluster have failed. */
 const maxMissedChecks = 20;
 
-/** One socket for each kubeconfig. @throws OperatingError `SOCKET_UNUSABLE` */
+/**
+ * Returns the path of the Docker API socket for a kubeconfig, and creates its directory. Each kubeconfig has a
+ * different socket.
+ * @throws OperatingError `SOCKET_UNUSABLE` if the directory is not private to the user
+ */
 export function dockerSocketPath(kubeconfig: string, env: Readonly<Record<string, string | undefined>>): string {
   const uid = process.getuid?.();
   const directory = join(env['XDG_RUNTIME_DIR'] || tmpdir(), `flotilla-docker-${uid}`);
@@ -43,7 +47,7 @@ export function dockerSocketPath(kubeconfig: string, env: Readonly<Record<string
   return join(directory, `${createHash('sha256').update(kubeconfig).digest('hex').slice(0, 12)}.sock`);
 }
 
-/** Whether a server answers. */
+/** Sends an HTTP request to a Unix socket. Returns true if a server responds. */
 function ask(socketPath: string, method: string, path: string): Promise<boolean> {
   return new Promise((resolve) => {
     request({ socketPath, method, path, agent: false }, (response) =>
@@ -72,7 +76,10 @@ async function prepareCluster({ kubeconfig, signal }: Engine): Promise<void> {
   }
 }
 
-/** Starts the server in the background, unless it runs. @throws OperatingError `SOCKET_UNUSABLE` */
+/**
+ * Starts the Docker API server as a background process, unless it is already running.
+ * @throws OperatingError `SOCKET_UNUSABLE` if the server exits before it serves the socket
+ */
 export async function startEngine(engine: Engine): Promise<void> {
   const { kubeconfig, socket, signal } = engine;
   await prepareCluster(engine);
@@ -99,7 +106,11 @@ export async function stopEngine({ socket }: Engine): Promise<void> {
   for (const file of [socket, `${socket}.log`]) rmSync(file, { force: true });
 }
 
-/** Serves until the signal, `--stop`, or the end of the cluster. @throws OperatingError `SOCKET_UNUSABLE` */
+/**
+ * Serves the Docker API on the socket until the signal is aborted, `docker-env --stop` is run, or the cluster stops
+ * responding.
+ * @throws OperatingError `SOCKET_UNUSABLE` if another process already serves the socket
+ */
 export async function serveEngine(
   engine: Engine,
   { version, onListening }: { readonly version: string; readonly onListening: () => void },
@@ -132,7 +143,10 @@ export async function serveEngine(
   server.close().closeAllConnections();
 }
 
-/** Connects again when the kubeconfig has changed, as it does when its certificate is renewed. */
+/**
+ * Returns a function that provides an API client for the kubeconfig. It creates a new client whenever the file has
+ * changed, for example after a certificate renewal.
+ */
 function connector(kubeconfig: string) {
   let last: { readonly text: string; readonly client: ApiClient; readonly connection: RestConnection } | undefined;
   return async () => {

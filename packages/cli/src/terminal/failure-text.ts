@@ -1,4 +1,7 @@
-/** Turns an error that ends the command into a sentence. A person never gets a stack trace: the trace of a bug goes to a file. */
+/**
+ * Formats the error that ends a command as a message for the user. A stack trace is never printed: for an unexpected
+ * error, it is saved to a file.
+ */
 import { existsSync, mkdtempSync, statSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
@@ -6,7 +9,10 @@ import { inspect } from 'node:util';
 import { OperatingError, errorMessageOf, explainSystemError } from '@flotilla/base';
 import { printableLines } from './text-table.ts';
 
-/** True for an error whose message says enough: one of ours, or a system error, which names the call and the path. */
+/**
+ * Returns true if the error's message is enough for a user: an OperatingError, or a system error, whose message names
+ * the system call and the path.
+ */
 export function explainsItself(error: unknown): error is Error {
   return error instanceof OperatingError || (error instanceof Error && 'syscall' in error);
 }
@@ -17,7 +23,10 @@ export function failureText(error: unknown): string {
   return `${printableLines(errorMessageOf(error))}. This is a bug in Flotilla; ${saveDetails(error)}`;
 }
 
-/** Names the owner of a path to which access was denied. Mostly an earlier command with `sudo` has created it in the user's home. */
+/**
+ * Adds the path's owner to an EACCES error message. The usual cause is that an earlier command with `sudo` created the
+ * path in the user's home directory.
+ */
 function explainOwner(message: string): string {
   let [, path] = /\bEACCES: permission denied, \w+ '(\/[^']*)'/.exec(message) ?? [];
   if (path === undefined || message.includes(' belongs to ')) return message;
@@ -31,8 +40,8 @@ function explainOwner(message: string): string {
 }
 
 /**
- * Checks the error's name instead of its class, because every process loads this file, and must not load
- * `@flotilla/api` for it.
+ * Returns true for an ApiError. It checks the error's name instead of its class, because every process loads this file,
+ * and importing the class would load `@flotilla/api`.
  */
 function isApiError(error: unknown): error is Error {
   return error instanceof Error && error.name === 'ApiError';

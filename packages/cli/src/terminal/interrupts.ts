@@ -2,7 +2,7 @@
 import type { Clock } from '@flotilla/base';
 import type { Interrupts } from './pod-wait.ts';
 
-/** A second signal within this time is the same request, milliseconds. */
+/** A second signal that arrives within this many milliseconds is treated as a duplicate of the first. */
 const debounceMs = 500;
 
 interface SignalHandling extends Interrupts {
@@ -10,11 +10,17 @@ interface SignalHandling extends Interrupts {
   readonly signal: AbortSignal;
   onSignal(name: NodeJS.Signals): void;
   forwardSignals: NonNullable<Interrupts['forwardSignals']>;
-  /** True once a command that waits for pods has been asked to end. */
+  /**
+   * Returns true if the command waits for pods to stop (it has called `claimSecondInterrupt`) and has received its
+   * first signal.
+   */
   isStoppingPods(): boolean;
 }
 
-/** The first signal asks the command to end. A second one ends the process, unless the command has claimed it. */
+/**
+ * Creates a command's signal handling. The first signal aborts the command. A second signal exits the process, unless
+ * the command has called `claimSecondInterrupt` to handle it.
+ */
 export function createInterrupts({ clock, exit }: { readonly clock: Clock; exit(): void }): SignalHandling {
   const [first, second] = [new AbortController(), new AbortController()];
   let isSecondClaimed = false;
@@ -27,14 +33,15 @@ export function createInterrupts({ clock, exit }: { readonly clock: Clock; exit(
       forwarded = { name, atMs: clock.monotonicMs() };
       return forward(name);
     }
-    // One Ctrl-C can arrive twice, from the terminal and from npm or make.
+    // Ignore a quick repeat, because one Ctrl-C can arrive twice: from the terminal, and forwarded by npm or make.
     if (first.signal.aborted && clock.monotonicMs() - askedMs <= debounceMs) return;
-    // Service managers, terminals that close and another `flotilla down` repeat their signals. That must not kill pods.
+    // Only a second Ctrl-C (SIGINT) kills the pods. Service managers, closing terminals and a second `flotilla down`
+    // repeat other signals, and that must not cut the pods' grace period short.
     if (first.signal.aborted && isSecondClaimed && name !== 'SIGINT') return;
     askedMs = clock.monotonicMs();
     if (!first.signal.aborted) first.abort();
     else if (isSecondClaimed && !second.signal.aborted) second.abort();
-    // The components of `up` then notice that the supervisor is gone, and end.
+    // If this process is the supervisor of `up`, its components notice that it has exited, and exit too.
     else exit();
   };
   return {

@@ -4,8 +4,9 @@ import { createInterface } from 'node:readline';
 import { OperatingError, errorMessageOf } from '@flotilla/base';
 
 /**
- * @param isNew asks twice on a terminal
- * @throws OperatingError `NO_PASSPHRASE`
+ * Reads a passphrase from the first line of `file`, or else from standard input. If `isNew` is true and the input is a
+ * terminal, the user must type it twice.
+ * @throws OperatingError `NO_PASSPHRASE` if the passphrase is empty, the file is unreadable, or the two entries differ
  */
 export async function readPassphrase({
   file,
@@ -28,7 +29,7 @@ async function firstLine(file: string): Promise<string> {
 
 async function ask(isNew: boolean): Promise<string> {
   const { stdin: input, stderr } = process;
-  // Without an output, readline echoes nothing. Ctrl-C closes it.
+  // The readline interface has no output stream, so it does not echo the passphrase. Ctrl-C closes the interface.
   const terminal = createInterface({ input, terminal: input.isTTY });
   const lines = terminal[Symbol.asyncIterator]();
   const answer = async (prompt: string): Promise<string> => {

@@ -1,21 +1,30 @@
 /**
- * The place where the command prints. A live picture is drawn on the terminal's alternate screen, as `top` does it. That screen has no
- * scrollback, so no redraw, key or change of size leaves a trail.
+ * The output of a command: plain messages, and the live view. The live view is drawn on the terminal's alternate
+ * screen, as `top` does. That screen has no scrollback, so redraws, key presses and resizes leave nothing behind.
  */
 import { printableLines } from './text-table.ts';
 
 export interface Screen {
   readonly isTerminal: boolean;
-  /** The present size of the terminal. */
+  /** The terminal's current height in lines. `columns` is its width. */
   readonly rows: number;
   readonly columns: number;
-  /** Prints a message. It may quote the cluster's objects, so control characters become spaces (CVE-2021-25743). */
+  /**
+   * Prints a message. Control characters are replaced by spaces, because the message may quote untrusted text from the
+   * cluster's objects (CVE-2021-25743).
+   */
   write(text: string): void;
-  /** Prints data such as logs and manifests, or our own escape sequences, unchanged. */
+  /**
+   * Prints text without filtering control characters. It is for data such as logs and manifests, and for Flotilla's own
+   * escape sequences.
+   */
   writeRaw(text: string): void;
 }
 
-/** @param onOutput also gets all that is written */
+/**
+ * Creates a Screen that writes to a stream.
+ * @param onOutput receives a copy of everything that is written
+ */
 export function createStreamScreen(stream: NodeJS.WriteStream, onOutput: (text: string) => void): Screen {
   const writeRaw = (text: string): void => {
     stream.write(text);
@@ -23,7 +32,7 @@ export function createStreamScreen(stream: NodeJS.WriteStream, onOutput: (text: 
   };
   return {
     isTerminal: stream.isTTY,
-    // A terminal without a known size reports 0.
+    // Fall back to 80×24, because a terminal of unknown size reports 0 rows and columns.
     get rows() {
       return stream.rows || 24;
     },
@@ -40,14 +49,23 @@ export function writeReport(text: string): void {
   process.stderr.write(`${printableLines(text)}\n`);
 }
 
-/** Lines that stay, and in front of them a picture that changes. Without a terminal there is no picture. */
+/**
+ * A screen that combines ordinary printed lines with a live view that is redrawn in place and covers them. If the
+ * output is not a terminal, there is no live view.
+ */
 export interface LiveScreen {
   readonly isTerminal: boolean;
-  /** Prints a line that stays. A picture hides such lines until the screen is closed. */
+  /**
+   * Prints a permanent line to the normal screen. While the live view is shown, the line stays hidden until `close` is
+   * called.
+   */
   print(line: string): void;
-  /** Shows the lines that `render` makes for the present size. The lines must fit on the screen. */
+  /**
+   * Draws the live view with the lines that `render` returns for the terminal's current size. The lines must fit on the
+   * screen.
+   */
   draw(render: (size: ScreenSize) => readonly string[]): void;
-  /** Takes the picture away for good. Idempotent. */
+  /** Removes the live view permanently and returns to the normal screen. Idempotent. */
   close(): void;
 }
 
@@ -76,7 +94,8 @@ export function createLiveScreen(screen: Omit<Screen, 'write'>): LiveScreen {
       const { rows, columns } = screen;
       const text = clear + printableLines(render({ rows, columns }).join('\n'));
       const size = `${columns}x${rows}`;
-      // Skip a needless redraw: it would clear the selection of a user who copies a command.
+      // Skip the redraw if nothing has changed, because a redraw would clear the selection of a user who is copying a
+      // command.
       if (state.type === 'picture' && state.text === text && state.size === size) return;
       screen.writeRaw(state.type === 'picture' ? text : enterAlternate + text);
       state = { type: 'picture', text, size };

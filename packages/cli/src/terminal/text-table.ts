@@ -1,4 +1,7 @@
-/** Columns of text, each as wide as its longest cell. */
+/**
+ * Formats rows as an aligned text table, in which each column is as wide as its longest cell. Also removes control
+ * characters from text that is printed.
+ */
 import { stripVTControlCharacters } from 'node:util';
 
 export function textTable(rows: readonly (readonly string[])[]): string {
@@ -14,12 +17,18 @@ export function textTable(rows: readonly (readonly string[])[]): string {
     .join('\n');
 }
 
-/** For text from the cluster, whose control characters could rewrite the terminal. The length stays. */
+/**
+ * Replaces each control character with a space, so the length is unchanged. Use it for text from the cluster, whose
+ * control characters could manipulate the terminal.
+ */
 export function blankControlCharacters(text: string): string {
   return text.replace(/\p{Cc}/gu, ' ');
 }
 
-/** For a message that may quote a stranger's file or a program's output. Line breaks and tabs stay; colors are dropped. */
+/**
+ * Makes untrusted text, such as a quoted file or a program's output, safe to print. It removes escape sequences such as
+ * colors, keeps line breaks and tabs, and replaces other control characters with spaces.
+ */
 export function printableLines(text: string): string {
   return stripVTControlCharacters(text).replace(/(?![\n\t])\p{Cc}/gu, ' ');
 }

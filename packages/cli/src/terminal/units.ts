@@ -1,6 +1,6 @@
-/** Sizes and times as commands print them. */
+/** Formats sizes and times for the output of commands. */
 
-/** In powers of 1000, with one decimal below ten: `9.5 MB`, `21 kB`. */
+/** Formats a byte count in powers of 1000, with one decimal place for values below ten: `9.5 MB`, `21 kB`. */
 export function sizeText(bytes: number): string {
   const units = ['B', 'kB', 'MB', 'GB', 'TB'];
   const power = bytes < 10 ? 0 : Math.min(units.length - 1, Math.floor(Math.log10(bytes) / 3));
@@ -8,7 +8,7 @@ export function sizeText(bytes: number): string {
   return `${value < 10 && bytes >= 10 ? value.toFixed(1) : value.toFixed(0)} ${units[power]}`;
 }
 
-/** RFC 3339, in whole seconds. */
+/** Formats a time in milliseconds since the epoch as RFC 3339, without fractional seconds. */
 export function timeText(ms: number): string {
   return new Date(ms).toISOString().replace(/\.\d+/, '');
 }

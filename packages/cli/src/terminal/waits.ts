@@ -1,27 +1,33 @@
-/** Shows what a command is waiting for, and ends the command when its `--timeout` has passed. */
+/** Prints what a command is waiting for, and aborts the command when its `--timeout` expires. */
 import { performance } from 'node:perf_hooks';
 import { type Clock, OperatingError, type Timer } from '@flotilla/base';
 import { type WaitMonitor, isBusy } from '@flotilla/cluster';
 import { writeReport } from './screen.ts';
 
 export interface CommandWaits extends WaitMonitor {
-  /** Aborted when the time is up, with an OperatingError `TIMED_OUT` that says what was missing. */
+  /**
+   * Aborted when `--timeout` expires. The reason is an OperatingError `TIMED_OUT` that says what the command was
+   * waiting for.
+   */
   readonly timedOut: AbortSignal;
   startTimeout(timeoutMs: number): void;
-  /** Call this when a command that stays in the foreground has got what it was waiting for. */
+  /** Cancels `--timeout`. A command that keeps running in the foreground calls this once its startup wait is over. */
   cancelTimeout(): void;
-  /** Default: the lines go to standard error. */
+  /** Sets the function that prints the "still waiting" lines. By default they go to standard error. */
   printWith(print: (line: string) => void): void;
 }
 
-/** A shorter wait is not mentioned, and a changed clause is shown at most this often. */
+/**
+ * The interval at which "still waiting" lines are printed, if their text has changed. A wait shorter than this prints
+ * nothing.
+ */
 const showPeriodMs = 5_000;
-/** An unchanged clause is repeated this often, so that the command does not look hung. */
+/** The interval at which an unchanged "still waiting" line is repeated, so that the command does not look hung. */
 const repeatMs = 30_000;
 
 export function createCommandWaits(clock: Clock): CommandWaits {
   const timedOut = new AbortController();
-  /** Waits may be nested. The last one is the most specific. */
+  /** The waits that are in progress, outermost first. Waits may be nested, and the last one is the most specific. */
   const open: { readonly describe: () => string; readonly startedMs: number }[] = [];
   let timeout: Timer | undefined;
   let print = writeReport;
@@ -34,7 +40,8 @@ export function createCommandWaits(clock: Clock): CommandWaits {
     startTimeout(timeoutMs) {
       timeout = clock.after(timeoutMs, () => {
         timeout = undefined;
-        // A wait that polls has a short inner wait in each round, and that one is not what the command is missing.
+        // Name the innermost wait that has lasted a while. A polling wait opens a short inner wait in each round, and
+        // that inner wait is not the real cause of the timeout.
         const lasting = open.findLast(({ startedMs }) => clock.monotonicMs() - startedMs >= showPeriodMs);
         const missing = (lasting ?? open.at(-1))?.describe() ?? 'the command had not finished';
         timedOut.abort(new OperatingError('TIMED_OUT', `timed out after ${timeoutMs / 1000} s: ${missing}`));

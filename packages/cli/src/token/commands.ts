@@ -1,4 +1,4 @@
-/** The flags of `flotilla token`. */
+/** Defines the `flotilla token` command, with its subcommands and flags. */
 import { type Command, Option } from 'commander';
 import { type ClusterChoice, chooseKubeconfig } from '../cluster-choice/choose-cluster.ts';
 import { withState } from '../cluster-choice/cluster-flags.ts';
@@ -11,15 +11,15 @@ interface TokenFlags extends ClusterChoice {
 export function addTokenCommands(program: Command, { screen, env, signal, waits }: ProgramContext): void {
   const say = (line: string): void => screen.write(`${line}\n`);
   const load = () => import('./token.ts');
-  const token = program.command('token').description('manage the tokens with which machines join');
+  const token = program.command('token').description('manage the tokens with which machines join the cluster');
   const command = (name: string): Command =>
     withState(token.command(name)).option(
       '--kubeconfig <file>',
-      "an administrator's kubeconfig (default: $KUBECONFIG, or this server's)",
+      "an administrator's kubeconfig file (default: $KUBECONFIG, or this server's kubeconfig)",
     );
 
   command('create')
-    .description('create a token, and print the string for `flotilla join`')
+    .description('create a token, and print the join string for `flotilla join`')
     .addOption(
       new Option('--role <role>', 'role of the joining machine').choices(['worker', 'server']).default('worker'),
     )
@@ -32,7 +32,9 @@ export function addTokenCommands(program: Command, { screen, env, signal, waits 
     .action(async (flags: TokenFlags) => say(await (await load()).list(chooseKubeconfig({ ...flags, env }))));
   command('revoke <token>')
     .alias('delete')
-    .description('revoke a token, given by its ID or its join string; machines that have joined stay')
+    .description(
+      'revoke a token, given by its ID or its join string; machines that have already joined are not affected',
+    )
     .action(async (named: string, flags: TokenFlags) => {
       say(await (await load()).revoke(chooseKubeconfig({ ...flags, env }), named));
     });

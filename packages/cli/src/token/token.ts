@@ -1,4 +1,4 @@
-/** `flotilla token create`, `list` and `revoke`. Each returns what to print. */
+/** Implements `flotilla token create`, `list` and `revoke`. Each function returns the text to print. */
 import { OperatingError, durationMs, durationProblem } from '@flotilla/base';
 import type { WaitContext } from '@flotilla/cluster';
 import type { MachineRole } from '@flotilla/machines';

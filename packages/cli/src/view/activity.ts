@@ -1,12 +1,19 @@
 /**
- * Tracks whether a cluster is active. During activity, and for a while after it, the view is refreshed each second. In
- * an idle cluster such refreshes would be most of the cluster's work.
+ * Decides how often the live view is refreshed. While the cluster is changing, and for a while afterwards, the view is
+ * refreshed every second. An idle cluster is polled less often, because the refreshes would otherwise be most of its
+ * load.
  */
 import type { Clock } from '@flotilla/base';
 
-/** After a change (a restart, an election), most of what follows is over by this time. */
+/**
+ * How long the view keeps refreshing every second after a change, such as a restart or an election. Most consequences
+ * of a change are over by then.
+ */
 const settledMs = 10_000;
-/** Nothing announces a new leader of the store, or a leader that hangs, so the view asks again after this time. */
+/**
+ * The refresh interval for an idle cluster. Polling is still needed, because no event announces a new store leader or a
+ * leader that hangs.
+ */
 const restMs = 10_000;
 
 export class Activity {
@@ -19,12 +26,14 @@ export class Activity {
     this.#changedMs = clock.monotonicMs();
   }
 
-  /** Something has changed. */
+  /** Records that the cluster has changed, which starts a period of frequent refreshes. */
   readonly note = (): void => {
     this.#changedMs = this.#clock.monotonicMs();
   };
 
-  /** Whether a refresh is due. The caller must then refresh. */
+  /**
+   * Returns true if the view is due for a refresh. It then records the refresh as done, so the caller must perform it.
+   */
   takeTurn(): boolean {
     const nowMs = this.#clock.monotonicMs();
     const isDue = nowMs - this.#changedMs < settledMs || nowMs - this.#lookedMs >= restMs;

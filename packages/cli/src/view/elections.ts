@@ -1,10 +1,16 @@
-/** Elections as text, for `flotilla status` and the live view. Only a holder that is known to work is said to lead. */
+/**
+ * Formats leader elections as text for `flotilla status` and the live view. An election's holder is shown as the leader
+ * only if it is known to be working.
+ */
 import { type ElectionStatus, electionProblem } from '@flotilla/api';
 import type { RunningProcess } from '@flotilla/cluster';
 import type { ClusterView } from '@flotilla/cluster/observe';
 import { blankControlCharacters, textTable } from '../terminal/text-table.ts';
 
-/** Returns the elections of a view. The supervisor may know of a holder's death before the API server does. */
+/**
+ * Returns the view's elections, with a holder marked as disconnected if its process is not running. The supervisor may
+ * notice that a holder has died before the API server does.
+ */
 export function currentElections(
   { elections }: Pick<ClusterView, 'elections'>,
   processes: readonly RunningProcess[],
@@ -24,7 +30,10 @@ export function leaderText({ holder, state }: ElectionStatus): string {
   return state === 'vacant' ? 'nobody' : `nobody (${holder} is ${state})`;
 }
 
-/** A short form for the live view: `scheduler-1 leads since 11:00:00, after scheduler-2`. */
+/**
+ * Formats an election's current and earlier leaders in a short form for the live view, such as
+ * `scheduler-1 leads since 11:00:00, after scheduler-2`.
+ */
 export function leadershipText({ holder, state, changes }: ElectionStatus): string {
   const holders = changes.map((change) => change.holder).filter((name) => name !== '');
   const [last] = changes;
@@ -33,7 +42,7 @@ export function leadershipText({ holder, state, changes }: ElectionStatus): stri
   return `${holder} leads${since}${holders.length > 1 ? `, after ${holders.slice(1).join(', ')}` : ''}`;
 }
 
-/** Lists the holders, newest first, each with the local time at which it took over. */
+/** Formats an election's recent leaders, newest first, each with the local time at which it took over. */
 function changesText({ changes }: ElectionStatus): string {
   return changes.map(({ time, holder }) => `${shortTime(new Date(time))} ${holder || 'nobody'}`).join(', ');
 }

@@ -1,6 +1,6 @@
 /**
- * The nodes and pods of a cluster for the live view, at a cost that does not grow with the cluster. While there are few
- * of a kind, a watch keeps them. When there are many, they are only counted, by a list of one item.
+ * Tracks a cluster's nodes and pods for the live view, at a cost that does not grow with the cluster. While a kind has
+ * few objects, a watch caches them. When it has many, they are only counted, using a list request with a limit of 1.
  */
 import { type KubeObject, nodes, pods } from '@flotilla/api';
 import { type ApiClient, type ResourceType, createInformer } from '@flotilla/api-client';
@@ -9,7 +9,10 @@ import { type ReadObjects, nodeView, podView } from '@flotilla/cluster/observe';
 
 export interface FollowOptions {
   readonly onChange: () => void;
-  /** Beyond this number, the objects of a kind are only counted, until half of it are left. Default: 500. */
+  /**
+   * The maximum number of objects of one kind to watch. Above it, the objects are only counted, until their number
+   * falls to half of this limit. Default: 500.
+   */
   readonly maxFollowed?: number;
 }
 
@@ -59,7 +62,8 @@ function followKind<T extends KubeObject, View>(api: ApiClient, options: KindOpt
 
 function watchKind<T extends KubeObject, View>(api: ApiClient, { type, viewOf, onChange }: KindOptions<T, View>) {
   const views = new WeakMap<T, View>();
-  // The cache keeps the identity of an object and its view, and nothing else.
+  // To save memory, the informer's cache stores only each object's identifying metadata, and a WeakMap holds the small
+  // summary that the live view shows.
   const transform = (object: T): T => {
     const { name, namespace, uid, resourceVersion } = object.metadata;
     const kept = { metadata: { name, namespace, uid, resourceVersion } } as T;

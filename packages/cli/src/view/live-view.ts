@@ -1,4 +1,7 @@
-/** Keeps a view of the cluster on a terminal, drawn over itself, or prints what changes where there is no terminal. */
+/**
+ * Shows the live view of a cluster, which is redrawn in place on a terminal. If the output is not a terminal, it prints
+ * a line for each change instead.
+ */
 import { type Clock, sleep } from '@flotilla/base';
 import type { AdminClients, RunningProcess } from '@flotilla/cluster';
 import { Activity } from './activity.ts';
@@ -19,7 +22,7 @@ export interface LiveViewOptions {
 
 const periodMs = 1000;
 
-/** Runs until its signal is aborted. */
+/** Refreshes and draws the live view until `signal` is aborted. */
 export async function runLiveView({ admin, screen, frame, processes, clock, signal }: LiveViewOptions): Promise<void> {
   const activity = new Activity(clock);
   const objects = followObjects(admin.api, { onChange: activity.note });
@@ -38,7 +41,7 @@ export async function runLiveView({ admin, screen, frame, processes, clock, sign
       const changes = before ? renderChanges(before, view) : [];
       if (changes.length > 0) activity.note();
       const nowMs = clock.monotonicMs();
-      // Without the pods of the last look, those scheduled since then are not known.
+      // The number of newly scheduled pods is known only if the previous refresh had the full list of pods.
       const scheduled =
         before?.apiAnswers === true && before.counted?.pods === undefined ? scheduledBetween(before, view) : 0;
       scheduledPerSecond = (scheduled * 1000) / Math.max(1, nowMs - lookedMs);
@@ -48,7 +51,7 @@ export async function runLiveView({ admin, screen, frame, processes, clock, sign
     }
     const latest = before;
     const shown = { ...frame(), processes: processes(), scheduledPerSecond };
-    // Also without a new look: the terminal may have another size.
+    // Draw even if the cluster was not polled in this round, because the terminal may have been resized.
     if (latest && screen.isTerminal) screen.draw((size) => renderSummary(latest, { ...shown, ...size }));
     await sleep(clock, periodMs, signal);
   }

@@ -1,4 +1,7 @@
-/** A cluster's view as text: whole for `flotilla status`, and as lines of changes for `flotilla up` without a terminal. */
+/**
+ * Formats an observation of a cluster as text: as full tables for `flotilla status`, and as one line per change for
+ * `flotilla up` without a terminal.
+ */
 import type { RunningProcess } from '@flotilla/cluster';
 import { blankControlCharacters, textTable } from '../terminal/text-table.ts';
 import type { ClusterView, PodView } from '@flotilla/cluster/observe';
@@ -49,7 +52,7 @@ function podSection({ pods }: ClusterView): string {
   ]);
 }
 
-/** Number of pods that were scheduled between two observations. */
+/** Returns the number of pods that were scheduled between two observations of the cluster. */
 export function scheduledBetween(before: ClusterView, after: ClusterView): number {
   const hadNode = new Set(before.pods.filter(({ node }) => node !== '').map(podKey));
   return after.pods.filter((pod) => pod.node !== '' && !hadNode.has(podKey(pod))).length;
@@ -75,7 +78,7 @@ export function renderChanges(before: ClusterView, after: ClusterView): readonly
     after.apiAnswers ? 'the API answers' : 'no API server answers',
   );
   if (!after.apiAnswers || !before.apiAnswers) return lines;
-  // The lines of the members already tell who leads the store.
+  // Skip the store's Raft election, because the lines about store members already report its leader.
   for (const election of after.elections.filter(({ method }) => method !== 'raft')) {
     const was = before.elections.find(({ name }) => name === election.name);
     note(

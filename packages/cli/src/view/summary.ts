@@ -1,6 +1,7 @@
 /**
- * The picture of `flotilla up`: problems, a line for each component and election, pods, and the commands to type next. When the terminal is too small,
- * pods go first, then components, then problems. `flotilla status` shows everything.
+ * Renders the live view of `flotilla up`: problems, one line for each component and election, pods, and the suggested
+ * next commands. If the terminal is too small, pods are dropped first, then components, then problems.
+ * `flotilla status` shows everything.
  */
 import { builtinElections } from '@flotilla/api';
 import { textTable } from '../terminal/text-table.ts';
@@ -10,10 +11,12 @@ import { currentElections, electionProblems, leadershipText } from './elections.
 import { podKey, waitsForNode } from './render.ts';
 import type { ScreenSize } from '../terminal/screen.ts';
 
-/** The parts of the picture that stay in sight. */
+/** The parts of the live view that are always visible, however small the terminal is. */
 export interface Frame {
   readonly cluster: string;
-  /** The last lines. They wrap and are never cut, because people copy them. */
+  /**
+   * The lines at the bottom of the view. They wrap instead of being truncated, because users copy commands from them.
+   */
   readonly footer: readonly string[];
 }
 
@@ -23,7 +26,7 @@ export interface SummaryOptions extends Frame, ScreenSize {
 }
 
 const maxProblemLines = 4;
-/** Component → the name of its election. */
+/** Maps each component to the name of its leader election. */
 const componentElections: Readonly<Record<string, string>> = {
   brain: builtinElections.store,
   scheduler: builtinElections.scheduler,
@@ -44,7 +47,7 @@ export function renderSummary(view: ClusterView, options: SummaryOptions): reado
   return [...body.map((line) => (line.length > columns ? `${line.slice(0, columns - 1)}…` : line)), ...bottom];
 }
 
-/** Lists the problems, causes before their effects. */
+/** Lists the cluster's problems, ordered so that likely causes come before their effects. */
 function problemsOf(view: ClusterView, processes: readonly RunningProcess[]): readonly string[] {
   const { members, apiAnswers, nodes, pods } = view;
   return [
@@ -68,7 +71,10 @@ function isTroubled({ ready, status }: PodView): boolean {
   return !ready && !['Completed', 'Succeeded', 'Terminating'].includes(status);
 }
 
-/** A component's line tells who leads its election. The elections of add-ons and of users get lines of their own. */
+/**
+ * Returns a table row for each component, which includes the leader of the component's election. Each election of an
+ * add-on or a user gets a separate row.
+ */
 function componentRows(view: ClusterView, processes: readonly RunningProcess[]): readonly string[][] {
   const elections = currentElections(view, processes);
   const components = [...new Set(processes.map(({ component }) => component))];
@@ -112,7 +118,10 @@ function podLines({ pods }: ClusterView, room: number): readonly string[] {
   return atMost(room, ['', ...table.split('\n')]);
 }
 
-/** A problem ends with its reason, which a long name must not push out of sight. */
+/**
+ * Shortens a line to the terminal's width by cutting out its middle. The end is kept because a problem's reason comes
+ * last, and a long name must not hide it.
+ */
 function cutInTheMiddle(line: string, columns: number): string {
   if (line.length <= columns) return line;
   const half = Math.floor(columns / 2);

@@ -1,4 +1,7 @@
-/** Tells where the load balancers and Ingresses of a cluster answer. It opens no connection to them: a pod would see each one. */
+/**
+ * Reports the URLs of a cluster's LoadBalancer Services and Ingresses for `flotilla up`. It does not connect to check
+ * them, because the pods would see each such connection.
+ */
 import { type Ingress, type KubeObject, type Service, ingresses, services } from '@flotilla/api';
 import { type ApiClient, type Informer, createInformer, keyOf } from '@flotilla/api-client';
 import { ingressUrls, serviceProblem, serviceUrls } from '@flotilla/api/urls';
@@ -6,20 +9,29 @@ import { type Clock, type TaskGroup, isInRanges, sleep } from '@flotilla/base';
 
 export interface FollowUrlsOptions {
   readonly api: ApiClient;
-  /** The load balancers' range. After it has moved, a status names another cluster's addresses until it is rewritten. */
+  /**
+   * The CIDR range of the cluster's load balancer addresses. After the range has changed, an object's status holds
+   * outdated addresses, which may be another cluster's, until it is updated.
+   */
   readonly range: string;
   readonly clock: Clock;
-  /** Gets the line of an object when it gets its URLs, and when they change. */
+  /**
+   * Prints the line for a Service or Ingress. It is called when the object first gets URLs, and whenever they change.
+   */
   readonly print: (line: string) => void;
 }
 
-/** The longest time that the first output of `up` waits for an address. A later address is printed when it comes. */
+/**
+ * How long `up` delays its first output while it waits for load balancer addresses. An address that is assigned later
+ * is printed when it arrives.
+ */
 const addressTimeoutMs = 3_000;
 const pauseMs = 20;
 
 /**
- * Follows for as long as the group lives. Resolves when the Services of this moment have been printed.
- * @returns a function that gives the present lines
+ * Watches LoadBalancer Services and Ingresses and prints their URLs, until the task group is closed. Resolves once the
+ * existing Services have been printed, or after a short timeout.
+ * @returns a function that returns the current lines
  */
 export async function followUrls(
   group: TaskGroup,
@@ -55,7 +67,10 @@ export async function followUrls(
   return () => sources.flatMap((lines) => lines());
 }
 
-/** A Service with a class gets its address from another program, which may never come. */
+/**
+ * Returns true if the Service is still expected to get an address. A Service with a `loadBalancerClass` is excluded,
+ * because its address comes from another controller, which may not be installed.
+ */
 function waitsForAddress(service: Service): boolean {
   return service.spec.loadBalancerClass === undefined && serviceLine(service) === undefined;
 }
@@ -65,13 +80,16 @@ export function serviceLine(service: Service): string | undefined {
   return line('Service', service, [...serviceUrls(service), ...(problem === undefined ? [] : [`(! ${problem})`])]);
 }
 
-/** @param problem shown instead of the URLs */
+/**
+ * Returns the line that shows an Ingress's URLs, or undefined if it has none.
+ * @param problem if given, it is shown instead of the URLs
+ */
 export function ingressLine(ingress: Ingress, problem?: string): string | undefined {
   return line('Ingress', ingress, problem === undefined ? ingressUrls(ingress) : [`(! ${problem})`]);
 }
 
 function line(kind: string, object: KubeObject, words: readonly string[]): string | undefined {
   const name = object.metadata.namespace === 'default' ? object.metadata.name : keyOf(object);
-  // A path may hold control characters, which the terminal would obey.
+  // Percent-encode control characters, because an Ingress path may contain them and the terminal would interpret them.
   return words.length === 0 ? undefined : `${kind} ${name}: ${words.join(' ').replace(/\p{Cc}/gu, encodeURI)}`;
 }

@@ -1,4 +1,4 @@
-/** The subcommands and flags of `flotilla volume`. */
+/** Defines the `flotilla volume` command, with its subcommands and flags. */
 import { type Command, Option } from 'commander';
 import type { ProgramContext } from '../terminal/context.ts';
 import { addVolumeRestore } from '../backup/commands.ts';
@@ -6,7 +6,8 @@ import { type KubeFlags, withKube } from '../cluster-choice/cluster-flags.ts';
 
 type NodeFlags = KubeFlags & { node?: string };
 
-const targetNodeHelp = "the node that gets the data (default: the claim's; if that is gone, one that suits its pods)";
+const targetNodeHelp =
+  "node to put the data on (default: the claim's node or, if that was removed, a node that suits the claim's pods)";
 
 export function addVolumeCommands(program: Command, context: ProgramContext): void {
   const { screen, env, signal, waits } = context;
@@ -16,38 +17,47 @@ export function addVolumeCommands(program: Command, context: ProgramContext): vo
     .description('create, list, export, import, move and restore the data of PersistentVolumeClaims');
   withKube(group.command('list'))
     .alias('ls')
-    .description('show each claim with its node, its state, its used size and its last backup')
+    .description('list PersistentVolumeClaims with their node, state, used size and last backup')
     .option('-A, --all-namespaces', 'list the claims of all namespaces')
     .addOption(new Option('-o, --output <format>', 'print JSON instead of a table').choices(['json']))
     .action(async (flags: KubeFlags & { allNamespaces?: boolean; output?: 'json' }) =>
       screen.write(`${await (await load()).listText({ ...flags, env, signal, waits })}\n`),
     );
   withKube(group.command('create <name>'))
-    .description('create an empty volume that Compose projects can use as external, unless it exists')
+    .description('create an empty volume, unless it already exists; Compose projects can use it as an external volume')
     .action(async (name: string, flags: KubeFlags) => (await load()).runCreate({ ...flags, name, env, signal, waits }));
   withKube(group.command('export <claim>'))
-    .description("write a claim's files to a tar archive, with the owners that pods see")
-    .option('-o, --output <file>', 'the archive; .gz, .bz2, .xz and .zst are compressed (default: standard output)')
-    .option('--node <name>', 'the node to read from, for a claim that has different files on each node')
+    .description("write a PersistentVolumeClaim's files to a tar archive, with the file owners that pods see")
+    .option(
+      '-o, --output <file>',
+      'archive file to write; it is compressed if the name ends in .gz, .bz2, .xz or .zst (default: standard output)',
+    )
+    .option('--node <name>', 'node to read from, for a claim that has separate files on each node')
     .action(async (name: string, flags: NodeFlags & { output?: string }) =>
       (await load()).runExport({ ...flags, name, archive: flags.output ?? '-', env, signal, waits }),
     );
   withKube(group.command('import <claim> <file>'))
-    .description('fill a claim from a tar archive (- for standard input); its pods are stopped meanwhile')
-    .option('--replace', 'discard the files that the claim has')
+    .description(
+      "fill a PersistentVolumeClaim from a tar archive (- for standard input); the claim's pods are stopped during the import",
+    )
+    .option('--replace', "discard the claim's existing files")
     .option('--node <name>', targetNodeHelp)
     .action(async (name: string, archive: string, flags: NodeFlags & { replace?: boolean }) =>
       (await load()).runImport({ ...flags, name, archive, env, signal, waits }),
     );
   withKube(group.command('move <claim>'))
-    .description("stop a claim's pods, copy and verify its data, and start the pods on another node")
-    .requiredOption('--to <node>', 'the node that gets the data')
+    .description(
+      'move a PersistentVolumeClaim to another node: stop its pods, copy and verify its data, and start the pods there',
+    )
+    .requiredOption('--to <node>', 'node to move the data to')
     .action(async (name: string, flags: KubeFlags & { to: string }) =>
       (await load()).runMove({ ...flags, name, env, signal, waits }),
     );
   addVolumeRestore(group, context);
   withKube(group.command('reset <claim>'))
-    .description('let a claim whose data is missing or stranded start empty; this deletes nothing')
+    .description(
+      'give a PersistentVolumeClaim an empty volume if its data is missing or stranded on a lost node; no data is deleted',
+    )
     .option('--node <name>', targetNodeHelp)
     .action(async (name: string, flags: NodeFlags) => (await load()).runReset({ ...flags, name, env, signal, waits }));
 }

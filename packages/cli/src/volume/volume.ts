@@ -1,4 +1,7 @@
-/** The `flotilla volume` commands. Messages go to standard error, because standard output may be an archive. */
+/**
+ * Implements the subcommands of `flotilla volume`. Messages go to standard error, because standard output may carry an
+ * archive.
+ */
 import { OperatingError, systemClock } from '@flotilla/base';
 import {
   type ClaimInfo,
@@ -28,7 +31,7 @@ interface ClaimOptions extends ClusterOptions {
 }
 
 interface ArchiveOptions extends ClaimOptions {
-  /** `-` is standard input or output. */
+  /** The path of the tar archive. `-` means standard input or output. */
   readonly archive: string;
 }
 
@@ -49,7 +52,10 @@ export async function listText(
   return formatClaims(claims, { namespace, output: options.output });
 }
 
-/** @param namespace the one that was listed; undefined for all */
+/**
+ * Formats PersistentVolumeClaims as a table or as JSON.
+ * @param options.namespace the namespace that was listed, or undefined if all namespaces were
+ */
 export function formatClaims(
   claims: readonly ClaimInfo[],
   { namespace, output }: { readonly namespace?: string | undefined; readonly output?: 'json' | undefined },
@@ -92,7 +98,10 @@ export async function runCreate(options: ClaimOptions): Promise<void> {
 export async function runExport(options: ArchiveOptions): Promise<void> {
   const { name, archive, node } = options;
   if (archive === '-' && process.stdout.isTTY)
-    throw new OperatingError('INVALID_OPTIONS', 'an archive is not for a terminal: give -o FILE, or redirect it');
+    throw new OperatingError(
+      'INVALID_OPTIONS',
+      'refusing to write an archive to a terminal: give -o FILE, or redirect it',
+    );
   await withVolumes(options, (context) => exportClaim(context, claimOf(options), { archive, node }));
   if (archive !== '-') writeReport(`exported claim ${name} to ${archive}`);
 }

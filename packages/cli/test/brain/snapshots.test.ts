@@ -1,27 +1,35 @@
-/** `flotilla brain restore` and `brain snapshot status` check what they are given. The store's own tests restore real snapshots. */
+/**
+ * Tests the argument validation and help of `flotilla brain restore` and `flotilla brain snapshot status`. Restoring
+ * real snapshots is covered by the store's tests.
+ */
 import { home, write } from '../support/home.ts';
 import { existsSync } from 'node:fs';
 import t from 'tap';
 
 const { describeSubcommand, restore, snapshot } = await import('../../dist/brain/brain.js');
 
-void t.test('the snapshot comes first, and the flags are checked before it is read', async (t) => {
-  const code = 'INVALID_OPTIONS';
-  for (const argv of [[], ['--data-dir', 'd']])
-    await t.rejects(restore(argv), { code, message: /^name the snapshot first/ });
-  for (const flag of ['--bump-revision=1', '--mark-compacted'])
-    await t.rejects(restore(['file-', flag]), { code, message: /go together/ });
-  for (const argv of [['save', 'file'], ['status'], ['status', '-w']])
-    await t.rejects(snapshot(argv), { code, message: /^name the snapshot: / });
-  await t.rejects(snapshot(['status', 'file', '--write-out=table']), { message: /"table" is neither simple nor json/ });
-  await t.rejects(snapshot(['status', write('file-', 'nonsense')]), { message: /file-/ });
-  await t.rejects(restore(['file-', '--data-dir', `${home}/data`, '--bump-revision=1', '--mark-compacted']), {
-    message: /file-/,
-  });
-  t.equal(existsSync(`${home}/data/member`), false);
-});
+void t.test(
+  'brain restore and brain snapshot status reject a missing file argument, invalid flags and a corrupt snapshot',
+  async (t) => {
+    const code = 'INVALID_OPTIONS';
+    for (const argv of [[], ['--data-dir', 'd']])
+      await t.rejects(restore(argv), { code, message: /^name the snapshot first/ });
+    for (const flag of ['--bump-revision=1', '--mark-compacted'])
+      await t.rejects(restore(['file-', flag]), { code, message: /go together/ });
+    for (const argv of [['save', 'file'], ['status'], ['status', '-w']])
+      await t.rejects(snapshot(argv), { code, message: /^name the snapshot: / });
+    await t.rejects(snapshot(['status', 'file', '--write-out=table']), {
+      message: /"table" is neither simple nor json/,
+    });
+    await t.rejects(snapshot(['status', write('file-', 'nonsense')]), { message: /file-/ });
+    await t.rejects(restore(['file-', '--data-dir', `${home}/data`, '--bump-revision=1', '--mark-compacted']), {
+      message: /file-/,
+    });
+    t.equal(existsSync(`${home}/data/member`), false);
+  },
+);
 
-void t.test('the help explains each flag', async (t) => {
+void t.test('the help of brain restore and brain snapshot status describes their flags', async (t) => {
   t.match(
     describeSubcommand('restore'),
     /^flotilla brain restore FILE: [^]*ETCD_[^]*--bump-revision[^]*increase the revision[^]*--mark-compacted[^]*requires --bump-revision/,

@@ -1,4 +1,4 @@
-/** `flotilla certs`: what it makes, and what it leaves alone. */
+/** Tests `flotilla certs`: which certificates it generates, which existing files it keeps, and what it prints. */
 import { X509Certificate } from 'node:crypto';
 import { chownSync, mkdtempSync, readFileSync, readdirSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -19,36 +19,39 @@ function setting(t: { teardown(end: () => void): void }) {
   };
 }
 
-void t.test('a CA, two pairs a member, one a client, each with the names that it is for', async (t) => {
-  const { directory, make, read, names } = setting(t);
-  const said = await make({ members: ['a=10.0.0.1,a.example', 'b'], clients: ['alice', 'root'] });
-  t.same(names(), [
-    'a-peer.crt',
-    'a-server.crt',
-    'alice-client.crt',
-    'b-peer.crt',
-    'b-server.crt',
-    'ca.crt',
-    'root-client.crt',
-  ]);
-  const ca = read('ca.crt');
-  for (const name of names()) {
-    t.ok(read(name).verify(ca.publicKey), name);
-    t.equal(statSync(join(directory, name.replace('.crt', '.key'))).mode & 0o777, 0o600, name);
-    t.match(said, name);
-  }
-  const server = read('a-server.crt');
-  t.equal(server.subject, 'CN=a');
-  t.ok(server.checkIP('10.0.0.1') !== undefined && server.checkHost('a.example') !== undefined);
-  t.equal(read('b-server.crt').checkIP('127.0.0.1'), '127.0.0.1');
-  t.equal(read('a-peer.crt').subject, 'CN=flotilla-member');
-  t.equal(read('alice-client.crt').subject, 'CN=alice');
-  const days = (Date.parse(server.validTo) - Date.now()) / 86_400_000;
-  t.ok(days > 29 && days <= 30, `${days} days`);
-  t.match(said, /--cert-file=\S+a-server\.crt --key-file=\S+a-server\.key/);
-});
+void t.test(
+  'certs generates a CA, a server and a peer certificate per member, and one per client, each with the right names',
+  async (t) => {
+    const { directory, make, read, names } = setting(t);
+    const said = await make({ members: ['a=10.0.0.1,a.example', 'b'], clients: ['alice', 'root'] });
+    t.same(names(), [
+      'a-peer.crt',
+      'a-server.crt',
+      'alice-client.crt',
+      'b-peer.crt',
+      'b-server.crt',
+      'ca.crt',
+      'root-client.crt',
+    ]);
+    const ca = read('ca.crt');
+    for (const name of names()) {
+      t.ok(read(name).verify(ca.publicKey), name);
+      t.equal(statSync(join(directory, name.replace('.crt', '.key'))).mode & 0o777, 0o600, name);
+      t.match(said, name);
+    }
+    const server = read('a-server.crt');
+    t.equal(server.subject, 'CN=a');
+    t.ok(server.checkIP('10.0.0.1') !== undefined && server.checkHost('a.example') !== undefined);
+    t.equal(read('b-server.crt').checkIP('127.0.0.1'), '127.0.0.1');
+    t.equal(read('a-peer.crt').subject, 'CN=flotilla-member');
+    t.equal(read('alice-client.crt').subject, 'CN=alice');
+    const days = (Date.parse(server.validTo) - Date.now()) / 86_400_000;
+    t.ok(days > 29 && days <= 30, `${days} days`);
+    t.match(said, /--cert-file=\S+a-server\.crt --key-file=\S+a-server\.key/);
+  },
+);
 
-void t.test('what is there stays, unless told; the CA always does', async (t) => {
+void t.test('certs replaces existing certificates only with --force, and never replaces the CA', async (t) => {
   const { make, read, names } = setting(t);
   await make();
   t.same(names(), ['ca.crt', 'default-peer.crt', 'default-server.crt', 'root-client.crt']);
@@ -66,31 +69,37 @@ void t.test('what is there stays, unless told; the CA always does', async (t) =>
   t.equal(read('ca.crt').serialNumber, ca);
 });
 
-void t.test('a CA that is no good is not used, and nothing is written', async (t) => {
-  const { directory, make, names } = setting(t);
-  await make({ members: ['a'] });
-  const before = names();
-  await t.rejects(make({ members: ['b'], days: '3000' }), {
-    code: 'CA_UNUSABLE',
-    message: /before the certificates that it would sign/,
-  });
-  writeFileSync(join(directory, 'ca.key'), readFileSync(join(directory, 'a-peer.key')));
-  await t.rejects(make({ members: ['b'] }), { code: 'CA_UNUSABLE', message: /is not for the key in .*: move it away/ });
-  rmSync(join(directory, 'ca.key'));
-  await t.rejects(make({ members: ['b'] }), { code: 'CA_UNUSABLE', message: /one of them is missing/ });
-  t.same(names(), before);
-});
+void t.test(
+  'certs writes nothing if the existing CA expires too soon, or if its key is wrong or missing',
+  async (t) => {
+    const { directory, make, names } = setting(t);
+    await make({ members: ['a'] });
+    const before = names();
+    await t.rejects(make({ members: ['b'], days: '3000' }), {
+      code: 'CA_UNUSABLE',
+      message: /before the certificates that it would sign/,
+    });
+    writeFileSync(join(directory, 'ca.key'), readFileSync(join(directory, 'a-peer.key')));
+    await t.rejects(make({ members: ['b'] }), {
+      code: 'CA_UNUSABLE',
+      message: /is not for the key in .*: move it away/,
+    });
+    rmSync(join(directory, 'ca.key'));
+    await t.rejects(make({ members: ['b'] }), { code: 'CA_UNUSABLE', message: /one of them is missing/ });
+    t.same(names(), before);
+  },
+);
 
 const needsRoot = process.getuid?.() === 0 ? false : 'only root can make files of another user';
 
-void t.test('nor is one that somebody else has made', { skip: needsRoot }, async (t) => {
+void t.test('certs refuses to use a CA key that belongs to another user', { skip: needsRoot }, async (t) => {
   const { directory, make } = setting(t);
   await make({ members: ['a'] });
   chownSync(join(directory, 'ca.key'), 65_534, 65_534);
   await t.rejects(make({ members: ['b'] }), { code: 'CA_UNUSABLE', message: /belongs to user 65534: move it away/ });
 });
 
-void t.test('all that is wrong with what was asked for is said at once', async (t) => {
+void t.test('certs reports all invalid arguments in one error', async (t) => {
   const { make } = setting(t);
   const asked = make({ members: ['x y', 'a=?', 'a'], clients: ['flotilla-member'], days: 'soon' });
   await t.rejects(asked, {
@@ -100,40 +109,43 @@ void t.test('all that is wrong with what was asked for is said at once', async (
   });
 });
 
-void t.test('the files are listed, with the flags that members and clients need', async (t) => {
-  const { directory, make, names } = setting(t);
-  const lines = async (options: Partial<CertsCommandOptions>) =>
-    (await make(options)).replaceAll(`${directory}/`, '').split('\n');
-  t.match(await lines({ days: '3650' }), [
-    /^Made for 3650 days;/,
-    /^$/,
-    /^ {2}ca\.crt {14}the CA, new: /,
-    /^ {2}ca\.key +its key/,
-    /default-server\.crt {2}member default, for its clients$/,
-    /default-peer\.crt +member default, for the other/,
-    /root-client\.crt +client root$/,
-    /^$/,
-    /^Flags of member default/,
-    /^$/,
-    '--cert-file=default-server.crt --key-file=default-server.key',
-    '--trusted-ca-file=ca.crt --client-cert-auth',
-    '--peer-cert-file=default-peer.crt --peer-key-file=default-peer.key',
-    '--peer-trusted-ca-file=ca.crt',
-    /--peer-cert-allowed-cn=\w/,
-    /^$/,
-    'A client:',
-    /^$/,
-    '--cacert=ca.crt',
-    '--cert=root-client.crt --key=root-client.key endpoint health',
-  ]);
-  const added = await lines({ members: ['b= *.Example.com ,::1,x'], days: '1' });
-  t.match(added.join('\n'), /the CA, which was there[^]*allowed-cn=\S+\n$/);
-  await make({ clients: ['alice', 'alice'] });
-  t.equal(names().length, 7);
-  for (const host of ['a_b', '-a', 'a-', 'a*.b'])
-    await t.rejects(make({ members: [`c=${host}`] }), {
-      code: 'INVALID_OPTIONS',
-      message: `"${host}" of member c is neither`,
-    });
-  for (const days of ['0', '3651', '1.5']) await t.rejects(make({ days }), { message: `--days: "${days}" is not` });
-});
+void t.test(
+  'certs prints the generated files, and the flags that store members and clients need to use them',
+  async (t) => {
+    const { directory, make, names } = setting(t);
+    const lines = async (options: Partial<CertsCommandOptions>) =>
+      (await make(options)).replaceAll(`${directory}/`, '').split('\n');
+    t.match(await lines({ days: '3650' }), [
+      /^Generated certificates that are valid for 3650 days\./,
+      /^$/,
+      /^ {2}ca\.crt {14}the CA, new: /,
+      /^ {2}ca\.key +the CA's key/,
+      /default-server\.crt {2}member default, for its clients$/,
+      /default-peer\.crt +member default, for the other/,
+      /root-client\.crt +client root$/,
+      /^$/,
+      /^Flags of member default/,
+      /^$/,
+      '--cert-file=default-server.crt --key-file=default-server.key',
+      '--trusted-ca-file=ca.crt --client-cert-auth',
+      '--peer-cert-file=default-peer.crt --peer-key-file=default-peer.key',
+      '--peer-trusted-ca-file=ca.crt',
+      /--peer-cert-allowed-cn=\w/,
+      /^$/,
+      'A client:',
+      /^$/,
+      '--cacert=ca.crt',
+      '--cert=root-client.crt --key=root-client.key endpoint health',
+    ]);
+    const added = await lines({ members: ['b= *.Example.com ,::1,x'], days: '1' });
+    t.match(added.join('\n'), /the CA, reused[^]*allowed-cn=\S+\n$/);
+    await make({ clients: ['alice', 'alice'] });
+    t.equal(names().length, 7);
+    for (const host of ['a_b', '-a', 'a-', 'a*.b'])
+      await t.rejects(make({ members: [`c=${host}`] }), {
+        code: 'INVALID_OPTIONS',
+        message: `"${host}" of member c is neither`,
+      });
+    for (const days of ['0', '3651', '1.5']) await t.rejects(make({ days }), { message: `--days: "${days}" is not` });
+  },
+);

@@ -1,4 +1,7 @@
-/** The decisions of `flotilla chaos`. `test/e2e/failover/chaos.long.test.ts` runs the command. */
+/**
+ * Tests the verification, the report and the preconditions of `flotilla chaos`. `test/e2e/failover/chaos.long.test.ts`
+ * runs the real command.
+ */
 import type { ElectionStatus } from '@flotilla/api';
 import type { ClusterView } from '@flotilla/cluster/observe';
 import t from 'tap';
@@ -16,41 +19,57 @@ const all = [a, b, c];
 const whole = { acknowledged: all, stored: all, events: all };
 const noViolations = { lostWrites: [], missingEvents: [], duplicateEvents: [], reorderedEvents: [], phantomEvents: [] };
 
-t.test('the verification finds each kind of violation, and nothing else', async (t) => {
-  const movedB = { ...b, revision: 11 };
-  const cases = [
-    ['all is there', {}, {}],
-    ['a write was stored, but its answer was lost', { acknowledged: [a, c] }, {}],
-    ['an acknowledged write is gone', { stored: [a, c] }, { lostWrites: ['b'] }],
-    [
-      'the last write is gone with its event',
-      { stored: [a, b], events: [a, b] },
-      { lostWrites: ['c'], missingEvents: ['c'] },
-    ],
-    ['a write is stored at another revision', { stored: [a, movedB, c] }, { lostWrites: ['b'], missingEvents: ['b'] }],
-    ['an event is missing', { events: [a, c] }, { missingEvents: ['b'] }],
-    [
-      'the event of an unacknowledged write is missing',
-      { acknowledged: [a, c], events: [a, c] },
-      { missingEvents: ['b'] },
-    ],
-    ['a resumed watch repeats events', { events: [a, b, a, b, c] }, { duplicateEvents: ['a', 'b'] }],
-    ['two events are swapped', { events: [a, c, b] }, { reorderedEvents: ['b'] }],
-    ['the watch saw a write that was rolled back', { acknowledged: [a, b], stored: [a, b] }, { phantomEvents: ['c'] }],
-  ] as const;
-  for (const [title, change, violations] of cases) {
-    const { ok, acknowledgedWrites: _writes, watchEvents: _events, ...found } = verifyHistory({ ...whole, ...change });
-    t.strictSame(found, { ...noViolations, ...violations }, title);
-    t.equal(ok, Object.keys(violations).length === 0, title);
-  }
-});
+t.test(
+  'verifyHistory detects lost writes and missing, duplicate, reordered and phantom watch events, without false positives',
+  async (t) => {
+    const movedB = { ...b, revision: 11 };
+    const cases = [
+      ['all is there', {}, {}],
+      ['a write was stored, but its answer was lost', { acknowledged: [a, c] }, {}],
+      ['an acknowledged write is gone', { stored: [a, c] }, { lostWrites: ['b'] }],
+      [
+        'the last write is gone with its event',
+        { stored: [a, b], events: [a, b] },
+        { lostWrites: ['c'], missingEvents: ['c'] },
+      ],
+      [
+        'a write is stored at another revision',
+        { stored: [a, movedB, c] },
+        { lostWrites: ['b'], missingEvents: ['b'] },
+      ],
+      ['an event is missing', { events: [a, c] }, { missingEvents: ['b'] }],
+      [
+        'the event of an unacknowledged write is missing',
+        { acknowledged: [a, c], events: [a, c] },
+        { missingEvents: ['b'] },
+      ],
+      ['a resumed watch repeats events', { events: [a, b, a, b, c] }, { duplicateEvents: ['a', 'b'] }],
+      ['two events are swapped', { events: [a, c, b] }, { reorderedEvents: ['b'] }],
+      [
+        'the watch saw a write that was rolled back',
+        { acknowledged: [a, b], stored: [a, b] },
+        { phantomEvents: ['c'] },
+      ],
+    ] as const;
+    for (const [title, change, violations] of cases) {
+      const {
+        ok,
+        acknowledgedWrites: _writes,
+        watchEvents: _events,
+        ...found
+      } = verifyHistory({ ...whole, ...change });
+      t.strictSame(found, { ...noViolations, ...violations }, title);
+      t.equal(ok, Object.keys(violations).length === 0, title);
+    }
+  },
+);
 
-t.test('the report names the writes that are lost', async (t) => {
+t.test('the chaos report names the acknowledged writes that were lost', async (t) => {
   const lines = verificationLines(verifyHistory({ ...whole, stored: [a] }));
   t.strictSame(lines, ['Acknowledged writes that are not in the store: 2 (b, c)']);
 });
 
-t.test('the report has a line for each kind of violation, with at most ten names', async (t) => {
+t.test('the chaos report has a line for each kind of violation, with at most ten names', async (t) => {
   const names = (length: number) => Array.from({ length }, (_, i) => String(i));
   const found = {
     lostWrites: [],
@@ -67,7 +86,7 @@ t.test('the report has a line for each kind of violation, with at most ten names
   ]);
 });
 
-t.test("a recovery may take three minutes, and the elections' TTL in addition", async (t) => {
+t.test("chaos waits for a recovery for three minutes plus the cluster's leader election TTL", async (t) => {
   t.strictSame([waitLimitMs({}), waitLimitMs({ config: { electionTtlSeconds: 15 } })], [180_000, 195_000]);
 });
 
@@ -86,79 +105,92 @@ function clusterWith(counts: { brain: number; scheduler: number; controllers: nu
 const replicated = clusterWith({ brain: 3, scheduler: 2, controllers: 2 });
 const threeMembers = clusterWith({ brain: 3, scheduler: 1, controllers: 1 });
 
-t.test('the targets are the named components, or all that have replicas', async (t) => {
-  t.same(chooseTargets(replicated, [], 'kill'), { targets: ['store', 'scheduler', 'controllers'], skipped: [] });
-  t.same(chooseTargets(replicated, ['scheduler'], 'kill'), { targets: ['scheduler'], skipped: [] });
-  t.same(chooseTargets(threeMembers, [], 'kill'), { targets: ['store'], skipped: ['scheduler', 'controllers'] });
-});
+t.test(
+  'chooseTargets picks the named components, or by default all components that have enough replicas',
+  async (t) => {
+    t.same(chooseTargets(replicated, [], 'kill'), { targets: ['store', 'scheduler', 'controllers'], skipped: [] });
+    t.same(chooseTargets(replicated, ['scheduler'], 'kill'), { targets: ['scheduler'], skipped: [] });
+    t.same(chooseTargets(threeMembers, [], 'kill'), { targets: ['store'], skipped: ['scheduler', 'controllers'] });
+  },
+);
 
-t.test('an unsuitable cluster is refused, with the command that starts a suitable one', async (t) => {
-  const inOneProcess = { ...replicated, pid: 100 };
-  const neverRestarts = { ...replicated, config: { restart: 'never' } };
-  const cases = [
-    [clusterWith({ brain: 1, scheduler: 1, controllers: 1 }), [], 'has no replicas'],
-    [clusterWith({ brain: 2, scheduler: 2, controllers: 2 }), ['store'], 'needs 3 replicas of the store, and has 2'],
-    [threeMembers, ['scheduler'], 'needs 2 replicas of the scheduler, and has 1'],
-    [clusterWith({ brain: 3, scheduler: 0, controllers: 2 }), [], 'runs without the scheduler'],
-    [inOneProcess, [], 'in one process'],
-    [neverRestarts, [], 'would stay dead'],
-  ] as const;
-  for (const [cluster, named, reason] of cases) {
-    t.throws(() => chooseTargets(cluster, named, 'kill'), new RegExp(`${reason}.* up --detach --config local`), reason);
-  }
-  t.doesNotThrow(() => chooseTargets(neverRestarts, [], 'pause'));
-});
+t.test(
+  'chooseTargets rejects a cluster that is unsuitable for chaos, and suggests the command that starts a suitable one',
+  async (t) => {
+    const inOneProcess = { ...replicated, pid: 100 };
+    const neverRestarts = { ...replicated, config: { restart: 'never' } };
+    const cases = [
+      [clusterWith({ brain: 1, scheduler: 1, controllers: 1 }), [], 'has no replicas'],
+      [clusterWith({ brain: 2, scheduler: 2, controllers: 2 }), ['store'], 'needs 3 replicas of the store, and has 2'],
+      [threeMembers, ['scheduler'], 'needs 2 replicas of the scheduler, and has 1'],
+      [clusterWith({ brain: 3, scheduler: 0, controllers: 2 }), [], 'runs without the scheduler'],
+      [inOneProcess, [], 'in one process'],
+      [neverRestarts, [], 'would stay dead'],
+    ] as const;
+    for (const [cluster, named, reason] of cases) {
+      t.throws(
+        () => chooseTargets(cluster, named, 'kill'),
+        new RegExp(`${reason}.* up --detach --config local`),
+        reason,
+      );
+    }
+    t.doesNotThrow(() => chooseTargets(neverRestarts, [], 'pause'));
+  },
+);
 
-t.test("a cluster is degraded by anything of its own that is down, but not by a user's election", async (t) => {
-  const leading = { method: 'fenced', state: 'leading', term: 1, candidates: 2, changes: [] } as const;
-  const scheduler: ElectionStatus = { ...leading, name: 'kube-scheduler', holder: 'scheduler-1' };
-  const controllers: ElectionStatus = { ...leading, name: 'kube-controller-manager', holder: 'controllers-2' };
-  const member = { endpoint: 'host:1', status: 'leader', term: 1, revision: 1 } as const;
-  const view: ClusterView = {
-    members: [member],
-    elections: [scheduler, controllers],
-    nodes: [],
-    pods: [],
-    apiAnswers: true,
-  };
-  const cases: readonly (readonly [Partial<ClusterView>, readonly string[]])[] = [
-    [{}, []],
-    [{ elections: [scheduler, controllers, { ...leading, name: 'mine', holder: 'me', state: 'overdue' }] }, []],
-    [{ members: [{ ...member, status: 'down' }] }, ['member host:1 does not answer']],
-    [
-      {
-        elections: [
-          { ...scheduler, name: 'a/namesake', holder: 'scheduler-2', state: 'overdue' },
-          scheduler,
-          controllers,
-        ],
-      },
-      [],
-    ],
-    [{ elections: [{ ...scheduler, name: 'renamed' }, controllers] }, []],
-    [{ apiAnswers: false }, ['no API server answers']],
-    [{ nodes: [{ name: 'node-1', ready: false }] }, ['node node-1 is not ready']],
-    [{ elections: [scheduler] }, ['no replica of the controllers leads']],
-    [{ elections: [{ ...scheduler, candidates: 1 }, controllers] }, ['kube-scheduler has 1 of 2 candidates']],
-    [
-      { elections: [{ ...scheduler, state: 'disconnected' }, controllers] },
-      ['kube-scheduler has no working leader: scheduler-1 has disconnected'],
-    ],
-  ];
-  for (const [change, expected] of cases) {
-    t.strictSame(findDegradations({ running: replicated, view: { ...view, ...change }, paused: [] }), expected);
-  }
-  t.strictSame(findDegradations({ running: replicated, view, paused: ['brain-2'] }), ['brain-2 is paused']);
-  const starting = {
-    ready: false,
-    processes: replicated.processes.map((one) => (one.name === 'brain-1' ? { ...one, state: 'waiting' } : one)),
-  };
-  t.strictSame(
-    findDegradations({
-      running: starting,
-      view: { ...view, members: [{ ...member, status: 'no leader' }] },
-      paused: [],
-    }),
-    ['it is still starting', 'brain-1 is not ready (waiting)', 'member host:1 has no leader'],
-  );
-});
+t.test(
+  "findDegradations reports the cluster's own unhealthy members, processes, nodes and elections, but ignores users' elections",
+  async (t) => {
+    const leading = { method: 'fenced', state: 'leading', term: 1, candidates: 2, changes: [] } as const;
+    const scheduler: ElectionStatus = { ...leading, name: 'kube-scheduler', holder: 'scheduler-1' };
+    const controllers: ElectionStatus = { ...leading, name: 'kube-controller-manager', holder: 'controllers-2' };
+    const member = { endpoint: 'host:1', status: 'leader', term: 1, revision: 1 } as const;
+    const view: ClusterView = {
+      members: [member],
+      elections: [scheduler, controllers],
+      nodes: [],
+      pods: [],
+      apiAnswers: true,
+    };
+    const cases: readonly (readonly [Partial<ClusterView>, readonly string[]])[] = [
+      [{}, []],
+      [{ elections: [scheduler, controllers, { ...leading, name: 'mine', holder: 'me', state: 'overdue' }] }, []],
+      [{ members: [{ ...member, status: 'down' }] }, ['member host:1 does not answer']],
+      [
+        {
+          elections: [
+            { ...scheduler, name: 'a/namesake', holder: 'scheduler-2', state: 'overdue' },
+            scheduler,
+            controllers,
+          ],
+        },
+        [],
+      ],
+      [{ elections: [{ ...scheduler, name: 'renamed' }, controllers] }, []],
+      [{ apiAnswers: false }, ['no API server answers']],
+      [{ nodes: [{ name: 'node-1', ready: false }] }, ['node node-1 is not ready']],
+      [{ elections: [scheduler] }, ['no replica of the controllers leads']],
+      [{ elections: [{ ...scheduler, candidates: 1 }, controllers] }, ['kube-scheduler has 1 of 2 candidates']],
+      [
+        { elections: [{ ...scheduler, state: 'disconnected' }, controllers] },
+        ['kube-scheduler has no working leader: scheduler-1 has disconnected'],
+      ],
+    ];
+    for (const [change, expected] of cases) {
+      t.strictSame(findDegradations({ running: replicated, view: { ...view, ...change }, paused: [] }), expected);
+    }
+    t.strictSame(findDegradations({ running: replicated, view, paused: ['brain-2'] }), ['brain-2 is paused']);
+    const starting = {
+      ready: false,
+      processes: replicated.processes.map((one) => (one.name === 'brain-1' ? { ...one, state: 'waiting' } : one)),
+    };
+    t.strictSame(
+      findDegradations({
+        running: starting,
+        view: { ...view, members: [{ ...member, status: 'no leader' }] },
+        paused: [],
+      }),
+      ['it is still starting', 'brain-1 is not ready (waiting)', 'member host:1 has no leader'],
+    );
+  },
+);

@@ -1,4 +1,6 @@
-/** The guard of `flotilla chaos` is a process of `bin/flotilla.js`, which undoes what the command leaves behind. */
+/**
+ * Tests the guard of `flotilla chaos`, a separate `bin/flotilla.js` process that cleans up if the command is killed.
+ */
 import { eventually } from '../support/flotilla.ts';
 import { namespaces } from '@flotilla/api';
 import { isPaused, processIdentity } from '@flotilla/cluster';
@@ -8,27 +10,30 @@ import { startProcess } from '../support/clusters.ts';
 
 const { startGuard } = await import('../../dist/chaos/guard.js');
 
-void t.test('the guard resumes a process after its time limit, and cleans up when the command is gone', async (t) => {
-  const { pid = 0 } = startProcess(t);
-  const paused = { pid, identity: processIdentity(pid) ?? '' };
-  const pause = () => process.kill(pid, 'SIGSTOP') && eventually(() => isPaused(pid));
-  const { put, client, kubeconfig, requests, routes } = await serveApi(t);
-  await put({ kind: 'Namespace', metadata: { name: 'flotilla-chaos' } });
-  const { uid = '' } = (await client.resource(namespaces).get({ name: 'flotilla-chaos' })).metadata;
-  const path = '/api/v1/namespaces/flotilla-chaos';
-  routes.set(`DELETE ${path}`, () => routes.set(path, { metadata: { uid: 'a later one' } }) && {});
+void t.test(
+  'the chaos guard resumes a paused process after its time limit, and resumes it and deletes the namespace when the command exits',
+  async (t) => {
+    const { pid = 0 } = startProcess(t);
+    const paused = { pid, identity: processIdentity(pid) ?? '' };
+    const pause = () => process.kill(pid, 'SIGSTOP') && eventually(() => isPaused(pid));
+    const { put, client, kubeconfig, requests, routes } = await serveApi(t);
+    await put({ kind: 'Namespace', metadata: { name: 'flotilla-chaos' } });
+    const { uid = '' } = (await client.resource(namespaces).get({ name: 'flotilla-chaos' })).metadata;
+    const path = '/api/v1/namespaces/flotilla-chaos';
+    routes.set(`DELETE ${path}`, () => routes.set(path, { metadata: { uid: 'a later one' } }) && {});
 
-  const guard = startGuard();
-  t.teardown(() => guard.close());
-  await guard.update({ namespace: { kubeconfig, uid } });
-  await pause();
-  await guard.update({ paused: { ...paused, limitMs: 1 } });
-  await eventually(() => !isPaused(pid));
-  await guard.update({ paused: { ...paused, limitMs: 600_000 } });
-  await pause();
-  t.strictSame(requests, []);
-  guard.close();
-  await eventually(() => requests.length === 3);
-  t.equal(isPaused(pid), false);
-  t.hasStrict(requests[1], { method: 'DELETE', body: { preconditions: { uid } } });
-});
+    const guard = startGuard();
+    t.teardown(() => guard.close());
+    await guard.update({ namespace: { kubeconfig, uid } });
+    await pause();
+    await guard.update({ paused: { ...paused, limitMs: 1 } });
+    await eventually(() => !isPaused(pid));
+    await guard.update({ paused: { ...paused, limitMs: 600_000 } });
+    await pause();
+    t.strictSame(requests, []);
+    guard.close();
+    await eventually(() => requests.length === 3);
+    t.equal(isPaused(pid), false);
+    t.hasStrict(requests[1], { method: 'DELETE', body: { preconditions: { uid } } });
+  },
+);

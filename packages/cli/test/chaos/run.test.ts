@@ -1,4 +1,7 @@
-/** A whole run of `flotilla chaos`, on a fast clock, against an in-memory API server and two real processes that stand in for schedulers. */
+/**
+ * Tests whole runs of `flotilla chaos` with a fast simulated clock, an in-memory API server, and two real processes
+ * that act as schedulers.
+ */
 import { home } from '../support/home.ts';
 import { once } from 'node:events';
 import { type Pod, configMaps, namespaces, nodes, pods, replicaSets } from '@flotilla/api';
@@ -15,7 +18,10 @@ const { claimNamespace, deleteNamespace } = await import('../../dist/chaos/names
 const merge = (body: object) => ({ type: 'application/merge-patch+json', body }) as const;
 const chaos = { name: 'flotilla-chaos' };
 
-/** An API server whose pods are scheduled, whose ReplicaSets are reconciled and whose namespaces are finalized, after a moment. */
+/**
+ * Creates an in-memory API server that simulates the controllers: it binds new pods and updates new ReplicaSets' status
+ * after a short delay, and it finalizes deleted namespaces.
+ */
 function createApi(clock = createFastClock()) {
   const memory = createMemoryServer({ keepsManagers: false });
   const api = memory.client();
@@ -132,152 +138,167 @@ async function createCluster(t: Test) {
   });
 }
 
-void t.test('each round kills the leader, waits for its successor, and reports the pauses', async (t) => {
-  const cluster = await createCluster(t);
-  const [first, second] = [...cluster.children.values()];
-  const exits = [first, second].map((child) => once(child as never, 'exit'));
-  await cluster.api
-    .resource(configMaps)
-    .create({ apiVersion: 'v1', kind: 'ConfigMap', metadata: { namespace: chaos.name, name: 'kube-root-ca.crt' } });
-  const { timeline, verification, ...report } = await cluster.run({ rounds: 2, skipped: ['store', 'controllers'] });
-  t.strictSame(report, {
-    cluster: 'dev',
-    fault: 'kill',
-    ok: true,
-    interrupted: false,
-    skipped: ['store', 'controllers'],
-    errors: [],
-  });
-  t.strictSame(await Promise.all(exits), [
-    [null, 'SIGKILL'],
-    [null, 'SIGKILL'],
-  ]);
-  t.strictSame(
-    timeline.map(({ type, process }) => `${type} ${process}`),
-    [
-      'killed scheduler-1',
-      'took-over scheduler-2',
-      'recovered scheduler-1',
-      'killed scheduler-2',
-      'took-over scheduler-1',
-      'recovered scheduler-2',
-    ],
-  );
-  const count = verification?.acknowledgedWrites ?? 0;
-  t.ok(count > 10);
-  t.match(cluster.said.slice(0, 5), [
-    'Cluster dev: writing, watching and scheduling in namespace flotilla-chaos.',
-    /^Left out for lack of replicas: store, controllers\. `flotilla up --detach --config local` .* chaos --cluster local` tests it\.$/,
-    `  0.00 s  scheduler: killed the leader, scheduler-1 (pid ${first?.pid})`,
-    '  0.30 s  scheduler: scheduler-2 took over after 300 ms',
-    /^ {2}0\.\d\d s {2}scheduler: scheduler-1 is back\n {10}longest pauses: writes 0 ms, scheduling 50 ms, controllers 75 ms$/,
-  ]);
-  t.strictSame(cluster.said.slice(8), [
-    `All ${count} acknowledged writes are in the store.`,
-    `All ${count} watch events arrived, once and in order.`,
-    'The namespace is deleted.',
-  ]);
-  t.match(cluster.guarded, [{ namespace: { kubeconfig: `${home}/k`, uid: /./ } }, { namespace: undefined }]);
-  t.strictSame((await cluster.api.resource(namespaces).list({})).items, []);
-  for (const kind of [pods, replicaSets])
-    t.ok(
-      (await cluster.api.resource(kind as typeof pods).list({})).items.length <= 1,
-      'a probe deletes what it creates',
-    );
-  t.hasStrict(
-    cluster.created[0]?.spec,
-    {
-      containers: [
-        {
-          imagePullPolicy: 'Never',
-          volumeMounts: [{ name: 'missing' }],
-          securityContext: { allowPrivilegeEscalation: false, capabilities: { drop: ['ALL'] } },
-        },
+void t.test(
+  'each chaos round kills the leader, waits for a new leader, and reports how long the workload was paused',
+  async (t) => {
+    const cluster = await createCluster(t);
+    const [first, second] = [...cluster.children.values()];
+    const exits = [first, second].map((child) => once(child as never, 'exit'));
+    await cluster.api
+      .resource(configMaps)
+      .create({ apiVersion: 'v1', kind: 'ConfigMap', metadata: { namespace: chaos.name, name: 'kube-root-ca.crt' } });
+    const { timeline, verification, ...report } = await cluster.run({ rounds: 2, skipped: ['store', 'controllers'] });
+    t.strictSame(report, {
+      cluster: 'dev',
+      fault: 'kill',
+      ok: true,
+      interrupted: false,
+      skipped: ['store', 'controllers'],
+      errors: [],
+    });
+    t.strictSame(await Promise.all(exits), [
+      [null, 'SIGKILL'],
+      [null, 'SIGKILL'],
+    ]);
+    t.strictSame(
+      timeline.map(({ type, process }) => `${type} ${process}`),
+      [
+        'killed scheduler-1',
+        'took-over scheduler-2',
+        'recovered scheduler-1',
+        'killed scheduler-2',
+        'took-over scheduler-1',
+        'recovered scheduler-2',
       ],
-      volumes: [{ configMap: { name: 'missing' } }],
-      securityContext: { runAsNonRoot: true, seccompProfile: { type: 'RuntimeDefault' } },
-      tolerations: [{ operator: 'Exists' }],
-      automountServiceAccountToken: false,
-    },
-    'its pod meets the restricted standard, fits any node, and never starts',
-  );
-});
+    );
+    const count = verification?.acknowledgedWrites ?? 0;
+    t.ok(count > 10);
+    t.match(cluster.said.slice(0, 5), [
+      'Cluster dev: writing, watching and scheduling in namespace flotilla-chaos.',
+      /^Left out for lack of replicas: store, controllers\. `flotilla up --detach --config local` .* chaos --cluster local` tests it\.$/,
+      `  0.00 s  scheduler: killed the leader, scheduler-1 (pid ${first?.pid})`,
+      '  0.30 s  scheduler: scheduler-2 took over after 300 ms',
+      /^ {2}0\.\d\d s {2}scheduler: scheduler-1 is back\n {10}longest pauses: writes 0 ms, scheduling 50 ms, controllers 75 ms$/,
+    ]);
+    t.strictSame(cluster.said.slice(8), [
+      `All ${count} acknowledged writes are in the store.`,
+      `All ${count} watch events arrived, once and in order.`,
+      'The namespace is deleted.',
+    ]);
+    t.match(cluster.guarded, [{ namespace: { kubeconfig: `${home}/k`, uid: /./ } }, { namespace: undefined }]);
+    t.strictSame((await cluster.api.resource(namespaces).list({})).items, []);
+    for (const kind of [pods, replicaSets])
+      t.ok(
+        (await cluster.api.resource(kind as typeof pods).list({})).items.length <= 1,
+        'a probe deletes what it creates',
+      );
+    t.hasStrict(
+      cluster.created[0]?.spec,
+      {
+        containers: [
+          {
+            imagePullPolicy: 'Never',
+            volumeMounts: [{ name: 'missing' }],
+            securityContext: { allowPrivilegeEscalation: false, capabilities: { drop: ['ALL'] } },
+          },
+        ],
+        volumes: [{ configMap: { name: 'missing' } }],
+        securityContext: { runAsNonRoot: true, seccompProfile: { type: 'RuntimeDefault' } },
+        tolerations: [{ operator: 'Exists' }],
+        automountServiceAccountToken: false,
+      },
+      'its pod meets the restricted standard, fits any node, and never starts',
+    );
+  },
+);
 
-void t.test('a paused leader is known to the guard first, and is resumed even if nobody takes over', async (t) => {
-  const cluster = await createCluster(t);
-  const pid = cluster.children.get('scheduler-1')?.pid ?? 0;
-  cluster.onFault = () => {
-    t.strictSame(cluster.guarded.at(-1), { paused: { pid, identity: processIdentity(pid), limitMs: 4_000 } });
-    while (!isPaused(pid)) Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 1);
-  };
-  t.hasStrict(await cluster.run({ fault: 'pause' }), {
-    ok: false,
-    errors: ['after 2 s, nobody took over from scheduler-1'],
-    verification: { ok: true },
-  });
-  t.match(cluster.said.slice(1, 4), [
-    'paused the leader, scheduler-1',
-    '  2.10 s  scheduler: resumed scheduler-1',
-    'Failed: after 2 s',
-  ]);
-  t.strictSame([isPaused(pid), cluster.guarded[2]], [false, { paused: undefined }]);
-});
-
-void t.test('a write that the store has lost fails the run, and one that was retried is a pause', async (t) => {
-  const cluster = await createCluster(t);
-  const { onFault, clock } = cluster;
-  cluster.lostWrite = 'write-1';
-  cluster.onFault = () => {
-    const endMs = clock.monotonicMs() + 500;
-    cluster.memory.intercept = ({ verb, ref }) => {
-      if (verb === 'create' && ref.resource === 'configmaps' && clock.monotonicMs() < endMs)
-        throw new Error('no leader');
+void t.test(
+  'chaos --pause notifies the guard before it pauses the leader, and resumes the leader even if no replica takes over',
+  async (t) => {
+    const cluster = await createCluster(t);
+    const pid = cluster.children.get('scheduler-1')?.pid ?? 0;
+    cluster.onFault = () => {
+      t.strictSame(cluster.guarded.at(-1), { paused: { pid, identity: processIdentity(pid), limitMs: 4_000 } });
+      while (!isPaused(pid)) Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 1);
     };
-    onFault();
-  };
-  const { ok, errors, timeline } = await cluster.run();
-  const { writes = 0 } = timeline.find((event) => event.type === 'recovered')?.pausesMs ?? {};
-  t.strictSame([ok, errors, writes >= 450 && writes <= 525], [false, [], true]);
-  t.equal(cluster.said.at(-2), 'Acknowledged writes that are not in the store: 1 (write-1)');
-});
+    t.hasStrict(await cluster.run({ fault: 'pause' }), {
+      ok: false,
+      errors: ['after 2 s, nobody took over from scheduler-1'],
+      verification: { ok: true },
+    });
+    t.match(cluster.said.slice(1, 4), [
+      'paused the leader, scheduler-1',
+      '  2.10 s  scheduler: resumed scheduler-1',
+      'Failed: after 2 s',
+    ]);
+    t.strictSame([isPaused(pid), cluster.guarded[2]], [false, { paused: undefined }]);
+  },
+);
 
-void t.test('no process is hit unless the probes work and the leader is a child of the supervisor', async (t) => {
-  const cluster = await createCluster(t);
-  cluster.supervisor = 1;
-  t.hasStrict(await cluster.run(), {
-    ok: false,
-    errors: ['the leader scheduler-1 is not a process of this cluster, so it is left alone'],
-  });
-  const stalled = await createCluster(t);
-  stalled.memory.intercept = ({ ref }) => {
-    if (ref.resource === 'pods') throw new Error('denied');
-  };
-  t.hasStrict(await stalled.run(), { errors: ['after 2 s, scheduling did not succeed (denied)'] });
-  const leaderless = await createCluster(t);
-  leaderless.election.state = 'vacant';
-  t.hasStrict(await leaderless.run(), { errors: ['after 2 s, the scheduler has no leader'] });
-  t.notMatch([cluster, stalled, leaderless].flatMap(({ said }) => said).join(), 'killed');
-});
+void t.test(
+  'chaos fails if the store loses an acknowledged write, and reports the time spent retrying a write as a pause',
+  async (t) => {
+    const cluster = await createCluster(t);
+    const { onFault, clock } = cluster;
+    cluster.lostWrite = 'write-1';
+    cluster.onFault = () => {
+      const endMs = clock.monotonicMs() + 500;
+      cluster.memory.intercept = ({ verb, ref }) => {
+        if (verb === 'create' && ref.resource === 'configmaps' && clock.monotonicMs() < endMs)
+          throw new Error('no leader');
+      };
+      onFault();
+    };
+    const { ok, errors, timeline } = await cluster.run();
+    const { writes = 0 } = timeline.find((event) => event.type === 'recovered')?.pausesMs ?? {};
+    t.strictSame([ok, errors, writes >= 450 && writes <= 525], [false, [], true]);
+    t.equal(cluster.said.at(-2), 'Acknowledged writes that are not in the store: 1 (write-1)');
+  },
+);
 
-void t.test('Ctrl-C ends the rounds but not the cleanup, and a cluster that stops ends both', async (t) => {
-  const cluster = await createCluster(t);
-  cluster.onFault = () => cluster.interrupt.abort();
-  t.hasStrict(await cluster.run(), { ok: false, interrupted: true, verification: { ok: true } });
-  t.strictSame(
-    [cluster.said[2], cluster.said.at(-1)],
-    ['Interrupted. Waiting for the cluster to recover, and cleaning up.', 'The namespace is deleted.'],
-  );
-  const stopped = await createCluster(t);
-  stopped.onFault = () => stopped.clock.after(50, () => (stopped.isUp = false));
-  t.hasStrict(await stopped.run(), {
-    ok: false,
-    interrupted: false,
-    verification: undefined,
-    errors: ['it is down', 'it is down', 'it is down'],
-  });
-});
+void t.test(
+  'chaos kills no process unless its probes succeed, a leader exists, and that leader is a child of the supervisor',
+  async (t) => {
+    const cluster = await createCluster(t);
+    cluster.supervisor = 1;
+    t.hasStrict(await cluster.run(), {
+      ok: false,
+      errors: ['the leader scheduler-1 is not a process of this cluster, so it is left alone'],
+    });
+    const stalled = await createCluster(t);
+    stalled.memory.intercept = ({ ref }) => {
+      if (ref.resource === 'pods') throw new Error('denied');
+    };
+    t.hasStrict(await stalled.run(), { errors: ['after 2 s, scheduling did not succeed (denied)'] });
+    const leaderless = await createCluster(t);
+    leaderless.election.state = 'vacant';
+    t.hasStrict(await leaderless.run(), { errors: ['after 2 s, the scheduler has no leader'] });
+    t.notMatch([cluster, stalled, leaderless].flatMap(({ said }) => said).join(), 'killed');
+  },
+);
 
-void t.test('a cluster that is already degraded is refused', async (t) => {
+void t.test(
+  'on Ctrl-C, chaos stops its rounds but still verifies and cleans up; if the cluster stops, it gives up on those too',
+  async (t) => {
+    const cluster = await createCluster(t);
+    cluster.onFault = () => cluster.interrupt.abort();
+    t.hasStrict(await cluster.run(), { ok: false, interrupted: true, verification: { ok: true } });
+    t.strictSame(
+      [cluster.said[2], cluster.said.at(-1)],
+      ['Interrupted. Waiting for the cluster to recover, and cleaning up.', 'The namespace is deleted.'],
+    );
+    const stopped = await createCluster(t);
+    stopped.onFault = () => stopped.clock.after(50, () => (stopped.isUp = false));
+    t.hasStrict(await stopped.run(), {
+      ok: false,
+      interrupted: false,
+      verification: undefined,
+      errors: ['it is down', 'it is down', 'it is down'],
+    });
+  },
+);
+
+void t.test('chaos refuses to test a cluster that is already degraded', async (t) => {
   const cluster = await createCluster(t);
   await cluster.check();
   await cluster.api.resource(nodes).delete({ name: 'n' });
@@ -285,37 +306,40 @@ void t.test('a cluster that is already degraded is refused', async (t) => {
   await t.rejects(cluster.check(), {
     code: 'CLUSTER_DEGRADED',
     message:
-      'cluster dev is already degraded, so nothing was done: no replica of the scheduler leads; it has no node for a pod',
+      'cluster dev is already degraded, so nothing was done: no replica of the scheduler leads; it has no node to schedule a pod on',
   });
 });
 
-void t.test("the namespace is a lock: that of a dead run is replaced, and anybody else's is left alone", async (t) => {
-  const { api, memory } = createApi();
-  const { signal } = new AbortController();
-  const owner = (identity: string | null) =>
-    api
-      .resource(namespaces)
-      .patch(chaos, merge({ metadata: { annotations: { 'flotilla.dev/chaos-process': identity } } }));
-  const first = await claimNamespace(api, signal);
-  await t.rejects(claimNamespace(api, signal), {
-    code: 'CHAOS_RUNNING',
-    message: /another `flotilla chaos` is running/,
-  });
-  await owner(null);
-  await t.rejects(claimNamespace(api, signal), { code: 'NAMESPACE_TAKEN', message: /somebody else has created one/ });
-  await owner('1:long ago');
-  const second = await claimNamespace(api, signal);
-  await deleteNamespace(api, first, signal);
-  t.strictSame([second === first, (await api.resource(namespaces).get(chaos)).metadata.uid], [false, second]);
+void t.test(
+  'claimNamespace replaces the namespace of a dead chaos run, but refuses that of a live run or one that a user created',
+  async (t) => {
+    const { api, memory } = createApi();
+    const { signal } = new AbortController();
+    const owner = (identity: string | null) =>
+      api
+        .resource(namespaces)
+        .patch(chaos, merge({ metadata: { annotations: { 'flotilla.dev/chaos-process': identity } } }));
+    const first = await claimNamespace(api, signal);
+    await t.rejects(claimNamespace(api, signal), {
+      code: 'CHAOS_RUNNING',
+      message: /another `flotilla chaos` is running/,
+    });
+    await owner(null);
+    await t.rejects(claimNamespace(api, signal), { code: 'NAMESPACE_TAKEN', message: /somebody else has created one/ });
+    await owner('1:long ago');
+    const second = await claimNamespace(api, signal);
+    await deleteNamespace(api, first, signal);
+    t.strictSame([second === first, (await api.resource(namespaces).get(chaos)).metadata.uid], [false, second]);
 
-  await t.rejects(deleteNamespace(api, second, AbortSignal.abort()), {
-    code: 'CLEANUP_FAILED',
-    message: /\(it is still terminating\); the next run deletes it/,
-  });
-  const limit = new AbortController();
-  memory.intercept = () => {
-    setImmediate(() => limit.abort());
-    throw new Error('no answer');
-  };
-  await t.rejects(deleteNamespace(api, second, limit.signal), { message: /not deleted yet \(no answer\)/ });
-});
+    await t.rejects(deleteNamespace(api, second, AbortSignal.abort()), {
+      code: 'CLEANUP_FAILED',
+      message: /\(it is still terminating\); the next run deletes it/,
+    });
+    const limit = new AbortController();
+    memory.intercept = () => {
+      setImmediate(() => limit.abort());
+      throw new Error('no answer');
+    };
+    await t.rejects(deleteNamespace(api, second, limit.signal), { message: /not deleted yet \(no answer\)/ });
+  },
+);

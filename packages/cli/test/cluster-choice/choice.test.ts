@@ -1,4 +1,7 @@
-/** Which cluster a command addresses, and the commands that need only a cluster's files: `list`, `kubeconfig`, `endpoints`, `down` and `destroy`. */
+/**
+ * Tests how a command selects its cluster, and the commands that need only a cluster's state files: `list`,
+ * `kubeconfig`, `endpoints`, `down` and `destroy`.
+ */
 import { failure, flotilla, output, rows } from '../support/flotilla.ts';
 import { once } from 'node:events';
 import { existsSync, mkdirSync, readFileSync, rmSync } from 'node:fs';
@@ -23,168 +26,199 @@ t.afterEach(emptyHome);
 const here = { stateDir: '.flotilla', env: {} };
 const plain = `${home}/plain`;
 
-void t.test('a hint is written so that a shell reads it as it is meant', async (t) => {
-  t.strictSame(['a/b-c.d', 'k=v,x:y@z', 'a b', '=a', "it's", ''].map(shellWord), [
-    'a/b-c.d',
-    'k=v,x:y@z',
-    "'a b'",
-    "'=a'",
-    "'it'\\''s'",
-    "''",
-  ]);
-  t.strictSame(
-    [pathWord(project), pathWord(`${project}/a b`, './'), pathWord(`${home}/x`, './')],
-    ['.', "./'a b'", `${home}/x`],
-  );
-});
-
-void t.test('--kubeconfig wins over the flags that name a cluster, and those win over $KUBECONFIG', async (t) => {
-  const [a, b] = [markUp(addCluster('a')), markUp(addCluster('single', plain))];
-  const [server, env] = [addMachine('server'), { KUBECONFIG: '/env' }];
-  const cases = [
-    [{}, a.kubeconfig],
-    [{ env }, '/env'],
-    [{ env, cluster: 'a' }, a.kubeconfig],
-    [{ env, stateDir: plain }, b.kubeconfig],
-    [
-      { env, config: write('a.yaml', 'name: a\nbrain: {members: [{name: b}]}\napiServers: [{name: s}]\nports: auto') },
-      a.kubeconfig,
-    ],
-    [{ env, stateDir: server.root }, server.kubeconfig],
-    [{ env, cluster: 'a', kubeconfig: '/flag' }, '/flag'],
-  ] as const;
-  for (const [flags, expected] of cases) t.equal(choice.chooseKubeconfig({ ...here, ...flags }), expected);
-  t.strictSame(
-    [
-      choice.chooseNode({ stateDir: server.root }),
-      choice.chooseNode({ stateDir: server.root, cluster: 'a' }),
-      choice.chooseNode(here),
-    ],
-    ['own', undefined, undefined],
-  );
-});
-
-void t.test('a command that finds no single running cluster says what to type', async (t) => {
-  t.equal(await failure('endpoints'), `no cluster is up in the project ${project}: \`flotilla up\` starts one`);
-  t.equal(await failure('endpoints --state-dir st'), 'no cluster is up in st: `flotilla up --state-dir st` starts one');
-  t.match(await failure(`endpoints --state-dir ${write('file')}`), /file can't be read: ENOTDIR/);
-  write(addCluster('known').lastStart, { sequence: 1, config: 'single' });
-  addCluster('old');
-  const starts = {
-    '--name known': '--name known',
-    '--cluster new': '--name new',
-    '--cluster old': '--config FILE',
-    '--cluster local': '--config local',
-    '--config single': '--config single',
-  };
-  for (const [flags, start] of Object.entries(starts))
-    t.equal(
-      await failure(`endpoints ${flags}`),
-      `cluster ${flags.split(' ')[1]} is not up: \`flotilla up ${start}\` starts it`,
+void t.test(
+  'shellWord and pathWord quote the arguments of a suggested command so that a shell parses them correctly',
+  async (t) => {
+    t.strictSame(['a/b-c.d', 'k=v,x:y@z', 'a b', '=a', "it's", ''].map(shellWord), [
+      'a/b-c.d',
+      'k=v,x:y@z',
+      "'a b'",
+      "'=a'",
+      "'it'\\''s'",
+      "''",
+    ]);
+    t.strictSame(
+      [pathWord(project), pathWord(`${project}/a b`, './'), pathWord(`${home}/x`, './')],
+      ['.', "./'a b'", `${home}/x`],
     );
-  for (const name of ['a', 'b']) markUp(addCluster(name));
-  t.equal(await failure('endpoints'), 'several clusters are up (a, b): choose one with --cluster NAME');
-  t.equal(await failure('status a --name b'), 'name one cluster, not both a and b');
-});
+  },
+);
 
-void t.test('the clusters of other projects are offered only where this project has no such cluster', async (t) => {
-  mkdirSync(`${home}/blog`);
-  addCluster('blog', recordProject(`${home}/blog`));
-  const orphan = addCluster('lost', recordProject(`${home}/gone`));
-  const [blog, lost] = [
-    `\n    --state-dir ${home}/blog/.flotilla --cluster blog`,
-    `\n    --state-dir ${dirname(orphan.root)} --cluster lost`,
-  ];
-  const offer = '\nFor a cluster of another project, add:';
-  t.ok([blog + lost, lost + blog].includes((await failure('endpoints')).split(offer)[1] ?? ''));
-  t.equal(
-    await failure('endpoints --name blog'),
-    `cluster blog is not up in the project ${project}: \`flotilla up --name blog\` starts it${offer}${blog}`,
-  );
-  t.equal(await failure('destroy blog'), `there is no cluster blog in the project ${project}${offer}${blog}`);
-  t.notMatch(await failure(`endpoints --state-dir ${plain}`), offer);
-  addCluster('own');
-  t.notMatch(await failure('endpoints'), offer);
-});
+void t.test(
+  'chooseKubeconfig prefers --kubeconfig, then the flags that select a cluster, then $KUBECONFIG',
+  async (t) => {
+    const [a, b] = [markUp(addCluster('a')), markUp(addCluster('single', plain))];
+    const [server, env] = [addMachine('server'), { KUBECONFIG: '/env' }];
+    const cases = [
+      [{}, a.kubeconfig],
+      [{ env }, '/env'],
+      [{ env, cluster: 'a' }, a.kubeconfig],
+      [{ env, stateDir: plain }, b.kubeconfig],
+      [
+        {
+          env,
+          config: write('a.yaml', 'name: a\nbrain: {members: [{name: b}]}\napiServers: [{name: s}]\nports: auto'),
+        },
+        a.kubeconfig,
+      ],
+      [{ env, stateDir: server.root }, server.kubeconfig],
+      [{ env, cluster: 'a', kubeconfig: '/flag' }, '/flag'],
+    ] as const;
+    for (const [flags, expected] of cases) t.equal(choice.chooseKubeconfig({ ...here, ...flags }), expected);
+    t.strictSame(
+      [
+        choice.chooseNode({ stateDir: server.root }),
+        choice.chooseNode({ stateDir: server.root, cluster: 'a' }),
+        choice.chooseNode(here),
+      ],
+      ['own', undefined, undefined],
+    );
+  },
+);
 
-void t.test('hints carry the flags that are needed to find a cluster again', async (t) => {
-  const flags = (more: object) => choice.flagsToChoose({ ...here, cluster: 'a', ...more });
-  markUp(addCluster('a'));
-  const neighbor = addCluster('b');
-  const env = { KUBECONFIG: '/env' };
-  t.strictSame([flags({}), flags({ env }), flags({ env, stateDir: 'st' })], ['', ' --cluster a', ' --state-dir st']);
-  markUp(neighbor);
-  t.equal(flags({}), ' --cluster a');
-});
+void t.test(
+  'a command that finds no running cluster, or several, fails with the command or flag that solves the problem',
+  async (t) => {
+    t.equal(await failure('endpoints'), `no cluster is up in the project ${project}: \`flotilla up\` starts one`);
+    t.equal(
+      await failure('endpoints --state-dir st'),
+      'no cluster is up in st: `flotilla up --state-dir st` starts one',
+    );
+    t.match(await failure(`endpoints --state-dir ${write('file')}`), /file can't be read: ENOTDIR/);
+    write(addCluster('known').lastStart, { sequence: 1, config: 'single' });
+    addCluster('old');
+    const starts = {
+      '--name known': '--name known',
+      '--cluster new': '--name new',
+      '--cluster old': '--config FILE',
+      '--cluster local': '--config local',
+      '--config single': '--config single',
+    };
+    for (const [flags, start] of Object.entries(starts))
+      t.equal(
+        await failure(`endpoints ${flags}`),
+        `cluster ${flags.split(' ')[1]} is not up: \`flotilla up ${start}\` starts it`,
+      );
+    for (const name of ['a', 'b']) markUp(addCluster(name));
+    t.equal(await failure('endpoints'), 'several clusters are up (a, b): choose one with --cluster NAME');
+    t.equal(await failure('status a --name b'), 'name one cluster, not both a and b');
+  },
+);
 
-void t.test('a kubeconfig leads to its local cluster, also after it was merged into another file', async (t) => {
-  const state = addCluster('a');
-  const remote = (KUBECONFIG: string) => choice.remoteKubeconfig({ ...here, env: { KUBECONFIG } });
-  t.strictSame(
-    [
-      remote('/far'),
-      remote(state.kubeconfig),
-      remote('.flotilla/old/kubeconfig'),
-      remote(`${state.root}x/kubeconfig`),
-      remote(''),
-    ],
-    ['/far', undefined, undefined, `${state.root}x/kubeconfig`, undefined],
-  );
-  markUp(state, { schedulerConfig: '/packing.yaml' });
-  t.equal(remote('/far'), undefined);
-  await output('kubeconfig --merge merged');
-  const stranger = write('other', 'current-context: other');
-  t.strictSame([state.kubeconfig, 'merged', stranger, 'absent', home].map(choice.findLocalSchedulerConfig), [
-    '/packing.yaml',
-    '/packing.yaml',
-    undefined,
-    undefined,
-    undefined,
-  ]);
-  const server = markUp(addMachine('server'));
-  t.strictSame(
-    ['merged', server.kubeconfig, undefined].map(
-      (kubeconfig) => choice.localClusterOfKubeconfig({ ...here, kubeconfig })?.cluster,
-    ),
-    ['a', undefined, undefined],
-  );
-  const running = (flags: object) => choice.runningClusters({ ...here, ...flags }).map(({ cluster }) => cluster);
-  t.strictSame(
-    [running({ kubeconfig: 'merged' }), running({ kubeconfig: server.kubeconfig }), running({ stateDir: server.root })],
-    [['a'], ['server', 'a'], ['server']],
-  );
-});
+void t.test(
+  "an error about a missing cluster suggests other projects' clusters only if this project has no matching cluster",
+  async (t) => {
+    mkdirSync(`${home}/blog`);
+    addCluster('blog', recordProject(`${home}/blog`));
+    const orphan = addCluster('lost', recordProject(`${home}/gone`));
+    const [blog, lost] = [
+      `\n    --state-dir ${home}/blog/.flotilla --cluster blog`,
+      `\n    --state-dir ${dirname(orphan.root)} --cluster lost`,
+    ];
+    const offer = '\nFor a cluster of another project, add:';
+    t.ok([blog + lost, lost + blog].includes((await failure('endpoints')).split(offer)[1] ?? ''));
+    t.equal(
+      await failure('endpoints --name blog'),
+      `cluster blog is not up in the project ${project}: \`flotilla up --name blog\` starts it${offer}${blog}`,
+    );
+    t.equal(await failure('destroy blog'), `there is no cluster blog in the project ${project}${offer}${blog}`);
+    t.notMatch(await failure(`endpoints --state-dir ${plain}`), offer);
+    addCluster('own');
+    t.notMatch(await failure('endpoints'), offer);
+  },
+);
 
-void t.test('list shows the clusters of all projects, and how to remove those whose project is gone', async (t) => {
-  t.equal(await output('list'), 'No clusters. `flotilla up` creates one.\n');
-  const processes = ['kubelet', 'kubelet', 'brain'].map((component) => ({ component }));
-  const [b, a] = [markUp(addCluster('b'), { processes }), markUp(addCluster('a'), { ready: false })];
-  const base = dirname(b.root);
-  const table = async (flags = '') => rows((await output(`list${flags}`)).replaceAll(/-[0-9a-f]{6} /g, '-HASH '));
-  const own = [
-    `a | starting | 0 | no | flotilla-shop-a-HASH | ${project} | ${base}`,
-    `b | up | 2 | no | flotilla-shop-b-HASH | ${project} | ${base}`,
-  ];
-  const heading = 'NAME | STATUS | NODES | SERVICE | CONTEXT | PROJECT | STATE-DIR';
-  t.strictSame(await table(), [heading, ...own]);
-  t.hasStrict(JSON.parse(await output('list -o json')), [
-    { name: 'a', service: false, orphaned: false, kubeconfig: a.kubeconfig },
-    { nodes: 2 },
-  ]);
-  addCluster('c', plain);
-  const lost = dirname(addCluster('z', recordProject(`${home}/gone`)).root);
-  t.match(await table(` --state-dir ${plain}`), [
-    heading,
-    `z | down,orphaned | - | no | flotilla-gone-z-HASH | ${home}/gone | ${lost}`,
-    `c | down | - | no | flotilla-plain-c-HASH | - | ${plain}`,
-    ...own,
-    /^$/,
-    /^The project of an orphaned cluster is gone/,
-    `    flotilla destroy z --state-dir ${lost}`,
-  ]);
-});
+void t.test(
+  'flagsToChoose adds --cluster or --state-dir to a suggested command only when it is needed to select the cluster',
+  async (t) => {
+    const flags = (more: object) => choice.flagsToChoose({ ...here, cluster: 'a', ...more });
+    markUp(addCluster('a'));
+    const neighbor = addCluster('b');
+    const env = { KUBECONFIG: '/env' };
+    t.strictSame([flags({}), flags({ env }), flags({ env, stateDir: 'st' })], ['', ' --cluster a', ' --state-dir st']);
+    markUp(neighbor);
+    t.equal(flags({}), ' --cluster a');
+  },
+);
 
-void t.test('kubeconfig prints the file or its path, also of a cluster that is down', async (t) => {
+void t.test(
+  'a kubeconfig is traced back to its local cluster, even after it was merged into another file',
+  async (t) => {
+    const state = addCluster('a');
+    const remote = (KUBECONFIG: string) => choice.remoteKubeconfig({ ...here, env: { KUBECONFIG } });
+    t.strictSame(
+      [
+        remote('/far'),
+        remote(state.kubeconfig),
+        remote('.flotilla/old/kubeconfig'),
+        remote(`${state.root}x/kubeconfig`),
+        remote(''),
+      ],
+      ['/far', undefined, undefined, `${state.root}x/kubeconfig`, undefined],
+    );
+    markUp(state, { schedulerConfig: '/packing.yaml' });
+    t.equal(remote('/far'), undefined);
+    await output('kubeconfig --merge merged');
+    const stranger = write('other', 'current-context: other');
+    t.strictSame([state.kubeconfig, 'merged', stranger, 'absent', home].map(choice.findLocalSchedulerConfig), [
+      '/packing.yaml',
+      '/packing.yaml',
+      undefined,
+      undefined,
+      undefined,
+    ]);
+    const server = markUp(addMachine('server'));
+    t.strictSame(
+      ['merged', server.kubeconfig, undefined].map(
+        (kubeconfig) => choice.localClusterOfKubeconfig({ ...here, kubeconfig })?.cluster,
+      ),
+      ['a', undefined, undefined],
+    );
+    const running = (flags: object) => choice.runningClusters({ ...here, ...flags }).map(({ cluster }) => cluster);
+    t.strictSame(
+      [
+        running({ kubeconfig: 'merged' }),
+        running({ kubeconfig: server.kubeconfig }),
+        running({ stateDir: server.root }),
+      ],
+      [['a'], ['server', 'a'], ['server']],
+    );
+  },
+);
+
+void t.test(
+  'flotilla list shows the clusters of all projects, and how to destroy those whose project directory no longer exists',
+  async (t) => {
+    t.equal(await output('list'), 'No clusters. `flotilla up` creates one.\n');
+    const processes = ['kubelet', 'kubelet', 'brain'].map((component) => ({ component }));
+    const [b, a] = [markUp(addCluster('b'), { processes }), markUp(addCluster('a'), { ready: false })];
+    const base = dirname(b.root);
+    const table = async (flags = '') => rows((await output(`list${flags}`)).replaceAll(/-[0-9a-f]{6} /g, '-HASH '));
+    const own = [
+      `a | starting | 0 | no | flotilla-shop-a-HASH | ${project} | ${base}`,
+      `b | up | 2 | no | flotilla-shop-b-HASH | ${project} | ${base}`,
+    ];
+    const heading = 'NAME | STATUS | NODES | SERVICE | CONTEXT | PROJECT | STATE-DIR';
+    t.strictSame(await table(), [heading, ...own]);
+    t.hasStrict(JSON.parse(await output('list -o json')), [
+      { name: 'a', service: false, orphaned: false, kubeconfig: a.kubeconfig },
+      { nodes: 2 },
+    ]);
+    addCluster('c', plain);
+    const lost = dirname(addCluster('z', recordProject(`${home}/gone`)).root);
+    t.match(await table(` --state-dir ${plain}`), [
+      heading,
+      `z | down,orphaned | - | no | flotilla-gone-z-HASH | ${home}/gone | ${lost}`,
+      `c | down | - | no | flotilla-plain-c-HASH | - | ${plain}`,
+      ...own,
+      /^$/,
+      /^The project of an orphaned cluster is gone/,
+      `    flotilla destroy z --state-dir ${lost}`,
+    ]);
+  },
+);
+
+void t.test('flotilla kubeconfig prints the kubeconfig or its path, even for a stopped cluster', async (t) => {
   const [state, server] = [addCluster('a'), addMachine('server')];
   t.equal(await output('kubeconfig'), readFileSync(state.kubeconfig, 'utf8'));
   const running = markUp(addCluster('b'));
@@ -198,70 +232,76 @@ void t.test('kubeconfig prints the file or its path, also of a cluster that is d
   );
 });
 
-void t.test("kubeconfig --merge writes to the user's own file, and says how to go back", async (t) => {
-  const state = addCluster('a');
-  const merge = async (flags: string, KUBECONFIG = '') =>
-    (await output(`kubeconfig --merge${flags}`, { env: { KUBECONFIG } })).replace(/flotilla-shop-a-\w+/, 'NAME');
-  const usual = `Context NAME is the current one in ${home}/.kube/config.\n`;
-  t.equal(await merge(''), usual);
-  t.equal(await merge('', state.kubeconfig), `${usual}kubectl reads that file after \`unset KUBECONFIG\`.\n`);
-  write('mine', 'current-context: work\n');
-  t.equal(await merge(' mine --keep-context', '/other'), 'Context NAME is now in mine.\n');
-  t.equal(
-    await merge('', `:${state.kubeconfig}:mine`),
-    "Context NAME is the current one in mine.\nTo go back: kubectl config use-context 'work'\n",
-  );
-  for (const file of [state.kubeconfig, `${project}/.flotilla/old/kubeconfig`])
-    t.equal(await failure(`kubeconfig --merge ${file}`), `${file} is part of a cluster's state: choose another file`);
-});
+void t.test(
+  "kubeconfig --merge writes to the user's own kubeconfig, and prints how to switch back to the previous context",
+  async (t) => {
+    const state = addCluster('a');
+    const merge = async (flags: string, KUBECONFIG = '') =>
+      (await output(`kubeconfig --merge${flags}`, { env: { KUBECONFIG } })).replace(/flotilla-shop-a-\w+/, 'NAME');
+    const usual = `Context NAME is the current one in ${home}/.kube/config.\n`;
+    t.equal(await merge(''), usual);
+    t.equal(await merge('', state.kubeconfig), `${usual}kubectl reads that file after \`unset KUBECONFIG\`.\n`);
+    write('mine', 'current-context: work\n');
+    t.equal(await merge(' mine --keep-context', '/other'), 'Context NAME is now in mine.\n');
+    t.equal(
+      await merge('', `:${state.kubeconfig}:mine`),
+      "Context NAME is the current one in mine.\nTo go back: kubectl config use-context 'work'\n",
+    );
+    for (const file of [state.kubeconfig, `${project}/.flotilla/old/kubeconfig`])
+      t.equal(await failure(`kubeconfig --merge ${file}`), `${file} is part of a cluster's state: choose another file`);
+  },
+);
 
-void t.test('endpoints prints how a gRPC client reaches the API server and the store', async (t) => {
-  const state = addCluster('a');
-  const store = (directory: string) => ({
-    server: 'https://127.0.0.1:6443',
-    brainEndpoints: ['https://db:2379', 'http://b:1'],
-    storeCredential: { authority: `${directory}/ca.crt`, certificate: '/c', key: '/k' },
-  });
-  markUp(state, store(state.storePki));
-  const [proto, ...lines] = rows(await output('endpoints'));
-  t.match(proto, /^export FLOTILLA_PROTO_DIR='\/.*proto/);
-  const exports = {
-    API_ENDPOINT: '127.0.0.1:6443',
-    API_SERVER_NAME: 'localhost',
-    API_CACERT: `${state.pki}/ca.crt`,
-    API_CERT: `${state.pki}/admin.crt`,
-    API_KEY: `${state.pki}/admin.key`,
-    STORE_ENDPOINTS: 'db:2379,b:1',
-    STORE_ENDPOINT: 'db:2379',
-    STORE_SERVER_NAME: 'localhost',
-    STORE_CACERT: `${state.storePki}/ca.crt`,
-    STORE_CERT: '/c',
-    STORE_KEY: '/k',
-  };
-  t.strictSame(
-    lines,
-    Object.entries(exports).map(([name, value]) => `export FLOTILLA_${name}='${value}'`),
-  );
-  markUp(state, { ...store(''), storeCredential: undefined });
-  t.strictSame((JSON.parse(await output('endpoints -o json')) as { store: object }).store, {
-    endpoint: 'db:2379',
-    endpoints: ['db:2379', 'b:1'],
-  });
+void t.test(
+  'flotilla endpoints prints the addresses and certificate paths that a gRPC client needs for the API server and the store',
+  async (t) => {
+    const state = addCluster('a');
+    const store = (directory: string) => ({
+      server: 'https://127.0.0.1:6443',
+      brainEndpoints: ['https://db:2379', 'http://b:1'],
+      storeCredential: { authority: `${directory}/ca.crt`, certificate: '/c', key: '/k' },
+    });
+    markUp(state, store(state.storePki));
+    const [proto, ...lines] = rows(await output('endpoints'));
+    t.match(proto, /^export FLOTILLA_PROTO_DIR='\/.*proto/);
+    const exports = {
+      API_ENDPOINT: '127.0.0.1:6443',
+      API_SERVER_NAME: 'localhost',
+      API_CACERT: `${state.pki}/ca.crt`,
+      API_CERT: `${state.pki}/admin.crt`,
+      API_KEY: `${state.pki}/admin.key`,
+      STORE_ENDPOINTS: 'db:2379,b:1',
+      STORE_ENDPOINT: 'db:2379',
+      STORE_SERVER_NAME: 'localhost',
+      STORE_CACERT: `${state.storePki}/ca.crt`,
+      STORE_CERT: '/c',
+      STORE_KEY: '/k',
+    };
+    t.strictSame(
+      lines,
+      Object.entries(exports).map(([name, value]) => `export FLOTILLA_${name}='${value}'`),
+    );
+    markUp(state, { ...store(''), storeCredential: undefined });
+    t.strictSame((JSON.parse(await output('endpoints -o json')) as { store: object }).store, {
+      endpoint: 'db:2379',
+      endpoints: ['db:2379', 'b:1'],
+    });
 
-  const server = addMachine('server');
-  t.match(await failure(`endpoints --state-dir ${server.root}`), /^Flotilla is not running on this server/);
-  t.match(
-    await failure(`endpoints --state-dir ${addMachine('worker').root}`),
-    /^a worker has no administrator's certificates/,
-  );
-  markUp(server, store('/datastore'));
-  t.hasStrict(JSON.parse(await output(`endpoints -o json --state-dir ${server.root}`)), {
-    api: { key: `${server.pki}/admin.key` },
-    store: { serverName: 'db' },
-  });
-});
+    const server = addMachine('server');
+    t.match(await failure(`endpoints --state-dir ${server.root}`), /^Flotilla is not running on this server/);
+    t.match(
+      await failure(`endpoints --state-dir ${addMachine('worker').root}`),
+      /^a worker has no administrator's certificates/,
+    );
+    markUp(server, store('/datastore'));
+    t.hasStrict(JSON.parse(await output(`endpoints -o json --state-dir ${server.root}`)), {
+      api: { key: `${server.pki}/admin.key` },
+      store: { serverName: 'db' },
+    });
+  },
+);
 
-void t.test('down asks the supervisor to stop, and waits until it has', async (t) => {
+void t.test("flotilla down sends SIGTERM to the cluster's supervisor, and waits until it has exited", async (t) => {
   const supervisor = startProcess(t);
   const ended = once(supervisor, 'exit');
   const state = markUp(addCluster('a'), { pid: supervisor.pid });
@@ -272,7 +312,7 @@ void t.test('down asks the supervisor to stop, and waits until it has', async (t
   t.match(await failure(`down --state-dir ${addMachine('server').root}`), /^`down` is for local clusters/);
 });
 
-void t.test('down gives up on a supervisor that hangs, after ten seconds', async (t) => {
+void t.test('flotilla down fails after ten seconds if the supervisor does not exit', async (t) => {
   const { pid, stdout } = startProcess(t, 'trap "" TERM; echo; exec sleep 600');
   await once(stdout as NodeJS.ReadableStream, 'data');
   mkdirSync(markUp(addCluster('a'), { pid }).node('silent'), { recursive: true });
@@ -285,7 +325,7 @@ void t.test('down gives up on a supervisor that hangs, after ten seconds', async
   t.ok(clock.monotonicMs() > 10_000 && clock.monotonicMs() < 11_000);
 });
 
-void t.test('destroy removes only the cluster that the user has named and confirmed', async (t) => {
+void t.test('flotilla destroy removes only the cluster that the user has named and confirmed', async (t) => {
   t.equal(await failure('destroy -y'), `there is no local cluster in the project ${project}`);
   const [a, b] = [markUp(addCluster('a'), { pid: startProcess(t).pid }), addCluster('b')];
   const what = `cluster a, with all its objects and volumes (${a.root})`;
@@ -313,45 +353,54 @@ void t.test('destroy removes only the cluster that the user has named and confir
   t.equal(existsSync(dirname(b.root)), false, "the project's record goes with its last cluster");
 });
 
-void t.test('a pointer alone is not enough to destroy the cluster of a project that is gone', async (t) => {
-  const base = dirname(addCluster('a', recordProject(`${home}/gone`)).root);
-  write('.flotilla/project-id', base.slice(-16));
-  t.equal(
-    await failure('destroy -y'),
-    `cluster a belongs to ${home}/gone, which is gone. If this project was renamed from that, \`flotilla up\` adopts the cluster. To destroy it as it is: flotilla destroy a --state-dir ${base}`,
-  );
-  rmSync('.flotilla', { recursive: true });
-  t.equal(await output(`destroy a -y --state-dir ${base}`), 'cluster a is destroyed\n');
-});
+void t.test(
+  'flotilla destroy refuses a cluster of a vanished project if only the .flotilla/project-id file links it to this project',
+  async (t) => {
+    const base = dirname(addCluster('a', recordProject(`${home}/gone`)).root);
+    write('.flotilla/project-id', base.slice(-16));
+    t.equal(
+      await failure('destroy -y'),
+      `cluster a belongs to ${home}/gone, which is gone. If this project was renamed from that, \`flotilla up\` adopts the cluster. To destroy it as it is: flotilla destroy a --state-dir ${base}`,
+    );
+    rmSync('.flotilla', { recursive: true });
+    t.equal(await output(`destroy a -y --state-dir ${base}`), 'cluster a is destroyed\n');
+  },
+);
 
-void t.test('a command waits only for an `up` of the cluster that it addresses', async (t) => {
-  const state = addCluster('a');
-  const remote = write('remote/config', 'current-context: far');
-  const signal = new AbortController().signal;
-  const lock = await lockCluster(state, 'up', { clock: systemClock, signal });
-  t.teardown(lock.release);
-  /** The first wait that is shown ends the command. */
-  const waitsFor = async (line: string, env: Record<string, string>): Promise<boolean> => {
-    const program = new Command();
-    for (const command of [
-      withChoice(program.command('get')).option('--kubeconfig <file>'),
-      withChoice(program.command('destroy')),
-    ])
-      command.action(() => undefined);
-    const waiting = new AbortController();
-    const show = () => (waiting.abort(), () => undefined);
-    addWaitsForStart(program, { env, signal: waiting.signal, waits: { show } } as unknown as ProgramContext);
-    await Promise.allSettled([program.parseAsync(line.split(' '), { from: 'user' })]);
-    return waiting.signal.aborted;
-  };
-  const cases = [
-    ['get', {}, true],
-    ['get', { KUBECONFIG: remote }, false],
-    ['get', { KUBECONFIG: state.kubeconfig }, true],
-    ['get --cluster a', { KUBECONFIG: remote }, true],
-    [`get --kubeconfig ${remote}`, {}, false],
-    ['destroy', { KUBECONFIG: remote }, true],
-  ] as const;
-  for (const [line, env, expected] of cases)
-    t.equal(await waitsFor(line, env), expected, `${line} ${JSON.stringify(env)}`);
-});
+void t.test(
+  'a command waits for a concurrent flotilla up only if that up is starting the cluster that the command uses',
+  async (t) => {
+    const state = addCluster('a');
+    const remote = write('remote/config', 'current-context: far');
+    const signal = new AbortController().signal;
+    const lock = await lockCluster(state, 'up', { clock: systemClock, signal });
+    t.teardown(lock.release);
+    /**
+     * Runs a command line, and returns true if the command starts to wait for `up`. The command is aborted as soon as it
+     * waits.
+     */
+    const waitsFor = async (line: string, env: Record<string, string>): Promise<boolean> => {
+      const program = new Command();
+      for (const command of [
+        withChoice(program.command('get')).option('--kubeconfig <file>'),
+        withChoice(program.command('destroy')),
+      ])
+        command.action(() => undefined);
+      const waiting = new AbortController();
+      const show = () => (waiting.abort(), () => undefined);
+      addWaitsForStart(program, { env, signal: waiting.signal, waits: { show } } as unknown as ProgramContext);
+      await Promise.allSettled([program.parseAsync(line.split(' '), { from: 'user' })]);
+      return waiting.signal.aborted;
+    };
+    const cases = [
+      ['get', {}, true],
+      ['get', { KUBECONFIG: remote }, false],
+      ['get', { KUBECONFIG: state.kubeconfig }, true],
+      ['get --cluster a', { KUBECONFIG: remote }, true],
+      [`get --kubeconfig ${remote}`, {}, false],
+      ['destroy', { KUBECONFIG: remote }, true],
+    ] as const;
+    for (const [line, env, expected] of cases)
+      t.equal(await waitsFor(line, env), expected, `${line} ${JSON.stringify(env)}`);
+  },
+);

@@ -1,4 +1,7 @@
-/** `up` checks a state directory before trusting it, and leaves variables for `etcdctl` there. */
+/**
+ * Tests the ownership and permission checks that `flotilla up` applies to a state directory, the `etcdctl.env` file
+ * that it writes there, and how commands find a cluster's state.
+ */
 import { execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import {
@@ -23,7 +26,9 @@ import { runDown } from '../../dist/local-cluster/down.js';
 const somebodyElse = 65_534;
 const needsRoot = process.getuid?.() === 0 ? false : 'only root can make files of another user';
 
-/** A base directory, and a cluster in it that `up` has prepared. */
+/**
+ * Creates a temporary base directory that contains one cluster's state directory, prepared as `up` would prepare it.
+ */
 function prepared(t: Test): { readonly base: string; readonly state: ReturnType<typeof stateDirectory> } {
   const base = mkdtempSync(join(tmpdir(), 'flotilla-state-'));
   t.teardown(() => rmSync(base, { recursive: true }));
@@ -32,30 +37,36 @@ function prepared(t: Test): { readonly base: string; readonly state: ReturnType<
   return { base, state };
 }
 
-t.test('a state directory is for its user alone, and found again', (t) => {
-  const { state } = prepared(t);
-  writeFileSync(join(state.pki, 'ca.key'), '');
-  prepareStateDirectory(state);
-  for (const path of [state.root, state.pki, state.storePki]) t.equal(statSync(path).mode & 0o777, 0o700);
-  t.end();
-});
+t.test(
+  'prepareStateDirectory makes a state directory accessible only to its owner, and accepts it on a second call',
+  (t) => {
+    const { state } = prepared(t);
+    writeFileSync(join(state.pki, 'ca.key'), '');
+    prepareStateDirectory(state);
+    for (const path of [state.root, state.pki, state.storePki]) t.equal(statSync(path).mode & 0o777, 0o700);
+    t.end();
+  },
+);
 
-t.test('one that is open to others is refused, with the way out', (t) => {
-  const { base, state } = prepared(t);
-  chmodSync(state.pki, 0o750);
-  t.throws(() => prepareStateDirectory(state), {
-    code: 'STATE_NOT_OURS',
-    message: `${state.pki} is open to other users: if nobody has changed anything there, \`chmod go-rwx ${state.pki}\`, else remove it`,
-  });
-  chmodSync(state.pki, 0o700);
-  chmodSync(base, 0o777);
-  t.throws(() => prepareStateDirectory(state), { code: 'STATE_NOT_OURS', message: /chmod o-w/ });
-  chmodSync(base, 0o1777);
-  t.doesNotThrow(() => prepareStateDirectory(state), 'as /tmp is');
-  t.end();
-});
+t.test(
+  'prepareStateDirectory rejects a directory that other users can access, and suggests the chmod that fixes it',
+  (t) => {
+    const { base, state } = prepared(t);
+    chmodSync(state.pki, 0o750);
+    t.throws(() => prepareStateDirectory(state), {
+      code: 'STATE_NOT_OURS',
+      message: `${state.pki} is open to other users: if nobody has changed anything there, \`chmod go-rwx ${state.pki}\`, else remove it`,
+    });
+    chmodSync(state.pki, 0o700);
+    chmodSync(base, 0o777);
+    t.throws(() => prepareStateDirectory(state), { code: 'STATE_NOT_OURS', message: /chmod o-w/ });
+    chmodSync(base, 0o1777);
+    t.doesNotThrow(() => prepareStateDirectory(state), 'as /tmp is');
+    t.end();
+  },
+);
 
-t.test('one that lies elsewhere, by a link of its user, is used', (t) => {
+t.test("prepareStateDirectory accepts a state directory that is reached through the user's own symbolic link", (t) => {
   const { base, state } = prepared(t);
   const link = join(base, 'link');
   symlinkSync(base, link);
@@ -65,48 +76,60 @@ t.test('one that lies elsewhere, by a link of its user, is used', (t) => {
   t.end();
 });
 
-t.test('what somebody else has prepared is refused', { skip: needsRoot }, (t) => {
-  const { base, state } = prepared(t);
-  const key = join(state.pki, 'ca.key');
-  writeFileSync(key, '');
-  for (const path of [key, state.pki, state.root, base]) {
-    chownSync(path, somebodyElse, somebodyElse);
-    t.throws(() => prepareStateDirectory(state), {
-      code: 'STATE_NOT_OURS',
-      message: `${path} belongs to user ${somebodyElse}, and whoever prepared it could get into the cluster: remove it, or choose another --state-dir`,
-    });
-    chownSync(path, 0, 0);
-  }
-  t.end();
-});
+t.test(
+  'prepareStateDirectory rejects a state directory if it, its parent or a key in it belongs to another user',
+  { skip: needsRoot },
+  (t) => {
+    const { base, state } = prepared(t);
+    const key = join(state.pki, 'ca.key');
+    writeFileSync(key, '');
+    for (const path of [key, state.pki, state.root, base]) {
+      chownSync(path, somebodyElse, somebodyElse);
+      t.throws(() => prepareStateDirectory(state), {
+        code: 'STATE_NOT_OURS',
+        message: `${path} belongs to user ${somebodyElse}, and whoever prepared it could get into the cluster: remove it, or choose another --state-dir`,
+      });
+      chownSync(path, 0, 0);
+    }
+    t.end();
+  },
+);
 
-t.test('a link to the base is refused if somebody else owns it, or its target', { skip: needsRoot }, (t) => {
-  const { base } = prepared(t);
-  const link = join(prepared(t).base, 'link');
-  symlinkSync(base, link);
-  for (const path of [link, base]) {
-    lchownSync(path, somebodyElse, somebodyElse);
-    t.throws(() => prepareStateDirectory(stateDirectory('mine', link)), { code: 'STATE_NOT_OURS' }, path);
-    lchownSync(path, 0, 0);
-  }
-  t.end();
-});
+t.test(
+  'prepareStateDirectory rejects a symlinked base directory if another user owns the link or its target',
+  { skip: needsRoot },
+  (t) => {
+    const { base } = prepared(t);
+    const link = join(prepared(t).base, 'link');
+    symlinkSync(base, link);
+    for (const path of [link, base]) {
+      lchownSync(path, somebodyElse, somebodyElse);
+      t.throws(() => prepareStateDirectory(stateDirectory('mine', link)), { code: 'STATE_NOT_OURS' }, path);
+      lchownSync(path, 0, 0);
+    }
+    t.end();
+  },
+);
 
-t.test('whoever writes running.json can not have a process of another user ended', { skip: needsRoot }, async (t) => {
-  const { base, state } = prepared(t);
-  const running = (pid: number): string => JSON.stringify({ cluster: 'mine', pid, identity: processIdentity(pid) });
-  writeFileSync(state.running, running(process.pid));
-  t.equal(chooseRunning({ stateDir: base }).pid, process.pid);
-  chownSync(state.running, somebodyElse, somebodyElse);
-  t.throws(() => chooseRunning({ stateDir: base }), { code: 'STATE_NOT_OURS', message: /written by user 65534/ });
-  const theirs = spawn('sleep', ['60'], { uid: somebodyElse });
-  t.teardown(() => theirs.kill());
-  await once(theirs, 'spawn');
-  writeFileSync(state.running, running(theirs.pid ?? 0));
-  t.equal(chooseRunning({ stateDir: base }).pid, theirs.pid, 'root may end a cluster of theirs');
-});
+t.test(
+  "chooseRunning rejects a running.json that names a process of a different user than the file's owner",
+  { skip: needsRoot },
+  async (t) => {
+    const { base, state } = prepared(t);
+    const running = (pid: number): string => JSON.stringify({ cluster: 'mine', pid, identity: processIdentity(pid) });
+    writeFileSync(state.running, running(process.pid));
+    t.equal(chooseRunning({ stateDir: base }).pid, process.pid);
+    chownSync(state.running, somebodyElse, somebodyElse);
+    t.throws(() => chooseRunning({ stateDir: base }), { code: 'STATE_NOT_OURS', message: /written by user 65534/ });
+    const theirs = spawn('sleep', ['60'], { uid: somebodyElse });
+    t.teardown(() => theirs.kill());
+    await once(theirs, 'spawn');
+    writeFileSync(state.running, running(theirs.pid ?? 0));
+    t.equal(chooseRunning({ stateDir: base }).pid, theirs.pid, 'root may end a cluster of theirs');
+  },
+);
 
-t.test('git does not offer to commit a state directory', (t) => {
+t.test("git ignores the files in a cluster's state directory", (t) => {
   const { base, state } = prepared(t);
   writeFileSync(join(state.pki, 'ca.key'), 'secret');
   const git = (...args: string[]): string => execFileSync('git', args, { cwd: base, encoding: 'utf8' });
@@ -115,7 +138,7 @@ t.test('git does not offer to commit a state directory', (t) => {
   t.end();
 });
 
-t.test('a state directory that can not be made is one sentence', (t) => {
+t.test('prepareStateDirectory throws STATE_UNUSABLE if the directory cannot be created', (t) => {
   const { base } = prepared(t);
   writeFileSync(join(base, 'file'), '');
   t.throws(() => prepareStateDirectory(stateDirectory('mine', join(base, 'file'))), { code: 'STATE_UNUSABLE' });
@@ -125,24 +148,27 @@ t.test('a state directory that can not be made is one sentence', (t) => {
   t.end();
 });
 
-t.test('a shell that reads etcdctl.env has its variables, whatever the paths are', (t) => {
-  const directory = join(prepared(t).base, "it's $HOME `here`");
-  mkdirSync(directory);
-  const file = join(directory, 'etcdctl.env');
-  const read = (): string => {
-    const script = '. "$1"; printf "%s\\n" "$ETCDCTL_ENDPOINTS" "${ETCDCTL_CACERT-unset}" "${ETCDCTL_KEY-unset}"';
-    const env = { ...process.env, ETCDCTL_KEY: 'of another cluster' };
-    return execFileSync('sh', ['-c', script, 'sh', file], { encoding: 'utf8', env });
-  };
-  const credential = { authority: join(directory, 'ca.crt'), certificate: 'c', key: 'k' };
-  writeFileSync(file, etcdctlEnvironment(['https://a:1', 'https://b:2'], credential));
-  t.equal(read(), `https://a:1,https://b:2\n${credential.authority}\nk\n`);
-  writeFileSync(file, etcdctlEnvironment(['a:1'], undefined));
-  t.equal(read(), 'a:1\nunset\nunset\n');
-  t.end();
-});
+t.test(
+  'sourcing etcdctl.env sets the etcdctl variables correctly, even if the paths contain shell metacharacters',
+  (t) => {
+    const directory = join(prepared(t).base, "it's $HOME `here`");
+    mkdirSync(directory);
+    const file = join(directory, 'etcdctl.env');
+    const read = (): string => {
+      const script = '. "$1"; printf "%s\\n" "$ETCDCTL_ENDPOINTS" "${ETCDCTL_CACERT-unset}" "${ETCDCTL_KEY-unset}"';
+      const env = { ...process.env, ETCDCTL_KEY: 'of another cluster' };
+      return execFileSync('sh', ['-c', script, 'sh', file], { encoding: 'utf8', env });
+    };
+    const credential = { authority: join(directory, 'ca.crt'), certificate: 'c', key: 'k' };
+    writeFileSync(file, etcdctlEnvironment(['https://a:1', 'https://b:2'], credential));
+    t.equal(read(), `https://a:1,https://b:2\n${credential.authority}\nk\n`);
+    writeFileSync(file, etcdctlEnvironment(['a:1'], undefined));
+    t.equal(read(), 'a:1\nunset\nunset\n');
+    t.end();
+  },
+);
 
-t.test('the hint for a cluster that is not up starts that cluster', (t) => {
+t.test("the error for a cluster that is not running suggests the up command with that cluster's config", (t) => {
   const { base: stateDir } = prepared(t);
   const hint = (config: string) => ({ message: ` up --config ${config} --state-dir ${stateDir}\`` });
   t.throws(() => chooseRunning({ stateDir, cluster: 'local' }), hint('local'));
@@ -150,7 +176,7 @@ t.test('the hint for a cluster that is not up starts that cluster', (t) => {
   t.end();
 });
 
-t.test('down is content with a supervisor that ends just before it is asked to', async (t) => {
+t.test('flotilla down succeeds if the supervisor exits just before it is signaled', async (t) => {
   const { base, state } = prepared(t);
   const supervisor = spawn('sleep', ['600']);
   const pid = supervisor.pid ?? 0;
@@ -166,7 +192,7 @@ t.test('down is content with a supervisor that ends just before it is asked to',
   t.equal(await runDown({ stateDir: base }, podWait), 'mine');
 });
 
-t.test('of the files in $KUBECONFIG, the first with a current context counts', async (t) => {
+t.test('kubeconfigOfEnvironment picks the first file in $KUBECONFIG that sets a current context', async (t) => {
   const { base } = prepared(t);
   const files = { unset: 'current-context: ""\n', yaml: 'current-context: a', json: '{"current-context":"b"}' };
   for (const [name, text] of Object.entries(files)) writeFileSync(join(base, name), text);

@@ -1,4 +1,4 @@
-/** `flotilla compose build` and `watch`, and the builds of `up`. */
+/** Tests `flotilla compose build` and `flotilla compose watch`, and the image builds of `compose up`. */
 import { eventually, failure, flotilla, output, start } from '../support/flotilla.ts';
 import { execFileSync } from 'node:child_process';
 import { chmodSync, mkdirSync, renameSync, rmSync, symlinkSync } from 'node:fs';
@@ -13,7 +13,10 @@ t.afterEach(emptyHome);
 
 const store = `--image-dir ${home}/images`;
 
-/** Runs `compose build` with a builder that prints these lines, and fails if the last one is `error`. */
+/**
+ * Runs `compose build` with a fake builder that prints `lines`, and then fails if the last line is `error`. Returns the
+ * build requests and the printed lines.
+ */
 async function buildWith(file: object, { services = [] as string[], lines = [] as string[], ...flags }) {
   write('compose.yaml', file);
   const [requests, said]: [unknown[], string[]] = [[], []];
@@ -35,55 +38,62 @@ async function buildWith(file: object, { services = [] as string[], lines = [] a
   return { requests, said };
 }
 
-void t.test("a build gets its service's settings, and the flags override them", async (t) => {
-  const settings = {
-    context: 'app',
-    dockerfile: 'dev.df',
-    target: 'dev',
-    tags: ['extra'],
-    labels: { a: 'b' },
-    args: { A: 'file', B: 'file', UNSET: null },
-    secrets: ['key', { source: 'key', target: 'other' }],
-    no_cache: true,
-    pull: true,
-  };
-  const file = {
-    services: {
-      web: { build: settings, depends_on: ['base'] },
-      base: { build: { dockerfile_inline: 'FROM scratch', target: '' } },
-      db: { image: 'db' },
-    },
-    secrets: { key: { environment: 'FROM_ENV' } },
-  };
-  const secret = { type: 'Buffer', data: [...Buffer.from('env')] };
-  const web = await buildWith(file, { services: ['web'], buildArg: ['B=x=y', 'FROM_ENV', 'ABSENT'], lines: ['step'] });
-  t.strictSame(web.requests, [
-    {
-      context: `${project}/app`,
-      dockerfile: `${project}/app/dev.df`,
-      tags: ['shop-web', 'extra'],
+void t.test(
+  "compose build passes each service's build settings to the builder, and its flags override them",
+  async (t) => {
+    const settings = {
+      context: 'app',
+      dockerfile: 'dev.df',
       target: 'dev',
-      args: { A: 'file', B: 'x=y', FROM_ENV: 'env' },
+      tags: ['extra'],
       labels: { a: 'b' },
-      secrets: { key: secret, other: secret },
-      noCache: true,
+      args: { A: 'file', B: 'file', UNSET: null },
+      secrets: ['key', { source: 'key', target: 'other' }],
+      no_cache: true,
       pull: true,
-    },
-  ]);
-  t.strictSame(web.said, [' Image shop-web  Building', 'step', ' Image shop-web  Built']);
-  const base = { context: project, dockerfileText: 'FROM scratch', tags: ['shop-base'], args: {}, secrets: {} };
-  t.strictSame((await buildWith(file, { services: ['web'], withDependencies: true })).requests[0], base);
-  t.strictSame((await buildWith(file, { services: ['base'], cache: false, pull: true })).requests, [
-    { ...base, noCache: true, pull: true },
-  ]);
-  t.strictSame((await buildWith(file, { services: ['db'] })).said, ['warning: no service has a build']);
-  t.match(
-    (await buildWith({ services: { web: { build: 'https://example.com/a.git' } } }, {})).said.at(-1),
-    "service web: can't build from https://example.com/a.git; clone it",
-  );
-});
+    };
+    const file = {
+      services: {
+        web: { build: settings, depends_on: ['base'] },
+        base: { build: { dockerfile_inline: 'FROM scratch', target: '' } },
+        db: { image: 'db' },
+      },
+      secrets: { key: { environment: 'FROM_ENV' } },
+    };
+    const secret = { type: 'Buffer', data: [...Buffer.from('env')] };
+    const web = await buildWith(file, {
+      services: ['web'],
+      buildArg: ['B=x=y', 'FROM_ENV', 'ABSENT'],
+      lines: ['step'],
+    });
+    t.strictSame(web.requests, [
+      {
+        context: `${project}/app`,
+        dockerfile: `${project}/app/dev.df`,
+        tags: ['shop-web', 'extra'],
+        target: 'dev',
+        args: { A: 'file', B: 'x=y', FROM_ENV: 'env' },
+        labels: { a: 'b' },
+        secrets: { key: secret, other: secret },
+        noCache: true,
+        pull: true,
+      },
+    ]);
+    t.strictSame(web.said, [' Image shop-web  Building', 'step', ' Image shop-web  Built']);
+    const base = { context: project, dockerfileText: 'FROM scratch', tags: ['shop-base'], args: {}, secrets: {} };
+    t.strictSame((await buildWith(file, { services: ['web'], withDependencies: true })).requests[0], base);
+    t.strictSame((await buildWith(file, { services: ['base'], cache: false, pull: true })).requests, [
+      { ...base, noCache: true, pull: true },
+    ]);
+    t.strictSame((await buildWith(file, { services: ['db'] })).said, ['warning: no service has a build section']);
+    t.match(
+      (await buildWith({ services: { web: { build: 'https://example.com/a.git' } } }, {})).said.at(-1),
+      "service web: can't build from https://example.com/a.git; clone it",
+    );
+  },
+);
 
-void t.test('a quiet build prints its warnings, and the last 50 lines of a step that fails', async (t) => {
+void t.test('compose build --quiet prints only warnings, and the last 50 lines of a failed step', async (t) => {
   const quietly = async (...lines: string[]) =>
     (await buildWith({ services: { web: { build: '.' } } }, { quiet: true, lines })).said;
   t.strictSame(await quietly('step', 'WARNING: old'), ['WARNING: old']);
@@ -92,7 +102,7 @@ void t.test('a quiet build prints its warnings, and the last 50 lines of a step 
   t.strictSame(await quietly(...numbers, 'error'), [...numbers.slice(11), 'error', 'the step has failed']);
 });
 
-void t.test('up builds the images that are missing, and replaces all services that run a new one', async (t) => {
+void t.test('compose up builds missing images, and recreates every service whose image has changed', async (t) => {
   const { started, writeFile } = await serveProject(t, { web: { build: '.' }, worker: { image: 'shop-web' }, db: {} });
   const dockerfile = (version: number) => write('Dockerfile', `FROM scratch\nLABEL version=${version}`);
   const up = async (flags = '') => [
@@ -114,7 +124,9 @@ void t.test('up builds the images that are missing, and replaces all services th
   t.match(await failure(`compose build ${store}`), 'WHAT');
 });
 
-/** A command as text. An archive on its input is shown as `MODE NAME` for each entry. */
+/**
+ * Formats an executed command as text. If its standard input is a tar archive, each entry is appended as `MODE NAME`.
+ */
 function describe({ command, input }: Execution): string {
   if (input.length === 0) return command.join(' ');
   const entries = execFileSync('tar', ['-tvf', '-'], { input, encoding: 'utf8' }).trim().split('\n');
@@ -126,11 +138,11 @@ function describe({ command, input }: Execution): string {
   ].join(', ');
 }
 
-/** Changes a file in one step, so that a watcher reports it once. */
+/** Writes a file atomically, by a rename, so that a file watcher reports only one change. */
 const save = (path: string, text = 'new'): void => renameSync(write(`${home}/draft`, text), path);
 const untar = 'tar -xmf - -C /';
 
-void t.test('watch copies changed files into each replica, except those that are ignored', async (t) => {
+void t.test('compose watch copies changed files into each replica, except for ignored files', async (t) => {
   const rule = {
     action: 'sync',
     path: 'src',
@@ -170,7 +182,7 @@ void t.test('watch copies changed files into each replica, except those that are
   t.hasStrict(await watch.pressCtrlC(), { code: 0, stdout: '' });
 });
 
-void t.test('watch runs the command of a rule, and goes on after a failure', async (t) => {
+void t.test("compose watch runs a sync+exec rule's command, and keeps watching after a sync fails", async (t) => {
   const exec = { command: 'reload', working_dir: '/app', environment: { A: 'b', HOME: null } };
   const cluster = await serveProject(t, {
     web: { develop: { watch: [{ action: 'sync+exec', path: 'src', target: '/app', include: ['*.js'], exec }] } },
@@ -195,39 +207,48 @@ void t.test('watch runs the command of a rule, and goes on after a failure', asy
   await watch.pressCtrlC();
 });
 
-void t.test('watch restarts a service with its files, or rebuilds it where a restart would lose them', async (t) => {
-  const watching = (action: string, path: string) => ({ action, path, target: '/app' });
-  const services = {
-    web: { build: 'web', develop: { watch: [watching('sync+restart', 'web/conf'), watching('rebuild', 'web/deps')] } },
-    db: { develop: { watch: [watching('sync+restart', 'db')] } },
-    cron: { develop: { watch: [watching('restart', 'cron')] } },
-  };
-  const cluster = await serveProject(t, services);
-  write('web/Dockerfile', 'FROM scratch\nCOPY . /app');
-  write('web/.dockerignore', 'conf/secret\n');
-  for (const directory of ['web/conf', 'web/deps', 'db', 'cron']) mkdirSync(directory);
-  const up = start(`compose up --watch ${store}`);
-  await up.printed(/Watching/);
-  /** Returns the services that were started, the number of builds, and the commands in pods. */
-  const change = async (...paths: readonly string[]) => {
-    for (const list of [cluster.started, cluster.executions]) list.length = 0;
-    up.output.stderr = '';
-    for (const path of paths) save(path);
-    await eventually(() => cluster.started.length > 0 && up.output.stderr.includes('Started'));
-    return [
-      cluster.started.join(),
-      up.output.stderr.match(/ Built\n/g)?.length ?? 0,
-      ...cluster.executions.map(describe),
-    ];
-  };
-  cluster.runtime = 'containerd';
-  t.strictSame(await change('web/conf/secret', 'web/conf/a'), ['web', 0, `${untar}, -rwx app/a`]);
-  t.strictSame(await change('web/conf/b'), ['web', 1]);
-  t.strictSame(await change('web/deps/a'), ['web', 1]);
-  t.strictSame(await change('db/a'), ['db', 0, `${untar}, -rwx app/a`]);
-  t.strictSame(await change('db/b'), ['db', 0]);
-  t.match(up.output.stderr, 'warning: service db has no build, and restarts without the changed files\n');
-  t.strictSame(await change('cron/a'), ['cron', 0]);
-  t.notMatch(up.output.stderr, 'warning');
-  t.equal((await up.pressCtrlC()).code, 130);
-});
+void t.test(
+  'compose watch syncs files and restarts a service, or rebuilds it if the runtime would lose the files on a restart',
+  async (t) => {
+    const watching = (action: string, path: string) => ({ action, path, target: '/app' });
+    const services = {
+      web: {
+        build: 'web',
+        develop: { watch: [watching('sync+restart', 'web/conf'), watching('rebuild', 'web/deps')] },
+      },
+      db: { develop: { watch: [watching('sync+restart', 'db')] } },
+      cron: { develop: { watch: [watching('restart', 'cron')] } },
+    };
+    const cluster = await serveProject(t, services);
+    write('web/Dockerfile', 'FROM scratch\nCOPY . /app');
+    write('web/.dockerignore', 'conf/secret\n');
+    for (const directory of ['web/conf', 'web/deps', 'db', 'cron']) mkdirSync(directory);
+    const up = start(`compose up --watch ${store}`);
+    await up.printed(/Watching/);
+    /**
+     * Changes the given files and waits for a service to start. Returns the started services, the number of builds, and
+     * the commands that were run in pods.
+     */
+    const change = async (...paths: readonly string[]) => {
+      for (const list of [cluster.started, cluster.executions]) list.length = 0;
+      up.output.stderr = '';
+      for (const path of paths) save(path);
+      await eventually(() => cluster.started.length > 0 && up.output.stderr.includes('Started'));
+      return [
+        cluster.started.join(),
+        up.output.stderr.match(/ Built\n/g)?.length ?? 0,
+        ...cluster.executions.map(describe),
+      ];
+    };
+    cluster.runtime = 'containerd';
+    t.strictSame(await change('web/conf/secret', 'web/conf/a'), ['web', 0, `${untar}, -rwx app/a`]);
+    t.strictSame(await change('web/conf/b'), ['web', 1]);
+    t.strictSame(await change('web/deps/a'), ['web', 1]);
+    t.strictSame(await change('db/a'), ['db', 0, `${untar}, -rwx app/a`]);
+    t.strictSame(await change('db/b'), ['db', 0]);
+    t.match(up.output.stderr, 'warning: service db has no build, and restarts without the changed files\n');
+    t.strictSame(await change('cron/a'), ['cron', 0]);
+    t.notMatch(up.output.stderr, 'warning');
+    t.equal((await up.pressCtrlC()).code, 130);
+  },
+);

@@ -1,4 +1,4 @@
-/** `flotilla compose ps`, `logs`, `exec`, `config` and `convert`. */
+/** Tests `flotilla compose ps`, `logs`, `exec`, `config` and `convert`. */
 import { eventually, failure, flotilla, output, rows, start } from '../support/flotilla.ts';
 import { execFileSync } from 'node:child_process';
 import { readFileSync, statSync } from 'node:fs';
@@ -10,10 +10,13 @@ import { emptyHome, home, write } from '../support/home.ts';
 
 t.afterEach(emptyHome);
 
-void t.test("ps describes each replica in Docker's terms", async (t) => {
+void t.test("compose ps shows each replica's state and status with the terms that Docker uses", async (t) => {
   const exited = (exitCode: number) => ({ terminated: { exitCode } });
   const probed = { spec: { containers: [{ image: 'app:1', readinessProbe: {} }] } };
-  /** The service's name, its status, its pod, and the state and the status that ps shows. */
+  /**
+   * Each case has the service's name, the service's status, the fields of its pod, and the state and status that
+   * `compose ps` should show.
+   */
   const cases: readonly (readonly [string, object | undefined, object | undefined, string])[] = [
     ['up', {}, { status: container({ running: {} }, { lastState: exited(1) }) }, 'running Up'],
     ['healthy', {}, { ...probed, status: container({ running: {} }) }, 'running Up (healthy)'],
@@ -79,68 +82,77 @@ void t.test("ps describes each replica in Docker's terms", async (t) => {
   t.equal(await output('compose ps -q up unseen'), 'up-p\n');
 });
 
-void t.test("logs prints each replica's lines behind its name", async (t) => {
-  const { api, statuses } = await serveProject(t, { db: {}, worker: { scale: 2 }, idle: {} });
-  t.equal(await output('compose logs -f'), '');
-  statuses['idle'] = { phase: 'Ready' };
-  await output('compose up -d');
-  const cases = {
-    '': ['db-1      | log', 'worker-1  | log', 'worker-2  | log'],
-    ' worker --index 2 -n 10 -t': ['worker-2  | log timestamps=true&tailLines=10'],
-    ' db --no-log-prefix --since 2026-01-01T00:00:00.5Z': ['log sinceTime=2026-01-01T00%3A00%3A00Z'],
-  };
-  for (const [words, lines] of Object.entries(cases))
-    t.equal(await output(`compose logs${words}`), `${lines.join('\n')}\n`);
-  await output('compose logs db --since 42h');
-  t.equal(Math.round((Date.now() - Date.parse(api.requests.at(-1)?.query['sinceTime'] ?? '')) / 3_600_000), 42);
-  for (const value of ['x1', '1x'])
-    t.equal(await failure(`compose logs -n ${value}`), `--tail takes a number or all, not ${value}`);
-  t.equal(await failure('compose logs --since soon'), '--since takes a time or a duration like 42m, not soon');
+void t.test(
+  "compose logs prefixes each line with its replica's name, and applies --index, --tail and --since",
+  async (t) => {
+    const { api, statuses } = await serveProject(t, { db: {}, worker: { scale: 2 }, idle: {} });
+    t.equal(await output('compose logs -f'), '');
+    statuses['idle'] = { phase: 'Ready' };
+    await output('compose up -d');
+    const cases = {
+      '': ['db-1      | log', 'worker-1  | log', 'worker-2  | log'],
+      ' worker --index 2 -n 10 -t': ['worker-2  | log timestamps=true&tailLines=10'],
+      ' db --no-log-prefix --since 2026-01-01T00:00:00.5Z': ['log sinceTime=2026-01-01T00%3A00%3A00Z'],
+    };
+    for (const [words, lines] of Object.entries(cases))
+      t.equal(await output(`compose logs${words}`), `${lines.join('\n')}\n`);
+    await output('compose logs db --since 42h');
+    t.equal(Math.round((Date.now() - Date.parse(api.requests.at(-1)?.query['sinceTime'] ?? '')) / 3_600_000), 42);
+    for (const value of ['x1', '1x'])
+      t.equal(await failure(`compose logs -n ${value}`), `--tail takes a number or all, not ${value}`);
+    t.equal(await failure('compose logs --since soon'), '--since takes a time or a duration like 42m, not soon');
 
-  const path = (name: string): string => `/api/v1/namespaces/shop/pods/${name}/log`;
-  api.routes.set(path('db-p1'), '10%\r99%\r\n');
-  api.routes.set(path('worker-p1'), refuse(404, 'NotFound'));
-  api.routes.set(path('worker-p2'), refuse(403, 'Forbidden'));
-  t.strictSame(await flotilla('compose logs'), {
-    code: 0,
-    stdout: 'db-1      | 10%\ndb-1      | 99%\n',
-    stderr: 'warning: the log of worker-2: Forbidden\n',
-  });
-});
+    const path = (name: string): string => `/api/v1/namespaces/shop/pods/${name}/log`;
+    api.routes.set(path('db-p1'), '10%\r99%\r\n');
+    api.routes.set(path('worker-p1'), refuse(404, 'NotFound'));
+    api.routes.set(path('worker-p2'), refuse(403, 'Forbidden'));
+    t.strictSame(await flotilla('compose logs'), {
+      code: 0,
+      stdout: 'db-1      | 10%\ndb-1      | 99%\n',
+      stderr: 'warning: the log of worker-2: Forbidden\n',
+    });
+  },
+);
 
-void t.test('logs has a color for each replica on a terminal, unless that is turned off', async (t) => {
-  await serveProject(t, { a: {}, b: {} });
-  await output('compose up -d');
-  const { isTTY } = process.stdout;
-  process.stdout.isTTY = true;
-  const logs = [
-    await output('compose logs'),
-    await output('compose logs a --no-color'),
-    await output('compose logs a', { env: { NO_COLOR: '1' } }),
-  ];
-  process.stdout.isTTY = isTTY;
-  t.strictSame(logs, ['\x1b[36ma-1  | \x1b[0mlog\n\x1b[33mb-1  | \x1b[0mlog\n', 'a-1  | log\n', 'a-1  | log\n']);
-});
+void t.test(
+  "compose logs colors each replica's name on a terminal, unless --no-color or NO_COLOR is set",
+  async (t) => {
+    await serveProject(t, { a: {}, b: {} });
+    await output('compose up -d');
+    const { isTTY } = process.stdout;
+    process.stdout.isTTY = true;
+    const logs = [
+      await output('compose logs'),
+      await output('compose logs a --no-color'),
+      await output('compose logs a', { env: { NO_COLOR: '1' } }),
+    ];
+    process.stdout.isTTY = isTTY;
+    t.strictSame(logs, ['\x1b[36ma-1  | \x1b[0mlog\n\x1b[33mb-1  | \x1b[0mlog\n', 'a-1  | log\n', 'a-1  | log\n']);
+  },
+);
 
-void t.test('logs --follow prints each run of a container once, until the services are gone or Ctrl-C', async (t) => {
-  const { api } = await serveProject(t, { a: {}, b: {} });
-  await output('compose up -d');
-  const [both, one] = [start('compose logs -f'), start('compose logs -f b -n 3')];
-  await one.printed(/b-1/);
-  t.hasStrict(await one.pressCtrlC(), { code: 0, stdout: 'b-1  | log follow=true&tailLines=3\n' });
-  await both.printed(/b-1/);
-  await output('compose down a');
-  await api.setStatus(
-    'Pod',
-    { namespace: 'shop', name: 'b-p1' },
-    container({ waiting: {} }, { restartCount: 1, lastState: { terminated: { exitCode: 1 } } }),
-  );
-  await both.printed(/b-1[^]*b-1/);
-  await output('compose down');
-  t.strictSame((await both.ended).stdout.match(/^\S+/gm)?.sort(), ['a-1', 'b-1', 'b-1']);
-});
+void t.test(
+  'compose logs --follow prints the log of each container run once, until the services are removed or the user presses Ctrl-C',
+  async (t) => {
+    const { api } = await serveProject(t, { a: {}, b: {} });
+    await output('compose up -d');
+    const [both, one] = [start('compose logs -f'), start('compose logs -f b -n 3')];
+    await one.printed(/b-1/);
+    t.hasStrict(await one.pressCtrlC(), { code: 0, stdout: 'b-1  | log follow=true&tailLines=3\n' });
+    await both.printed(/b-1/);
+    await output('compose down a');
+    await api.setStatus(
+      'Pod',
+      { namespace: 'shop', name: 'b-p1' },
+      container({ waiting: {} }, { restartCount: 1, lastState: { terminated: { exitCode: 1 } } }),
+    );
+    await both.printed(/b-1[^]*b-1/);
+    await output('compose down');
+    t.strictSame((await both.ended).stdout.match(/^\S+/gm)?.sort(), ['a-1', 'b-1', 'b-1']);
+  },
+);
 
-void t.test('exec runs a command in a running replica, and ends with its exit code', async (t) => {
+void t.test("compose exec runs a command in a running replica, and exits with that command's exit code", async (t) => {
   const cluster = await serveProject(t, { web: { scale: 2 }, db: {} });
   t.equal(await failure('compose exec web ls'), 'service web is not running');
   await output('compose up -d');
@@ -183,54 +195,60 @@ volumes: {data: {}, unused: {}}
 secrets: {key: {external: true}}
 `;
 
-void t.test('config prints the merged project, or one of its lists', async (t) => {
-  write('compose.yaml', file);
-  const config = async (words: string) =>
-    (await output(`compose ${words}`, { env: { TAG: '1' } })).trim().split('\n').sort().join(' ');
-  const cases = {
-    'config --services': 'db web',
-    'config web --images': 'shop-db web:1',
-    '-p blog config db --images': 'blog-db',
-    '--profile debug config --services': 'db debug web',
-    'config --volumes': 'data',
-    'config --networks': 'default',
-    'config -q': '',
-  };
-  for (const [words, expected] of Object.entries(cases)) t.equal(await config(words), expected, words);
-  t.equal(await output('compose config --profiles'), 'debug\ntools\n');
-  t.match(await output(`compose --env-file ${write('vars', 'TAG=2')} config --environment`), /^TAG=2$/m);
-  t.match(await flotilla('compose config'), {
-    stdout: /^name: shop\n[^]*ANSWER: "yes"\n[^]*\S\n$/,
-    stderr: /^warning: .*TAG/,
-  });
-  t.equal(
-    await output(`compose -f compose.yaml -f - --project-directory ${home} -p x config web --images`, {
-      piped: 'services: {web: {image: piped}}',
-    }).then((text) => text.includes('piped\n')),
-    true,
-  );
-  t.equal(await output('compose config --format json -o out.json'), '');
-  t.match(readFileSync('out.json', 'utf8'), /^{\n {2}"name": "shop",[^]*}\n$/);
-  t.equal(statSync('out.json').mode & 0o777, 0o600);
-});
+void t.test(
+  'compose config prints the merged project, or lists its services, images, volumes, networks, profiles or variables',
+  async (t) => {
+    write('compose.yaml', file);
+    const config = async (words: string) =>
+      (await output(`compose ${words}`, { env: { TAG: '1' } })).trim().split('\n').sort().join(' ');
+    const cases = {
+      'config --services': 'db web',
+      'config web --images': 'shop-db web:1',
+      '-p blog config db --images': 'blog-db',
+      '--profile debug config --services': 'db debug web',
+      'config --volumes': 'data',
+      'config --networks': 'default',
+      'config -q': '',
+    };
+    for (const [words, expected] of Object.entries(cases)) t.equal(await config(words), expected, words);
+    t.equal(await output('compose config --profiles'), 'debug\ntools\n');
+    t.match(await output(`compose --env-file ${write('vars', 'TAG=2')} config --environment`), /^TAG=2$/m);
+    t.match(await flotilla('compose config'), {
+      stdout: /^name: shop\n[^]*ANSWER: "yes"\n[^]*\S\n$/,
+      stderr: /^warning: .*TAG/,
+    });
+    t.equal(
+      await output(`compose -f compose.yaml -f - --project-directory ${home} -p x config web --images`, {
+        piped: 'services: {web: {image: piped}}',
+      }).then((text) => text.includes('piped\n')),
+      true,
+    );
+    t.equal(await output('compose config --format json -o out.json'), '');
+    t.match(readFileSync('out.json', 'utf8'), /^{\n {2}"name": "shop",[^]*}\n$/);
+    t.equal(statSync('out.json').mode & 0o777, 0o600);
+  },
+);
 
-void t.test('convert prints plain manifests, and warns of what another cluster will lack', async (t) => {
-  write('compose.yaml', file);
-  const { stdout, stderr } = await flotilla('compose convert web', { env: { TAG: '1' } });
-  const objects = parseAllDocuments(stdout).map((document) => document.toJS() as { kind: string });
-  t.strictSame(objects[0], { apiVersion: 'v1', kind: 'Namespace', metadata: { name: 'shop' } });
-  t.strictSame(
-    ['PersistentVolumeClaim', 'Job'].map((kind) => objects.filter((one) => one.kind === kind).length),
-    [1, 2],
-  );
-  t.match(
-    stderr,
-    /^warning: the cluster must be able to pull shop-db: build it, and push it to a registry\nwarning: the Secret key is external, and must exist\n$/m,
-  );
-  t.notMatch(stderr, 'pull web');
-});
+void t.test(
+  'compose convert prints standard manifests, and warns about images and Secrets that another cluster will lack',
+  async (t) => {
+    write('compose.yaml', file);
+    const { stdout, stderr } = await flotilla('compose convert web', { env: { TAG: '1' } });
+    const objects = parseAllDocuments(stdout).map((document) => document.toJS() as { kind: string });
+    t.strictSame(objects[0], { apiVersion: 'v1', kind: 'Namespace', metadata: { name: 'shop' } });
+    t.strictSame(
+      ['PersistentVolumeClaim', 'Job'].map((kind) => objects.filter((one) => one.kind === kind).length),
+      [1, 2],
+    );
+    t.match(
+      stderr,
+      /^warning: the cluster must be able to pull shop-db: build it, and push it to a registry\nwarning: the Secret key is external, and must exist\n$/m,
+    );
+    t.notMatch(stderr, 'pull web');
+  },
+);
 
-void t.test("a stranger's compose file can't write control characters to the terminal", async (t) => {
+void t.test('compose config and convert never print control characters from an untrusted compose file', async (t) => {
   const escapes = String.raw`\e]0;title\a\e[2K\x9b1A\r`;
   write(
     'compose.yaml',

@@ -1,4 +1,4 @@
-/** `flotilla compose up`, `stop`, `start`, `restart`, `down` and `volumes`. */
+/** Tests `flotilla compose up`, `stop`, `start`, `restart`, `down` and `volumes`. */
 import { failure, flotilla, output, rows, start } from '../support/flotilla.ts';
 import { copyFileSync } from 'node:fs';
 import { loadProject } from '@flotilla/compose/project';
@@ -17,7 +17,7 @@ const shop = {
   cron: { depends_on: ['db'] },
 };
 
-/** The lines of progress and the warnings of a command that must succeed, sorted. */
+/** Runs a compose command that must succeed, and returns its progress lines and warnings, sorted. */
 async function reports(words: string): Promise<readonly string[]> {
   const { code, stderr } = await flotilla(`compose ${words}`);
   if (code !== 0) throw new Error(stderr);
@@ -25,7 +25,7 @@ async function reports(words: string): Promise<readonly string[]> {
 }
 
 void t.test(
-  'up starts the named services with their dependencies, and recreates only what the flags say',
+  'compose up starts the named services with their dependencies, and recreates services only as its flags specify',
   async (t) => {
     const { started, service, writeFile } = await serveProject(t, shop);
     const startedBy = async (flags: string) => (await reports(`up ${flags}`)) && started.splice(0).sort().join(' ');
@@ -46,57 +46,67 @@ void t.test(
   },
 );
 
-void t.test('up refuses what it cannot do before it changes anything', async (t) => {
-  const { api, writeFile } = await serveProject(t, shop);
-  for (const flags of ['-d what', '-d --scale what=1', '--exit-code-from what'])
-    t.match(await failure(`compose up ${flags}`), /no such service.*what/, flags);
-  for (const value of ['web', 'web=1x'])
-    t.equal(await failure(`compose up --scale ${value}`), `--scale takes SERVICE=NUM, not ${value}`);
-  t.equal(await failure('compose up --watch'), 'nothing to watch: no selected service has develop.watch');
-  writeFile({ web: { ports: ['127.0.0.2:80:80'], build: 'https://example.com/a.git' } });
-  t.match(
-    await failure(`compose up --image-dir images`),
-    /^warning: .* 127\.0\.0\.2 is not served[^]*can't build from/,
-  );
-  writeFile({ debug: { profiles: ['debug'] } });
-  t.equal(await failure('compose up'), 'no service selected');
-  t.strictSame(await api.keys('StackService'), []);
-});
-
-void t.test('up refuses taken ports, reports ports and orphans, and removes orphans only when told', async (t) => {
-  const { api, writeFile } = await serveProject(t, { old: {}, older: {}, debug: {} });
-  await reports('up -d');
-  writeFile({ web: { ports: [`${api.port}:80`] }, debug: { profiles: ['debug'] } });
-  t.match(
-    await failure('compose up -d'),
-    `port ${api.port} of service web is in use on this machine: free it, or publish another one`,
-  );
-  const port = await reservePort();
-  writeFile({ web: { ports: [`${port}:80`] }, admin: { ports: [`127.0.0.1:${port}:81`] } });
-  t.match(await failure('compose up -d'), `port ${port} of service web is also published by service admin`);
-  writeFile({ web: { ports: [`${port}:80`, `127.0.0.1:${port}:53/udp`] }, debug: { profiles: ['debug'] } });
-  const lines = [` Service web  127.0.0.1:${port}->80/tcp, 127.0.0.1:${port}->53/udp`, ' Service web  Started'];
-  t.strictSame(await reports('up -d'), [
-    ...lines,
-    'warning: found orphan services (old, older): --remove-orphans removes them',
-  ]);
-  t.strictSame(await reports('up -d --remove-orphans'), [' Service old  Removed', ' Service older  Removed', ...lines]);
-  t.strictSame(await api.keys('StackService'), ['shop/debug', 'shop/web']);
-  await reports('stop');
-  t.strictSame(await reports('start'), lines);
-
-  const server = addMachine('server');
-  copyFileSync(api.kubeconfig, server.kubeconfig);
-  await reports('stop');
-  t.strictSame(
-    await reports(`up -d --state-dir ${server.root}`),
-    [lines[0]?.replace('127.0.0.1', '*'), lines[1]],
-    "a machine's ports are not on loopback",
-  );
-});
+void t.test(
+  'compose up rejects unknown services, invalid flags and unsupported builds before it creates any service',
+  async (t) => {
+    const { api, writeFile } = await serveProject(t, shop);
+    for (const flags of ['-d what', '-d --scale what=1', '--exit-code-from what'])
+      t.match(await failure(`compose up ${flags}`), /no such service.*what/, flags);
+    for (const value of ['web', 'web=1x'])
+      t.equal(await failure(`compose up --scale ${value}`), `--scale takes SERVICE=NUM, not ${value}`);
+    t.equal(await failure('compose up --watch'), 'nothing to watch: no selected service has develop.watch');
+    writeFile({ web: { ports: ['127.0.0.2:80:80'], build: 'https://example.com/a.git' } });
+    t.match(
+      await failure(`compose up --image-dir images`),
+      /^warning: .* 127\.0\.0\.2 is not served[^]*can't build from/,
+    );
+    writeFile({ debug: { profiles: ['debug'] } });
+    t.equal(await failure('compose up'), 'no service selected');
+    t.strictSame(await api.keys('StackService'), []);
+  },
+);
 
 void t.test(
-  'a detached up fails with a service, and --wait waits for health until its timeout or Ctrl-C',
+  'compose up rejects ports that are in use, reports ports and orphans, and removes orphans only with --remove-orphans',
+  async (t) => {
+    const { api, writeFile } = await serveProject(t, { old: {}, older: {}, debug: {} });
+    await reports('up -d');
+    writeFile({ web: { ports: [`${api.port}:80`] }, debug: { profiles: ['debug'] } });
+    t.match(
+      await failure('compose up -d'),
+      `port ${api.port} of service web is in use on this machine: free it, or publish another one`,
+    );
+    const port = await reservePort();
+    writeFile({ web: { ports: [`${port}:80`] }, admin: { ports: [`127.0.0.1:${port}:81`] } });
+    t.match(await failure('compose up -d'), `port ${port} of service web is also published by service admin`);
+    writeFile({ web: { ports: [`${port}:80`, `127.0.0.1:${port}:53/udp`] }, debug: { profiles: ['debug'] } });
+    const lines = [` Service web  127.0.0.1:${port}->80/tcp, 127.0.0.1:${port}->53/udp`, ' Service web  Started'];
+    t.strictSame(await reports('up -d'), [
+      ...lines,
+      'warning: found orphan services (old, older): --remove-orphans removes them',
+    ]);
+    t.strictSame(await reports('up -d --remove-orphans'), [
+      ' Service old  Removed',
+      ' Service older  Removed',
+      ...lines,
+    ]);
+    t.strictSame(await api.keys('StackService'), ['shop/debug', 'shop/web']);
+    await reports('stop');
+    t.strictSame(await reports('start'), lines);
+
+    const server = addMachine('server');
+    copyFileSync(api.kubeconfig, server.kubeconfig);
+    await reports('stop');
+    t.strictSame(
+      await reports(`up -d --state-dir ${server.root}`),
+      [lines[0]?.replace('127.0.0.1', '*'), lines[1]],
+      "a machine's ports are not on loopback",
+    );
+  },
+);
+
+void t.test(
+  'compose up --detach fails if a service fails, and --wait waits for healthy services until its timeout or Ctrl-C',
   async (t) => {
     const { statuses } = await serveProject(t, { bad: {}, slow: {} });
     Object.assign(statuses, { bad: { phase: 'Failed', message: 'no\x07image' }, slow: { phase: 'Running' } });
@@ -115,7 +125,7 @@ void t.test(
   },
 );
 
-void t.test('an attached up prints the logs, and Ctrl-C stops the services', async (t) => {
+void t.test("compose up in the foreground prints the services' logs, and Ctrl-C stops the services", async (t) => {
   const port = await reservePort();
   const { service } = await serveProject(t, {
     db: { attach: false },
@@ -130,81 +140,96 @@ void t.test('an attached up prints the logs, and Ctrl-C stops the services', asy
     [code, rows(stdout).toSorted()],
     [130, ['old-1  | log follow=true&tailLines=0', 'web-1  | log follow=true']],
   );
-  t.match(stderr, /Stopping; press Ctrl-C again to leave at once\n[^]* Service db {2}Stopped/);
+  t.match(stderr, /Stopping; press Ctrl-C again to exit immediately\n[^]* Service db {2}Stopped/);
   t.equal((await service('web')).spec.stopped, true);
 });
 
-void t.test('the exit code of an attached up follows its flags, as in Docker Compose', async (t) => {
-  const { exit, service } = await serveProject(t, { a: {}, b: {} });
-  /** The flags, the exit codes of a and then b, the exit code of `up`, and whether it has stopped b. */
-  const cases = [
-    ['', [3, 0], 0, false],
-    [' --abort-on-container-exit', [3], 3, true],
-    [' --abort-on-container-failure', [0, 4], 4, false],
-    [' --abort-on-container-failure', [5], 5, true],
-    [' --exit-code-from a', [6], 6, true],
-    [' --exit-code-from b', [0], 137, true],
-  ] as const;
-  for (const [flags, codes, expected, stopsOther] of cases) {
-    const up = start(`compose up${flags}`);
-    for (const name of ['a', 'b'])
-      for (const line of [`${name}-1 `, `${name}  Started`]) await up.printed(new RegExp(line));
-    for (const [index, code] of codes.entries()) {
-      await exit(index === 0 ? 'a' : 'b', code);
-      await up.printed(new RegExp(`Service ${index === 0 ? 'a' : 'b'}  exited with code ${code}\n`));
+void t.test(
+  'compose up takes its exit code from a service only with --exit-code-from or --abort-on-container-*, as Docker Compose does',
+  async (t) => {
+    const { exit, service } = await serveProject(t, { a: {}, b: {} });
+    /**
+     * Each case has the flags of `up`, the codes with which services a and then b exit, the expected exit code of `up`,
+     * and whether `up` should stop b.
+     */
+    const cases = [
+      ['', [3, 0], 0, false],
+      [' --abort-on-container-exit', [3], 3, true],
+      [' --abort-on-container-failure', [0, 4], 4, false],
+      [' --abort-on-container-failure', [5], 5, true],
+      [' --exit-code-from a', [6], 6, true],
+      [' --exit-code-from b', [0], 137, true],
+    ] as const;
+    for (const [flags, codes, expected, stopsOther] of cases) {
+      const up = start(`compose up${flags}`);
+      for (const name of ['a', 'b'])
+        for (const line of [`${name}-1 `, `${name}  Started`]) await up.printed(new RegExp(line));
+      for (const [index, code] of codes.entries()) {
+        await exit(index === 0 ? 'a' : 'b', code);
+        await up.printed(new RegExp(`Service ${index === 0 ? 'a' : 'b'}  exited with code ${code}\n`));
+      }
+      const { code, stderr } = await up.ended;
+      t.strictSame(
+        [code, stderr.match(/exited|Ctrl-C/g)?.length, (await service('b')).spec.stopped === true],
+        [expected, codes.length, stopsOther],
+        flags,
+      );
+      await reports('down');
     }
-    const { code, stderr } = await up.ended;
-    t.strictSame(
-      [code, stderr.match(/exited|Ctrl-C/g)?.length, (await service('b')).spec.stopped === true],
-      [expected, codes.length, stopsOther],
-      flags,
-    );
-    await reports('down');
-  }
-});
+  },
+);
 
-void t.test('an attached up ends when another command stops its services, and fails if one never ran', async (t) => {
-  const { statuses, exit } = await serveProject(t, { a: {}, never: {} });
-  const up = start('compose up a');
-  await up.printed(/a {2}Started/);
-  await reports('stop');
-  t.equal((await up.ended).code, 0);
-  statuses['never'] = { phase: 'Failed' };
-  const both = start('compose up');
-  for (const line of [/never {2}Failed/, /a-1 /, /a {2}Started/]) await both.printed(line);
-  await exit('a', 0);
-  t.match(await both.ended, { code: 1, stderr: /^(?![^]*never {2}exited)(?![^]*flotilla:)/ });
-});
+void t.test(
+  'compose up in the foreground exits when another command stops its services, and exits with 1 if a service never ran',
+  async (t) => {
+    const { statuses, exit } = await serveProject(t, { a: {}, never: {} });
+    const up = start('compose up a');
+    await up.printed(/a {2}Started/);
+    await reports('stop');
+    t.equal((await up.ended).code, 0);
+    statuses['never'] = { phase: 'Failed' };
+    const both = start('compose up');
+    for (const line of [/never {2}Failed/, /a-1 /, /a {2}Started/]) await both.printed(line);
+    await exit('a', 0);
+    t.match(await both.ended, { code: 1, stderr: /^(?![^]*never {2}exited)(?![^]*flotilla:)/ });
+  },
+);
 
-void t.test('an attached up returns when the named services have exited, and leaves their dependencies', async (t) => {
-  const { exit } = await serveProject(t, { db: {}, setup: { depends_on: ['db'] } });
-  const up = start('compose up setup');
-  for (const line of [/setup-1 /, /setup {2}Started/]) await up.printed(line);
-  await exit('setup', 0);
-  t.match(await up.ended, { code: 0, stderr: /^(?![^]*Stopping)/ });
-});
+void t.test(
+  'compose up in the foreground returns when the named services have exited, and leaves their dependencies running',
+  async (t) => {
+    const { exit } = await serveProject(t, { db: {}, setup: { depends_on: ['db'] } });
+    const up = start('compose up setup');
+    for (const line of [/setup-1 /, /setup {2}Started/]) await up.printed(line);
+    await exit('setup', 0);
+    t.match(await up.ended, { code: 0, stderr: /^(?![^]*Stopping)/ });
+  },
+);
 
-void t.test('stop, start and restart act on the services that exist', async (t) => {
-  const { started, exit } = await serveProject(t, { ...shop, extra: {} });
-  t.strictSame(await reports('stop'), []);
-  t.equal(await failure('compose start'), 'there is no service to start: run `compose up`');
-  t.equal(await failure('compose restart'), 'nothing to restart: `compose up` starts the services');
-  await reports('up -d web cron');
-  t.equal(await failure('compose start web extra'), 'service extra has not been created: run `compose up`');
-  const startedBy = async (words: string) =>
-    started.splice(0) && (await reports(words)) && started.toSorted().join(' ');
-  t.strictSame(await reports('stop web'), [' Service web  Stopped', ' Service web  Stopping']);
-  await exit('cron', 0);
-  t.equal(await startedBy('start'), 'cron web');
-  await reports('stop');
-  t.equal(await startedBy('start web'), 'db web');
-  t.equal(await startedBy('restart db'), 'db web');
-  t.equal(await startedBy('restart db --no-deps'), 'db');
-  t.equal(await startedBy('restart cron'), 'cron');
-  t.equal(await startedBy('restart'), 'cron db web');
-});
+void t.test(
+  'compose stop, start and restart act only on services that have been created, and follow their dependencies',
+  async (t) => {
+    const { started, exit } = await serveProject(t, { ...shop, extra: {} });
+    t.strictSame(await reports('stop'), []);
+    t.equal(await failure('compose start'), 'there is no service to start: run `compose up`');
+    t.equal(await failure('compose restart'), 'nothing to restart: `compose up` starts the services');
+    await reports('up -d web cron');
+    t.equal(await failure('compose start web extra'), 'service extra has not been created: run `compose up`');
+    const startedBy = async (words: string) =>
+      started.splice(0) && (await reports(words)) && started.toSorted().join(' ');
+    t.strictSame(await reports('stop web'), [' Service web  Stopped', ' Service web  Stopping']);
+    await exit('cron', 0);
+    t.equal(await startedBy('start'), 'cron web');
+    await reports('stop');
+    t.equal(await startedBy('start web'), 'db web');
+    t.equal(await startedBy('restart db'), 'db web');
+    t.equal(await startedBy('restart db --no-deps'), 'db');
+    t.equal(await startedBy('restart cron'), 'cron');
+    t.equal(await startedBy('restart'), 'cron db web');
+  },
+);
 
-void t.test('down removes services and their files, and volumes only with --volumes', async (t) => {
+void t.test('compose down removes services and their Secrets, and deletes volumes only with --volumes', async (t) => {
   write('key', 'secret');
   const services = {
     db: { volumes: ['data:/data'], secrets: ['key'] },
@@ -237,82 +262,91 @@ void t.test('down removes services and their files, and volumes only with --volu
   t.strictSame(await left(), [[], [], 0]);
 });
 
-void t.test('dangling volumes are pointed out and listed, and only --prune deletes them', async (t) => {
-  const { api, service } = await serveProject(
-    t,
-    { db: { volumes: ['data:/data', '/scratch'] } },
-    { volumes: { data: {} } },
-  );
-  const anonymous = (name: string) => ({
-    kind: 'PersistentVolumeClaim',
-    metadata: {
-      name,
-      namespace: 'shop',
-      labels: { 'compose.flotilla.dev/anonymous': '', 'compose.flotilla.dev/service': 'db' },
-      annotations: { 'compose.flotilla.dev/target': '/scratch' },
-    },
-    spec: { accessModes: ['ReadWriteOnce'], resources: { requests: { storage: '1Gi' } } },
-  });
-  const note = 'kept that no service will use again: see `compose volumes`, and its flag --prune';
-  await api.put(anonymous('a'));
-  t.strictSame(await reports('up -d'), [' Service db  Started', `1 anonymous volume is ${note}`]);
-  await api.put(anonymous('b'), anonymous('c'));
-  const { spec } = await service('db');
-  await api.setStatus(
-    'StackService',
-    { namespace: 'shop', name: 'db' },
-    {
-      currentSpec: spec,
-      anonymousVolumes: [{ claim: 'c', target: '/scratch', slot: '1', volumesId: spec.task.retention?.volumesId }],
-    },
-  );
-  const table = async () =>
-    rows((await output('compose volumes')).replaceAll(/20\d\d-\S+Z/g, 'TIME').replace(/\S*data/, 'data')).toSorted();
-  t.strictSame(await table(), [
-    'CLAIM | ANONYMOUS VOLUME OF | STATUS | CREATED',
-    'a | db:/scratch | dangling | TIME',
-    'b | db:/scratch | dangling | TIME',
-    'c | db:/scratch | in use | TIME',
-    'data | in use | TIME',
-  ]);
-  t.match(await reports('down -v'), [
-    ' Service db  Removed',
-    ' Volume c  Removed',
-    /data {2}Removed/,
-    `2 anonymous volumes are ${note}`,
-  ]);
-  await reports('up -d');
-  await reports('down');
-  t.strictSame(await reports('volumes --prune'), [' Volume a  Removed', ' Volume b  Removed']);
-  t.strictSame((await table()).slice(1), ['data | unused | TIME']);
-  t.match(await output('compose volumes -q'), /^\S*data\n$/);
-});
+void t.test(
+  'compose up, down and volumes report dangling anonymous volumes, and only volumes --prune deletes them',
+  async (t) => {
+    const { api, service } = await serveProject(
+      t,
+      { db: { volumes: ['data:/data', '/scratch'] } },
+      { volumes: { data: {} } },
+    );
+    const anonymous = (name: string) => ({
+      kind: 'PersistentVolumeClaim',
+      metadata: {
+        name,
+        namespace: 'shop',
+        labels: { 'compose.flotilla.dev/anonymous': '', 'compose.flotilla.dev/service': 'db' },
+        annotations: { 'compose.flotilla.dev/target': '/scratch' },
+      },
+      spec: { accessModes: ['ReadWriteOnce'], resources: { requests: { storage: '1Gi' } } },
+    });
+    const note = 'kept that no service will use again: see `compose volumes`, and its flag --prune';
+    await api.put(anonymous('a'));
+    t.strictSame(await reports('up -d'), [' Service db  Started', `1 anonymous volume is ${note}`]);
+    await api.put(anonymous('b'), anonymous('c'));
+    const { spec } = await service('db');
+    await api.setStatus(
+      'StackService',
+      { namespace: 'shop', name: 'db' },
+      {
+        currentSpec: spec,
+        anonymousVolumes: [{ claim: 'c', target: '/scratch', slot: '1', volumesId: spec.task.retention?.volumesId }],
+      },
+    );
+    const table = async () =>
+      rows((await output('compose volumes')).replaceAll(/20\d\d-\S+Z/g, 'TIME').replace(/\S*data/, 'data')).toSorted();
+    t.strictSame(await table(), [
+      'CLAIM | ANONYMOUS VOLUME OF | STATUS | CREATED',
+      'a | db:/scratch | dangling | TIME',
+      'b | db:/scratch | dangling | TIME',
+      'c | db:/scratch | in use | TIME',
+      'data | in use | TIME',
+    ]);
+    t.match(await reports('down -v'), [
+      ' Service db  Removed',
+      ' Volume c  Removed',
+      /data {2}Removed/,
+      `2 anonymous volumes are ${note}`,
+    ]);
+    await reports('up -d');
+    await reports('down');
+    t.strictSame(await reports('volumes --prune'), [' Volume a  Removed', ' Volume b  Removed']);
+    t.strictSame((await table()).slice(1), ['data | unused | TIME']);
+    t.match(await output('compose volumes -q'), /^\S*data\n$/);
+  },
+);
 
-void t.test('a port that needs root never takes the place of another port of the project', async (t) => {
-  const cases = [
-    [['80:1', '443:2'], ['80', '443'], 0],
-    [['80:1', '8080:2'], ['18080', '8080'], 1],
-    [['80:1', '8080:2', '18080:3'], ['28080', '8080', '18080'], 1],
-    [['127.0.0.1:80:1'], ['8080'], 0],
-  ] as const;
-  for (const [ports, published, warningCount] of cases) {
-    const cwd = t.testdir({ 'compose.yaml': JSON.stringify({ services: { web: { image: 'i', ports } } }) });
-    const warnings: string[] = [];
-    const warn = (line: string): void => void warnings.push(line);
-    const project = loadProject({ cwd, env: {}, name: 'shop', warn });
-    const { services } = await withBindablePorts(project, warn, async (port) => (port < 1024 ? port + 8000 : port));
-    const numbers = services['web']?.ports?.map((port) => port.published);
-    t.strictSame([numbers, warnings.length], [published, warningCount], ports.join());
-  }
-});
+void t.test(
+  'withBindablePorts never replaces a privileged port with a port that the project already publishes',
+  async (t) => {
+    const cases = [
+      [['80:1', '443:2'], ['80', '443'], 0],
+      [['80:1', '8080:2'], ['18080', '8080'], 1],
+      [['80:1', '8080:2', '18080:3'], ['28080', '8080', '18080'], 1],
+      [['127.0.0.1:80:1'], ['8080'], 0],
+    ] as const;
+    for (const [ports, published, warningCount] of cases) {
+      const cwd = t.testdir({ 'compose.yaml': JSON.stringify({ services: { web: { image: 'i', ports } } }) });
+      const warnings: string[] = [];
+      const warn = (line: string): void => void warnings.push(line);
+      const project = loadProject({ cwd, env: {}, name: 'shop', warn });
+      const { services } = await withBindablePorts(project, warn, async (port) => (port < 1024 ? port + 8000 : port));
+      const numbers = services['web']?.ports?.map((port) => port.published);
+      t.strictSame([numbers, warnings.length], [published, warningCount], ports.join());
+    }
+  },
+);
 
-void t.test('a port that needs root is refused in the network mode host, where it has no substitute', async (t) => {
-  const fit = (port: string) => {
-    const services = { web: { image: 'i', network_mode: 'host', ports: [port] } };
-    const cwd = t.testdir({ 'compose.yaml': JSON.stringify({ services }) });
-    const project = loadProject({ cwd, env: {}, name: 'shop', warn: t.fail });
-    return withBindablePorts(project, t.fail, async (number) => (number < 1024 ? number + 8000 : number));
-  };
-  await t.rejects(fit('8080:80'), /port 80 of service web needs root, and can't be moved/);
-  await t.resolves(fit('80:8080'));
-});
+void t.test(
+  'withBindablePorts rejects a privileged port of a service with network_mode host, where the port cannot be replaced',
+  async (t) => {
+    const fit = (port: string) => {
+      const services = { web: { image: 'i', network_mode: 'host', ports: [port] } };
+      const cwd = t.testdir({ 'compose.yaml': JSON.stringify({ services }) });
+      const project = loadProject({ cwd, env: {}, name: 'shop', warn: t.fail });
+      return withBindablePorts(project, t.fail, async (number) => (number < 1024 ? number + 8000 : number));
+    };
+    await t.rejects(fit('8080:80'), /port 80 of service web needs root, and can't be moved/);
+    await t.resolves(fit('80:8080'));
+  },
+);

@@ -1,4 +1,7 @@
-/** `flotilla compose ls`, `rm`, `kill`, `pull`, `push` and `cp`, timeouts, and `-p` without a file. `test/e2e/compose/scripts.ts` has `run`. */
+/**
+ * Tests `flotilla compose ls`, `rm`, `kill`, `pull`, `push` and `cp`, stop timeouts, and `-p` without a compose file.
+ * `compose run` is tested in `test/e2e/compose/scripts.ts`.
+ */
 import { failure, flotilla, output, rows } from '../support/flotilla.ts';
 import { once } from 'node:events';
 import { createServer } from 'node:net';
@@ -25,42 +28,52 @@ const shop = {
 };
 const volumes = { volumes: { data: {} } };
 
-void t.test('-p without -f means the project in the cluster, whatever file is here', async (t) => {
-  const { api, started, writeFile } = await serveProject(t, shop, volumes);
-  await output('compose up -d');
-  writeFile({ other: {} });
-  t.equal(await output('compose -p shop ps --services'), 'db\nweb\n');
-  t.equal(await output('compose -p shop logs web'), 'web-1  | log\n');
-  started.length = 0;
-  await output('compose -p shop restart db');
-  t.strictSame(started.toSorted(), ['db', 'web'], 'the dependencies are known');
-  t.match(await flotilla('compose -p shop stop dv'), { code: 0, stderr: 'warning: project shop has no service dv\n' });
-  t.match(await failure('compose -p shop -f compose.yaml stop db'), /^no such service: db/);
+void t.test(
+  'compose -p without -f acts on the project stored in the cluster, and ignores the local compose file',
+  async (t) => {
+    const { api, started, writeFile } = await serveProject(t, shop, volumes);
+    await output('compose up -d');
+    writeFile({ other: {} });
+    t.equal(await output('compose -p shop ps --services'), 'db\nweb\n');
+    t.equal(await output('compose -p shop logs web'), 'web-1  | log\n');
+    started.length = 0;
+    await output('compose -p shop restart db');
+    t.strictSame(started.toSorted(), ['db', 'web'], 'the dependencies are known');
+    t.match(await flotilla('compose -p shop stop dv'), {
+      code: 0,
+      stderr: 'warning: project shop has no service dv\n',
+    });
+    t.match(await failure('compose -p shop -f compose.yaml stop db'), /^no such service: db/);
 
-  rmSync('compose.yaml');
-  t.equal(await output('compose ps --services', { env: { COMPOSE_PROJECT_NAME: 'shop' } }), 'db\nweb\n');
-  for (const words of ['up', 'run web', 'pull']) t.match(await failure(`compose -p shop ${words}`), /^no compose.yaml/);
-  await output('compose -p shop down -v web');
-  t.strictSame(await api.keys('PersistentVolumeClaim'), ['shop/data'], "another service's volume stays");
-  await api.put({
-    kind: 'PersistentVolumeClaim',
-    metadata: { namespace: 'shop', name: 'external' },
-    spec: { accessModes: ['ReadWriteOnce'], resources: { requests: { storage: '1Gi' } } },
-  });
-  await output('compose -p shop down -v');
-  t.strictSame([await api.keys('StackService'), await api.keys('PersistentVolumeClaim')], [[], ['shop/external']]);
-});
+    rmSync('compose.yaml');
+    t.equal(await output('compose ps --services', { env: { COMPOSE_PROJECT_NAME: 'shop' } }), 'db\nweb\n');
+    for (const words of ['up', 'run web', 'pull'])
+      t.match(await failure(`compose -p shop ${words}`), /^no compose.yaml/);
+    await output('compose -p shop down -v web');
+    t.strictSame(await api.keys('PersistentVolumeClaim'), ['shop/data'], "another service's volume stays");
+    await api.put({
+      kind: 'PersistentVolumeClaim',
+      metadata: { namespace: 'shop', name: 'external' },
+      spec: { accessModes: ['ReadWriteOnce'], resources: { requests: { storage: '1Gi' } } },
+    });
+    await output('compose -p shop down -v');
+    t.strictSame([await api.keys('StackService'), await api.keys('PersistentVolumeClaim')], [[], ['shop/external']]);
+  },
+);
 
-void t.test('down -v without the file keeps a volume that the file has since made external', async (t) => {
-  const { api } = await serveProject(t, shop, volumes);
-  await output('compose up -d');
-  write('compose.yaml', { services: { db: { image: 'db:1', ...shop.db } }, volumes: { data: { external: true } } });
-  await output('compose up -d');
-  await output('compose -p shop down -v');
-  t.strictSame(await api.keys('PersistentVolumeClaim'), ['shop/data']);
-});
+void t.test(
+  'compose down -v without a compose file keeps a volume that a later up has marked as external',
+  async (t) => {
+    const { api } = await serveProject(t, shop, volumes);
+    await output('compose up -d');
+    write('compose.yaml', { services: { db: { image: 'db:1', ...shop.db } }, volumes: { data: { external: true } } });
+    await output('compose up -d');
+    await output('compose -p shop down -v');
+    t.strictSame(await api.keys('PersistentVolumeClaim'), ['shop/data']);
+  },
+);
 
-void t.test('ls lists projects, and rm removes what is stopped once the user agrees', async (t) => {
+void t.test('compose ls lists projects, and compose rm removes stopped services after the user confirms', async (t) => {
   const { api, exit } = await serveProject(t, shop, volumes);
   await output('compose up -d');
   t.equal((await flotilla('compose rm -f')).stderr, 'No stopped containers\n');
@@ -85,7 +98,7 @@ void t.test('ls lists projects, and rm removes what is stopped once the user agr
 });
 
 void t.test(
-  'a timeout is put on the pods before they are stopped, and kill stops a service that would restart',
+  'compose stop, restart and down annotate pods with their --timeout, and compose kill stops a service that would restart',
   async (t) => {
     const { api, service, executions } = await serveProject(t, { db: shop.db }, volumes);
     const timeouts = async (words: string) => {
@@ -111,24 +124,28 @@ void t.test(
   },
 );
 
-void t.test('a stop without a timeout removes the one that an earlier command has left on a pod', async (t) => {
-  const { api } = await serveProject(t, { db: shop.db }, volumes);
-  await output('compose up -d');
-  const body = { metadata: { annotations: { 'flotilla.dev/stop-timeout': '0' } } };
-  await api.client
-    .resource(pods)
-    .patch({ namespace: 'shop', name: 'db-p1' }, { type: 'application/merge-patch+json', body });
-  api.requests.length = 0;
-  await output('compose stop');
-  t.match(JSON.stringify(api.requests), /stop-timeout\\?":null/);
-});
+void t.test(
+  'compose stop without --timeout removes the stop timeout annotation that an earlier command left on a pod',
+  async (t) => {
+    const { api } = await serveProject(t, { db: shop.db }, volumes);
+    await output('compose up -d');
+    const body = { metadata: { annotations: { 'flotilla.dev/stop-timeout': '0' } } };
+    await api.client
+      .resource(pods)
+      .patch({ namespace: 'shop', name: 'db-p1' }, { type: 'application/merge-patch+json', body });
+    api.requests.length = 0;
+    await output('compose stop');
+    t.match(JSON.stringify(api.requests), /stop-timeout\\?":null/);
+  },
+);
 
-void t.test('stop, kill and down return only when the published ports are free', async (t) => {
+void t.test("compose stop, kill and down return only when the services' published ports are free", async (t) => {
   const port = await reservePort();
   await serveProject(t, { web: { restart: 'always', ports: [`${port}:80`] } });
   for (const words of ['stop', 'kill', 'down']) {
     await output('compose up -d');
-    // It stands for a slow cluster. A command that does not wait returns before the port is closed.
+    // This listener simulates a cluster that is slow to close the port. A command that did not wait would return while
+    // it is still listening.
     const listener = createServer().listen(port, '127.0.0.1');
     await once(listener, 'listening');
     setTimeout(() => listener.close(), 300);
@@ -137,30 +154,40 @@ void t.test('stop, kill and down return only when the published ports are free',
   }
 });
 
-void t.test('stop records the image that a service ran, on which cp looks at its files', async (t) => {
-  const { api, service } = await serveProject(t, { db: shop.db }, volumes);
-  await output('compose up -d');
-  await api.setStatus('Pod', { namespace: 'shop', name: 'db-p1' }, container({ running: {} }, { imageID: 'sha256:1' }));
-  await output('compose stop');
-  t.equal(findLastImageId({ object: await service('db'), pods: [] }, 1), 'sha256:1');
-});
+void t.test(
+  "compose stop records the ID of the image that a service ran, which compose cp needs to access the service's files",
+  async (t) => {
+    const { api, service } = await serveProject(t, { db: shop.db }, volumes);
+    await output('compose up -d');
+    await api.setStatus(
+      'Pod',
+      { namespace: 'shop', name: 'db-p1' },
+      container({ running: {} }, { imageID: 'sha256:1' }),
+    );
+    await output('compose stop');
+    t.equal(findLastImageId({ object: await service('db'), pods: [] }, 1), 'sha256:1');
+  },
+);
 
-void t.test("cp acts as the container's user where root would have no rights over its files", async (t) => {
-  const cases = [
-    ['sandbox', { drop: ['ALL'] }, true],
-    ['containerd', {}, true],
-    ['containerd', { drop: ['ALL'] }, false],
-    ['containerd', { drop: ['DAC_OVERRIDE'] }, false],
-    ['containerd', { drop: ['ALL'], add: ['DAC_OVERRIDE'] }, true],
-  ] as const;
-  for (const [runtime, capabilities, expected] of cases) {
-    const status = container({}, { containerID: `${runtime}://1` });
-    const pod = { spec: { containers: [{ securityContext: { capabilities } }] }, status } as unknown as Pod;
-    t.equal(copiesAsRoot(pod), expected, `${runtime} ${JSON.stringify(capabilities)}`);
-  }
-});
+void t.test(
+  "compose cp runs as the container's user instead of root if root would lack the DAC_OVERRIDE capability",
+  async (t) => {
+    const cases = [
+      ['sandbox', { drop: ['ALL'] }, true],
+      ['containerd', {}, true],
+      ['containerd', { drop: ['ALL'] }, false],
+      ['containerd', { drop: ['DAC_OVERRIDE'] }, false],
+      ['containerd', { drop: ['ALL'], add: ['DAC_OVERRIDE'] }, true],
+    ] as const;
+    for (const [runtime, capabilities, expected] of cases) {
+      const status = container({}, { containerID: `${runtime}://1` });
+      const pod = { spec: { containers: [{ securityContext: { capabilities } }] }, status } as unknown as Pod;
+      t.equal(copiesAsRoot(pod), expected, `${runtime} ${JSON.stringify(capabilities)}`);
+    }
+  },
+);
 
-void t.test('start and restart refuse a service whose dependency has been removed', async (t) => {
+void t.test('compose start and restart refuse a service whose dependency has been removed', async (t) => {
   const { exit } = await serveProject(t, { migrate: {}, web: { depends_on: ['migrate'] } });
   await output('compose up -d');
   await exit('migrate', 0);
@@ -171,22 +198,25 @@ void t.test('start and restart refuse a service whose dependency has been remove
   t.match(await failure('compose start'), refusal);
 });
 
-void t.test('pull and push skip what Docker Compose skips, and report each failure', async (t) => {
-  const image = '127.0.0.1:1/app:1';
-  await serveProject(t, { own: { build: '.' }, both: { build: '.', image }, never: { pull_policy: 'never' } });
-  t.strictSame(await flotilla('compose pull --ignore-buildable'), {
-    code: 0,
-    stdout: '',
-    stderr: ` Service own  Skipped: it has no image to pull\n Image ${image}  Skipped: it can be built\n Image never:1  Skipped: its pull_policy is never\n`,
-  });
-  t.match(
-    await failure('compose push -q'),
-    /^ Image \S+ {2}Failed: there is no image .*`compose build both` builds it\nflotilla: failed to push/,
-  );
-  t.match(await flotilla('compose push --ignore-push-failures'), { code: 0, stderr: /never {2}Skipped/ });
-});
+void t.test(
+  'compose pull and push skip the same services as Docker Compose does, and report each failure',
+  async (t) => {
+    const image = '127.0.0.1:1/app:1';
+    await serveProject(t, { own: { build: '.' }, both: { build: '.', image }, never: { pull_policy: 'never' } });
+    t.strictSame(await flotilla('compose pull --ignore-buildable'), {
+      code: 0,
+      stdout: '',
+      stderr: ` Service own  Skipped: it has no image to pull\n Image ${image}  Skipped: it can be built\n Image never:1  Skipped: its pull_policy is never\n`,
+    });
+    t.match(
+      await failure('compose push -q'),
+      /^ Image \S+ {2}Failed: there is no image .*`compose build both` builds it\nflotilla: failed to push/,
+    );
+    t.match(await flotilla('compose push --ignore-push-failures'), { code: 0, stderr: /never {2}Skipped/ });
+  },
+);
 
-void t.test('cp tells a service from a path of this machine', async (t) => {
+void t.test('parseCopy distinguishes SERVICE:PATH from a local path, and requires exactly one of each', async (t) => {
   t.strictSame(parseCopy('db:etc/.', './a:b'), { service: 'db', direction: 'out', local: './a:b', remote: '/etc/.' });
   t.strictSame(parseCopy('-', 'db:/'), { service: 'db', direction: 'in', local: '-', remote: '/' });
   for (const [source = '', destination = ''] of [
@@ -218,7 +248,7 @@ async function receive(headers: readonly Header[], { isCut = false } = {}): Prom
 }
 
 void t.test(
-  'a copy from a container changes nothing unless it is whole and stays inside its destination',
+  'compose cp from a container changes no local file if the archive is truncated or tries to escape the destination',
   async (t) => {
     for (const name of ['target/kept', 'target/tree/file', 'outside']) write(name, 'old');
     const kept = { name: './kept' };

@@ -1,4 +1,7 @@
-/** The commands that lend a kubeconfig's rights to another program: `flotilla dashboard` to a browser, and `docker-env` to Docker's client. */
+/**
+ * Tests the commands that let another program use a kubeconfig's permissions: `flotilla dashboard` for a browser, and
+ * `flotilla docker-env` for the Docker CLI.
+ */
 import { failure, output, start } from '../support/flotilla.ts';
 import { once } from 'node:events';
 import { chmodSync, existsSync, readFileSync, statSync } from 'node:fs';
@@ -28,98 +31,107 @@ async function openDashboard(t: Test, flags = '') {
   const command = start(`dashboard${flags}`);
   t.teardown(command.pressCtrlC);
   const [, root = '', place] = await command.printed(
-    /^(http:\/\/127\.0\.0\.1:\d+\/[\w-]{22})\/dashboard\/(.*)\n\nThe link has your rights/,
+    /^(http:\/\/127\.0\.0\.1:\d+\/[\w-]{22})\/dashboard\/(.*)\n\nAnyone who has this link has your permissions/,
   );
   return { api, command, root, place };
 }
 
-void t.test('the link forwards requests with the credential, and only the headers that are needed', async (t) => {
-  const { api, root, place, command } = await openDashboard(t, ' -n shop');
-  t.equal(place, '#/?namespace=shop');
-  const headers = {
-    accept: 'a/b',
-    authorization: 'Bearer mine',
-    cookie: 'c',
-    'impersonate-user': 'admin',
-    'x-accept': 'x',
-    'accept-x': 'x',
-  };
-  const pod = await send(`${root}/pod?a=b`, { method: 'POST', headers }, '{"sent":true}');
-  const { headers: forwarded = {}, ...sent } = api.requests.at(-1) ?? {};
-  t.strictSame(sent, { method: 'POST', path: '/pod', query: { a: 'b' }, body: { sent: true } });
-  t.strictSame(
-    Object.keys(headers).map((name) => forwarded[name]),
-    ['a/b', 'Bearer secret-token', undefined, undefined, undefined, undefined],
-  );
-  t.hasStrict(pod, {
-    status: 200,
-    body: 'page',
-    headers: {
-      etag: 'own',
-      'content-security-policy': "default-src 'none'; sandbox",
-      'referrer-policy': 'no-referrer',
-      'x-content-type-options': 'nosniff',
-    },
-  });
-  t.notMatch(Object.keys(pod.headers).join(), /cookie|x-etag|etag-x/);
-  t.equal(
-    (await send(`${root}/dashboard/`)).headers['content-security-policy'],
-    'own',
-    'only the dashboard itself may run scripts',
-  );
-  t.equal((await send(`${root}/absent`)).status, 404);
-
-  api.server.close().closeAllConnections();
-  t.match(await send(`${root}/pod`), { status: 502, body: /^The API server does not answer: ./ });
-  t.equal((await command.pressCtrlC()).code, 0);
-  await t.rejects(send(`${root}/pod`), { code: 'ECONNREFUSED' });
-});
-
-void t.test('without the secret of the link, neither a request nor a websocket reaches the API server', async (t) => {
-  const { api, root, place } = await openDashboard(t);
-  const { origin } = new URL(root);
-  const seen: unknown[] = [];
-  new WebSocketServer({ server: api.server, path: '/watch' }).on('connection', (socket, { headers }) => {
-    seen.push(headers.authorization);
-    socket
-      .on('message', (message: Buffer) => socket.send(`echo ${message.toString()}`))
-      .on('close', () => api.server.emit('ended'));
-  });
-  api.requests.length = 0;
-  for (const path of ['/', '/dashboard/', `/${'a'.repeat(22)}/dashboard/`])
-    t.match(await send(origin + path), {
-      status: 403,
-      headers: { 'content-type': 'text/plain' },
-      body: /^This link is not valid.*`flotilla dashboard` prints a new one/,
+void t.test(
+  "the dashboard proxy forwards requests with the kubeconfig's credential, and passes on only an allowlist of headers",
+  async (t) => {
+    const { api, root, place, command } = await openDashboard(t, ' -n shop');
+    t.equal(place, '#/?namespace=shop');
+    const headers = {
+      accept: 'a/b',
+      authorization: 'Bearer mine',
+      cookie: 'c',
+      'impersonate-user': 'admin',
+      'x-accept': 'x',
+      'accept-x': 'x',
+    };
+    const pod = await send(`${root}/pod?a=b`, { method: 'POST', headers }, '{"sent":true}');
+    const { headers: forwarded = {}, ...sent } = api.requests.at(-1) ?? {};
+    t.strictSame(sent, { method: 'POST', path: '/pod', query: { a: 'b' }, body: { sent: true } });
+    t.strictSame(
+      Object.keys(headers).map((name) => forwarded[name]),
+      ['a/b', 'Bearer secret-token', undefined, undefined, undefined, undefined],
+    );
+    t.hasStrict(pod, {
+      status: 200,
+      body: 'page',
+      headers: {
+        etag: 'own',
+        'content-security-policy': "default-src 'none'; sandbox",
+        'referrer-policy': 'no-referrer',
+        'x-content-type-options': 'nosniff',
+      },
     });
-  for (const url of [`${origin}/watch`, `${root}/refused`])
-    await t.rejects(once(new WebSocket(url), 'open'), { code: 'ECONNRESET' });
-  t.strictSame([place, api.requests, seen], ['', [], []]);
+    t.notMatch(Object.keys(pod.headers).join(), /cookie|x-etag|etag-x/);
+    t.equal(
+      (await send(`${root}/dashboard/`)).headers['content-security-policy'],
+      'own',
+      'only the dashboard itself may run scripts',
+    );
+    t.equal((await send(`${root}/absent`)).status, 404);
 
-  const socket = new WebSocket(`${root}/watch`, 'v5.channel.k8s.io');
-  await once(socket, 'open');
-  socket.send('hello');
-  t.strictSame(
-    [String(await once(socket, 'message').then(([message]: unknown[]) => message)), socket.protocol, seen],
-    ['echo hello', 'v5.channel.k8s.io', ['Bearer secret-token']],
-  );
-  socket.terminate();
-  await once(api.server, 'ended');
-});
+    api.server.close().closeAllConnections();
+    t.match(await send(`${root}/pod`), { status: 502, body: /^The API server does not answer: ./ });
+    t.equal((await command.pressCtrlC()).code, 0);
+    await t.rejects(send(`${root}/pod`), { code: 'ECONNREFUSED' });
+  },
+);
 
-void t.test('dashboard says why it cannot be served', async (t) => {
-  const { routes, port, kubeconfig, url } = await serveApi(t, { hasTls: true });
-  routes.set('/dashboard/', (_, response) => void response.writeHead(503).end('the add-on is disabled'));
-  t.equal(await failure('dashboard'), 'the add-on is disabled');
-  t.match(
-    await failure(`dashboard --port ${port}`),
-    /^the dashboard can't listen \(.*EADDRINUSE.*\): choose another --port$/,
-  );
-  const withServer = (server: string) =>
-    `dashboard --kubeconfig ${write('other', readFileSync(kubeconfig, 'utf8').replace(url, server))}`;
-  t.match(await failure(withServer('http://127.0.0.1:1')), /must begin with https:\/\/$/);
-  t.match(await failure(withServer(`${url}/prefix`)), /must have no path$/);
-});
+void t.test(
+  "the dashboard proxy forwards neither requests nor WebSockets whose path lacks the link's secret",
+  async (t) => {
+    const { api, root, place } = await openDashboard(t);
+    const { origin } = new URL(root);
+    const seen: unknown[] = [];
+    new WebSocketServer({ server: api.server, path: '/watch' }).on('connection', (socket, { headers }) => {
+      seen.push(headers.authorization);
+      socket
+        .on('message', (message: Buffer) => socket.send(`echo ${message.toString()}`))
+        .on('close', () => api.server.emit('ended'));
+    });
+    api.requests.length = 0;
+    for (const path of ['/', '/dashboard/', `/${'a'.repeat(22)}/dashboard/`])
+      t.match(await send(origin + path), {
+        status: 403,
+        headers: { 'content-type': 'text/plain' },
+        body: /^This link is not valid.*`flotilla dashboard` prints a new one/,
+      });
+    for (const url of [`${origin}/watch`, `${root}/refused`])
+      await t.rejects(once(new WebSocket(url), 'open'), { code: 'ECONNRESET' });
+    t.strictSame([place, api.requests, seen], ['', [], []]);
+
+    const socket = new WebSocket(`${root}/watch`, 'v5.channel.k8s.io');
+    await once(socket, 'open');
+    socket.send('hello');
+    t.strictSame(
+      [String(await once(socket, 'message').then(([message]: unknown[]) => message)), socket.protocol, seen],
+      ['echo hello', 'v5.channel.k8s.io', ['Bearer secret-token']],
+    );
+    socket.terminate();
+    await once(api.server, 'ended');
+  },
+);
+
+void t.test(
+  'flotilla dashboard explains its failure if the add-on is disabled, the port is taken or the server URL is unsupported',
+  async (t) => {
+    const { routes, port, kubeconfig, url } = await serveApi(t, { hasTls: true });
+    routes.set('/dashboard/', (_, response) => void response.writeHead(503).end('the add-on is disabled'));
+    t.equal(await failure('dashboard'), 'the add-on is disabled');
+    t.match(
+      await failure(`dashboard --port ${port}`),
+      /^the dashboard can't listen \(.*EADDRINUSE.*\): choose another --port$/,
+    );
+    const withServer = (server: string) =>
+      `dashboard --kubeconfig ${write('other', readFileSync(kubeconfig, 'utf8').replace(url, server))}`;
+    t.match(await failure(withServer('http://127.0.0.1:1')), /must begin with https:\/\/$/);
+    t.match(await failure(withServer(`${url}/prefix`)), /must have no path$/);
+  },
+);
 
 async function serveSwarm(t: Test) {
   const api = await serveApi(t);
@@ -130,7 +142,7 @@ async function serveSwarm(t: Test) {
 
 const socketIn = (line: string): string => /^export DOCKER_HOST='unix:\/\/(.*\.sock)'\n$/.exec(line)?.[1] ?? '';
 
-void t.test("docker-env serves Swarm's API on a private socket, until it is stopped", async (t) => {
+void t.test('docker-env serves the Swarm API on a private Unix socket until docker-env --stop is run', async (t) => {
   const { keys, routes } = await serveSwarm(t);
   routes.set('/version', {});
   const engine = start('docker-env --foreground');
@@ -156,23 +168,27 @@ void t.test("docker-env serves Swarm's API on a private socket, until it is stop
   t.strictSame([(await engine.ended).code, existsSync(socketPath)], [0, false]);
 });
 
-void t.test('docker-env starts its server in the background, and says why if that fails', async (t) => {
-  const { kubeconfig, routes } = await serveSwarm(t);
-  const command = process.argv[1] ?? '';
-  routes.set('POST /api/v1/namespaces', refuse(403, 'Forbidden'));
-  write(command, 'console.error(...process.argv.slice(2));');
-  const [, socketPath = '', args] = /^the server of (\S+) did not start: (.*)$/.exec(await failure('docker-env')) ?? [];
-  t.equal(args, `docker-env --foreground --kubeconfig ${kubeconfig}`);
-  write(
-    command,
-    `require('http').createServer(({ method }, response) => method === 'POST' ? process.exit() : response.end()).listen('${socketPath}');`,
-  );
-  t.equal(socketIn(await output('docker-env')), socketPath);
-  await output('docker-env --stop');
-  t.strictSame([existsSync(socketPath), existsSync(`${socketPath}.log`)], [false, false]);
+void t.test(
+  'docker-env starts its server in the background, and reports the reason if the server fails to start',
+  async (t) => {
+    const { kubeconfig, routes } = await serveSwarm(t);
+    const command = process.argv[1] ?? '';
+    routes.set('POST /api/v1/namespaces', refuse(403, 'Forbidden'));
+    write(command, 'console.error(...process.argv.slice(2));');
+    const [, socketPath = '', args] =
+      /^the server of (\S+) did not start: (.*)$/.exec(await failure('docker-env')) ?? [];
+    t.equal(args, `docker-env --foreground --kubeconfig ${kubeconfig}`);
+    write(
+      command,
+      `require('http').createServer(({ method }, response) => method === 'POST' ? process.exit() : response.end()).listen('${socketPath}');`,
+    );
+    t.equal(socketIn(await output('docker-env')), socketPath);
+    await output('docker-env --stop');
+    t.strictSame([existsSync(socketPath), existsSync(`${socketPath}.log`)], [false, false]);
 
-  routes.set('POST /api/v1/namespaces', refuse(400, 'BadRequest'));
-  t.equal(await failure('docker-env'), 'BadRequest');
-  chmodSync(dirname(socketPath), 0o750);
-  t.match(await failure('docker-env'), /must be a directory that only you can enter/);
-});
+    routes.set('POST /api/v1/namespaces', refuse(400, 'BadRequest'));
+    t.equal(await failure('docker-env'), 'BadRequest');
+    chmodSync(dirname(socketPath), 0o750);
+    t.match(await failure('docker-env'), /must be a directory that only you can enter/);
+  },
+);

@@ -1,4 +1,4 @@
-/** `flotilla image` on a store of the test's own, and the rollout after a build. */
+/** Tests `flotilla image` with a temporary image store, and the restart of workloads after a build. */
 import { failure, flotilla, output, rows, start } from '../support/flotilla.ts';
 import { once } from 'node:events';
 import { readFileSync, statSync } from 'node:fs';
@@ -23,7 +23,7 @@ const listed = async (store?: string) =>
     .slice(1)
     .map((row) => row.split(' ')[0]?.replace(`${library}/`, ''));
 
-void t.test('an image is built, tagged, saved, loaded, listed and removed', async (t) => {
+void t.test('the image subcommands build, tag, save, load, list and remove an image', async (t) => {
   const built = await output(image('build . -t web:1 -t app'));
   t.match(built, new RegExp(`\nbuilt ${library}/web:1\nbuilt ${library}/app:latest\n$`));
   t.equal(await output(image('tag app copy:2')), `tagged ${library}/copy:2\n`);
@@ -44,12 +44,12 @@ void t.test('an image is built, tagged, saved, loaded, listed and removed', asyn
   t.strictSame(await listed(), ['web:1']);
 });
 
-void t.test('prune removes the images without a tag, and with --all the others too', async (t) => {
+void t.test('image prune removes untagged images, and with --all also unused tagged images', async (t) => {
   t.notMatch(await output(image('build . -f -'), { piped: 'FROM scratch\nLABEL a=b' }), /^built |latest/m);
   write('data', 'x'.repeat(1_500_000));
   t.match(
     await output(image(`build . -t app -f ${write('other.df', 'FROM scratch\nCOPY data /')}`)),
-    /\na pod asks a registry for the tag latest: use another tag, or imagePullPolicy: IfNotPresent\n$/,
+    /\npods pull the tag latest from a registry by default: use another tag, or imagePullPolicy: IfNotPresent\n$/,
   );
   t.match(await listed(), [/./, /./]);
   t.match(
@@ -64,29 +64,32 @@ void t.test('prune removes the images without a tag, and with --all the others t
   t.strictSame(await listed(), []);
 });
 
-void t.test('a build uses a base image that is here, and asks the registry only with --pull', async (t) => {
-  await output(image('build . -t 127.0.0.1:1/base'));
-  write('Dockerfile', 'FROM 127.0.0.1:1/base\nLABEL a=b');
-  await output(image('build . -t app:1'));
-  const server = createServer().listen(0, '127.0.0.1');
-  t.teardown(() => void server.close());
-  await once(server, 'listening');
-  const remote = `127.0.0.1:${(server.address() as AddressInfo).port}/base`;
-  await output(image(`tag app:1 ${remote}`));
-  write('Dockerfile', `FROM ${remote}`);
-  for (const [words, code] of [
-    [`pull ${remote}`, 130],
-    [`push ${remote}`, 130],
-    ['build . --pull', 1],
-  ] as const) {
-    const command = start(image(words));
-    const [socket] = (await once(server, 'connection')) as [NodeJS.Socket];
-    socket.resume().on('error', () => undefined);
-    t.equal((await command.pressCtrlC()).code, code, `an interrupted ${words} is no success`);
-  }
-});
+void t.test(
+  'image build uses a local base image unless --pull is given, and an interrupted pull, push or build exits with an error',
+  async (t) => {
+    await output(image('build . -t 127.0.0.1:1/base'));
+    write('Dockerfile', 'FROM 127.0.0.1:1/base\nLABEL a=b');
+    await output(image('build . -t app:1'));
+    const server = createServer().listen(0, '127.0.0.1');
+    t.teardown(() => void server.close());
+    await once(server, 'listening');
+    const remote = `127.0.0.1:${(server.address() as AddressInfo).port}/base`;
+    await output(image(`tag app:1 ${remote}`));
+    write('Dockerfile', `FROM ${remote}`);
+    for (const [words, code] of [
+      [`pull ${remote}`, 130],
+      [`push ${remote}`, 130],
+      ['build . --pull', 1],
+    ] as const) {
+      const command = start(image(words));
+      const [socket] = (await once(server, 'connection')) as [NodeJS.Socket];
+      socket.resume().on('error', () => undefined);
+      t.equal((await command.pressCtrlC()).code, code, `an interrupted ${words} is no success`);
+    }
+  },
+);
 
-void t.test("the flags of a build are read as Docker's", async (t) => {
+void t.test('image build interprets --build-arg, --label and --secret as Docker does', async (t) => {
   const request = (flags: object) =>
     createBuildRequest('dir', { stateDir: '', cache: true, ...flags }, { SET: 'variable', key: 'named' });
   t.hasStrict(await request({ target: 'dev' }), { context: 'dir', target: 'dev', noCache: false });
@@ -128,18 +131,21 @@ void t.test("the flags of a build are read as Docker's", async (t) => {
   t.match(await flotilla(image('build . --secret src=file')), { code: 1, stderr: /--secret: write/ });
 });
 
-void t.test("without --registries, a command reaches registries as the chosen cluster's nodes do", async (t) => {
-  const registries = (flags: object) =>
-    withRegistries({ stateDir: '.flotilla', ...flags }, { env: {} } as never).registries;
-  t.equal(registries({}), undefined);
-  for (const name of ['a', 'b']) markUp(addCluster(name), { registries: `/${name}.yaml` });
-  t.strictSame([{}, { cluster: 'b' }, { registries: '/own' }, { imageDir: '/store' }].map(registries), [
-    '/a.yaml',
-    '/b.yaml',
-    '/own',
-    undefined,
-  ]);
-});
+void t.test(
+  'without --registries, an image command uses the registries file of the selected running cluster',
+  async (t) => {
+    const registries = (flags: object) =>
+      withRegistries({ stateDir: '.flotilla', ...flags }, { env: {} } as never).registries;
+    t.equal(registries({}), undefined);
+    for (const name of ['a', 'b']) markUp(addCluster(name), { registries: `/${name}.yaml` });
+    t.strictSame([{}, { cluster: 'b' }, { registries: '/own' }, { imageDir: '/store' }].map(registries), [
+      '/a.yaml',
+      '/b.yaml',
+      '/own',
+      undefined,
+    ]);
+  },
+);
 
 const running = (
   name: string,
@@ -151,60 +157,63 @@ const running = (
     status: { [field]: [{ name: container, imageID, image: 'x', ready: true, restartCount: 0 }] },
   });
 
-void t.test('only the workloads whose pods run an earlier image under the tag are restarted', async (t) => {
-  const { put, client, kubeconfig } = await serveApi(t);
-  const using = (image: string, more = {}) => ({
-    containers: [
-      { name: 'app', image, ...more },
-      { name: 'side', image: 'Not A Name' },
-    ],
-  });
-  await put(
-    ...['behind', 'current', 'sidecar', 'leaving', 'unstarted'].map((name) =>
-      workload('Deployment', name, using('app:1')),
-    ),
-    workload('Deployment', 'other', using('app:2')),
-    workload('Deployment', 'pulling', using('app:1', { imagePullPolicy: 'Always' })),
-    workload('StatefulSet', 'db', { ...using('db'), initContainers: [{ name: 'init', image: `${library}/app:1` }] }),
-    workload('DaemonSet', 'agent', using('app:1')),
-    ...['behind', 'other', 'pulling', 'agent'].map((name) => running(name, 'sha256:old')),
-    ...['behind', 'current'].map((name) => running(name, 'app@sha256:new')),
-    running('sidecar', 'sha256:old', { container: 'side' }),
-    running('db', 'sha256:old', { container: 'init', field: 'initContainerStatuses' }),
-    running('leaving', 'sha256:old', { metadata: { finalizers: ['example.com/hold'] } }),
-    pod('unstarted', { metadata: { labels: { app: 'unstarted' } } }),
-  );
-  await client.resource(pods).delete({ namespace: 'default', name: 'leaving-old' });
-  const roll = async (isShared: boolean) => {
-    const said: string[] = [];
-    await restartImageUsers({ id: 'sha256:new', names: [`${library}/app:1`] } as never, {
-      kubeconfig,
-      isShared,
-      report: (line) => said.push(line),
+void t.test(
+  'after a build, restartImageUsers restarts only the workloads whose pods run an older image with the same tag',
+  async (t) => {
+    const { put, client, kubeconfig } = await serveApi(t);
+    const using = (image: string, more = {}) => ({
+      containers: [
+        { name: 'app', image, ...more },
+        { name: 'side', image: 'Not A Name' },
+      ],
     });
-    return said.sort();
-  };
-  const restarted = ['daemonset default/agent', 'deployment default/behind', 'statefulset default/db'].map(
-    (title) => `restarted ${title}`,
-  );
-  t.strictSame(await roll(false), [
-    'WARNING: deployment default/pulling pulls its image from a registry: to use this one, set imagePullPolicy: IfNotPresent',
-    ...restarted,
-  ]);
-  t.match(
-    (await client.resource(deployments).get({ namespace: 'default', name: 'behind' })).spec.template.metadata
-      .annotations,
-    { 'kubectl.kubernetes.io/restartedAt': /^20/ },
-  );
-  t.strictSame(
-    await roll(true),
-    [...restarted, 'restarted deployment default/pulling'].sort(),
-    'a shared image is used whatever the pull policy',
-  );
-});
+    await put(
+      ...['behind', 'current', 'sidecar', 'leaving', 'unstarted'].map((name) =>
+        workload('Deployment', name, using('app:1')),
+      ),
+      workload('Deployment', 'other', using('app:2')),
+      workload('Deployment', 'pulling', using('app:1', { imagePullPolicy: 'Always' })),
+      workload('StatefulSet', 'db', { ...using('db'), initContainers: [{ name: 'init', image: `${library}/app:1` }] }),
+      workload('DaemonSet', 'agent', using('app:1')),
+      ...['behind', 'other', 'pulling', 'agent'].map((name) => running(name, 'sha256:old')),
+      ...['behind', 'current'].map((name) => running(name, 'app@sha256:new')),
+      running('sidecar', 'sha256:old', { container: 'side' }),
+      running('db', 'sha256:old', { container: 'init', field: 'initContainerStatuses' }),
+      running('leaving', 'sha256:old', { metadata: { finalizers: ['example.com/hold'] } }),
+      pod('unstarted', { metadata: { labels: { app: 'unstarted' } } }),
+    );
+    await client.resource(pods).delete({ namespace: 'default', name: 'leaving-old' });
+    const roll = async (isShared: boolean) => {
+      const said: string[] = [];
+      await restartImageUsers({ id: 'sha256:new', names: [`${library}/app:1`] } as never, {
+        kubeconfig,
+        isShared,
+        report: (line) => said.push(line),
+      });
+      return said.sort();
+    };
+    const restarted = ['daemonset default/agent', 'deployment default/behind', 'statefulset default/db'].map(
+      (title) => `restarted ${title}`,
+    );
+    t.strictSame(await roll(false), [
+      'WARNING: deployment default/pulling pulls its image from a registry: to use this one, set imagePullPolicy: IfNotPresent',
+      ...restarted,
+    ]);
+    t.match(
+      (await client.resource(deployments).get({ namespace: 'default', name: 'behind' })).spec.template.metadata
+        .annotations,
+      { 'kubectl.kubernetes.io/restartedAt': /^20/ },
+    );
+    t.strictSame(
+      await roll(true),
+      [...restarted, 'restarted deployment default/pulling'].sort(),
+      'a shared image is used whatever the pull policy',
+    );
+  },
+);
 
 void t.test(
-  "only an image in the nodes' store concerns the running clusters, and a worker's only that machine",
+  "a built image affects running clusters only if it is in their nodes' image store, and on a worker it stays on that machine",
   async (t) => {
     const [local, server, worker] = [markUp(addCluster('a')), addMachine('server'), addMachine('worker')];
     const context = { env: {} } as never;
@@ -220,7 +229,7 @@ void t.test(
     );
     t.strictSame(
       await Promise.all(choices.map((flags) => publishImages(flags, context, { names: ['app'] } as never))),
-      [['app'], ['app for this machine only; do it on a server for all'], ['app']],
+      [['app'], ['app for this machine only; run this on a server to share it with all machines'], ['app']],
     );
   },
 );

@@ -1,3 +1,7 @@
+/**
+ * Tests the real `flotilla image` command together with external tools: archives written by umoci and skopeo, and a
+ * private registry.
+ */
 import { execFile, execFileSync } from 'node:child_process';
 import { once } from 'node:events';
 import { existsSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
@@ -19,7 +23,7 @@ const flotilla = fileURLToPath(new URL('../../bin/flotilla.js', import.meta.url)
 const hasTools = ['umoci', 'skopeo'].every((name) => existsSync(`/usr/bin/${name}`)) || process.env['CI'] === 'true';
 
 t.test(
-  'flotilla image takes images from a file, shows and removes them',
+  'flotilla image loads an OCI archive written by skopeo, and lists, removes and prunes its image',
   { skip: !hasTools && 'needs umoci, skopeo' },
   async (t) => {
     const directory = mkdtempSync(join(tmpdir(), 'flotilla-image-'));
@@ -44,7 +48,7 @@ t.test(
   },
 );
 
-t.test('an interrupted pull does not exit with 0', async (t) => {
+t.test('flotilla image pull exits with 130 when it is interrupted', async (t) => {
   const server = createServer().listen(0, '127.0.0.1');
   t.teardown(() => void server.close());
   await once(server, 'listening');
@@ -58,28 +62,34 @@ t.test('an interrupted pull does not exit with 0', async (t) => {
   await t.rejects(pulling, { code: 130 });
 });
 
-t.test('flotilla image builds, tags, saves, loads from a pipe and pushes', withImageTools, async (t) => {
-  const directory = temporaryDirectory(t);
-  const { image: base, secret } = await openPrivateRegistry(t);
-  const remote = base.replace('web:1', 'built:1');
-  writeFileSync(join(directory, 'config.json'), Buffer.from(secret.data?.['.dockerconfigjson'] ?? '', 'base64'));
-  writeFileSync(join(directory, 'Dockerfile'), `FROM ${base}\nARG NAME\nCOPY Dockerfile /$NAME`);
-  const sh = async (script: string, more = {}): Promise<string> => {
-    const image = `image() { store=$1; shift; "${process.execPath}" "${flotilla}" image "$@" --image-dir $store; }`;
-    const options = { cwd: directory, env: { ...process.env, DOCKER_CONFIG: directory, NAME: 'name', ...more } };
-    return (await promisify(execFile)('sh', ['-ec', `${image}; ${script}`], options)).stdout;
-  };
-  const id = /writing image (sha256:\w+)/.exec(await sh('image a build -t app --build-arg NAME --label a=b=c .'))?.[1];
-  const loaded = await sh(`image a tag app ${remote}; image a save app ${remote} | image b load -`);
-  t.equal(loaded, `tagged ${remote}\nloaded docker.io/library/app:latest\nloaded ${remote}\n`);
-  await t.rejects(sh(`image b push ${remote}`, { DOCKER_CONFIG: '/nonexistent' }), {
-    code: 1,
-    stderr: /push access denied/,
-  });
-  t.match(await sh(`image b push ${remote}`), /^(?:\w{12}: pushed\n){3}pushed .*: sha256:\w{64}\n$/);
-  const login = ['--src-tls-verify=false', '--src-creds=alice:open sesame'];
-  await copyImage(`docker://${remote}`, `dir:${directory}/pulled`, ...login);
-  const { config, layers } = JSON.parse(await sh('cat pulled/manifest.json')) as Record<string, unknown>;
-  t.match({ config, layers }, { config: { digest: id }, layers: [{ mediaType: /gzip$/ }, { mediaType: /gzip$/ }] });
-  t.match(await sh(`cat pulled/${id?.slice('sha256:'.length)}`), '"Labels":{"a":"b=c"}');
-});
+t.test(
+  'flotilla image builds, tags and saves an image, loads it from a pipe, and pushes it to a private registry',
+  withImageTools,
+  async (t) => {
+    const directory = temporaryDirectory(t);
+    const { image: base, secret } = await openPrivateRegistry(t);
+    const remote = base.replace('web:1', 'built:1');
+    writeFileSync(join(directory, 'config.json'), Buffer.from(secret.data?.['.dockerconfigjson'] ?? '', 'base64'));
+    writeFileSync(join(directory, 'Dockerfile'), `FROM ${base}\nARG NAME\nCOPY Dockerfile /$NAME`);
+    const sh = async (script: string, more = {}): Promise<string> => {
+      const image = `image() { store=$1; shift; "${process.execPath}" "${flotilla}" image "$@" --image-dir $store; }`;
+      const options = { cwd: directory, env: { ...process.env, DOCKER_CONFIG: directory, NAME: 'name', ...more } };
+      return (await promisify(execFile)('sh', ['-ec', `${image}; ${script}`], options)).stdout;
+    };
+    const id = /writing image (sha256:\w+)/.exec(
+      await sh('image a build -t app --build-arg NAME --label a=b=c .'),
+    )?.[1];
+    const loaded = await sh(`image a tag app ${remote}; image a save app ${remote} | image b load -`);
+    t.equal(loaded, `tagged ${remote}\nloaded docker.io/library/app:latest\nloaded ${remote}\n`);
+    await t.rejects(sh(`image b push ${remote}`, { DOCKER_CONFIG: '/nonexistent' }), {
+      code: 1,
+      stderr: /push access denied/,
+    });
+    t.match(await sh(`image b push ${remote}`), /^(?:\w{12}: pushed\n){3}pushed .*: sha256:\w{64}\n$/);
+    const login = ['--src-tls-verify=false', '--src-creds=alice:open sesame'];
+    await copyImage(`docker://${remote}`, `dir:${directory}/pulled`, ...login);
+    const { config, layers } = JSON.parse(await sh('cat pulled/manifest.json')) as Record<string, unknown>;
+    t.match({ config, layers }, { config: { digest: id }, layers: [{ mediaType: /gzip$/ }, { mediaType: /gzip$/ }] });
+    t.match(await sh(`cat pulled/${id?.slice('sha256:'.length)}`), '"Labels":{"a":"b=c"}');
+  },
+);

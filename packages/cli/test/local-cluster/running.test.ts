@@ -1,4 +1,7 @@
-/** `flotilla up` runs a whole cluster in the test's process, and the other commands work on it. No pod is ever started. */
+/**
+ * Runs `flotilla up` with a whole cluster inside the test's process, and tests the other commands against that cluster.
+ * No pod is ever started.
+ */
 import { eventually, failure, flotilla, output, start } from '../support/flotilla.ts';
 import { existsSync, readFileSync } from 'node:fs';
 import { dirname } from 'node:path';
@@ -33,37 +36,43 @@ t.teardown(up.pressCtrlC);
 await up.printed(/^! the cluster is up/m);
 const root = dirname((await output('kubeconfig --path')).trim());
 
-void t.test('up says what it has started and applied, and what to type next', async (t) => {
-  const parts = [
-    /^ *\d+\.\d\d s {2}images will not run/m,
-    /^ *\d+\.\d\d s {2}apiserver-1 is ready on \S+$/m,
-    /s {2}ready: elected, serving, and the first write was answered\n/,
-    /^configmap\/first created\nWarning: \S+initial\.json: .*"Bad!".*\ndeployment\.apps\/web created$/m,
-    /\n\nCluster dev is up after [\d.]+ s\. In another terminal:\n\n {4}export KUBECONFIG=[^]*Ctrl-C here does\n\nDashboard: http:\S+\nLogs: \S+\/dev\/logs\n! the cluster is up, but applying web\.json failed: .*"Worse!"/,
-  ];
-  for (const part of parts) t.match(up.output.stdout, part);
-  t.notMatch(up.output.stdout, /^flotilla: /m);
-  await up.printed(/^applied manifests\/followed\.json$/m);
-  t.match(await output('get cm -o name'), /first\n.*followed\n/);
-  t.match(JSON.parse(readFileSync(`${root}/up.json`, 'utf8')), {
-    sequence: 1,
-    config: /dev\.json$/,
-    manifests: /manifests$/,
-  });
-});
+void t.test(
+  'flotilla up prints the components that it started, the manifests that it applied, and the suggested next commands',
+  async (t) => {
+    const parts = [
+      /^ *\d+\.\d\d s {2}images will not run/m,
+      /^ *\d+\.\d\d s {2}apiserver-1 is ready on \S+$/m,
+      /s {2}ready: elected, serving, and the first write was answered\n/,
+      /^configmap\/first created\nWarning: \S+initial\.json: .*"Bad!".*\ndeployment\.apps\/web created$/m,
+      /\n\nCluster dev is up after [\d.]+ s\. In another terminal:\n\n {4}export KUBECONFIG=[^]*Ctrl-C here does\n\nDashboard: http:\S+\nLogs: \S+\/dev\/logs\n! the cluster is up, but applying web\.json failed: .*"Worse!"/,
+    ];
+    for (const part of parts) t.match(up.output.stdout, part);
+    t.notMatch(up.output.stdout, /^flotilla: /m);
+    await up.printed(/^applied manifests\/followed\.json$/m);
+    t.match(await output('get cm -o name'), /first\n.*followed\n/);
+    t.match(JSON.parse(readFileSync(`${root}/up.json`, 'utf8')), {
+      sequence: 1,
+      config: /dev\.json$/,
+      manifests: /manifests$/,
+    });
+  },
+);
 
-void t.test('a second up says how to stop, show or grow the cluster', async (t) => {
-  const hint = `cluster dev is up already (process ${process.pid}): \`flotilla down --cluster dev\` stops it, \`flotilla status --cluster dev\` shows it`;
-  t.equal(await failure('up'), hint);
-  t.equal(
-    await failure('up --nodes 2', { env: { FLOTILLA_DETACHED: '1' } }),
-    `${hint}, \`flotilla node add --cluster dev\` adds a node`,
-  );
-  t.match(await failure('up --apply absent.yaml'), 'absent.yaml', 'a manifest is read before anything starts');
-  t.match(await failure(`up --registries ${write('registries.yaml', 'mirrors: 1')}`), 'registries.yaml');
-});
+void t.test(
+  'flotilla up on a running cluster fails, and suggests the commands that stop it, show it or add a node',
+  async (t) => {
+    const hint = `cluster dev is up already (process ${process.pid}): \`flotilla down --cluster dev\` stops it, \`flotilla status --cluster dev\` shows it`;
+    t.equal(await failure('up'), hint);
+    t.equal(
+      await failure('up --nodes 2', { env: { FLOTILLA_DETACHED: '1' } }),
+      `${hint}, \`flotilla node add --cluster dev\` adds a node`,
+    );
+    t.match(await failure('up --apply absent.yaml'), 'absent.yaml', 'a manifest is read before anything starts');
+    t.match(await failure(`up --registries ${write('registries.yaml', 'mirrors: 1')}`), 'registries.yaml');
+  },
+);
 
-void t.test('status shows the problems first, and then the members', async (t) => {
+void t.test("flotilla status prints the cluster's problems before its store members, and exits with 1", async (t) => {
   write('manifests/broken.yaml', '{');
   await up.printed(/s {2}! .*broken\.yaml/);
   const { code, stdout: status } = await flotilla('status');
@@ -82,13 +91,13 @@ void t.test('status shows the problems first, and then the members', async (t) =
   t.not((await flotilla('status --timeout 0')).stderr, '');
 });
 
-void t.test('deleting a Deployment removes its pods', async (t) => {
+void t.test('flotilla delete on a Deployment also removes its ReplicaSets and pods', async (t) => {
   t.match(await eventually(() => output('get pods')), /^NAME +READY +STATUS +RESTARTS +AGE\nweb-/);
   await output('delete deployment web');
   await eventually(async () => (await output('get pods,rs -o name')) === '');
 });
 
-void t.test('a node is added, stopped, started and removed', async (t) => {
+void t.test('the node subcommands add, stop, start and remove a node of a local cluster', async (t) => {
   t.equal(await failure('node add --label disk'), '--label: disk is not of the form key=value');
   t.equal(
     await output('node add --label disk=ssd,empty= --label zone=a --taint own=yes:NoSchedule'),
@@ -106,18 +115,18 @@ void t.test('a node is added, stopped, started and removed', async (t) => {
   );
 });
 
-void t.test('chaos refuses a cluster without replicas', async (t) => {
+void t.test('flotilla chaos refuses a cluster without replicas', async (t) => {
   t.match(await flotilla('chaos'), { code: 1, stdout: /^$/, stderr: /cluster dev has no replicas/ });
 });
 
-void t.test('Ctrl-C stops the cluster and its dashboard, and is a success', async (t) => {
+void t.test('Ctrl-C makes flotilla up stop the cluster and its dashboard proxy, and exit with 0', async (t) => {
   const [, link = ''] = await up.printed(/Dashboard: (\S+)/);
   t.equal((await up.pressCtrlC()).code, 0);
   t.equal(existsSync(`${root}/running.json`), false);
   await eventually(() => fetch(link).then(() => false, Boolean));
 });
 
-void t.test('each event of a process is a line', async (t) => {
+void t.test('progressText formats each event of a supervised process, such as a restart, as one line', async (t) => {
   const line = (event: object, serves?: string) =>
     progressText({ type: 'process', event: { name: 'dns', ...event }, serves } as never);
   t.strictSame(

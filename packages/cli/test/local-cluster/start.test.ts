@@ -1,4 +1,7 @@
-/** These tests check what `flotilla up` does before a cluster runs: it settles the project, repeats the last start, and starts a background process or a service. */
+/**
+ * Tests what `flotilla up` does before a cluster runs: it resolves the project's clusters, reuses the flags of the last
+ * start, and launches a background process or a service.
+ */
 import { eventually, failure, output, rows, start } from '../support/flotilla.ts';
 import {
   cpSync,
@@ -23,7 +26,10 @@ const { toStartRequest } = await import('../../dist/local-cluster/request.js');
 const { serviceSpec, takeServiceFlags } = await import('../../dist/local-cluster/service.js');
 const { settledBase } = await import('../../dist/local-cluster/settle-project.js');
 
-/** Stands in for the background process of `--detach`. After its messages it stays until it is disconnected or replaced. */
+/**
+ * Replaces the background process of `--detach` with a script that sends these messages. If it has sent any, the script
+ * keeps running until it is disconnected or its file is rewritten.
+ */
 function backgroundSends(...messages: readonly object[]): void {
   const script = `console.log(process.env.FLOTILLA_DETACHED, ...process.argv.slice(2));
     const messages = ${JSON.stringify(messages)};
@@ -55,87 +61,96 @@ function request(flags: object = {}) {
   };
 }
 
-void t.test('a first start is that of `single`, in the size that the flags give', async (t) => {
-  t.hasStrict(request(), {
-    root: '/base/single',
-    processes: 'one',
-    nodes: 1,
-    members: 1,
-    resetsNodes: false,
-    start: { sequence: 1, config: single },
-  });
-  t.hasStrict(request({ name: 'local', nodes: 2, members: 3 }), {
-    root: '/base/local',
-    processes: 'separate',
-    nodes: 2,
-    members: 3,
-    resetsNodes: true,
-    start: { config: single },
-  });
-  t.hasStrict(request({ config: local }), { name: 'local', nodes: 3 });
-  t.hasStrict(request({ config: write('own.yaml', readFileSync(single, 'utf8')), members: 3 }), { processes: 'one' });
-  t.throws(() => request({ name: 'Big' }), { code: 'INVALID_OPTIONS', message: /^--name takes .* not "Big"$/ });
-  addCluster('Big');
-  addCluster('local');
-  t.hasStrict(request({ name: 'Big' }), { start: { config: single } }, 'a cluster that exists keeps its name');
-  t.hasStrict(
-    request({ name: 'local' }),
-    { start: { config: local } },
-    'a cluster of an older version has the config of its name',
-  );
-});
+void t.test(
+  'the first flotilla up uses the built-in single config, with the node and member counts from the flags',
+  async (t) => {
+    t.hasStrict(request(), {
+      root: '/base/single',
+      processes: 'one',
+      nodes: 1,
+      members: 1,
+      resetsNodes: false,
+      start: { sequence: 1, config: single },
+    });
+    t.hasStrict(request({ name: 'local', nodes: 2, members: 3 }), {
+      root: '/base/local',
+      processes: 'separate',
+      nodes: 2,
+      members: 3,
+      resetsNodes: true,
+      start: { config: single },
+    });
+    t.hasStrict(request({ config: local }), { name: 'local', nodes: 3 });
+    t.hasStrict(request({ config: write('own.yaml', readFileSync(single, 'utf8')), members: 3 }), { processes: 'one' });
+    t.throws(() => request({ name: 'Big' }), { code: 'INVALID_OPTIONS', message: /^--name takes .* not "Big"$/ });
+    addCluster('Big');
+    addCluster('local');
+    t.hasStrict(request({ name: 'Big' }), { start: { config: single } }, 'a cluster that exists keeps its name');
+    t.hasStrict(
+      request({ name: 'local' }),
+      { start: { config: local } },
+      'a cluster of an older version has the config of its name',
+    );
+  },
+);
 
-void t.test('a plain start repeats the last one, and each flag replaces its part', async (t) => {
-  const [registries, manifests] = [write('registries.yaml'), `${project}/manifests`];
-  const last = { sequence: 5, config: single, nodes: 2, members: 3, registries, manifests };
-  addCluster('a');
-  write(addCluster('b').lastStart, { sequence: 4, config: 'single' });
-  const { lastStart, root } = addCluster('c');
-  write(lastStart, last);
-  t.strictSame(request(), {
-    root,
-    start: last,
-    resetsNodes: false,
-    name: 'c',
-    processes: 'separate',
-    nodes: 2,
-    members: 3,
-    manifests,
-    registries,
-  });
-  t.hasStrict(request({ name: 'b' }), { nodes: 1, start: { sequence: 6 } });
-  t.strictSame(
-    [2, 4].map((nodes) => request({ nodes }).resetsNodes),
-    [false, true],
-  );
-  t.strictSame(request({ name: 'c', config: local, registries: false, manifests: 'other' }).start, {
-    sequence: 5,
-    config: local,
-    nodes: undefined,
-    members: undefined,
-    registries: undefined,
-    manifests: `${project}/other`,
-  });
-  rmSync(registries);
-  t.throws(() => request(), {
-    code: 'CONFIG_UNREADABLE',
-    message: `the cluster was last started with ${registries}, which is gone: give --registries FILE or --no-registries`,
-  });
-  t.equal(request({ registries: false, manifests: false }).start.manifests, undefined);
-});
+void t.test(
+  'flotilla up without flags repeats the last start, and each given flag overrides only its own setting',
+  async (t) => {
+    const [registries, manifests] = [write('registries.yaml'), `${project}/manifests`];
+    const last = { sequence: 5, config: single, nodes: 2, members: 3, registries, manifests };
+    addCluster('a');
+    write(addCluster('b').lastStart, { sequence: 4, config: 'single' });
+    const { lastStart, root } = addCluster('c');
+    write(lastStart, last);
+    t.strictSame(request(), {
+      root,
+      start: last,
+      resetsNodes: false,
+      name: 'c',
+      processes: 'separate',
+      nodes: 2,
+      members: 3,
+      manifests,
+      registries,
+    });
+    t.hasStrict(request({ name: 'b' }), { nodes: 1, start: { sequence: 6 } });
+    t.strictSame(
+      [2, 4].map((nodes) => request({ nodes }).resetsNodes),
+      [false, true],
+    );
+    t.strictSame(request({ name: 'c', config: local, registries: false, manifests: 'other' }).start, {
+      sequence: 5,
+      config: local,
+      nodes: undefined,
+      members: undefined,
+      registries: undefined,
+      manifests: `${project}/other`,
+    });
+    rmSync(registries);
+    t.throws(() => request(), {
+      code: 'CONFIG_UNREADABLE',
+      message: `the cluster was last started with ${registries}, which is gone: give --registries FILE or --no-registries`,
+    });
+    t.equal(request({ registries: false, manifests: false }).start.manifests, undefined);
+  },
+);
 
-void t.test('a plain start prefers a cluster to its backup, and names a config that is gone', async (t) => {
-  const { lastStart, root } = addCluster('mine');
-  write(lastStart, { sequence: 1, config: '/gone.yaml' });
-  cpSync(root, `${dirname(root)}/backup`, { recursive: true });
-  write(`${root}/../backup/origin`, '1@elsewhere\n');
-  t.equal(
-    await failure('up'),
-    'the cluster was last started with /gone.yaml, which is gone: give --name mine with --config FILE or --config single',
-  );
-});
+void t.test(
+  'flotilla up without flags picks a cluster rather than a copy of it, and reports a remembered config file that is missing',
+  async (t) => {
+    const { lastStart, root } = addCluster('mine');
+    write(lastStart, { sequence: 1, config: '/gone.yaml' });
+    cpSync(root, `${dirname(root)}/backup`, { recursive: true });
+    write(`${root}/../backup/origin`, '1@elsewhere\n');
+    t.equal(
+      await failure('up'),
+      'the cluster was last started with /gone.yaml, which is gone: give --name mine with --config FILE or --config single',
+    );
+  },
+);
 
-void t.test('--detach passes on what the background process says, and how it has ended', async (t) => {
+void t.test("up --detach relays the background process's output, and reports its failure or early exit", async (t) => {
   const line = 'up --detach --state-dir st --nodes 0 --members 1';
   const log = `${project}/st/single/logs/up.log`;
   backgroundSends({ type: 'output', text: 'hello\n' }, { type: 'ready' });
@@ -150,7 +165,7 @@ void t.test('--detach passes on what the background process says, and how it has
   t.equal(await failure(line), `the background process ended before the cluster was ready; see ${log}`);
 });
 
-void t.test('up waits for a cluster that is stopping', async (t) => {
+void t.test('flotilla up waits until a cluster that is still stopping has stopped', async (t) => {
   const state = addCluster('single', 'st');
   const stopping = startProcess(t);
   markUp(state, { pid: stopping.pid, stopping: true });
@@ -166,7 +181,7 @@ const up = (name: string, flags = ''): string => `up --detach --state-dir ${home
 const baseOfProject = (name: string): string => settledBase(`${home}/${name}/.flotilla`);
 const ways = (name: string, adoption?: string): string => {
   const command = `\n    flotilla up --state-dir ${home}/${name}/.flotilla`;
-  return ` To go on:${adoption ? `${command} --adopt    # ${adoption}` : ''}${command} --new      # starts an empty cluster, and deletes nothing`;
+  return ` To continue, run:${adoption ? `${command} --adopt    # ${adoption}` : ''}${command} --new      # starts an empty cluster, and deletes nothing`;
 };
 async function startProject(name: string): Promise<string> {
   mkdirSync(`${home}/${name}`, { recursive: true });
@@ -174,7 +189,7 @@ async function startProject(name: string): Promise<string> {
   return baseOfProject(name);
 }
 
-void t.test('--adopt and --new are refused where there is no conflict', async (t) => {
+void t.test("up --adopt and up --new are rejected if there is no conflict over the project's clusters", async (t) => {
   t.equal(await failure(up('a')), `there is no project ${home}/a: create it first`);
   await startProject('a');
   for (const flag of [' --adopt', ' --new'])
@@ -184,20 +199,23 @@ void t.test('--adopt and --new are refused where there is no conflict', async (t
   t.throws(() => baseOfProject('b'), { code: 'PROJECT_CONFLICT', message: /has changed during the start/ });
 });
 
-void t.test('a project that was moved, renamed or cloned again goes on with its clusters', async (t) => {
-  const base = await startProject('a');
-  t.equal(await output(up('a')), '');
-  mkdirSync(`${home}/moved`);
-  renameSync(`${home}/a`, `${home}/moved/a`);
-  t.equal(await output(up('moved/a')), `This project has adopted the clusters of its former path ${home}/a.\n`);
-  renameSync(`${home}/moved/a`, `${home}/b`);
-  t.match(await output(up('b')), /former path .*\nA Compose project is named after its directory/);
-  write(`${base}/project.json`, { path: `${home}/b`, fingerprint: 'earlier' });
-  t.match(await output(up('b')), /^This directory has replaced an earlier one at the same path/);
-  t.equal(baseOfProject('b'), base);
-});
+void t.test(
+  "flotilla up keeps using a project's clusters after the project was moved, renamed or cloned again",
+  async (t) => {
+    const base = await startProject('a');
+    t.equal(await output(up('a')), '');
+    mkdirSync(`${home}/moved`);
+    renameSync(`${home}/a`, `${home}/moved/a`);
+    t.equal(await output(up('moved/a')), `This project has adopted the clusters of its former path ${home}/a.\n`);
+    renameSync(`${home}/moved/a`, `${home}/b`);
+    t.match(await output(up('b')), /former path .*\nA Compose project is named after its directory/);
+    write(`${base}/project.json`, { path: `${home}/b`, fingerprint: 'earlier' });
+    t.match(await output(up('b')), /^This directory has replaced an earlier one at the same path/);
+    t.equal(baseOfProject('b'), base);
+  },
+);
 
-void t.test('a copy of a project gets the clusters of the original only by --adopt', async (t) => {
+void t.test("in a copy of a project, flotilla up takes over the original's clusters only with --adopt", async (t) => {
   const base = await startProject('a');
   for (const copy of ['b', 'c']) cpSync(`${home}/a`, `${home}/${copy}`, { recursive: true });
   const message = `this project points to the clusters of ${home}/a, which still exists. It may be a copy of that project.${ways('b', `takes those clusters and their volumes away from ${home}/a`)}`;
@@ -209,7 +227,7 @@ void t.test('a copy of a project gets the clusters of the original only by --ado
 });
 
 void t.test(
-  'a pointer that is damaged can only be given up, and one that cannot be written is a warning',
+  'flotilla up requires --new if .flotilla/project-id is damaged, and only warns if that file cannot be written',
   async (t) => {
     write(`${home}/a/.flotilla/project-id`, 'damaged');
     const message = `${home}/a/.flotilla/project-id is damaged, or names clusters that are not in ${home}/state/flotilla/projects. They may belong to another user, machine or XDG_STATE_HOME, or have been destroyed.${ways('a')}`;
@@ -223,86 +241,105 @@ void t.test(
   },
 );
 
-void t.test("an older version's cluster moves out of the project once it is stopped", async (t) => {
-  const old = markUp(addCluster('single', `${home}/a/.flotilla`));
-  mkdirSync(`${home}/state/flotilla/clusters`, { recursive: true });
-  symlinkSync(old.root, `${home}/state/flotilla/clusters/old`);
-  t.match(
-    await output(up('a')),
-    /^Warning: \S+single can't be moved out of the project: it is running .*\. Until then, the project has the cluster's keys\.\n$/,
-  );
-  rmSync(old.running);
-  t.strictSame(rows(await output(up('a'))), [
-    `Cluster single has moved out of the project, to ${baseOfProject('a')}/single.`,
-    `\`flotilla kubeconfig --path --state-dir ${home}/a/.flotilla --name single\` prints its kubeconfig's new path.`,
-  ]);
-  t.equal(existsSync(old.root), false);
-});
+void t.test(
+  'flotilla up moves a cluster that an older version stored inside the project out of it, once that cluster is stopped',
+  async (t) => {
+    const old = markUp(addCluster('single', `${home}/a/.flotilla`));
+    mkdirSync(`${home}/state/flotilla/clusters`, { recursive: true });
+    symlinkSync(old.root, `${home}/state/flotilla/clusters/old`);
+    t.match(
+      await output(up('a')),
+      /^Warning: \S+single can't be moved out of the project: it is running .*\. Until then, the project has the cluster's keys\.\n$/,
+    );
+    rmSync(old.running);
+    t.strictSame(rows(await output(up('a'))), [
+      `Cluster single has moved out of the project, to ${baseOfProject('a')}/single.`,
+      `\`flotilla kubeconfig --path --state-dir ${home}/a/.flotilla --name single\` prints its kubeconfig's new path.`,
+    ]);
+    t.equal(existsSync(old.root), false);
+  },
+);
 
-void t.test('a cluster that somebody may have planted in the project is used only by --adopt', async (t) => {
-  const planted = markUp(addCluster('old', `${home}/a/.flotilla`));
-  const message = `${planted.root} looks like a cluster of an older Flotilla, but there is no record that you started it here. If a container or a cloned repository has put it there, its author knows its keys.${ways('a', 'trusts it, and moves it out of the project')}`;
-  t.equal(await failure(`status --state-dir ${home}/a/.flotilla`), message);
-  t.equal(await failure(up('a')), message);
-  const unused = `Warning: ${planted.root} is not used, because there is no record of it. If you do not need it, remove it.\n`;
-  t.strictSame([await output(up('a', ' --new')), await output(up('a'))], [unused, unused]);
-  t.match(await failure(`status --state-dir ${home}/a/.flotilla`), /^no cluster is up/);
-  t.match(await failure(up('a', ' --adopt')), /can't be moved out of the project: it is running/);
-  rmSync(planted.running);
-  t.match(await output(up('a', ' --adopt')), /^Cluster old has moved out of the project.*\n.*\n$/);
-  addCluster('old', `${home}/a/.flotilla`);
-  t.match(await failure(up('a', ' --adopt')), 'there is none', 'it never replaces a cluster of the project');
-});
+void t.test(
+  'flotilla up uses an unrecorded cluster state in the project, which an attacker may have planted, only with --adopt',
+  async (t) => {
+    const planted = markUp(addCluster('old', `${home}/a/.flotilla`));
+    const message = `${planted.root} looks like a cluster of an older Flotilla, but there is no record that you started it here. If a container or a cloned repository has put it there, its author knows its keys.${ways('a', 'trusts it, and moves it out of the project')}`;
+    t.equal(await failure(`status --state-dir ${home}/a/.flotilla`), message);
+    t.equal(await failure(up('a')), message);
+    const unused = `Warning: ${planted.root} is not used, because there is no record of it. If you do not need it, remove it.\n`;
+    t.strictSame([await output(up('a', ' --new')), await output(up('a'))], [unused, unused]);
+    t.match(await failure(`status --state-dir ${home}/a/.flotilla`), /^no cluster is up/);
+    t.match(await failure(up('a', ' --adopt')), /can't be moved out of the project: it is running/);
+    rmSync(planted.running);
+    t.match(await output(up('a', ' --adopt')), /^Cluster old has moved out of the project.*\n.*\n$/);
+    addCluster('old', `${home}/a/.flotilla`);
+    t.match(await failure(up('a', ' --adopt')), 'there is none', 'it never replaces a cluster of the project');
+  },
+);
 
-void t.test('the next steps work in another terminal', async (t) => {
-  const steps = (base: string, options: object) =>
-    nextSteps({ name: 'a', state: addCluster('a', base) }, { stateDir: base, env: {}, ...options });
-  t.strictSame(steps('st', {}), [
-    '    export KUBECONFIG=$PWD/st/a/kubeconfig',
-    '    kubectl get nodes    # or: flotilla get nodes --state-dir st',
-    '    flotilla example | flotilla apply -f - --state-dir st    # runs a web server',
-    '    . st/a/etcdctl.env && etcdctl endpoint status -w table',
-    '    flotilla down --state-dir st    # stops everything, as Ctrl-C here does',
-  ]);
-  t.match(steps('s:t', { apply: 'web.yaml', env: { FLOTILLA_DETACHED: '1' } }), [
-    `kubectl() { command kubectl --kubeconfig '${project}/s:t/a/kubeconfig' "$@"; }`,
-    'get pods',
-    'etcdctl',
-    /stops everything$/,
-  ]);
-});
+void t.test(
+  'nextSteps suggests commands with the paths and flags that they need to work in another terminal',
+  async (t) => {
+    const steps = (base: string, options: object) =>
+      nextSteps({ name: 'a', state: addCluster('a', base) }, { stateDir: base, env: {}, ...options });
+    t.strictSame(steps('st', {}), [
+      '    export KUBECONFIG=$PWD/st/a/kubeconfig',
+      '    kubectl get nodes    # or: flotilla get nodes --state-dir st',
+      '    flotilla example | flotilla apply -f - --state-dir st    # runs a web server',
+      '    . st/a/etcdctl.env && etcdctl endpoint status -w table',
+      '    flotilla down --state-dir st    # stops everything, as Ctrl-C here does',
+    ]);
+    t.match(steps('s:t', { apply: 'web.yaml', env: { FLOTILLA_DETACHED: '1' } }), [
+      `kubectl() { command kubectl --kubeconfig '${project}/s:t/a/kubeconfig' "$@"; }`,
+      'get pods',
+      'etcdctl',
+      /stops everything$/,
+    ]);
+  },
+);
 
-void t.test('a service runs a plain `up` in the project, with only the variables that affect a cluster', async (t) => {
-  const kept = {
-    PATH: '/bin',
-    http_proxy: 'a',
-    HTTPS_PROXY: 'b',
-    NO_PROXY: 'c',
-    NODE_EXTRA_CA_CERTS: 'd',
-    DOCKER_CONFIG: 'e',
-    FLOTILLA_NODE_OPTIONS: '--use-system-ca',
-    SSL_CERT_FILE: '/ca.pem',
-    XDG_STATE_HOME: 'f',
-  };
-  const state = addCluster('a', recordProject('/project'));
-  const { argv, directory, env } = serviceSpec(state, {
-    ...kept,
-    SECRET: 'x',
-    MANPATH: 'x',
-    PATHEXT: 'x',
-    XDG_DATA_HOME: '',
-  });
-  t.strictSame(
-    [argv.slice(2), directory, env],
-    [['up', '--name', 'a', '--state-dir', dirname(state.root)], '/project', { ...kept, FLOTILLA_DETACHED: 'service' }],
-  );
-  t.strictSame(
-    [`${home}/old/.flotilla`, `${home}/plain`].map((base) => serviceSpec(addCluster('a', base), {}).directory),
-    [`${home}/old`, project],
-  );
-});
+void t.test(
+  'the service of up --service runs flotilla up in the project, with only the environment variables that affect a cluster',
+  async (t) => {
+    const kept = {
+      PATH: '/bin',
+      http_proxy: 'a',
+      HTTPS_PROXY: 'b',
+      NO_PROXY: 'c',
+      NODE_EXTRA_CA_CERTS: 'd',
+      DOCKER_CONFIG: 'e',
+      FLOTILLA_NODE_OPTIONS: '--use-system-ca',
+      SSL_CERT_FILE: '/ca.pem',
+      XDG_STATE_HOME: 'f',
+    };
+    const state = addCluster('a', recordProject('/project'));
+    const { argv, directory, env } = serviceSpec(state, {
+      ...kept,
+      SECRET: 'x',
+      MANPATH: 'x',
+      PATHEXT: 'x',
+      XDG_DATA_HOME: '',
+    });
+    t.strictSame(
+      [argv.slice(2), directory, env],
+      [
+        ['up', '--name', 'a', '--state-dir', dirname(state.root)],
+        '/project',
+        { ...kept, FLOTILLA_DETACHED: 'service' },
+      ],
+    );
+    t.strictSame(
+      [`${home}/old/.flotilla`, `${home}/plain`].map((base) => serviceSpec(addCluster('a', base), {}).directory),
+      [`${home}/old`, project],
+    );
+  },
+);
 
-/** A user's systemd whose service prints this to its log, and then has this state. */
+/**
+ * Installs a fake `systemctl`. Starting the service appends `log` to the cluster's log file, and `systemctl show`
+ * reports `state`.
+ */
 function systemdRuns(log: string, state = 'running'): void {
   write(`${home}/log`, log);
   write(
@@ -313,33 +350,37 @@ function systemdRuns(log: string, state = 'running'): void {
 const onLinux = { skip: process.platform !== 'linux' && 'needs Linux' };
 const hasService = async (): Promise<boolean> => / yes /.test(await output('list --state-dir st'));
 
-void t.test('--service hands its flags to the first run, and prints what that run has said', onLinux, async (t) => {
-  systemdRuns('Cluster single is up\n    for another directory\n    and more\nDashboard: link\nLogs: here\nlater\n');
-  const said = await output('up --service --state-dir st --nodes 2 --apply web.yaml --no-manifests');
-  t.match(
-    said,
-    /^Cluster single is up\n {4}export KUBECONFIG.*\n.*get pods.*\n.*\n.*stops everything\nDashboard: link\nService: \S+\.service\nIt (starts|runs) the cluster .*\. `flotilla down --state-dir st --name single --service` removes it\.\n$/,
-  );
-  const take = (FLOTILLA_DETACHED: string) =>
-    takeServiceFlags({ name: 'single', stateDir: 'st' }, { FLOTILLA_DETACHED });
-  t.strictSame(
-    [take('1'), take('service'), take('service')],
-    [{}, { nodes: 2, apply: `${project}/web.yaml`, manifests: false }, {}],
-  );
+void t.test(
+  "up --service passes its flags to the service's first run, and prints that run's output",
+  onLinux,
+  async (t) => {
+    systemdRuns('Cluster single is up\n    for another directory\n    and more\nDashboard: link\nLogs: here\nlater\n');
+    const said = await output('up --service --state-dir st --nodes 2 --apply web.yaml --no-manifests');
+    t.match(
+      said,
+      /^Cluster single is up\n {4}export KUBECONFIG.*\n.*get pods.*\n.*\n.*stops everything\nDashboard: link\nService: \S+\.service\nIt (starts|runs) the cluster .*\. `flotilla down --state-dir st --name single --service` removes it\.\n$/,
+    );
+    const take = (FLOTILLA_DETACHED: string) =>
+      takeServiceFlags({ name: 'single', stateDir: 'st' }, { FLOTILLA_DETACHED });
+    t.strictSame(
+      [take('1'), take('service'), take('service')],
+      [{}, { nodes: 2, apply: `${project}/web.yaml`, manifests: false }, {}],
+    );
 
-  markUp(addCluster('single', 'st'), { pid: startProcess(t).pid });
-  t.equal(
-    await failure('up --service --state-dir st --nodes 3'),
-    'the cluster is up already: give only --service, or first run `flotilla down --state-dir st --name single`',
-  );
-  t.match(await output('up --service --detach --state-dir st'), /^Service: /);
-  t.equal(await hasService(), true);
-  t.equal(await output('down --service --state-dir st'), 'cluster single is down, and its service is removed\n');
-  t.match(await output('list --state-dir st'), /single +down +- +no/);
-});
+    markUp(addCluster('single', 'st'), { pid: startProcess(t).pid });
+    t.equal(
+      await failure('up --service --state-dir st --nodes 3'),
+      'the cluster is up already: give only --service, or first run `flotilla down --state-dir st --name single`',
+    );
+    t.match(await output('up --service --detach --state-dir st'), /^Service: /);
+    t.equal(await hasService(), true);
+    t.equal(await output('down --service --state-dir st'), 'cluster single is down, and its service is removed\n');
+    t.match(await output('list --state-dir st'), /single +down +- +no/);
+  },
+);
 
 void t.test(
-  'a service that fails at its first start is taken back, unless only its manifest was rejected',
+  'up --service uninstalls a new service whose first start fails, unless only the --apply manifest was rejected',
   onLinux,
   async (t) => {
     const line = 'up --service --state-dir st';
@@ -361,23 +402,29 @@ void t.test(
   },
 );
 
-void t.test('the commands for local clusters refuse a machine', async (t) => {
-  const { root } = addMachine('server');
-  for (const command of ['node add', 'node stop a', 'node start a', 'chaos'])
-    t.match(
-      await failure(`${command} --state-dir ${root}`),
-      /^this command is for local clusters\. `flotilla (join|up)/,
-      command,
-    );
-});
+void t.test(
+  'node add, node stop, node start and chaos refuse to run on a machine of a multi-machine cluster',
+  async (t) => {
+    const { root } = addMachine('server');
+    for (const command of ['node add', 'node stop a', 'node start a', 'chaos'])
+      t.match(
+        await failure(`${command} --state-dir ${root}`),
+        /^this command is for local clusters\. `flotilla (join|up)/,
+        command,
+      );
+  },
+);
 
-void t.test('doctor has a line for each finding, and for a lack also its cost and its remedy', async (t) => {
-  const findings = {
-    nft: { found: 'it works' },
-    ports: { found: 'two \n  lines', lack: { cost: 'Nothing starts.', remedy: ['one', 'two'] } },
-  };
-  t.equal(
-    formatFindings(findings),
-    'ok  nft: it works\n!   ports: two; lines\n    Nothing starts.\n        one\n        two',
-  );
-});
+void t.test(
+  'flotilla doctor prints a line for each finding, and for a missing feature also its consequence and its remedy',
+  async (t) => {
+    const findings = {
+      nft: { found: 'it works' },
+      ports: { found: 'two \n  lines', lack: { cost: 'Nothing starts.', remedy: ['one', 'two'] } },
+    };
+    t.equal(
+      formatFindings(findings),
+      'ok  nft: it works\n!   ports: two; lines\n    Nothing starts.\n        one\n        two',
+    );
+  },
+);

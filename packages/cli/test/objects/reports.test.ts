@@ -1,4 +1,7 @@
-/** The commands that report on a cluster's objects or switch its settings: `url`, `top`, `why`, `addons`, `token` and `volume`. */
+/**
+ * Tests the commands that report on a cluster's objects or change its settings: `url`, `top`, `why`, `addons`, `token`
+ * and `volume`.
+ */
 import { failure, flotilla, output, rows } from '../support/flotilla.ts';
 import { copyFileSync } from 'node:fs';
 import { addonSettings, configMaps, pods, registryHosting, registryHostingData } from '@flotilla/api';
@@ -34,22 +37,25 @@ const at = (port: number, place: object = { hostname: 'localhost' }) => ({
 });
 const controller = 'does its controller run (`flotilla addons list`)?';
 
-void t.test('url prints the addresses that answer, and prefers an exposed Service to an Ingress', async (t) => {
-  const { put, port } = await serveApi(t);
-  const url = `http://127.0.0.1:${port}/`;
-  await put(
-    service('web', {}, served('http://127.0.0.1:1/', `udp://127.0.0.1:${port}`, url, `http://localhost:${port}/`)),
-    service('node', { type: 'NodePort', ports: [{ port: 80, nodePort: port }] }),
-    service('inner', { type: 'ClusterIP', clusterIP: '127.0.0.1', ports: [{ port }] }),
-    ...['web', 'node', 'inner'].map((name) => ingress(name, at(port))),
-  );
-  for (const target of ['web', 'svc/web', 'service/web', 'node', 'services/inner'])
-    t.equal(await output(`url ${target}`), `${url}\n`, target);
-  for (const target of ['inner', 'ing/web', 'ingress/web', 'ingresses/node'])
-    t.equal(await output(`url ${target}`), `http://${target.split('/').at(-1)}.localhost:${port}/\n`, target);
-});
+void t.test(
+  'flotilla url prints the URLs that accept connections, and prefers a LoadBalancer or NodePort Service to an Ingress',
+  async (t) => {
+    const { put, port } = await serveApi(t);
+    const url = `http://127.0.0.1:${port}/`;
+    await put(
+      service('web', {}, served('http://127.0.0.1:1/', `udp://127.0.0.1:${port}`, url, `http://localhost:${port}/`)),
+      service('node', { type: 'NodePort', ports: [{ port: 80, nodePort: port }] }),
+      service('inner', { type: 'ClusterIP', clusterIP: '127.0.0.1', ports: [{ port }] }),
+      ...['web', 'node', 'inner'].map((name) => ingress(name, at(port))),
+    );
+    for (const target of ['web', 'svc/web', 'service/web', 'node', 'services/inner'])
+      t.equal(await output(`url ${target}`), `${url}\n`, target);
+    for (const target of ['inner', 'ing/web', 'ingress/web', 'ingresses/node'])
+      t.equal(await output(`url ${target}`), `http://${target.split('/').at(-1)}.localhost:${port}/\n`, target);
+  },
+);
 
-void t.test('url says why an object does not answer', async (t) => {
+void t.test('flotilla url explains why a Service or an Ingress is not reachable', async (t) => {
   const { put } = await serveApi(t);
   await put(
     service('closed', {}, served('http://127.0.0.1:1/')),
@@ -78,54 +84,60 @@ void t.test('url says why an object does not answer', async (t) => {
   for (const [words, message] of Object.entries(cases)) t.equal(await failure(`url ${words}`), message);
 });
 
-void t.test('url finds the port of another ingress controller in its LoadBalancer Service', async (t) => {
-  const { put, port } = await serveApi(t);
-  await put(
-    service('traefik', {}, served(`http://127.0.0.1:${port}/`)),
-    service('nginx', {}, served('http://127.0.0.9:1/')),
-    ingress('shop', { ip: '127.0.0.1' }),
-    ingress('blog', { ip: '127.0.0.9' }),
-  );
-  const hint = 'the Service of its controller is at http://127.0.0.9:1/; does the host resolve to 127.0.0.9?';
-  t.equal(await output('url shop'), `http://shop.localhost:${port}/\n`);
-  t.equal(
-    await failure('url blog'),
-    `ingress blog does not answer at http://blog.localhost:1/ (ECONNREFUSED): ${hint}`,
-  );
-  t.strictSame(rows(await output('url')).slice(0, 2), [
-    `Ingress blog: (! no answer (ECONNREFUSED): ${hint})`,
-    `Ingress shop: http://shop.localhost:${port}/`,
-  ]);
-});
+void t.test(
+  "flotilla url takes the port of a third-party ingress controller from that controller's LoadBalancer Service",
+  async (t) => {
+    const { put, port } = await serveApi(t);
+    await put(
+      service('traefik', {}, served(`http://127.0.0.1:${port}/`)),
+      service('nginx', {}, served('http://127.0.0.9:1/')),
+      ingress('shop', { ip: '127.0.0.1' }),
+      ingress('blog', { ip: '127.0.0.9' }),
+    );
+    const hint = 'the Service of its controller is at http://127.0.0.9:1/; does the host resolve to 127.0.0.9?';
+    t.equal(await output('url shop'), `http://shop.localhost:${port}/\n`);
+    t.equal(
+      await failure('url blog'),
+      `ingress blog does not answer at http://blog.localhost:1/ (ECONNREFUSED): ${hint}`,
+    );
+    t.strictSame(rows(await output('url')).slice(0, 2), [
+      `Ingress blog: (! no answer (ECONNREFUSED): ${hint})`,
+      `Ingress shop: http://shop.localhost:${port}/`,
+    ]);
+  },
+);
 
-void t.test('url waits for the address of a new object, and otherwise quotes its last warning', async (t) => {
-  const { put, port, memory, setStatus, client } = await serveApi(t);
-  await put(service('new'), ingress('fresh'), ingress('broken', at(1)));
-  const [broken] = (
-    await client.transport.list(
-      { group: 'networking.k8s.io', version: 'v1', resource: 'ingresses' },
-      { fieldSelector: 'metadata.name=broken' },
-    )
-  ).items;
-  const event = (name: string, day: number, more = {}) =>
-    warning(name, broken?.metadata ?? {}, { message: name, lastTimestamp: `2026-01-0${day}T00:00:00Z`, ...more });
-  await put(
-    event('latest', 2),
-    event('older', 1),
-    event('normal', 3, { type: 'Normal' }),
-    event('noise', 3, { reason: 'AnnotationsIgnored' }),
-  );
-  t.match(await failure('url broken'), /\(ECONNREFUSED\): latest$/);
-  const changes = [
-    () => setStatus('Service', { name: 'new' }, served(`http://127.0.0.1:${port}/`)),
-    () => setStatus('Ingress', { name: 'fresh' }, ingress('', at(port)).status),
-  ];
-  memory.intercept = async ({ ref }) => void (ref.resource === 'events' && (await changes.shift()?.()));
-  t.equal(await output('url new'), `http://127.0.0.1:${port}/\n`);
-  t.equal(await output('url fresh'), `http://fresh.localhost:${port}/\n`);
-});
+void t.test(
+  'flotilla url waits for a new Service or Ingress to get an address, and quotes the last Warning event of a broken one',
+  async (t) => {
+    const { put, port, memory, setStatus, client } = await serveApi(t);
+    await put(service('new'), ingress('fresh'), ingress('broken', at(1)));
+    const [broken] = (
+      await client.transport.list(
+        { group: 'networking.k8s.io', version: 'v1', resource: 'ingresses' },
+        { fieldSelector: 'metadata.name=broken' },
+      )
+    ).items;
+    const event = (name: string, day: number, more = {}) =>
+      warning(name, broken?.metadata ?? {}, { message: name, lastTimestamp: `2026-01-0${day}T00:00:00Z`, ...more });
+    await put(
+      event('latest', 2),
+      event('older', 1),
+      event('normal', 3, { type: 'Normal' }),
+      event('noise', 3, { reason: 'AnnotationsIgnored' }),
+    );
+    t.match(await failure('url broken'), /\(ECONNREFUSED\): latest$/);
+    const changes = [
+      () => setStatus('Service', { name: 'new' }, served(`http://127.0.0.1:${port}/`)),
+      () => setStatus('Ingress', { name: 'fresh' }, ingress('', at(port)).status),
+    ];
+    memory.intercept = async ({ ref }) => void (ref.resource === 'events' && (await changes.shift()?.()));
+    t.equal(await output('url new'), `http://127.0.0.1:${port}/\n`);
+    t.equal(await output('url fresh'), `http://fresh.localhost:${port}/\n`);
+  },
+);
 
-void t.test('url without a name lists all addresses of the namespace', async (t) => {
+void t.test('flotilla url without a name lists the URLs of all Services and Ingresses in the namespace', async (t) => {
   const { put, port } = await serveApi(t);
   t.equal(
     await failure('url'),
@@ -145,57 +157,60 @@ void t.test('url without a name lists all addresses of the namespace', async (t)
   ]);
 });
 
-void t.test('top shows the usage, request and recommendation of each container that runs', async (t) => {
-  const { put, routes } = await serveApi(t);
-  const owned = {
-    ownerReferences: [{ apiVersion: 'apps/v1', kind: 'StatefulSet', name: 'db', uid: 'u', controller: true }],
-  };
-  const metrics = buildListObject({
-    metadata: { namespace: 'default', name: 'db-0' },
-    containers: [{ name: 'app', usage: { cpu: '30m', memory: '1025Ki' } }],
-  });
-  for (const scope of ['', 'namespaces/default/']) routes.set(`/apis/metrics.k8s.io/v1beta1/${scope}pods`, metrics);
-  t.strictSame([await output('top'), await output('top -A')], ['No pods in namespace default.\n', 'No pods.\n']);
-  const asking = (resources: object) => ({ containers: [{ name: 'app', image: 'a', resources }] });
-  await put(
-    pod('db-0', { metadata: owned, spec: asking({ requests: { cpu: '1', memory: '64Mi' } }) }),
-    pod('done', { status: { phase: 'Succeeded' } }),
-    pod('web'),
-  );
-  const heading = 'POD | CONTAINER | CPU | REQUEST | RECOMMENDED | MEMORY | REQUEST | RECOMMENDED';
-  const advice = 'create a VerticalPodAutoscaler (docs/capacity.md).';
-  t.strictSame(rows(await output('top -A')), [
-    heading,
-    'default/db-0 | app | 30m | 1000m | - | 2Mi | 64Mi | -',
-    'default/web | app | - | - | - | - | - | -',
-    '',
-    `For recommendations, run \`flotilla addons enable capacity\` and ${advice}`,
-  ]);
+void t.test(
+  'flotilla top shows the usage, request and recommendation of each container, and omits finished pods',
+  async (t) => {
+    const { put, routes } = await serveApi(t);
+    const owned = {
+      ownerReferences: [{ apiVersion: 'apps/v1', kind: 'StatefulSet', name: 'db', uid: 'u', controller: true }],
+    };
+    const metrics = buildListObject({
+      metadata: { namespace: 'default', name: 'db-0' },
+      containers: [{ name: 'app', usage: { cpu: '30m', memory: '1025Ki' } }],
+    });
+    for (const scope of ['', 'namespaces/default/']) routes.set(`/apis/metrics.k8s.io/v1beta1/${scope}pods`, metrics);
+    t.strictSame([await output('top'), await output('top -A')], ['No pods in namespace default.\n', 'No pods.\n']);
+    const asking = (resources: object) => ({ containers: [{ name: 'app', image: 'a', resources }] });
+    await put(
+      pod('db-0', { metadata: owned, spec: asking({ requests: { cpu: '1', memory: '64Mi' } }) }),
+      pod('done', { status: { phase: 'Succeeded' } }),
+      pod('web'),
+    );
+    const heading = 'POD | CONTAINER | CPU | REQUEST | RECOMMENDED | MEMORY | REQUEST | RECOMMENDED';
+    const advice = 'create a VerticalPodAutoscaler (docs/capacity.md).';
+    t.strictSame(rows(await output('top -A')), [
+      heading,
+      'default/db-0 | app | 30m | 1000m | - | 2Mi | 64Mi | -',
+      'default/web | app | - | - | - | - | - | -',
+      '',
+      `For recommendations, run \`flotilla addons enable capacity\` and ${advice}`,
+    ]);
 
-  const path = '/apis/autoscaling.k8s.io/v1/namespaces/default/verticalpodautoscalers';
-  const autoscaler = (name: string, containerName: string, cpu: string) => ({
-    metadata: { namespace: 'default', name },
-    spec: { targetRef: { kind: 'StatefulSet', name } },
-    status: { recommendation: { containerRecommendations: [{ containerName, target: { cpu, memory: '8Mi' } }] } },
-  });
-  routes.set(
-    path,
-    buildListObject(autoscaler('other', 'app', '9'), autoscaler('db', 'proxy', '9'), autoscaler('db', 'app', '50m')),
-  );
-  t.strictSame(rows(await output('top')), [
-    heading,
-    'db-0 | app | 30m | 1000m | 50m | 2Mi | 64Mi | 8Mi',
-    'web | app | - | - | - | - | - | -',
-  ]);
-  routes.set(path, buildListObject());
-  t.match(await output('top'), `For recommendations, ${advice}`);
-  routes.set(path, refuse(403, 'Forbidden'));
-  t.match(await output('top'), 'addons enable capacity');
-  routes.set(path, refuse(400, 'BadRequest'));
-  t.equal(await failure('top'), 'BadRequest');
-});
+    const path = '/apis/autoscaling.k8s.io/v1/namespaces/default/verticalpodautoscalers';
+    const autoscaler = (name: string, containerName: string, cpu: string) => ({
+      metadata: { namespace: 'default', name },
+      spec: { targetRef: { kind: 'StatefulSet', name } },
+      status: { recommendation: { containerRecommendations: [{ containerName, target: { cpu, memory: '8Mi' } }] } },
+    });
+    routes.set(
+      path,
+      buildListObject(autoscaler('other', 'app', '9'), autoscaler('db', 'proxy', '9'), autoscaler('db', 'app', '50m')),
+    );
+    t.strictSame(rows(await output('top')), [
+      heading,
+      'db-0 | app | 30m | 1000m | 50m | 2Mi | 64Mi | 8Mi',
+      'web | app | - | - | - | - | - | -',
+    ]);
+    routes.set(path, buildListObject());
+    t.match(await output('top'), `For recommendations, ${advice}`);
+    routes.set(path, refuse(403, 'Forbidden'));
+    t.match(await output('top'), 'addons enable capacity');
+    routes.set(path, refuse(400, 'BadRequest'));
+    t.equal(await failure('top'), 'BadRequest');
+  },
+);
 
-void t.test('why shows the score of each node, or why it refuses the pod', async (t) => {
+void t.test("flotilla why shows each node's score for a pod, or the reason why the node rejects the pod", async (t) => {
   const { put, client } = await serveApi(t);
   const node = (name: string, cpu: string, spec = {}) => ({
     kind: 'Node',
@@ -253,83 +268,93 @@ void t.test('why shows the score of each node, or why it refuses the pod', async
   t.match(await failure('why new --scheduler-config absent.yaml'), 'absent.yaml');
 });
 
-void t.test('add-ons are listed, switched, and waited for', async (t) => {
-  const { put, routes, client, kubeconfig } = await serveApi(t);
-  const statuses = async () =>
-    rows(await output('addons list')).filter((row) => /^(NAME|dashboard|registry) /.test(row));
-  await put({ kind: 'ConfigMap', metadata: registryHosting, data: registryHostingData('localhost:5000') });
-  t.match(await statuses(), [
-    /^NAME \| STATUS \| DESCRIPTION$/,
-    /^dashboard \| enabled \| the web dashboard$/,
-    /^registry \| disabled \| (?!.*5000)/,
-  ]);
-  t.equal(
-    await output('addons disable dashboard capacity registry'),
-    'add-on dashboard is disabled\nadd-on capacity is disabled\nadd-on registry is disabled\n',
-  );
-
-  const answers = [
-    [
-      { type: 'NamesAccepted', status: 'True' },
-      { type: 'Established', status: 'False' },
-    ],
-    [{ type: 'Established', status: 'True' }],
-  ];
-  routes.set(
-    '/apis/apiextensions.k8s.io/v1/customresourcedefinitions/verticalpodautoscalers.autoscaling.k8s.io',
-    () => ({ metadata: {}, status: { conditions: answers.shift() } }),
-  );
-  t.equal(await output('addons enable capacity'), 'add-on capacity is enabled\n');
-  t.strictSame(answers, [], 'it has waited until the kind is served');
-  t.strictSame((await client.resource(configMaps).get(addonSettings)).data, {
-    dashboard: 'disabled',
-    capacity: 'enabled',
-    registry: 'disabled',
-  });
-
-  const server = addMachine('server');
-  copyFileSync(kubeconfig, server.kubeconfig);
-  t.match(
-    await failure(`addons enable registry --state-dir ${server.root}`),
-    /^the registry add-on is for `flotilla up` on Linux/,
-  );
-  await t.test('the registry says where it is', { skip: process.platform !== 'linux' && 'needs Linux' }, async (t) => {
+void t.test(
+  'the addons subcommands list, disable and enable add-ons, and enable waits until the add-on is served',
+  async (t) => {
+    const { put, routes, client, kubeconfig } = await serveApi(t);
+    const statuses = async () =>
+      rows(await output('addons list')).filter((row) => /^(NAME|dashboard|registry) /.test(row));
+    await put({ kind: 'ConfigMap', metadata: registryHosting, data: registryHostingData('localhost:5000') });
+    t.match(await statuses(), [
+      /^NAME \| STATUS \| DESCRIPTION$/,
+      /^dashboard \| enabled \| the web dashboard$/,
+      /^registry \| disabled \| (?!.*5000)/,
+    ]);
     t.equal(
-      await output('addons enable registry'),
-      'add-on registry is enabled\npush images as localhost:5000/NAME:TAG (plain HTTP, no login), and use that name in pods\n',
+      await output('addons disable dashboard capacity registry'),
+      'add-on dashboard is disabled\nadd-on capacity is disabled\nadd-on registry is disabled\n',
     );
-    t.match((await statuses())[2], /^registry \| enabled \| .+, at localhost:5000$/);
-  });
-});
 
-void t.test('tokens are listed and revoked, and only a cluster of machines creates them', async (t) => {
-  const { put } = await serveApi(t);
-  const token = (id: string, more = {}) => ({
-    kind: 'Secret',
-    metadata: { namespace: 'kube-system', name: `bootstrap-token-${id}` },
-    type: 'bootstrap.kubernetes.io/token',
-    stringData: {
-      'token-id': id,
-      'token-secret': '0123456789abcdef',
-      'usage-bootstrap-authentication': 'true',
-      ...more,
-    },
-  });
-  await put(token('aaaaaa'), token('bbbbbb', { expiration: '2999-01-01T00:00:00Z' }));
-  t.strictSame(rows(await output('token list')), [
-    'ID | ROLE | EXPIRES | USED BY',
-    'aaaaaa | worker | never',
-    'bbbbbb | worker | 2999-01-01T00:00:00Z',
-  ]);
-  t.equal(await output('token revoke aaaaaa'), 'token aaaaaa revoked\n');
-  t.notMatch(await output('token list'), 'aaaaaa');
-  t.match(await failure('token create --ttl soon'), /^--ttl: .*soon/);
-  t.match(await failure('token create'), 'machines can join only a cluster of `flotilla init`');
-  await put({ kind: 'ConfigMap', metadata: { namespace: 'kube-public', name: 'cluster-info' } });
-  t.match(await failure('token create --role server --ttl 2h'), 'at most 1h for a server');
-});
+    const answers = [
+      [
+        { type: 'NamesAccepted', status: 'True' },
+        { type: 'Established', status: 'False' },
+      ],
+      [{ type: 'Established', status: 'True' }],
+    ];
+    routes.set(
+      '/apis/apiextensions.k8s.io/v1/customresourcedefinitions/verticalpodautoscalers.autoscaling.k8s.io',
+      () => ({ metadata: {}, status: { conditions: answers.shift() } }),
+    );
+    t.equal(await output('addons enable capacity'), 'add-on capacity is enabled\n');
+    t.strictSame(answers, [], 'it has waited until the kind is served');
+    t.strictSame((await client.resource(configMaps).get(addonSettings)).data, {
+      dashboard: 'disabled',
+      capacity: 'enabled',
+      registry: 'disabled',
+    });
 
-void t.test('volume commands find a claim by its namespace and name', async (t) => {
+    const server = addMachine('server');
+    copyFileSync(kubeconfig, server.kubeconfig);
+    t.match(
+      await failure(`addons enable registry --state-dir ${server.root}`),
+      /^the registry add-on is for `flotilla up` on Linux/,
+    );
+    await t.test(
+      "enabling the registry add-on prints the registry's address, which addons list also shows",
+      { skip: process.platform !== 'linux' && 'needs Linux' },
+      async (t) => {
+        t.equal(
+          await output('addons enable registry'),
+          'add-on registry is enabled\npush images as localhost:5000/NAME:TAG (plain HTTP, no login), and use that name in pods\n',
+        );
+        t.match((await statuses())[2], /^registry \| enabled \| .+, at localhost:5000$/);
+      },
+    );
+  },
+);
+
+void t.test(
+  'token list and token revoke manage join tokens, and token create works only in a cluster created by flotilla init',
+  async (t) => {
+    const { put } = await serveApi(t);
+    const token = (id: string, more = {}) => ({
+      kind: 'Secret',
+      metadata: { namespace: 'kube-system', name: `bootstrap-token-${id}` },
+      type: 'bootstrap.kubernetes.io/token',
+      stringData: {
+        'token-id': id,
+        'token-secret': '0123456789abcdef',
+        'usage-bootstrap-authentication': 'true',
+        ...more,
+      },
+    });
+    await put(token('aaaaaa'), token('bbbbbb', { expiration: '2999-01-01T00:00:00Z' }));
+    t.strictSame(rows(await output('token list')), [
+      'ID | ROLE | EXPIRES | USED BY',
+      'aaaaaa | worker | never',
+      'bbbbbb | worker | 2999-01-01T00:00:00Z',
+    ]);
+    t.equal(await output('token revoke aaaaaa'), 'token aaaaaa revoked\n');
+    t.notMatch(await output('token list'), 'aaaaaa');
+    t.match(await failure('token create --ttl soon'), /^--ttl: .*soon/);
+    t.match(await failure('token create'), 'machines can join only a cluster of `flotilla init`');
+    await put({ kind: 'ConfigMap', metadata: { namespace: 'kube-public', name: 'cluster-info' } });
+    t.match(await failure('token create --role server --ttl 2h'), 'at most 1h for a server');
+  },
+);
+
+void t.test('the volume subcommands look up a PersistentVolumeClaim by its namespace and name', async (t) => {
   const { put } = await serveApi(t);
   t.strictSame(
     [await output('volume ls'), await output('volume ls -A')],
@@ -352,25 +377,28 @@ void t.test('volume commands find a claim by its namespace and name', async (t) 
   t.equal(await failure('volume import x -', { typed: '' }), 'pipe an archive into this command');
 });
 
-void t.test('the list of claims shows holds, sizes, backups, problems and unused copies', async (t) => {
-  const claim = {
-    namespace: 'shop',
-    name: 'data',
-    node: 'a',
-    state: 'missing',
-    heldFor: 'a move',
-    usedBytes: 2500,
-    lastBackupMs: 1000,
-    problem: 'it is\x07lost',
-    unusedCopies: [{ node: 'b', path: '/old' }],
-  };
-  t.strictSame(rows(formatClaims([claim as never], {})).slice(1), [
-    'shop | data | a | missing, held for a move | 2.5 kB | 1970-01-01T00:00:01Z',
-    '',
-    '! it is lost',
-    'Claim shop/data has an unused copy on node b, which is kept until you delete it: /old',
-  ]);
-  t.match(JSON.parse(formatClaims([claim as never], { output: 'json' })), [
-    { lastBackup: '1970-01-01T00:00:01.000Z', lastBackupMs: undefined },
-  ]);
-});
+void t.test(
+  "volume list shows each claim's state, the operation that holds it, its size, last backup, problems and unused copies",
+  async (t) => {
+    const claim = {
+      namespace: 'shop',
+      name: 'data',
+      node: 'a',
+      state: 'missing',
+      heldFor: 'a move',
+      usedBytes: 2500,
+      lastBackupMs: 1000,
+      problem: 'it is\x07lost',
+      unusedCopies: [{ node: 'b', path: '/old' }],
+    };
+    t.strictSame(rows(formatClaims([claim as never], {})).slice(1), [
+      'shop | data | a | missing, held for a move | 2.5 kB | 1970-01-01T00:00:01Z',
+      '',
+      '! it is lost',
+      'Claim shop/data has an unused copy on node b, which is kept until you delete it: /old',
+    ]);
+    t.match(JSON.parse(formatClaims([claim as never], { output: 'json' })), [
+      { lastBackup: '1970-01-01T00:00:01.000Z', lastBackupMs: undefined },
+    ]);
+  },
+);

@@ -1,4 +1,7 @@
-/** `flotilla simulate`. */
+/**
+ * Tests `flotilla simulate`: the pods that it derives from a manifest, where it places them, and how it prints the
+ * result.
+ */
 import { failure, output, rows } from '../support/flotilla.ts';
 import t from 'tap';
 import { pod, serveApi } from '../support/api.ts';
@@ -29,7 +32,7 @@ spec:
     spec: {containers: [{name: c, image: web, resources: {requests: {cpu: 300m}}}]}
 `;
 
-t.test('a simulation says where pods would go, and how many more fit', async (t) => {
+t.test("simulate reports whether a manifest's pods fit on the nodes, and how many more would fit", async (t) => {
   const run = (replicas: number): Promise<string> => simulated(manifest(replicas));
   t.match(await run(2), /All 2 fit, and 4 more like the last one\.$/m);
   const tooMany = await run(8);
@@ -40,7 +43,10 @@ t.test('a simulation says where pods would go, and how many more fit', async (t)
   );
 });
 
-/** The output of a simulation of the manifest on the snapshot above, with these further items. */
+/**
+ * Runs `flotilla simulate` with the manifest `objects`, on `snapshot` extended by the YAML list entries in `items`.
+ * Returns the output.
+ */
 function simulated(objects: string, items = '', ...flags: string[]): Promise<string> {
   return output([
     'simulate',
@@ -52,7 +58,7 @@ function simulated(objects: string, items = '', ...flags: string[]): Promise<str
   ]);
 }
 
-t.test('a CronJob counts as one Job, and a DaemonSet has a pod for each node that it may use', async (t) => {
+t.test("simulate treats a CronJob as one Job, and creates a DaemonSet's pod for each eligible node", async (t) => {
   const said = await simulated(
     `
 apiVersion: batch/v1
@@ -91,9 +97,11 @@ spec:
 
 const claim = 'accessModes: [ReadWriteOnce], resources: {requests: {storage: 1Gi}}';
 
-t.test('claims of the manifest and of ephemeral volumes get volumes of the default class', async (t) => {
-  const said = await simulated(
-    `
+t.test(
+  "simulate provisions the manifest's PersistentVolumeClaims and ephemeral volumes from the default StorageClass",
+  async (t) => {
+    const said = await simulated(
+      `
 {apiVersion: v1, kind: PersistentVolumeClaim, metadata: {name: data}, spec: {${claim}}}
 ---
 apiVersion: v1
@@ -105,17 +113,18 @@ spec:
   - {name: data, persistentVolumeClaim: {claimName: data}}
   - {name: scratch, ephemeral: {volumeClaimTemplate: {spec: {${claim}}}}}
 `,
-    `
+      `
 - apiVersion: storage.k8s.io/v1
   kind: StorageClass
   metadata: {name: disks, annotations: {storageclass.kubernetes.io/is-default-class: "true"}}
   provisioner: disks.example.com
 `,
-  );
-  t.match(said, /^All 1 fit, and 1 more like the last one\.$/m);
-});
+    );
+    t.match(said, /^All 1 fit, and 1 more like the last one\.$/m);
+  },
+);
 
-t.test('each member of a StatefulSet needs a volume of its own', async (t) => {
+t.test('simulate requires a separate PersistentVolume for each pod of a StatefulSet', async (t) => {
   const volume = (name: string): string => `
 apiVersion: v1
 kind: PersistentVolume
@@ -151,7 +160,7 @@ spec:
   t.match(said, /^default\/db-0 +c\ndefault\/db-1 +c\n\nAll 2 fit, and 1 more like the last one\.$/m);
 });
 
-t.test('a simulation leaves the room alone that was promised to a waiting pod', async (t) => {
+t.test('simulate does not use the capacity that is reserved for a pending pod on its nominated node', async (t) => {
   const promised = `
 - apiVersion: v1
   kind: Pod
@@ -162,13 +171,16 @@ t.test('a simulation leaves the room alone that was promised to a waiting pod', 
   t.match(await simulated(manifest(2), promised), /All 2 fit, and 1 more like the last one\.$/m);
 });
 
-t.test('a pod for another scheduler is not judged by the profile of the first pod', async (t) => {
-  const other = `{apiVersion: v1, kind: Pod, metadata: {name: p}, spec: {schedulerName: other, containers: [{name: c, image: c}]}}`;
-  await t.rejects(simulated(`${manifest(1)}---\n${other}`), /the pod is for the scheduler other/);
-});
+t.test(
+  "simulate rejects a pod with an unknown schedulerName instead of using the first pod's scheduler profile",
+  async (t) => {
+    const other = `{apiVersion: v1, kind: Pod, metadata: {name: p}, spec: {schedulerName: other, containers: [{name: c, image: c}]}}`;
+    await t.rejects(simulated(`${manifest(1)}---\n${other}`), /the pod is for the scheduler other/);
+  },
+);
 
 t.test(
-  'a simulated pod gets the default requests of its namespace and the overhead of its runtime class',
+  "simulate gives a pod the default requests of its namespace's LimitRange and the overhead of its RuntimeClass",
   async (t) => {
     const admitting = `
 - {apiVersion: node.k8s.io/v1, kind: RuntimeClass, metadata: {name: vm}, handler: vm, overhead: {podFixed: {cpu: 250m}}}
@@ -185,8 +197,10 @@ t.test(
   },
 );
 
-t.test('a changed Deployment replaces its own pods, and its priority class decides whom it evicts', async (t) => {
-  const running = `
+t.test(
+  'in simulate, a changed Deployment replaces its own pods, and its PriorityClass determines which pods it preempts',
+  async (t) => {
+    const running = `
 - {apiVersion: scheduling.k8s.io/v1, kind: PriorityClass, metadata: {name: high}, value: 10}
 - apiVersion: v1
   kind: Pod
@@ -195,103 +209,116 @@ t.test('a changed Deployment replaces its own pods, and its priority class decid
      ownerReferences: [{apiVersion: apps/v1, kind: ReplicaSet, name: web-1, uid: u, controller: true}]}
   spec: {nodeName: b, priority: 10, containers: [{name: c, resources: {requests: {cpu: "1"}}}]}
 `;
-  const urgent = manifest(3).replace('spec: {containers', 'spec: {priorityClassName: high, containers');
-  const result: unknown = JSON.parse(await simulated(urgent.replace('300m', '"1"'), running, '-o', 'json'));
-  t.match(result, {
-    pods: [{ node: 'b' }, { node: 'a' }, { node: 'a' }],
-    evictions: [{ pod: 'default/there', node: 'a', afterwards: { outcome: 'gone' } }],
-  });
-});
+    const urgent = manifest(3).replace('spec: {containers', 'spec: {priorityClassName: high, containers');
+    const result: unknown = JSON.parse(await simulated(urgent.replace('300m', '"1"'), running, '-o', 'json'));
+    t.match(result, {
+      pods: [{ node: 'b' }, { node: 'a' }, { node: 'a' }],
+      evictions: [{ pod: 'default/there', node: 'a', afterwards: { outcome: 'gone' } }],
+    });
+  },
+);
 
-t.test('a manifest without replicas keeps their number, and handwritten nodes get their defaults', async (t) => {
-  const running = ['p', 'q', 'r', 's'].map(
-    (name) => `
+t.test(
+  'simulate keeps the current pod count if a manifest omits replicas, and applies defaults to handwritten nodes',
+  async (t) => {
+    const running = ['p', 'q', 'r', 's'].map(
+      (name) => `
 - apiVersion: v1
   kind: Pod
   metadata:
     {name: ${name}, namespace: default, labels: {pod-template-hash: "1"},
      ownerReferences: [{apiVersion: apps/v1, kind: ReplicaSet, name: web-1, uid: u, controller: true}]}
   spec: {nodeName: b, containers: [{name: c}]}`,
-  );
-  const node = '- {apiVersion: v1, kind: Node, metadata: {name: c}, status: {capacity: {cpu: 1, pods: 9}}}';
-  const term = '{topologyKey: kubernetes.io/hostname, labelSelector: {matchLabels: {app: web}}}';
-  const affinity = `{podAntiAffinity: {requiredDuringSchedulingIgnoredDuringExecution: [${term}]}}`;
-  const apart = manifest(1).replace('replicas: 1', '').replace('{containers', `{affinity: ${affinity}, containers`);
-  t.match(await simulated(apart, node + running.join('')), /^1 of 4 would wait\.$/m);
-});
+    );
+    const node = '- {apiVersion: v1, kind: Node, metadata: {name: c}, status: {capacity: {cpu: 1, pods: 9}}}';
+    const term = '{topologyKey: kubernetes.io/hostname, labelSelector: {matchLabels: {app: web}}}';
+    const affinity = `{podAntiAffinity: {requiredDuringSchedulingIgnoredDuringExecution: [${term}]}}`;
+    const apart = manifest(1).replace('replicas: 1', '').replace('{containers', `{affinity: ${affinity}, containers`);
+    t.match(await simulated(apart, node + running.join('')), /^1 of 4 would wait\.$/m);
+  },
+);
 
-t.test('a misspelled kind and a malformed node are errors that name them', async (t) => {
+t.test('simulate fails on a misspelled kind or a malformed Node, and names it in the error', async (t) => {
   const misspelled = `${manifest(1)}---${manifest(99).replace('Deployment', 'Deploymnet')}`;
   await t.rejects(simulated(misspelled), /no matches for kind "Deploymnet"/);
   const node = '- {apiVersion: v1, kind: Node, metadata: {name: c}, spec: {taints: none}}';
   await t.rejects(simulated(manifest(1), node), /snapshot.yaml: Node c: .*taints/);
 });
 
-t.test('without a manifest it asks how many nodes the work needs, and whether it survives a failure', async (t) => {
-  const asked = async (flags: string) =>
-    (await output(`simulate --snapshot ${write('snapshot.yaml', snapshot)}${flags}`)).match(/needs|survive|All \d/g);
-  const file = write('manifest.yaml', manifest(1));
-  const cases = {
-    '': 'needs survive',
-    ' --compact': 'needs',
-    ' --failures': 'survive',
-    [` -f ${file}`]: 'All 1',
-    [` -f ${file} --compact`]: 'All 1 needs',
-  };
-  for (const [flags, expected] of Object.entries(cases)) t.equal((await asked(flags))?.join(' '), expected, flags);
-  t.match(await output('simulate --snapshot snapshot.yaml -o picture'), /^NODE +CPU[^]*\na +█{10}░{10} {2}50%/);
-  t.equal(await failure('simulate --snapshot manifest.yaml'), `manifest.yaml has no nodes`);
-  t.match(await simulated(manifest(0)), /manifest\.yaml would make no pods\.\n$/);
-  const others =
-    '{apiVersion: v1, kind: ConfigMap, metadata: {name: a}}\n---\n{apiVersion: example.com/v1, kind: Widget, metadata: {name: a}}';
-  await t.rejects(simulated(others), /manifest\.yaml has no pods and nothing that makes pods/);
-});
-
-t.test('a workload replaces only its own pods, and a Node of the manifest is added', async (t) => {
-  const owned = (name: string, kind: string, owner: string, { namespace = 'default', phase = 'Running' } = {}) => {
-    const metadata = {
-      name,
-      namespace,
-      ownerReferences: [{ apiVersion: 'apps/v1', kind, name: owner, uid: 'u', controller: true }],
+t.test(
+  'without a manifest, simulate reports how many nodes the workloads need and whether they survive a failure',
+  async (t) => {
+    const asked = async (flags: string) =>
+      (await output(`simulate --snapshot ${write('snapshot.yaml', snapshot)}${flags}`)).match(/needs|survive|All \d/g);
+    const file = write('manifest.yaml', manifest(1));
+    const cases = {
+      '': 'needs survive',
+      ' --compact': 'needs',
+      ' --failures': 'survive',
+      [` -f ${file}`]: 'All 1',
+      [` -f ${file} --compact`]: 'All 1 needs',
     };
-    return `- ${JSON.stringify({ apiVersion: 'v1', ...pod(name, { metadata, spec: { nodeName: 'b' }, status: { phase } }) })}\n`;
-  };
-  for (const kind of ['StatefulSet', 'ReplicaSet']) {
-    const pods = [
-      owned('web-0', kind, 'web'),
-      owned('web-1', kind, 'web'),
-      owned('ended', kind, 'web', { phase: 'Failed' }),
-      owned('db-0', kind, 'db'),
-      owned('job', 'Job', 'web'),
-      owned('web-0', kind, 'web', { namespace: 'shop' }),
-    ];
-    const unscaled = manifest(1).replace('replicas: 1', '').replace('Deployment', kind);
-    t.match(await simulated(unscaled, pods.join('')), /^POD +NODE\n(default\/web-\S+ +b\n){2}\nAll 2 fit/, kind);
-  }
-  const sized = (name: string, cpu: string): string =>
-    `{apiVersion: v1, kind: Pod, metadata: {name: ${name}}, spec: {containers: [{name: c, image: c, resources: {requests: {cpu: "${cpu}"}}}]}}`;
-  t.match(await simulated(sized('there', '2')), /^default\/there +a$/m);
-  t.match(await simulated(sized('other', '2'), '', '-n', 'shop'), /^shop\/other +waits/m);
-  const node =
-    '{apiVersion: v1, kind: Node, metadata: {name: c}, status: {allocatable: {cpu: "2", pods: "9"}, capacity: {cpu: "2", pods: "9"}}}';
-  t.match(await simulated(`${sized('other', '2')}\n---\n${node}`), /^default\/other +c$/m);
-});
+    for (const [flags, expected] of Object.entries(cases)) t.equal((await asked(flags))?.join(' '), expected, flags);
+    t.match(await output('simulate --snapshot snapshot.yaml -o picture'), /^NODE +CPU[^]*\na +█{10}░{10} {2}50%/);
+    t.equal(await failure('simulate --snapshot manifest.yaml'), `manifest.yaml has no nodes`);
+    t.match(await simulated(manifest(0)), /manifest\.yaml would make no pods\.\n$/);
+    const others =
+      '{apiVersion: v1, kind: ConfigMap, metadata: {name: a}}\n---\n{apiVersion: example.com/v1, kind: Widget, metadata: {name: a}}';
+    await t.rejects(simulated(others), /manifest\.yaml has no pods and nothing that makes pods/);
+  },
+);
 
-t.test('without a snapshot it asks the cluster, with its defaults for requests', async (t) => {
-  const { put } = await serveApi(t);
-  const room = { cpu: '1', memory: '4Gi', pods: '110' };
-  const limits = [{ type: 'Container', defaultRequest: { cpu: '500m' } }];
-  await put(
-    { kind: 'Node', metadata: { name: 'n' }, status: { allocatable: room, capacity: room } },
-    { kind: 'LimitRange', metadata: { name: 'defaults' }, spec: { limits } },
-  );
-  t.match(
-    await output(`simulate -f ${write('pod.json', { apiVersion: 'v1', ...pod('p') })}`),
-    /\nAll 1 fit, and 1 more like/,
-  );
-});
+t.test(
+  'in simulate, a workload replaces only its own pods, and a Node in the manifest is added to the cluster',
+  async (t) => {
+    const owned = (name: string, kind: string, owner: string, { namespace = 'default', phase = 'Running' } = {}) => {
+      const metadata = {
+        name,
+        namespace,
+        ownerReferences: [{ apiVersion: 'apps/v1', kind, name: owner, uid: 'u', controller: true }],
+      };
+      return `- ${JSON.stringify({ apiVersion: 'v1', ...pod(name, { metadata, spec: { nodeName: 'b' }, status: { phase } }) })}\n`;
+    };
+    for (const kind of ['StatefulSet', 'ReplicaSet']) {
+      const pods = [
+        owned('web-0', kind, 'web'),
+        owned('web-1', kind, 'web'),
+        owned('ended', kind, 'web', { phase: 'Failed' }),
+        owned('db-0', kind, 'db'),
+        owned('job', 'Job', 'web'),
+        owned('web-0', kind, 'web', { namespace: 'shop' }),
+      ];
+      const unscaled = manifest(1).replace('replicas: 1', '').replace('Deployment', kind);
+      t.match(await simulated(unscaled, pods.join('')), /^POD +NODE\n(default\/web-\S+ +b\n){2}\nAll 2 fit/, kind);
+    }
+    const sized = (name: string, cpu: string): string =>
+      `{apiVersion: v1, kind: Pod, metadata: {name: ${name}}, spec: {containers: [{name: c, image: c, resources: {requests: {cpu: "${cpu}"}}}]}}`;
+    t.match(await simulated(sized('there', '2')), /^default\/there +a$/m);
+    t.match(await simulated(sized('other', '2'), '', '-n', 'shop'), /^shop\/other +waits/m);
+    const node =
+      '{apiVersion: v1, kind: Node, metadata: {name: c}, status: {allocatable: {cpu: "2", pods: "9"}, capacity: {cpu: "2", pods: "9"}}}';
+    t.match(await simulated(`${sized('other', '2')}\n---\n${node}`), /^default\/other +c$/m);
+  },
+);
 
-t.test('the result is printed as tables or as a picture, followed by the verdicts', async (t) => {
+t.test(
+  'without --snapshot, simulate reads the live cluster, including the default requests of its LimitRanges',
+  async (t) => {
+    const { put } = await serveApi(t);
+    const room = { cpu: '1', memory: '4Gi', pods: '110' };
+    const limits = [{ type: 'Container', defaultRequest: { cpu: '500m' } }];
+    await put(
+      { kind: 'Node', metadata: { name: 'n' }, status: { allocatable: room, capacity: room } },
+      { kind: 'LimitRange', metadata: { name: 'defaults' }, spec: { limits } },
+    );
+    t.match(
+      await output(`simulate -f ${write('pod.json', { apiVersion: 'v1', ...pod('p') })}`),
+      /\nAll 1 fit, and 1 more like/,
+    );
+  },
+);
+
+t.test('simulate prints its result as tables or as bar charts, followed by summary sentences', async (t) => {
   const share = (requested: number, allocatable: number) => ({ requested, allocatable });
   const stranded = [{ pod: 'p', why: 'no room' }];
   const usage = [
@@ -321,7 +348,7 @@ t.test('the result is printed as tables or as a picture, followed by the verdict
   const verdicts = [
     'All 1 fit, and at least 10000 more like the last one.',
     '1 pod would be evicted.',
-    'The work needs 1 node (1 to 3 in 2 trials), and has 2. Its requests add up to 2 nodes.',
+    "The workload needs 1 node (1 to 3 in 2 trials), and the cluster has 2. The pods' requests add up to 2 nodes.",
     'Not counted: 2 pods that no node can hold, such as big.',
     'Not counted: 1 pod left pending, such as late.',
     'It does not survive the loss of one node, in 1 of 2 cases.',

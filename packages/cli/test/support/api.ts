@@ -1,4 +1,7 @@
-/** The in-memory API server behind HTTP, with a kubeconfig. A test answers what that server lacks, such as logs and tables, by `routes`. */
+/**
+ * Serves the in-memory API server over HTTP for CLI tests, and writes a kubeconfig for it. A test uses `routes` to stub
+ * what that server does not implement, such as logs and tables.
+ */
 import { home, write } from './home.ts';
 import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
@@ -19,7 +22,10 @@ export interface Sent {
   readonly body: unknown;
 }
 
-/** JSON or text to send, or a function that returns such. It returns undefined if it has answered by itself. */
+/**
+ * A stubbed response: JSON or text to send, or a function that returns one of those. The function returns undefined if
+ * it has written the response itself.
+ */
 type Route = object | string | ((sent: Sent, response: ServerResponse) => unknown);
 
 export interface Manifest {
@@ -57,7 +63,7 @@ async function serveDiscovery({ transport }: ApiClient, routes: Map<string, Rout
       });
     }
   }
-  // A client that asks for aggregated discovery finds it in the same answers.
+  // The same two responses also serve clients that request aggregated discovery.
   routes.set('/api', core);
   routes.set('/apis', { ...others, groups: named });
 }
@@ -107,11 +113,11 @@ async function makeCertificates() {
 }
 let certificates: ReturnType<typeof makeCertificates> | undefined;
 
-/** Serves until the test ends. Meanwhile `$KUBECONFIG` leads to it. */
+/** Starts the test API server, and points `$KUBECONFIG` at it until the test ends. */
 export async function serveApi(t: Test, { customKinds = [] as readonly Kind[], hasTls = false, namespace = '' } = {}) {
   const memory = createMemoryServer({ customKinds });
   const client = memory.client();
-  /** Keyed by `PATH` or `METHOD PATH`. */
+  /** Stubbed responses, which take precedence over the in-memory server. The key is `PATH` or `METHOD PATH`. */
   const routes = new Map<string, Route>();
   const requests: Sent[] = [];
   await serveDiscovery(client, routes);
@@ -178,7 +184,7 @@ export async function serveApi(t: Test, { customKinds = [] as readonly Kind[], h
     port,
     kubeconfig,
     setStatus,
-    /** Creates objects with their status, by default in the namespace `default`. */
+    /** Creates the objects and sets their status. A namespaced object without a namespace is created in `default`. */
     async put(...manifests: readonly Manifest[]): Promise<void> {
       for (const { status, ...manifest } of manifests) {
         const kind = kindNamed(manifest.kind);
@@ -187,7 +193,7 @@ export async function serveApi(t: Test, { customKinds = [] as readonly Kind[], h
         if (status) await setStatus(kind.kind, metadata, status);
       }
     },
-    /** The objects of a kind, as `NAMESPACE/NAME`. */
+    /** Lists the stored objects of a kind, as sorted `NAMESPACE/NAME` strings. */
     async keys(kind: string): Promise<readonly string[]> {
       return (await client.resource(kindNamed(kind)).list({})).items
         .map(({ metadata }) => `${metadata.namespace}/${metadata.name}`)
@@ -210,7 +216,7 @@ export function pod(
   };
 }
 
-/** A Deployment, StatefulSet or DaemonSet whose pods have the label `app=NAME`. */
+/** Returns the manifest of a Deployment, StatefulSet or DaemonSet whose pods have the label `app=NAME`. */
 export function workload(kind: string, name: string, spec: object = {}): Manifest {
   const labels = { app: name };
   return {

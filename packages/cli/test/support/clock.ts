@@ -1,6 +1,10 @@
+/** Provides a simulated clock for CLI tests, so that long waits and timeouts take no real time. */
 import type { Clock } from '@flotilla/base';
 
-/** A clock on which no real time passes: in each turn of the event loop, it jumps to its next timer. */
+/**
+ * Creates a simulated clock that jumps ahead to its next timer in each iteration of the event loop, so no real time
+ * passes.
+ */
 export function createFastClock(): Clock {
   const timers = new Set<{ readonly atMs: number; run(): void }>();
   let nowMs = 0;

@@ -1,4 +1,7 @@
-/** The files that `up` and `init` leave, by which the other commands find a cluster. */
+/**
+ * Creates fake versions of the state files that `flotilla up` and `flotilla init` write, which other commands use to
+ * find a cluster.
+ */
 import { home, project, write } from './home.ts';
 import { type ChildProcess, spawn } from 'node:child_process';
 import { createHash } from 'node:crypto';
@@ -6,14 +9,20 @@ import { join } from 'node:path';
 import { type StateDirectory, prepareStateDirectory, processIdentity, stateDirectory } from '@flotilla/cluster';
 import type { Test } from 'tap';
 
-/** Records a project in the user's state directory. @returns the parent of its clusters' state directories */
+/**
+ * Records a project in the user's state directory, and returns the directory that holds the state of the project's
+ * clusters.
+ */
 export function recordProject(path = project): string {
   const base = join(home, 'state/flotilla/projects', createHash('sha256').update(path).digest('hex').slice(0, 16));
   write(join(base, 'project.json'), { path });
   return base;
 }
 
-/** A local cluster that is down. @param base default: that of the project `shop` */
+/**
+ * Creates the state directory of a stopped local cluster.
+ * @param base the directory to create it in. Default: the cluster directory of the test project `shop`.
+ */
 export function addCluster(name: string, base = recordProject()): StateDirectory {
   const state = stateDirectory(name, base);
   prepareStateDirectory(state);
@@ -27,7 +36,10 @@ export function addCluster(name: string, base = recordProject()): StateDirectory
   return state;
 }
 
-/** Makes the cluster count as up, by default with the test's process as its supervisor. */
+/**
+ * Writes `running.json`, so that commands treat the cluster as running. By default, the test's process is recorded as
+ * its supervisor.
+ */
 export function markUp(
   state: StateDirectory,
   { pid = process.pid, ...more }: Record<string, unknown> = {},
@@ -47,7 +59,10 @@ export function markUp(
   return state;
 }
 
-/** The state of a machine named `own`, in `~/ROLE`. Only a server has a kubeconfig. */
+/**
+ * Creates the state directory `~/server` or `~/worker` for a machine whose node is named `own`. Only a server gets a
+ * kubeconfig.
+ */
 export function addMachine(role: 'server' | 'worker'): StateDirectory {
   const state = role === 'server' ? addCluster(role, home) : stateDirectory(role, home);
   const record = { role, origin: 'init', isComplete: true, nodeName: 'own', address: '127.0.0.1', tlsSans: [] };
@@ -55,7 +70,7 @@ export function addMachine(role: 'server' | 'worker'): StateDirectory {
   return state;
 }
 
-/** A process that stands in for a supervisor or a component, and ends with the test. */
+/** Starts a dummy process to act as a supervisor or a component. It is killed when the test ends. */
 export function startProcess(t: Test, script = 'exec sleep 600'): ChildProcess {
   const child = spawn('sh', ['-c', script], { stdio: ['ignore', 'pipe', 'ignore'] });
   t.teardown(() => void child.kill('SIGKILL'));

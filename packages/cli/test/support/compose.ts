@@ -1,4 +1,7 @@
-/** A Compose project in the working directory, and a cluster in which the test plays the controller and the kubelets. */
+/**
+ * Sets up a Compose project in the working directory, and a fake cluster in which the test simulates the StackService
+ * controller and the kubelets.
+ */
 import { write } from './home.ts';
 import { once } from 'node:events';
 import {
@@ -32,7 +35,10 @@ export const container = (state: object, more: object = {}) => ({
   containerStatuses: [{ name: 'app', state, ready: true, restartCount: 0, ...more }],
 });
 
-/** @param services those of the compose file. Each gets an image, unless it has a build. */
+/**
+ * Writes a compose file and starts a fake cluster for it.
+ * @param services the services of the compose file. A service without `build` gets the image `NAME:1` by default.
+ */
 export async function serveProject(t: Test, services: Record<string, object>, more: object = {}) {
   const api = await serveApi(t, { customKinds: kinds });
   const namespace = 'shop';
@@ -45,13 +51,13 @@ export async function serveProject(t: Test, services: Record<string, object>, mo
     });
   writeFile(services);
   const cluster = {
-    /** The status that a service gets in place of becoming ready with its pods. */
+    /** Statuses by service name. A service listed here gets this status and no pods, instead of becoming ready. */
     statuses: {} as Record<string, object>,
     runtime: 'sandbox',
-    /** The services that were started, in that order. */
+    /** The names of the services that the fake controller has started, in order. */
     started: [] as string[],
     executions: [] as Execution[],
-    /** The exit code of the commands that are run in pods. Undefined: they never end. */
+    /** The exit code of commands that are executed in pods. If it is undefined, the commands never exit. */
     exitCode: 0 as number | undefined,
   };
 
@@ -126,7 +132,7 @@ export async function serveProject(t: Test, services: Record<string, object>, mo
     api,
     writeFile,
     service: (name: string) => api.client.resource(stackServices).get({ namespace, name }),
-    /** The container of the service exits. */
+    /** Simulates that the container of the service's first replica exits with `exitCode`. */
     async exit(name: string, exitCode: number): Promise<void> {
       const ended = container({ terminated: { exitCode } }, { ready: false });
       await api.setStatus(

@@ -1,4 +1,7 @@
-/** Runs `flotilla` commands in the test's own process: arguments and input go in, output and the exit code come out. */
+/**
+ * Runs `flotilla` commands inside the test's process, with given arguments and input, and returns their output and exit
+ * code.
+ */
 import './home.ts';
 import { PassThrough } from 'node:stream';
 import { setTimeout as delay } from 'node:timers/promises';
@@ -6,11 +9,11 @@ import { setTimeout as delay } from 'node:timers/promises';
 const { runCommand } = await import('../../dist/run-program.js');
 
 export interface Options {
-  /** In addition to the test's own variables. */
+  /** Environment variables for the command, which are added to those of the test's process. */
   readonly env?: Readonly<Record<string, string>>;
-  /** The contents of a pipe to standard input. */
+  /** Data that the command reads from standard input, as if from a pipe. */
   readonly piped?: string | Buffer;
-  /** Keys that the user types at a terminal. */
+  /** Text that the command reads from standard input, as if the user typed it on a terminal. */
   readonly typed?: string;
 }
 
@@ -20,7 +23,7 @@ export interface Result {
   readonly stderr: string;
 }
 
-/** The commands that run, oldest first. The newest one gets what is written to standard error. */
+/** The output buffers of the commands that are running, oldest first. Writes to standard error go to the newest one. */
 const running: { stderr: string }[] = [];
 const writeError = process.stderr.write.bind(process.stderr);
 process.stderr.write = (text: string | Uint8Array): boolean => {
@@ -30,7 +33,7 @@ process.stderr.write = (text: string | Uint8Array): boolean => {
   return true;
 };
 
-/** Runs `use` with this standard input, and collects standard error in `output`. */
+/** Runs `use` with `process.stdin` replaced by the piped or typed input, and collects standard error in `output`. */
 export async function withStreams<T>(
   output: { stderr: string },
   { piped, typed }: Options,
@@ -42,7 +45,7 @@ export async function withStreams<T>(
   return use().finally(() => running.splice(running.indexOf(output), 1));
 }
 
-/** Polls until `find` returns something truthy. The time limit is that of the test. */
+/** Polls until `find` returns a truthy value, and returns that value. Only the test's own timeout limits the wait. */
 export async function eventually<T>(find: () => T | Promise<T>): Promise<NonNullable<T>> {
   for (let pauseMs = 2; ; pauseMs = Math.min(2 * pauseMs, 100)) {
     const found = await find();
@@ -51,7 +54,10 @@ export async function eventually<T>(find: () => T | Promise<T>): Promise<NonNull
   }
 }
 
-/** @param line the arguments. A string is split at its spaces. */
+/**
+ * Starts a `flotilla` command, and returns a handle to wait for its output or to interrupt it.
+ * @param line the command's arguments. A string is split at spaces.
+ */
 export function start(line: string | readonly string[], options: Options = {}) {
   const args = typeof line === 'string' ? line.split(' ') : line;
   const interrupt = new AbortController();
@@ -71,7 +77,10 @@ export function start(line: string | readonly string[], options: Options = {}) {
   return {
     output,
     ended,
-    /** Waits until the command has printed this, on either stream. @throws if it ends first */
+    /**
+     * Waits until the command's stdout or stderr matches `pattern`, and returns the match.
+     * @throws Error if the command exits first
+     */
     printed: (pattern: RegExp): Promise<RegExpExecArray> =>
       eventually(() => {
         const found = pattern.exec(output.stdout) ?? pattern.exec(output.stderr);
@@ -88,14 +97,14 @@ export function start(line: string | readonly string[], options: Options = {}) {
 export const flotilla = (line: string | readonly string[], options?: Options): Promise<Result> =>
   start(line, options).ended;
 
-/** The standard output of a command that must succeed. */
+/** Runs a command that must succeed, and returns its standard output. */
 export async function output(line: string | readonly string[], options?: Options): Promise<string> {
   const { code, stdout, stderr } = await flotilla(line, options);
   if (code !== 0) throw new Error(`${String(line)} exited with ${code}: ${stderr}`);
   return stdout;
 }
 
-/** The message of a command that must fail with exit code 1. */
+/** Runs a command that must fail with exit code 1, and returns its error message. */
 export async function failure(line: string | readonly string[], options?: Options): Promise<string> {
   const { code, stdout, stderr } = await flotilla(line, options);
   if (code !== 1 || stderr.includes('This is a bug'))
@@ -103,7 +112,7 @@ export async function failure(line: string | readonly string[], options?: Option
   return stderr.replace(/^flotilla: /, '').trimEnd();
 }
 
-/** The lines of a text, with ` | ` between the columns of its tables. */
+/** Splits text into lines, and replaces the padding between table columns with ` | `. */
 export const rows = (text: string): readonly string[] =>
   text
     .replace(/\n$/, '')

@@ -1,8 +1,9 @@
 /**
- * Gives the test's process a home directory of its own, with the project `shop` as its working directory.
+ * Gives the test's process a temporary home directory, and makes the project `shop` in it the working directory.
  *
- * The command finds its project and its own name while it is loaded, so a test loads the command's modules with `await import()`. Static
- * imports would not do: the runner joins modules, and then they may run in another order.
+ * The CLI determines its project and its own command name when its modules are loaded, so a test must load them with
+ * `await import()`. Static imports are not safe, because the test runner bundles modules, which can change the order in
+ * which they run.
  */
 import { mkdirSync, mkdtempSync, readdirSync, realpathSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -26,7 +27,10 @@ process.argv[1] = join(home, 'bin', 'flotilla');
 process.chdir(project);
 process.on('exit', () => rmSync(home, { recursive: true, force: true }));
 
-/** Writes text, or else JSON, and returns the absolute path. A relative path is one in the project. */
+/**
+ * Writes a file and returns its absolute path. Content that is not a string is written as JSON. A relative path is
+ * resolved in the project.
+ */
 export function write(path: string, content: unknown = ''): string {
   const file = resolve(project, path);
   mkdirSync(dirname(file), { recursive: true, mode: 0o700 });
@@ -34,7 +38,7 @@ export function write(path: string, content: unknown = ''): string {
   return file;
 }
 
-/** Removes all that a test has put into the home directory. */
+/** Deletes everything that a test has created in the home directory and in the project. */
 export function emptyHome(): void {
   const paths = [home, project].flatMap((directory) => readdirSync(directory).map((name) => join(directory, name)));
   for (const path of paths) if (path !== project) rmSync(path, { recursive: true, force: true });

@@ -1,4 +1,7 @@
-/** How the command deals with its user: questions, passphrases, Ctrl-C, the wait for pods, and the printing of values. */
+/**
+ * Tests how commands interact with the user: confirmation prompts, passphrases, Ctrl-C, the wait for stopping pods, and
+ * the formatting of output.
+ */
 import { type Options, withStreams } from '../support/flotilla.ts';
 import { EventEmitter, once } from 'node:events';
 import { OperatingError, createManualClock } from '@flotilla/base';
@@ -19,14 +22,14 @@ async function ask<T>(options: Options, use: () => Promise<T>): Promise<readonly
   return [await withStreams(output, options, use), output.stderr];
 }
 
-void t.test('only a clear yes confirms', async (t) => {
+void t.test('askYesOrNo returns true only for the answers y and yes', async (t) => {
   const answers = { 'y\n': true, ' YES \n': true, '\n': false, 'no way\n': false, 'yesterday\n': false, '': false };
   for (const [typed, isYes] of Object.entries(answers))
     t.strictSame(await ask({ typed }, () => askYesOrNo('Sure?')), [isYes, 'Sure?\n[y/N] '], typed);
 });
 
 void t.test(
-  'a passphrase is the first line of a file or a pipe, and a new one is typed twice without echo',
+  'readPassphrase takes the first line of a file or a pipe, and on a terminal asks twice for a new passphrase, without echo',
   async (t) => {
     const read = (options: Options, isNew = true, file?: string) => ask(options, () => readPassphrase({ file, isNew }));
     t.strictSame(await read({}, true, write('phrase', 'a b\r\nmore')), ['a b', '']);
@@ -46,9 +49,12 @@ void t.test(
 );
 
 void t.test(
-  'a second Ctrl-C ends the process, unless it is an echo of the first or the command has claimed it',
+  'a second signal exits the process, unless it comes within 500 ms of the first or the command has claimed the second Ctrl-C',
   async (t) => {
-    /** Each step is a signal after a pause. The result is what has happened by then. */
+    /**
+     * Each case has whether the command claims the second Ctrl-C, the signals as `PAUSE_MS SIGNAL`, and the expected
+     * state after each signal.
+     */
     const cases = [
       [false, ['0 SIGTERM', '500 SIGINT', '1 SIGTERM'], ['asked', 'asked', 'exited']],
       [
@@ -75,7 +81,7 @@ void t.test(
   },
 );
 
-void t.test('--timeout takes a duration, or seconds as `docker stop` does', async (t) => {
+void t.test('--timeout accepts a duration, or a bare number of seconds as docker stop does', async (t) => {
   const parse = (text: string) => withPodTimeout(new Command()).parse(['--timeout', text], { from: 'user' }).opts();
   t.strictSame(
     ['0', '15', '2m', '1m30s'].map(parse),
@@ -83,70 +89,79 @@ void t.test('--timeout takes a duration, or seconds as `docker stop` does', asyn
   );
 });
 
-void t.test('pods are killed by a second Ctrl-C or by --timeout, and never by the first Ctrl-C', async (t) => {
-  const [first, second] = [new AbortController(), new AbortController()];
-  const said: string[] = [];
-  const wait = (timeout: number | undefined, isTerminal = false) =>
-    createPodWait(
-      { timeout },
-      {
-        screen: { isTerminal, write: (text: string) => said.push(text) } as never,
-        signal: first.signal,
-        claimSecondInterrupt: () => second.signal,
-      },
+void t.test(
+  'createPodWait kills stopping pods on a second Ctrl-C or when --timeout expires, but not on the first Ctrl-C',
+  async (t) => {
+    const [first, second] = [new AbortController(), new AbortController()];
+    const said: string[] = [];
+    const wait = (timeout: number | undefined, isTerminal = false) =>
+      createPodWait(
+        { timeout },
+        {
+          screen: { isTerminal, write: (text: string) => said.push(text) } as never,
+          signal: first.signal,
+          claimSecondInterrupt: () => second.signal,
+        },
+      );
+    const patient = wait(undefined, true);
+    first.abort();
+    t.strictSame(
+      [patient.kill.aborted, patient.killHint, said],
+      [false, 'press Ctrl-C twice to kill them now', ['still stopping; press Ctrl-C again to kill the pods\n']],
     );
-  const patient = wait(undefined, true);
-  first.abort();
-  t.strictSame(
-    [patient.kill.aborted, patient.killHint, said],
-    [false, 'press Ctrl-C twice to kill them now', ['still stopping; press Ctrl-C again to kill the pods\n']],
-  );
-  const limited = wait(1);
-  t.strictSame([wait(0).kill.aborted, limited.kill.aborted, limited.killHint], [true, false, undefined]);
-  await once(limited.kill, 'abort');
-  t.equal(patient.kill.aborted, false);
-  second.abort();
-  t.equal(patient.kill.aborted, true);
-});
+    const limited = wait(1);
+    t.strictSame([wait(0).kill.aborted, limited.kill.aborted, limited.killHint], [true, false, undefined]);
+    await once(limited.kill, 'abort');
+    t.equal(patient.kill.aborted, false);
+    second.abort();
+    t.equal(patient.kill.aborted, true);
+  },
+);
 
-void t.test('a screen cleans messages but not data, and has a size even if its terminal reports none', async (t) => {
-  const [written, copied]: [string[], string[]] = [[], []];
-  const stream = Object.assign(new EventEmitter(), {
-    isTTY: true,
-    rows: 0,
-    columns: 0,
-    write: (text: string) => written.push(text),
-  });
-  const screen = createStreamScreen(stream as never, (text) => copied.push(text));
-  screen.write('\x1b[31ma\tb\x07\n');
-  screen.writeRaw('\x1b[31m');
-  t.strictSame(
-    [written, copied],
-    [
-      ['a\tb \n', '\x1b[31m'],
-      ['a\tb \n', '\x1b[31m'],
-    ],
-  );
-  t.strictSame([screen.isTerminal, screen.rows, screen.columns], [true, 24, 80]);
-  Object.assign(stream, { rows: 50, columns: 132 });
-  t.strictSame([screen.rows, screen.columns], [50, 132]);
-});
+void t.test(
+  'a Screen filters control characters in write but not in writeRaw, and assumes 80x24 if the terminal reports no size',
+  async (t) => {
+    const [written, copied]: [string[], string[]] = [[], []];
+    const stream = Object.assign(new EventEmitter(), {
+      isTTY: true,
+      rows: 0,
+      columns: 0,
+      write: (text: string) => written.push(text),
+    });
+    const screen = createStreamScreen(stream as never, (text) => copied.push(text));
+    screen.write('\x1b[31ma\tb\x07\n');
+    screen.writeRaw('\x1b[31m');
+    t.strictSame(
+      [written, copied],
+      [
+        ['a\tb \n', '\x1b[31m'],
+        ['a\tb \n', '\x1b[31m'],
+      ],
+    );
+    t.strictSame([screen.isTerminal, screen.rows, screen.columns], [true, 24, 80]);
+    Object.assign(stream, { rows: 50, columns: 132 });
+    t.strictSame([screen.rows, screen.columns], [50, 132]);
+  },
+);
 
-void t.test('only an error that does not explain itself is called a bug', async (t) => {
-  t.equal(failureText(new OperatingError('NOT_UP', 'not\x07up')), 'not up');
-  t.equal(failureText(Object.assign(new Error('refused'), { name: 'ApiError' })), 'refused');
-  t.match(
-    failureText('thrown'),
-    new RegExp(`^thrown\\. This is a bug in Flotilla; .* ${home}/flotilla-bug-\\w+/error\\.txt$`),
-  );
-  process.env['TMPDIR'] = `${home}/absent`;
-  t.match(
-    failureText(new TypeError('odd')),
-    /^odd\. This is a bug in Flotilla; the details could not be saved \(ENOENT/,
-  );
-});
+void t.test(
+  'failureText calls an error a bug in Flotilla only if it is not an operating error or an API error',
+  async (t) => {
+    t.equal(failureText(new OperatingError('NOT_UP', 'not\x07up')), 'not up');
+    t.equal(failureText(Object.assign(new Error('refused'), { name: 'ApiError' })), 'refused');
+    t.match(
+      failureText('thrown'),
+      new RegExp(`^thrown\\. This is a bug in Flotilla; .* ${home}/flotilla-bug-\\w+/error\\.txt$`),
+    );
+    process.env['TMPDIR'] = `${home}/absent`;
+    t.match(
+      failureText(new TypeError('odd')),
+      /^odd\. This is a bug in Flotilla; the details could not be saved \(ENOENT/,
+    );
+  },
+);
 
-void t.test('sizes are in powers of 1000, and times in whole seconds', async (t) => {
+void t.test('sizeText formats sizes in powers of 1000, and timeText formats times in whole seconds', async (t) => {
   t.strictSame([0, 9, 10, 999, 1000, 9540, 9960, 21_400, 1e6, 1.25e9, 3e12, 4e15].map(sizeText), [
     '0 B',
     '9 B',

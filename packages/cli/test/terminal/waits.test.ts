@@ -1,4 +1,4 @@
-/** The lines that a command prints while it waits, and its `--timeout`. */
+/** Tests the "still waiting" lines that a command prints, and the `--timeout` flag. */
 import { failure, flotilla } from '../support/flotilla.ts';
 import { once } from 'node:events';
 import { writeFileSync } from 'node:fs';
@@ -11,41 +11,47 @@ import t from 'tap';
 const { createProgram } = await import('../../dist/program.js');
 const { createCommandWaits } = await import('../../dist/terminal/waits.js');
 
-void t.test('a wait is shown after 5 s, then when it changes or every 30 s, and only the innermost one', async (t) => {
-  const [clock, lines] = [createManualClock(), [] as string[]];
-  const waits = createCommandWaits(clock);
-  waits.printWith((line) => void lines.push(line));
-  let missing = 'no leader';
-  const hide = waits.show(() => missing);
-  await clock.advance(36_000);
-  missing = 'no node';
-  await clock.advance(4_000);
-  const hideInner = waits.show(() => 'no answer');
-  await clock.advance(31_000);
-  hideInner();
-  hide();
-  t.strictSame(lines, [
-    'still waiting after 5 s: no leader',
-    'still waiting after 35 s: no leader',
-    'still waiting after 40 s: no node',
-    'still waiting after 5 s: no answer',
-  ]);
-  t.equal(clock.pending, 0);
-});
+void t.test(
+  'a command reports only its innermost wait: first after 5 s, then whenever the reason changes, or else every 30 s',
+  async (t) => {
+    const [clock, lines] = [createManualClock(), [] as string[]];
+    const waits = createCommandWaits(clock);
+    waits.printWith((line) => void lines.push(line));
+    let missing = 'no leader';
+    const hide = waits.show(() => missing);
+    await clock.advance(36_000);
+    missing = 'no node';
+    await clock.advance(4_000);
+    const hideInner = waits.show(() => 'no answer');
+    await clock.advance(31_000);
+    hideInner();
+    hide();
+    t.strictSame(lines, [
+      'still waiting after 5 s: no leader',
+      'still waiting after 35 s: no leader',
+      'still waiting after 40 s: no node',
+      'still waiting after 5 s: no answer',
+    ]);
+    t.equal(clock.pending, 0);
+  },
+);
 
-void t.test('a timeout names what was missing, unless it is canceled', async (t) => {
-  const clock = createManualClock();
-  const [late, done] = [createCommandWaits(clock), createCommandWaits(clock)];
-  for (const waits of [late, done]) waits.startTimeout(2_000);
-  late.show(() => 'no leader');
-  done.cancelTimeout();
-  t.strictSame([late.hasTimeout, done.hasTimeout], [true, false]);
-  await clock.advance(2_000);
-  t.match(late.timedOut.reason, { code: 'TIMED_OUT', message: 'timed out after 2 s: no leader' });
-  t.strictSame([late.hasTimeout, done.timedOut.aborted], [false, false]);
-});
+void t.test(
+  'when --timeout expires, the error names what the command was waiting for, and a canceled timeout never fires',
+  async (t) => {
+    const clock = createManualClock();
+    const [late, done] = [createCommandWaits(clock), createCommandWaits(clock)];
+    for (const waits of [late, done]) waits.startTimeout(2_000);
+    late.show(() => 'no leader');
+    done.cancelTimeout();
+    t.strictSame([late.hasTimeout, done.hasTimeout], [true, false]);
+    await clock.advance(2_000);
+    t.match(late.timedOut.reason, { code: 'TIMED_OUT', message: 'timed out after 2 s: no leader' });
+    t.strictSame([late.hasTimeout, done.timedOut.aborted], [false, false]);
+  },
+);
 
-void t.test('a timeout names an inner wait only if that has lasted', async (t) => {
+void t.test('the --timeout error names a nested wait only if that wait has lasted at least 5 s', async (t) => {
   for (const [innerMs, expected] of [
     [1_000, 'no node'],
     [6_000, 'no answer'],
@@ -62,7 +68,7 @@ void t.test('a timeout names an inner wait only if that has lasted', async (t) =
   }
 });
 
-void t.test('only commands that never wait, or that run until they are stopped, lack --timeout', async (t) => {
+void t.test('only commands that never wait, or that run until they are stopped, lack a --timeout flag', async (t) => {
   const lacking = (command: Command, path: string): readonly string[] => {
     if (command.commands.length > 0) return command.commands.flatMap((one) => lacking(one, `${path} ${one.name()}`));
     return command.options.some(({ long }) => long === '--timeout') ? [] : [path.trim()];
@@ -83,34 +89,37 @@ void t.test('only commands that never wait, or that run until they are stopped, 
   t.match(await flotilla('get pods --timeout 0'), { code: 1, stderr: /Give a duration above 0/ });
 });
 
-void t.test('commands that talk to a silent server end when their time is up', async (t) => {
-  const sockets: Socket[] = [];
-  const server = createServer((socket) => void sockets.push(socket.resume())).listen(0, '127.0.0.1');
-  t.teardown(() => {
-    server.close();
-    for (const socket of sockets) socket.destroy();
-  });
-  await once(server, 'listening');
-  const kubeconfig = join(t.testdir(), 'kubeconfig');
-  const cluster = { server: `http://127.0.0.1:${(server.address() as AddressInfo).port}` };
-  writeFileSync(
-    kubeconfig,
-    JSON.stringify({
-      clusters: [{ name: 'a', cluster }],
-      users: [{ name: 'a', user: { token: 'a' } }],
-      contexts: [{ name: 'a', context: { cluster: 'a', user: 'a' } }],
-      'current-context': 'a',
-    }),
-  );
-  for (const line of [
-    'get pods',
-    'token create',
-    'addons enable compose',
-    'volume list',
-    'node remove a',
-    'clusters list',
-  ]) {
-    const args = [...line.split(' '), '--kubeconfig', kubeconfig, '--timeout', '300ms'];
-    t.match(await failure(args), /^timed out after 0\.3 s: /, line);
-  }
-});
+void t.test(
+  'commands fail when --timeout expires if the API server accepts connections but never responds',
+  async (t) => {
+    const sockets: Socket[] = [];
+    const server = createServer((socket) => void sockets.push(socket.resume())).listen(0, '127.0.0.1');
+    t.teardown(() => {
+      server.close();
+      for (const socket of sockets) socket.destroy();
+    });
+    await once(server, 'listening');
+    const kubeconfig = join(t.testdir(), 'kubeconfig');
+    const cluster = { server: `http://127.0.0.1:${(server.address() as AddressInfo).port}` };
+    writeFileSync(
+      kubeconfig,
+      JSON.stringify({
+        clusters: [{ name: 'a', cluster }],
+        users: [{ name: 'a', user: { token: 'a' } }],
+        contexts: [{ name: 'a', context: { cluster: 'a', user: 'a' } }],
+        'current-context': 'a',
+      }),
+    );
+    for (const line of [
+      'get pods',
+      'token create',
+      'addons enable compose',
+      'volume list',
+      'node remove a',
+      'clusters list',
+    ]) {
+      const args = [...line.split(' '), '--kubeconfig', kubeconfig, '--timeout', '300ms'];
+      t.match(await failure(args), /^timed out after 0\.3 s: /, line);
+    }
+  },
+);

@@ -1,3 +1,7 @@
+/**
+ * Tests how the CLI renders the state of a cluster: the full tables, the list of changes between two views, and the
+ * live summary that has to fit the terminal.
+ */
 import type { ElectionStatus } from '@flotilla/api';
 import type { ClusterView } from '@flotilla/cluster/observe';
 import t from 'tap';
@@ -41,7 +45,7 @@ const terminal = {
   ),
 };
 
-void t.test('a view is a few tables', (t) => {
+void t.test('renderView prints tables of the store members, processes, elections, nodes and pods', (t) => {
   const processes = [{ name: 'brain-1', component: 'brain', pid: 7, state: 'ready', restarts: 1 }];
   t.equal(
     renderView(view, processes),
@@ -68,7 +72,7 @@ default/web-1   Running   yes     n1     127.1.0.1`,
   t.end();
 });
 
-void t.test('between two views only what changed is said', (t) => {
+void t.test('renderChanges reports only what changed between two views of the cluster', (t) => {
   t.same(renderChanges(view, view), []);
   const after: ClusterView = {
     ...view,
@@ -93,7 +97,7 @@ void t.test('between two views only what changed is said', (t) => {
   t.end();
 });
 
-void t.test('the view says how many pods wait for a node, and how fast they get one', (t) => {
+void t.test('the cluster view shows how many pods are unscheduled, and how many are scheduled per second', (t) => {
   const waiting = { ...pod, status: 'Pending', ready: false, node: '', address: '' };
   const named = (one: typeof pod, ...names: readonly string[]) => names.map((name) => ({ ...one, name }));
   const before: ClusterView = { ...view, pods: [...named(pod, 'a'), ...named(waiting, 'b', 'c', 'd')] };
@@ -105,7 +109,7 @@ void t.test('the view says how many pods wait for a node, and how fast they get 
   t.end();
 });
 
-void t.test('the live picture has a line for each component', (t) => {
+void t.test('renderSummary prints one status line for each component', (t) => {
   t.equal(
     renderSummary(view, terminal).join('\n'),
     `Cluster local: all is well
@@ -127,86 +131,98 @@ kubectl get pods`,
   t.end();
 });
 
-void t.test('the live picture fits, with the problems first and the next command whole', (t) => {
-  const crashing = { ...pod, name: 'crashing', status: 'CrashLoopBackOff', ready: false };
-  const done = { ...pod, name: 'done', status: 'Completed', ready: false };
-  const crowded = {
-    ...view,
-    pods: [...Array.from({ length: 1000 }, (_, i) => ({ ...pod, name: `web-${i}` })), done, crashing],
-  };
-  const processes = terminal.processes.map((one) => (one.name === 'dns-2' ? { ...one, state: 'waiting' } : one));
-  const footer = [`export KUBECONFIG=${'/long'.repeat(20)}`];
-  const options = { ...terminal, processes, footer };
-  const lines = renderSummary(crowded, options);
-  t.same(lines.slice(0, 3), [
-    'Cluster local: 2 problems',
-    '! dns-2 is not ready (waiting)',
-    '! pod default/crashing is not ready (CrashLoopBackOff)',
-  ]);
-  const [, longProblem] = renderSummary(
-    { ...view, pods: [{ ...crashing, name: `${'long-'.repeat(20)}x7k2p` }] },
-    terminal,
-  );
-  t.match(longProblem, /^(?=.{80}$)! pod default\/long-.*….*x7k2p is not ready \(CrashLoopBackOff\)$/);
-  t.match(lines.join('\n'), /\n\ndefault\/crashing [^]*web-4 .*\n… and 996 more\n/);
-  for (const size of [
-    { rows: 24, columns: 80 },
-    { rows: 8, columns: 30 },
-  ]) {
-    const shown = renderSummary(crowded, { ...options, ...size });
-    t.equal(
-      shown.reduce((sum, line) => sum + (Math.ceil(line.length / size.columns) || 1), 0),
-      size.rows,
+void t.test(
+  'renderSummary fits the terminal, lists problems first, and never truncates the suggested command in the footer',
+  (t) => {
+    const crashing = { ...pod, name: 'crashing', status: 'CrashLoopBackOff', ready: false };
+    const done = { ...pod, name: 'done', status: 'Completed', ready: false };
+    const crowded = {
+      ...view,
+      pods: [...Array.from({ length: 1000 }, (_, i) => ({ ...pod, name: `web-${i}` })), done, crashing],
+    };
+    const processes = terminal.processes.map((one) => (one.name === 'dns-2' ? { ...one, state: 'waiting' } : one));
+    const footer = [`export KUBECONFIG=${'/long'.repeat(20)}`];
+    const options = { ...terminal, processes, footer };
+    const lines = renderSummary(crowded, options);
+    t.same(lines.slice(0, 3), [
+      'Cluster local: 2 problems',
+      '! dns-2 is not ready (waiting)',
+      '! pod default/crashing is not ready (CrashLoopBackOff)',
+    ]);
+    const [, longProblem] = renderSummary(
+      { ...view, pods: [{ ...crashing, name: `${'long-'.repeat(20)}x7k2p` }] },
+      terminal,
     );
-    t.same(shown.slice(-1), footer);
-  }
-  t.end();
-});
+    t.match(longProblem, /^(?=.{80}$)! pod default\/long-.*….*x7k2p is not ready \(CrashLoopBackOff\)$/);
+    t.match(lines.join('\n'), /\n\ndefault\/crashing [^]*web-4 .*\n… and 996 more\n/);
+    for (const size of [
+      { rows: 24, columns: 80 },
+      { rows: 8, columns: 30 },
+    ]) {
+      const shown = renderSummary(crowded, { ...options, ...size });
+      t.equal(
+        shown.reduce((sum, line) => sum + (Math.ceil(line.length / size.columns) || 1), 0),
+        size.rows,
+      );
+      t.same(shown.slice(-1), footer);
+    }
+    t.end();
+  },
+);
 
-t.test('control characters that a node reports do not reach the terminal', async (t) => {
+t.test("renderView does not pass control characters in a pod's status on to the terminal", async (t) => {
   t.notMatch(renderView({ ...view, pods: [{ ...pod, status: '\x1b[2JRunning' }] }, []), '\x1b');
 });
 
-t.test('pods that are too many to follow are shown as a number', async (t) => {
-  const large = (count: number): ClusterView => ({ ...view, pods: [], counted: { pods: count } });
-  t.same(renderChanges(view, large(900)), ['pods: 900'], 'none is called gone');
-  t.same(renderChanges(large(900), large(900)), []);
-  t.same(renderChanges(large(900), view), ['pods: 1']);
-  const text = renderSummary(large(900), terminal).join('\n');
-  t.match(text, /^Cluster local: the components are well\n[^]*nodes +1\/1 ready\npods +900 +too many to follow/);
-});
+t.test(
+  'renderChanges and renderSummary show only a pod count when the cluster has too many pods to watch',
+  async (t) => {
+    const large = (count: number): ClusterView => ({ ...view, pods: [], counted: { pods: count } });
+    t.same(renderChanges(view, large(900)), ['pods: 900'], 'none is called gone');
+    t.same(renderChanges(large(900), large(900)), []);
+    t.same(renderChanges(large(900), view), ['pods: 1']);
+    const text = renderSummary(large(900), terminal).join('\n');
+    t.match(text, /^Cluster local: the components are well\n[^]*nodes +1\/1 ready\npods +900 +too many to follow/);
+  },
+);
 
-t.test('a dead leader is never said to lead, and the cluster is not called well', async (t) => {
-  const killed = terminal.processes.map((one) =>
-    one.name === 'scheduler-1' ? { ...one, pid: undefined, state: 'waiting' } : one,
-  );
-  const cases = {
-    'its process was killed': { election: scheduler, processes: killed },
-    'its process is back, while the old lease lasts': {
-      election: { ...scheduler, state: 'disconnected' },
-      processes: terminal.processes,
-    },
-    'it hangs': { election: { ...scheduler, state: 'overdue' }, processes: terminal.processes },
-    'it is a program of the user': {
-      election: { ...scheduler, name: 'mine', state: 'disconnected' },
-      processes: terminal.processes,
-    },
-    'its lease has expired': { election: { ...scheduler, holder: '', state: 'vacant' }, processes: terminal.processes },
-  } as const;
-  for (const [title, { election, processes }] of Object.entries(cases)) {
-    const seen = { ...view, elections: [election] };
-    const text = renderSummary(seen, { ...terminal, processes }).join('\n');
-    t.notMatch(text, /is well|scheduler-1 leads/, title);
-    t.match(text, new RegExp(`! ${election.name} has no (working )?leader[^]*nobody leads`), title);
-    t.match(renderView(seen, processes), new RegExp(`\n${election.name} +nobody`), title);
-  }
-  const ended = { ...scheduler, name: 'mine', holder: '', state: 'vacant' } as const;
-  t.match(renderSummary({ ...view, elections: [ended] }, terminal)[0], 'all is well', "a user's program may end");
-  const theirs = renderSummary({ ...view, elections: [{ ...scheduler, name: 'mine' }] }, terminal).join('\n');
-  t.match(theirs, /\nelection +mine: scheduler-1 leads since 11:00:00/);
-});
+t.test(
+  'the cluster view never shows a dead or hung leader as leading, and reports the missing leader as a problem',
+  async (t) => {
+    const killed = terminal.processes.map((one) =>
+      one.name === 'scheduler-1' ? { ...one, pid: undefined, state: 'waiting' } : one,
+    );
+    const cases = {
+      "the leader's process was killed": { election: scheduler, processes: killed },
+      "the leader's process has restarted, but its old lease has not expired": {
+        election: { ...scheduler, state: 'disconnected' },
+        processes: terminal.processes,
+      },
+      'it hangs': { election: { ...scheduler, state: 'overdue' }, processes: terminal.processes },
+      "the disconnected leader is a user's program": {
+        election: { ...scheduler, name: 'mine', state: 'disconnected' },
+        processes: terminal.processes,
+      },
+      "the leader's lease has expired": {
+        election: { ...scheduler, holder: '', state: 'vacant' },
+        processes: terminal.processes,
+      },
+    } as const;
+    for (const [title, { election, processes }] of Object.entries(cases)) {
+      const seen = { ...view, elections: [election] };
+      const text = renderSummary(seen, { ...terminal, processes }).join('\n');
+      t.notMatch(text, /is well|scheduler-1 leads/, title);
+      t.match(text, new RegExp(`! ${election.name} has no (working )?leader[^]*nobody leads`), title);
+      t.match(renderView(seen, processes), new RegExp(`\n${election.name} +nobody`), title);
+    }
+    const ended = { ...scheduler, name: 'mine', holder: '', state: 'vacant' } as const;
+    t.match(renderSummary({ ...view, elections: [ended] }, terminal)[0], 'all is well', "a user's program may end");
+    const theirs = renderSummary({ ...view, elections: [{ ...scheduler, name: 'mine' }] }, terminal).join('\n');
+    t.match(theirs, /\nelection +mine: scheduler-1 leads since 11:00:00/);
+  },
+);
 
-t.test('the live picture lists causes before their effects, and at most four lines of them', async (t) => {
+t.test('renderSummary lists root causes before their effects, and uses at most four lines for problems', async (t) => {
   const top = (change: Partial<ClusterView>, more: object = {}) =>
     renderSummary({ ...view, ...change }, { ...terminal, ...more })
       .join('\n')
@@ -240,51 +256,54 @@ t.test('the live picture lists causes before their effects, and at most four lin
   );
 });
 
-t.test("a component's line has its restarts and its leader, and pods need three rows", async (t) => {
-  const picture = (change: Partial<ClusterView>, more: object = {}) =>
-    renderSummary({ ...view, ...change }, { ...terminal, ...more }).join('\n');
-  const processes = [1, 2].map((restarts) => ({
-    name: `s${restarts}`,
-    component: 'scheduler',
-    pid: 1,
-    state: restarts === 1 ? 'ready' : 'waiting',
-    restarts,
-  }));
-  const change = (holder: string) => ({ time: new Date(2020, 2, 4, 5, 6, 7).toISOString(), holder });
-  const leading = (election: object) =>
-    /^scheduler +1\/2 ready +3 restarts, (.*)/m.exec(
-      picture({ elections: [{ ...scheduler, holder: 'a', ...election }] }, { processes, columns: 200 }),
-    )?.[1];
-  t.strictSame(
-    [
-      { changes: [] },
-      { changes: [change('a')] },
-      { changes: ['a', '', 'b', 'c'].map(change) },
-      { state: 'vacant', changes: [] },
-      { state: 'vacant', changes: ['', 'a', 'b'].map(change) },
-    ].map(leading),
-    [
-      'a leads',
-      'a leads since Mar 04 05:06:07',
-      'a leads since Mar 04 05:06:07, after b, c',
-      'nobody leads',
-      'nobody leads, after a, b',
-    ],
-  );
-  t.match(
-    renderView({ ...view, elections: [{ ...scheduler, state: 'overdue', changes: [change('')] }] }, []),
-    /nobody \(scheduler-1 is overdue\) +Mar 04 05:06:07 nobody\n/,
-  );
-  t.match(picture({ nodes: [], counted: { nodes: 600 } }), /\nnodes +600 +too many to follow/);
-  t.notMatch(picture({ apiAnswers: false }), /^(nodes|pods) /m);
-  t.match(picture({ pods: [] }), /ready\n\nkubectl get pods$/);
-  t.strictSame(
-    [15, 16].map((rows) => picture({}, { rows }).includes('default/web-1')),
-    [false, true],
-  );
-});
+t.test(
+  "renderSummary shows each component's restarts and leader, and lists pods only if three rows are free",
+  async (t) => {
+    const picture = (change: Partial<ClusterView>, more: object = {}) =>
+      renderSummary({ ...view, ...change }, { ...terminal, ...more }).join('\n');
+    const processes = [1, 2].map((restarts) => ({
+      name: `s${restarts}`,
+      component: 'scheduler',
+      pid: 1,
+      state: restarts === 1 ? 'ready' : 'waiting',
+      restarts,
+    }));
+    const change = (holder: string) => ({ time: new Date(2020, 2, 4, 5, 6, 7).toISOString(), holder });
+    const leading = (election: object) =>
+      /^scheduler +1\/2 ready +3 restarts, (.*)/m.exec(
+        picture({ elections: [{ ...scheduler, holder: 'a', ...election }] }, { processes, columns: 200 }),
+      )?.[1];
+    t.strictSame(
+      [
+        { changes: [] },
+        { changes: [change('a')] },
+        { changes: ['a', '', 'b', 'c'].map(change) },
+        { state: 'vacant', changes: [] },
+        { state: 'vacant', changes: ['', 'a', 'b'].map(change) },
+      ].map(leading),
+      [
+        'a leads',
+        'a leads since Mar 04 05:06:07',
+        'a leads since Mar 04 05:06:07, after b, c',
+        'nobody leads',
+        'nobody leads, after a, b',
+      ],
+    );
+    t.match(
+      renderView({ ...view, elections: [{ ...scheduler, state: 'overdue', changes: [change('')] }] }, []),
+      /nobody \(scheduler-1 is overdue\) +Mar 04 05:06:07 nobody\n/,
+    );
+    t.match(picture({ nodes: [], counted: { nodes: 600 } }), /\nnodes +600 +too many to follow/);
+    t.notMatch(picture({ apiAnswers: false }), /^(nodes|pods) /m);
+    t.match(picture({ pods: [] }), /ready\n\nkubectl get pods$/);
+    t.strictSame(
+      [15, 16].map((rows) => picture({}, { rows }).includes('default/web-1')),
+      [false, true],
+    );
+  },
+);
 
-t.test('empty tables are left out, and what comes back is said', async (t) => {
+t.test('renderView omits empty tables, and renderChanges reports what becomes available again', async (t) => {
   t.match(
     renderView({ ...view, elections: [], pods: [], nodes: [{ name: 'n1', ready: false }] }, []),
     /10\n\nNODE +STATE\nn1 +NotReady$/,
