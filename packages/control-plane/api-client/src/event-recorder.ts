@@ -33,25 +33,31 @@ export interface EventDraft {
   readonly message: string;
 }
 
-/** The involved object of an event, or as much of it as is known. */
+/** The object that an Event is about (its `involvedObject`). Only the fields that identify the object are needed. */
 export type EventSubject = Pick<KubeObject, 'apiVersion' | 'kind' | 'metadata'>;
 
 export interface EventRecorder {
   record(about: EventSubject, event: EventDraft): void;
   /** Resolves when everything recorded so far was written or dropped. An event that gets no response meanwhile is not retried. */
   flush(): Promise<void>;
-  /** Drops the pending events. */
+  /** Stops the recorder and drops the events that have not been written yet. */
   close(): void;
 }
 
 export interface EventRecorderOptions {
-  /** A leader's recorder takes the term's client: events are writes like any other. */
+  /**
+   * The client that writes the Events. A leader must pass the client of its term, so that Events are fenced like its
+   * other writes.
+   */
   readonly client: ApiClient;
-  /** The component, e.g. `deployment-controller`. */
+  /** The name of the component that reports the Events, e.g. `deployment-controller`. */
   readonly component: string;
   /** The node name, for components that run on every node. */
   readonly host?: string | undefined;
-  /** False for a component that uses events.k8s.io in Kubernetes, where similar events are not combined. Default: true. */
+  /**
+   * Whether to combine similar events into one Event. Set it to false for a component whose Kubernetes counterpart uses
+   * events.k8s.io, where similar events are not combined. Default: true.
+   */
   readonly combinesSimilar?: boolean;
   readonly clock?: Clock;
   readonly randomness?: Randomness;
@@ -66,7 +72,7 @@ const refillMs = 300_000;
 const similarMax = 10;
 const similarForMs = 600_000;
 const batchMax = 100;
-/** After a batch, the recorder waits this many times as long as the server took. */
+/** After writing a batch, the recorder pauses for the duration of that write multiplied by this factor. */
 const pausePerWrite = 4;
 const pauseMaxMs = 3000;
 /** With this many waiting events, the recorder does not pause between batches. */
@@ -76,7 +82,7 @@ const waitingPerExtraBatch = 500;
 const triesMax = 16;
 const retryMs = { first: 500, most: 10_000 };
 
-/** One Event object, and its occurrences. */
+/** Tracks one Event object and counts how often the event has occurred. */
 interface Series {
   readonly involvedObject: Event['involvedObject'];
   readonly firstMs: number;
@@ -85,7 +91,7 @@ interface Series {
   name: string | undefined;
 }
 
-/** The state of a series that is to be written. */
+/** A pending write of an Event: its latest message, count and timestamp. */
 interface Update {
   readonly event: EventDraft;
   readonly count: number;
@@ -105,10 +111,10 @@ export function createEventRecorder(options: EventRecorderOptions): EventRecorde
   const known = createBoundedMap<string, Series>(maxRemembered);
   const isAllowed = spamFilter(clock);
   const isOneOfMany = combinesSimilar ? similarityCounter(clock) : () => false;
-  /** Oldest first. A series that occurs again while it waits is still written once. */
+  /** The pending writes, oldest first. If an event recurs while its write is pending, there is still only one write. */
   const waiting = new Map<Series, Update>();
   const closing = new AbortController();
-  /** Aborted while somebody waits for the events. */
+  /** Aborted during `flush`, so that the recorder skips the pauses between batches. */
   let flushing = new AbortController();
   let writing: Promise<void> | undefined;
 
@@ -171,7 +177,8 @@ export function createEventRecorder(options: EventRecorderOptions): EventRecorde
       const involvedObject = { apiVersion, kind, name, namespace, uid, resourceVersion };
       const series = known.get(key) ?? { involvedObject, firstMs: nowMs, count: 0, name: undefined };
       known.set(key, series);
-      // An occurrence that is filtered still counts, and shows with the next one that is written.
+      // The count is incremented before rate limiting, so a dropped occurrence is still included in the count of the
+      // next write.
       series.count++;
       if (!isAllowed(subject)) return;
       waiting.set(series, { event, count: series.count, lastMs: nowMs });
@@ -206,7 +213,10 @@ async function writeEvent(
   await resource.create(eventOf({ ...series, name }, update, options), call);
 }
 
-/** A token bucket for each key. The function takes a token, and returns whether there was one. */
+/**
+ * Creates a rate limiter with one token bucket per key. The returned function tries to take a token, and returns true
+ * if one was available.
+ */
 function spamFilter(clock: Clock): (key: string) => boolean {
   const buckets = createBoundedMap<string, { readonly tokens: number; readonly atMs: number }>(maxRemembered);
   return (key) => {
@@ -218,7 +228,10 @@ function spamFilter(clock: Clock): (key: string) => boolean {
   };
 }
 
-/** The function notes a message, and returns whether its key has had too many different ones lately. */
+/**
+ * Returns a function that records a message under a key, and returns true if that key has recently had too many
+ * distinct messages.
+ */
 function similarityCounter(clock: Clock): (key: string, message: string) => boolean {
   const recent = createBoundedMap<string, { readonly messages: string[]; readonly atMs: number }>(maxRemembered);
   return (key, message) => {
@@ -232,14 +245,16 @@ function similarityCounter(clock: Clock): (key: string, message: string) => bool
   };
 }
 
-/** Events about cluster-scoped objects live in `default`. */
-/** A message may quote most of a large object, and thousands of messages are remembered. */
+/**
+ * Truncates a long message. A message may quote most of a large object, and the recorder caches thousands of messages.
+ */
 function shortened(message: string): string {
   if (message.length <= messageMaxLength) return message;
-  // The bytes make a copy. A slice would keep the whole message in memory.
+  // Converting through a Buffer copies the text. A plain slice would keep the whole original string in memory.
   return Buffer.from(`${message.slice(0, messageMaxLength)} ...`).toString();
 }
 
+/** Returns the namespace of an Event. Events about cluster-scoped objects are stored in `default`. */
 function namespaceOf({ involvedObject }: Series): string {
   return involvedObject.namespace ?? 'default';
 }

@@ -1,4 +1,7 @@
-/** The client of the API server: verbs, informers, work queue, leader election with fence, events. */
+/**
+ * The entry point of the API client package. It exports the typed client, informers, the work queue, leader election
+ * with fencing, and the Event recorder.
+ */
 export {
   type ApiClient,
   type ApiClientOptions,

@@ -1,7 +1,10 @@
-/** The logger that users pass to this package. It has fewer methods than Flotilla's own, so that `console` fits. */
+/**
+ * Defines the logger interface that users pass to this package. The interface has fewer methods than Flotilla's
+ * internal Logger, so that `console` satisfies it.
+ */
 import type { LogFields, Logger } from '@flotilla/base';
 
-/** Receives log lines: a constant message, and fields. `console` is one. */
+/** A destination for log lines, each with a constant message and structured fields. `console` is a valid LogSink. */
 export interface LogSink {
   debug(message: string, fields?: LogFields): void;
   info(message: string, fields?: LogFields): void;

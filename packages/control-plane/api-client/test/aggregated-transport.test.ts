@@ -1,3 +1,4 @@
+/** Tests that aggregatedTransport falls back to REST for the resources of aggregated APIs, and only for those. */
 import { type Transport, createMemoryServer } from '@flotilla/api-client';
 import t from 'tap';
 import { aggregatedTransport } from '../dist/transport/aggregated-transport.js';
@@ -11,7 +12,10 @@ const metric = {
 };
 const pod = { group: '', version: 'v1', resource: 'pods', namespace: 'default', name: 'web' };
 
-/** A server of built-in kinds, and a way over REST that knows everything. */
+/**
+ * Creates an aggregated transport over an in-memory server, which has only the built-in kinds, and a fake REST
+ * transport, which serves any resource. `asked` records the calls to the REST transport.
+ */
 function connections() {
   const asked: string[] = [];
   const rest = {
@@ -28,7 +32,7 @@ function connections() {
   return { asked, transport };
 }
 
-t.test('a resource of an aggregated server is reached over REST', async (t) => {
+t.test('aggregatedTransport uses REST to get and watch a resource of an aggregated API', async (t) => {
   const { asked, transport } = connections();
   await transport.get(metric, {});
   for await (const _ of transport.watch(metric, {})) break;
@@ -36,7 +40,7 @@ t.test('a resource of an aggregated server is reached over REST', async (t) => {
   t.strictSame(asked, ['open', 'get custom.metrics.k8s.io', 'watch custom.metrics.k8s.io', 'close']);
 });
 
-t.test('an object that is absent is not looked for twice', async (t) => {
+t.test('aggregatedTransport does not retry over REST when an object of a built-in kind is not found', async (t) => {
   const { asked, transport } = connections();
   await t.rejects(transport.get(pod, {}), { name: 'ApiError', reason: 'NotFound' });
   transport.close();

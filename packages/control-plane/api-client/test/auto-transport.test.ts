@@ -1,4 +1,7 @@
-/** kube-apiserver answers a gRPC call like any unknown path: 403, or 404 for administrators. */
+/**
+ * Tests that the `auto` transport falls back to REST on kube-apiserver. That server responds to a gRPC call as it does
+ * to any unknown path: with 403, or with 404 for administrators.
+ */
 import { once } from 'node:events';
 import { createServer } from 'node:http';
 import { createServer as createHttp2Server } from 'node:http2';
@@ -37,16 +40,19 @@ t.teardown(() => server.close());
 
 for (const grpcEngine of ['builtin', 'grpc-js'] as const) {
   for (const code of [403, 404]) {
-    t.test(`${grpcEngine}: after a ${code} all calls go over REST`, async (t) => {
-      [refusal, grpcCalls] = [code, 0];
-      const { port } = server.address() as AddressInfo;
-      const client = createApiClient({ transport: 'auto', grpcEngine, server: `http://127.0.0.1:${port}` });
-      t.teardown(() => client.close());
-      const resource = client.withBatchedWrites().resource(endpointSlices);
-      t.strictSame((await resource.list()).items, [slice]);
-      t.strictSame(await resource.create(slice), slice);
-      t.equal(grpcCalls, 1);
-      t.ok(await client.transport.elections?.grant(5, {}).catch(isUnimplemented), 'electors use a plain Lease');
-    });
+    t.test(
+      `${grpcEngine}: the auto transport sends all calls over REST after a gRPC call gets HTTP ${code}`,
+      async (t) => {
+        [refusal, grpcCalls] = [code, 0];
+        const { port } = server.address() as AddressInfo;
+        const client = createApiClient({ transport: 'auto', grpcEngine, server: `http://127.0.0.1:${port}` });
+        t.teardown(() => client.close());
+        const resource = client.withBatchedWrites().resource(endpointSlices);
+        t.strictSame((await resource.list()).items, [slice]);
+        t.strictSame(await resource.create(slice), slice);
+        t.equal(grpcCalls, 1);
+        t.ok(await client.transport.elections?.grant(5, {}).catch(isUnimplemented), 'electors use a plain Lease');
+      },
+    );
   }
 }

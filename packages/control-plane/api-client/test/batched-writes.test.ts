@@ -1,3 +1,4 @@
+/** Tests how withBatchedWrites groups concurrent writes into calls, and how it reports their results. */
 import { notFound } from '@flotilla/api';
 import type { Transport } from '@flotilla/api-client';
 import t from 'tap';
@@ -5,7 +6,7 @@ import { withBatchedWrites } from '../dist/transport/batched-writes.js';
 
 const ref = { group: '', version: 'v1', resource: 'pods', namespace: 'default' };
 
-/** Keeps calls until the test answers them. */
+/** Creates a batching transport whose calls stay pending until the test completes or fails them. */
 function held() {
   const calls: { readonly names: readonly unknown[]; readonly answer: () => void; readonly fail: () => void }[] = [];
   const writeMany: Transport['writeMany'] = (writes, { signal }) =>
@@ -35,26 +36,29 @@ function held() {
   return { calls, create, transport };
 }
 
-/** All that was asked for in this turn has been sent. */
+/** Waits until the writes that were issued in the current event loop iteration have been sent. */
 const turn = (): Promise<void> => new Promise((resolve) => setImmediate(() => setImmediate(resolve)));
 
-t.test('creations of one turn share a call, and each has its own outcome', async (t) => {
-  const { calls, create } = held();
-  const answers = ['a', 'absent', 'b'].map((name) => create(name));
-  await turn();
-  t.strictSame(
-    calls.map(({ names }) => names),
-    [['a', 'absent', 'b']],
-  );
-  calls[0]?.answer();
-  t.match(await Promise.allSettled(answers), [
-    { value: 'made a' },
-    { reason: { message: /"absent" not found/ } },
-    { value: 'made b' },
-  ]);
-});
+t.test(
+  'withBatchedWrites sends the creates of one event loop iteration in one call, and each create gets its own result',
+  async (t) => {
+    const { calls, create } = held();
+    const answers = ['a', 'absent', 'b'].map((name) => create(name));
+    await turn();
+    t.strictSame(
+      calls.map(({ names }) => names),
+      [['a', 'absent', 'b']],
+    );
+    calls[0]?.answer();
+    t.match(await Promise.allSettled(answers), [
+      { value: 'made a' },
+      { reason: { message: /"absent" not found/ } },
+      { value: 'made b' },
+    ]);
+  },
+);
 
-t.test('what comes while two calls are under way waits, and goes together', async (t) => {
+t.test('withBatchedWrites queues writes while two calls are in flight, and then sends them in one batch', async (t) => {
   const { calls, create } = held();
   const made = Array.from({ length: 80 }, (_, i) => create(`first-${i}`));
   await turn();
@@ -72,23 +76,26 @@ t.test('what comes while two calls are under way waits, and goes together', asyn
   t.equal((await Promise.all(made)).at(-1), 'made late');
 });
 
-t.test('creations of different resources or with different ends have calls of their own', async (t) => {
-  const { calls, create } = held();
-  const ends = new AbortController();
-  const aborted = create('a', ends.signal);
-  const other = create('b', undefined, { ...ref, resource: 'services' });
-  await turn();
-  t.strictSame(
-    calls.map(({ names }) => names),
-    [['a'], ['b']],
-  );
-  ends.abort();
-  await t.rejects(aborted, { message: 'aborted' });
-  calls[1]?.answer();
-  t.equal(await other, 'made b');
-});
+t.test(
+  'withBatchedWrites uses separate calls for creates of different resources or with different abort signals',
+  async (t) => {
+    const { calls, create } = held();
+    const ends = new AbortController();
+    const aborted = create('a', ends.signal);
+    const other = create('b', undefined, { ...ref, resource: 'services' });
+    await turn();
+    t.strictSame(
+      calls.map(({ names }) => names),
+      [['a'], ['b']],
+    );
+    ends.abort();
+    await t.rejects(aborted, { message: 'aborted' });
+    calls[1]?.answer();
+    t.equal(await other, 'made b');
+  },
+);
 
-t.test('a call that is lost fails its own creations, and the next ones go on', async (t) => {
+t.test('when a batched call fails, only the creates in that batch fail, and later creates succeed', async (t) => {
   const { calls, create } = held();
   const lost = [create('a'), create('b')];
   await turn();
@@ -100,7 +107,7 @@ t.test('a call that is lost fails its own creations, and the next ones go on', a
   t.equal(await next, 'made c');
 });
 
-t.test('updates share a call too, and do not wait behind creations', async (t) => {
+t.test('withBatchedWrites also batches updates, and does not queue them behind pending creates', async (t) => {
   const { calls, create, transport } = held();
   for (let i = 0; i < 300; i++) void create(`pod-${i}`);
   for (const name of ['a', 'b']) void transport.update(ref, name, {});

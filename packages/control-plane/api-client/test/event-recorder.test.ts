@@ -1,3 +1,4 @@
+/** Tests how the Event recorder deduplicates, combines, rate limits and batches Events. */
 import { setImmediate as yieldTurn } from 'node:timers/promises';
 import { type ConfigMap, events } from '@flotilla/api';
 import { type Transport, clientOver, createEventRecorder, createMemoryServer } from '@flotilla/api-client';
@@ -20,113 +21,131 @@ function setUp() {
   return { clock, server, recorder, recorded };
 }
 
-t.test('the same event again raises a count; another message makes another event', async (t) => {
-  const { recorder, recorded, clock } = setUp();
-  const event = { type: 'Warning', reason: 'Failed', message: 'it failed' } as const;
-  recorder.record(about, event);
-  await recorder.flush();
-  await clock.advance(60_000);
-  recorder.record(about, event);
-  recorder.record(about, { ...event, message: 'it failed again' });
-  await recorder.flush();
-  const [first, second, ...more] = [...(await recorded())].sort((a, b) => (b.count ?? 0) - (a.count ?? 0));
-  t.match(first, {
-    count: 2,
-    reason: 'Failed',
-    involvedObject: { kind: 'ConfigMap', name: 'a', uid: 'u1' },
-    source: { component: 'test' },
-  });
-  t.ok((first?.lastTimestamp ?? '') > (first?.firstTimestamp ?? ''));
-  t.match(second, { count: 1, message: 'it failed again' });
-  t.same(more, []);
-});
+t.test(
+  'the Event recorder increments the count for a repeated event, and creates a new Event for a different message',
+  async (t) => {
+    const { recorder, recorded, clock } = setUp();
+    const event = { type: 'Warning', reason: 'Failed', message: 'it failed' } as const;
+    recorder.record(about, event);
+    await recorder.flush();
+    await clock.advance(60_000);
+    recorder.record(about, event);
+    recorder.record(about, { ...event, message: 'it failed again' });
+    await recorder.flush();
+    const [first, second, ...more] = [...(await recorded())].sort((a, b) => (b.count ?? 0) - (a.count ?? 0));
+    t.match(first, {
+      count: 2,
+      reason: 'Failed',
+      involvedObject: { kind: 'ConfigMap', name: 'a', uid: 'u1' },
+      source: { component: 'test' },
+    });
+    t.ok((first?.lastTimestamp ?? '') > (first?.firstTimestamp ?? ''));
+    t.match(second, { count: 1, message: 'it failed again' });
+    t.same(more, []);
+  },
+);
 
-t.test('an object with too many events is limited, others are not', async (t) => {
-  const { recorder, recorded, clock } = setUp();
-  for (let i = 0; i < 100; i++) recorder.record(about, { type: 'Normal', reason: `Seen${i}`, message: 'm' });
-  recorder.record(
-    { ...about, metadata: { ...about.metadata, uid: 'u2' } },
-    { type: 'Normal', reason: 'Seen', message: 'x' },
-  );
-  await recorder.flush();
-  t.equal((await recorded()).length, 26);
-  await clock.advance(300_000);
-  recorder.record(about, { type: 'Normal', reason: 'Seen', message: 'later' });
-  recorder.record(about, { type: 'Normal', reason: 'Seen', message: 'too soon' });
-  await recorder.flush();
-  t.equal((await recorded()).length, 27);
-});
-
-t.test('a server that refuses or hangs is nobody’s problem', async (t) => {
-  const { recorder, recorded, server } = setUp();
-  server.intercept = () => Promise.reject(new Error('not today'));
-  recorder.record(about, { type: 'Normal', reason: 'Seen', message: 'lost' });
-  await recorder.flush();
-  server.intercept = () => undefined;
-  t.same(await recorded(), []);
-  server.intercept = () => new Promise(() => undefined);
-  for (let i = 0; i < 11_000; i++) {
-    const uid = `u${i}`;
+t.test(
+  'the Event recorder rate limits an object that has too many events, without affecting other objects',
+  async (t) => {
+    const { recorder, recorded, clock } = setUp();
+    for (let i = 0; i < 100; i++) recorder.record(about, { type: 'Normal', reason: `Seen${i}`, message: 'm' });
     recorder.record(
-      { ...about, metadata: { ...about.metadata, uid } },
-      { type: 'Normal', reason: 'Seen', message: 'm' },
+      { ...about, metadata: { ...about.metadata, uid: 'u2' } },
+      { type: 'Normal', reason: 'Seen', message: 'x' },
     );
-  }
-  t.doesNotThrow(() => recorder.close());
-});
+    await recorder.flush();
+    t.equal((await recorded()).length, 26);
+    await clock.advance(300_000);
+    recorder.record(about, { type: 'Normal', reason: 'Seen', message: 'later' });
+    recorder.record(about, { type: 'Normal', reason: 'Seen', message: 'too soon' });
+    await recorder.flush();
+    t.equal((await recorded()).length, 27);
+  },
+);
 
-t.test('a flood of warnings does not hide the success that follows', async (t) => {
-  const { recorder, recorded } = setUp();
-  for (let i = 0; i < 30; i++) recorder.record(about, { type: 'Warning', reason: 'FailedScheduling', message: 'no' });
-  recorder.record(about, { type: 'Normal', reason: 'Scheduled', message: 'yes' });
-  await recorder.flush();
-  t.same((await recorded()).map(({ reason = '', count }) => `${reason} ${count}`).sort(), [
-    'FailedScheduling 25',
-    'Scheduled 1',
-  ]);
-});
+t.test(
+  'the Event recorder neither throws nor blocks its caller when the API server rejects writes or hangs',
+  async (t) => {
+    const { recorder, recorded, server } = setUp();
+    server.intercept = () => Promise.reject(new Error('not today'));
+    recorder.record(about, { type: 'Normal', reason: 'Seen', message: 'lost' });
+    await recorder.flush();
+    server.intercept = () => undefined;
+    t.same(await recorded(), []);
+    server.intercept = () => new Promise(() => undefined);
+    for (let i = 0; i < 11_000; i++) {
+      const uid = `u${i}`;
+      recorder.record(
+        { ...about, metadata: { ...about.metadata, uid } },
+        { type: 'Normal', reason: 'Seen', message: 'm' },
+      );
+    }
+    t.doesNotThrow(() => recorder.close());
+  },
+);
 
-t.test('from the tenth message on, similar events are combined, as in client-go', async (t) => {
-  const { recorder, recorded, clock } = setUp();
-  const created = (i: number) => recorder.record(about, { type: 'Normal', reason: 'Created', message: `pod ${i}` });
-  const shown = async () => (await recorded()).map(({ message, count }) => `${message} x${count}`).sort();
-  for (let i = 1; i <= 30; i++) created(i);
-  await recorder.flush();
-  const first = Array.from({ length: 9 }, (_, i) => `pod ${i + 1} x1`);
-  t.same(await shown(), ['(combined from similar events): pod 25 x16', ...first]);
-  await clock.advance(300_000);
-  created(31);
-  await recorder.flush();
-  t.same(await shown(), ['(combined from similar events): pod 31 x22', ...first], 'filtered events count');
-  await clock.advance(600_001);
-  created(32);
-  await recorder.flush();
-  t.ok((await shown()).includes('pod 32 x1'));
-});
+t.test(
+  "the Event recorder still records a Normal event after the object's Warning events were rate limited",
+  async (t) => {
+    const { recorder, recorded } = setUp();
+    for (let i = 0; i < 30; i++) recorder.record(about, { type: 'Warning', reason: 'FailedScheduling', message: 'no' });
+    recorder.record(about, { type: 'Normal', reason: 'Scheduled', message: 'yes' });
+    await recorder.flush();
+    t.same((await recorded()).map(({ reason = '', count }) => `${reason} ${count}`).sort(), [
+      'FailedScheduling 25',
+      'Scheduled 1',
+    ]);
+  },
+);
 
-t.test('a burst is written in batches, with pauses that follow how long the server takes', async (t) => {
-  const { server, clock } = setUp();
-  const sizes: number[] = [];
-  const writeMany: Transport['writeMany'] = async (writes) => {
-    sizes.push(writes.length);
-    await sleep(clock, 100);
-    return writes.map(({ body }) => ({ status: 'fulfilled', value: body }));
-  };
-  const client = clientOver({ ...server.client().transport, writeMany }, { fieldManager: 'test', fence: undefined });
-  const recorder = createEventRecorder({ client, component: 'test', clock });
-  for (let i = 0; i <= 1500; i++) {
-    const metadata = { ...about.metadata, uid: `u${i}` };
-    recorder.record({ ...about, metadata }, { type: 'Normal', reason: 'Seen', message: 'm' });
-  }
-  const pass = async (ms: number): Promise<void> => {
-    for (let passed = 0; passed < ms; passed += 10) await clock.advance(10).then(() => yieldTurn());
-  };
-  const callsOfBatch = [32, 32, 32, 4];
-  await pass(900);
-  t.same(sizes, callsOfBatch);
-  await pass(18_000);
-  t.same(sizes, Array(15).fill(callsOfBatch).flat());
-});
+t.test(
+  'the Event recorder combines similar events from the tenth distinct message on, as client-go does',
+  async (t) => {
+    const { recorder, recorded, clock } = setUp();
+    const created = (i: number) => recorder.record(about, { type: 'Normal', reason: 'Created', message: `pod ${i}` });
+    const shown = async () => (await recorded()).map(({ message, count }) => `${message} x${count}`).sort();
+    for (let i = 1; i <= 30; i++) created(i);
+    await recorder.flush();
+    const first = Array.from({ length: 9 }, (_, i) => `pod ${i + 1} x1`);
+    t.same(await shown(), ['(combined from similar events): pod 25 x16', ...first]);
+    await clock.advance(300_000);
+    created(31);
+    await recorder.flush();
+    t.same(await shown(), ['(combined from similar events): pod 31 x22', ...first], 'filtered events count');
+    await clock.advance(600_001);
+    created(32);
+    await recorder.flush();
+    t.ok((await shown()).includes('pod 32 x1'));
+  },
+);
+
+t.test(
+  "the Event recorder writes a burst of events in batches, and pauses between them in proportion to the server's latency",
+  async (t) => {
+    const { server, clock } = setUp();
+    const sizes: number[] = [];
+    const writeMany: Transport['writeMany'] = async (writes) => {
+      sizes.push(writes.length);
+      await sleep(clock, 100);
+      return writes.map(({ body }) => ({ status: 'fulfilled', value: body }));
+    };
+    const client = clientOver({ ...server.client().transport, writeMany }, { fieldManager: 'test', fence: undefined });
+    const recorder = createEventRecorder({ client, component: 'test', clock });
+    for (let i = 0; i <= 1500; i++) {
+      const metadata = { ...about.metadata, uid: `u${i}` };
+      recorder.record({ ...about, metadata }, { type: 'Normal', reason: 'Seen', message: 'm' });
+    }
+    const pass = async (ms: number): Promise<void> => {
+      for (let passed = 0; passed < ms; passed += 10) await clock.advance(10).then(() => yieldTurn());
+    };
+    const callsOfBatch = [32, 32, 32, 4];
+    await pass(900);
+    t.same(sizes, callsOfBatch);
+    await pass(18_000);
+    t.same(sizes, Array(15).fill(callsOfBatch).flat());
+  },
+);
 
 t.test('the event recorder drops nothing when events keep arriving faster than its pauses allow', async (t) => {
   const { server, clock, recorded } = setUp();
@@ -179,7 +198,7 @@ t.test('the event recorder retries a write that got no response, and does not st
   t.same([patches, (await recorded()).length], [1, 1]);
 });
 
-t.test('a long message is shortened', async (t) => {
+t.test('the Event recorder truncates a message that is longer than 4096 characters', async (t) => {
   const { recorder, recorded } = setUp();
   recorder.record(about, { type: 'Warning', reason: 'Failed', message: 'x'.repeat(1_000_000) });
   await recorder.flush();

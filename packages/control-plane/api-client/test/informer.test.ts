@@ -1,3 +1,7 @@
+/**
+ * Tests informers against the in-memory API server, including a property test with broken watches, outages and
+ * compactions.
+ */
 import { type ConfigMap, type KubeObject, ApiError, configMaps } from '@flotilla/api';
 import { type ChangeHandlers, type MemoryServer, createInformer, createMemoryServer } from '@flotilla/api-client';
 import { type ManualClock, createManualClock, createTaskGroup, seededRandomness, sleep } from '@flotilla/base';
@@ -11,7 +15,10 @@ function configMap(name: string, value: string): ConfigMap {
   return { apiVersion: 'v1', kind: 'ConfigMap', metadata, data: { value } };
 }
 
-/** Follows the handlers, and keeps the objects as they describe them. Throws on a sequence that can't be. */
+/**
+ * Creates informer handlers that rebuild the set of objects from the notifications alone. The handlers throw on an
+ * impossible sequence of notifications.
+ */
 function createFollower(): ChangeHandlers<KubeObject> & { readonly believed: Map<string, KubeObject> } {
   const believed = new Map<string, KubeObject>();
   const version = ({ metadata }: KubeObject): number => Number(metadata.resourceVersion);
@@ -22,15 +29,17 @@ function createFollower(): ChangeHandlers<KubeObject> & { readonly believed: Map
       believed.set(object.metadata.name, object);
     },
     updated(old, object) {
-      if (believed.get(object.metadata.name) !== old) throw new Error('an update of what was not there');
-      if (old.metadata.uid !== object.metadata.uid) throw new Error('an update made another object of it');
+      if (believed.get(object.metadata.name) !== old)
+        throw new Error('an update has an old object that is not the last one reported');
+      if (old.metadata.uid !== object.metadata.uid) throw new Error('an update changed the uid of the object');
       if (version(object) <= version(old)) throw new Error('a step back');
       believed.set(object.metadata.name, object);
     },
     deleted(object, { finalStateUnknown }) {
       const old = believed.get(object.metadata.name);
-      if (!old) throw new Error('a deletion of what was not there');
-      if (!finalStateUnknown && version(object) < version(old)) throw new Error('a deletion before the last state');
+      if (!old) throw new Error('a deletion was reported for an unknown object');
+      if (!finalStateUnknown && version(object) < version(old))
+        throw new Error('a deletion has an older resourceVersion than the last update');
       believed.delete(object.metadata.name);
     },
   };
@@ -82,7 +91,7 @@ async function take(server: MemoryServer, clock: ManualClock, step: Step): Promi
     case 'delete':
       if (server.history.get('/configmaps', `default/${step.name}`)) await maps.delete(place);
       break;
-    // A deletion that no watch can tell of any more.
+    // Deletes an object while the watches are down and then compacts, so that only a relist can detect the deletion.
     case 'lapse':
       await take(server, clock, { does: 'down' });
       await take(server, clock, { ...step, does: 'delete' });
@@ -117,7 +126,7 @@ async function take(server: MemoryServer, clock: ManualClock, step: Step): Promi
 
 for (const labelSelector of [undefined, 'parity=even']) {
   t.test(
-    `after any history, broken and compacted at will, the cache ends as the server is (${labelSelector})`,
+    `an informer's cache converges to the server's state despite broken watches and compactions (selector: ${labelSelector})`,
     async () => {
       await fc.assert(
         fc.asyncProperty(fc.array(step, { maxLength: 40 }), fc.integer(), async (history, seed) => {
@@ -142,9 +151,10 @@ for (const labelSelector of [undefined, 'parity=even']) {
           const texts = (objects: Iterable<KubeObject>) =>
             JSON.stringify([...objects].sort((a, b) => (a.metadata.name < b.metadata.name ? -1 : 1)));
           if (texts(informer.list()) !== texts(items)) throw new Error('the cache differs from the server');
-          if (texts(early.believed.values()) !== texts(items)) throw new Error('the handlers were told another story');
+          if (texts(early.believed.values()) !== texts(items))
+            throw new Error('the state that was reported to the handlers differs from the server');
           if (history.length > 20 && texts(late.believed.values()) !== texts(items))
-            throw new Error('the late one knows less');
+            throw new Error('the state that was reported to the handlers that were added late differs from the server');
           await group.close();
           await group.stopped;
         }),
@@ -154,28 +164,31 @@ for (const labelSelector of [undefined, 'parity=even']) {
   );
 }
 
-t.test('a new leader waits for a revision that an idle collection has not shown yet', async (t) => {
-  const clock = createManualClock();
-  const server = createMemoryServer({ clock });
-  const informer = createInformer(server.client(), configMaps, { clock });
-  const group = createTaskGroup();
-  const { signal } = group;
-  informer.start(group);
-  await informer.waitForSync(signal);
-  const wanted = server.history.tick();
-  t.ok(informer.revision < wanted);
-  const verbs: string[] = [];
-  server.intercept = ({ verb }) => void verbs.push(verb);
-  await informer.waitForRevision(wanted, signal);
-  t.ok(informer.revision >= wanted);
-  t.notOk(verbs.includes('list'), 'a watch is enough');
+t.test(
+  "an informer's waitForRevision reaches a newer store revision even if the watched collection is idle or its watch lags",
+  async (t) => {
+    const clock = createManualClock();
+    const server = createMemoryServer({ clock });
+    const informer = createInformer(server.client(), configMaps, { clock });
+    const group = createTaskGroup();
+    const { signal } = group;
+    informer.start(group);
+    await informer.waitForSync(signal);
+    const wanted = server.history.tick();
+    t.ok(informer.revision < wanted);
+    const verbs: string[] = [];
+    server.intercept = ({ verb }) => void verbs.push(verb);
+    await informer.waitForRevision(wanted, signal);
+    t.ok(informer.revision >= wanted);
+    t.notOk(verbs.includes('list'), 'a watch is enough');
 
-  server.history.holdWatches('/configmaps');
-  await server.client().resource(configMaps).create(configMap('a', '1'));
-  await informer.waitForRevision(server.history.revision, signal);
-  t.equal(informer.size, 1, 'a watch that lags is given up for a list');
-  await group.close();
-});
+    server.history.holdWatches('/configmaps');
+    await server.client().resource(configMaps).create(configMap('a', '1'));
+    await informer.waitForRevision(server.history.revision, signal);
+    t.equal(informer.size, 1, 'a watch that lags is given up for a list');
+    await group.close();
+  },
+);
 
 t.test('an informer with many objects waits longer for a slow watch before it lists them again', async (t) => {
   const clock = createManualClock();
@@ -201,29 +214,32 @@ t.test('an informer with many objects waits longer for a slow watch before it li
   t.equal(lists, 0);
 });
 
-t.test('bookmarks move the revision, and a deletion seen live brings its last state', async (t) => {
-  const server = createMemoryServer();
-  const client = server.client();
-  const informer = createInformer(client, configMaps);
-  const group = createTaskGroup();
-  informer.start(group);
-  await informer.waitForSync(group.signal);
-  await client.resource(configMaps).create(configMap('a', '1'));
-  await informer.waitForRevision(server.history.revision, group.signal);
-  t.equal(informer.byIndex('namespace', 'default').length, 1);
-  const deleted = new Promise<unknown>((resolve) => {
-    informer.onChange({ deleted: (object, how) => resolve([object.metadata.name, how]) });
-  });
-  await client.resource(configMaps).delete({ namespace: 'default', name: 'a' });
-  t.same(await deleted, ['a', { finalStateUnknown: false }]);
-  const revision = server.history.tick();
-  server.history.bookmark();
-  await informer.waitForRevision(revision, group.signal);
-  t.equal(informer.size, 0);
-  await group.close();
-});
+t.test(
+  'an informer advances its revision on bookmarks, and reports a watched deletion without finalStateUnknown',
+  async (t) => {
+    const server = createMemoryServer();
+    const client = server.client();
+    const informer = createInformer(client, configMaps);
+    const group = createTaskGroup();
+    informer.start(group);
+    await informer.waitForSync(group.signal);
+    await client.resource(configMaps).create(configMap('a', '1'));
+    await informer.waitForRevision(server.history.revision, group.signal);
+    t.equal(informer.byIndex('namespace', 'default').length, 1);
+    const deleted = new Promise<unknown>((resolve) => {
+      informer.onChange({ deleted: (object, how) => resolve([object.metadata.name, how]) });
+    });
+    await client.resource(configMaps).delete({ namespace: 'default', name: 'a' });
+    t.same(await deleted, ['a', { finalStateUnknown: false }]);
+    const revision = server.history.tick();
+    server.history.bookmark();
+    await informer.waitForRevision(revision, group.signal);
+    t.equal(informer.size, 0);
+    await group.close();
+  },
+);
 
-t.test('a handler that throws is a bug: the group fails', async (t) => {
+t.test("an informer's task group fails if one of the informer's handlers throws", async (t) => {
   const server = createMemoryServer();
   const informer = createInformer(server.client(), configMaps);
   const group = createTaskGroup();
@@ -238,7 +254,7 @@ t.test('a handler that throws is a bug: the group fails', async (t) => {
   await group.close();
 });
 
-t.test('waiting ends when its signal is aborted', async (t) => {
+t.test("an informer's waitForSync rejects when its signal is aborted", async (t) => {
   const server = createMemoryServer();
   server.intercept = () => {
     throw new ApiError({ kind: 'Status', metadata: {}, reason: 'ServiceUnavailable', code: 503 });

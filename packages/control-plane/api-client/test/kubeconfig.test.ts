@@ -1,3 +1,4 @@
+/** Tests how kubeconfig files are loaded, and how createApiClient validates the server's address. */
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { createApiClient, loadKubeconfig } from '@flotilla/api-client';
@@ -16,25 +17,28 @@ users: [{ name: u, user: { ${user} } }]
 `;
 }
 
-t.test('certificates are read from the file itself or from beside it', async (t) => {
-  const directory = t.testdir({ 'client.crt': 'CERT', 'client.key': 'KEY' });
-  const path = join(directory, 'config');
-  const user = 'client-certificate: client.crt, client-key: client.key';
-  await writeFile(path, kubeconfig(`certificate-authority-data: ${base64('CA')}, tls-server-name: api`, user));
-  t.same(await loadKubeconfig(path), {
-    server: 'https://127.0.0.1:6443',
-    token: undefined,
-    tls: { ca: 'CA', cert: 'CERT', key: 'KEY', serverName: 'api' },
-  });
-});
+t.test(
+  'loadKubeconfig reads certificates that are embedded in the kubeconfig or stored in files next to it',
+  async (t) => {
+    const directory = t.testdir({ 'client.crt': 'CERT', 'client.key': 'KEY' });
+    const path = join(directory, 'config');
+    const user = 'client-certificate: client.crt, client-key: client.key';
+    await writeFile(path, kubeconfig(`certificate-authority-data: ${base64('CA')}, tls-server-name: api`, user));
+    t.same(await loadKubeconfig(path), {
+      server: 'https://127.0.0.1:6443',
+      token: undefined,
+      tls: { ca: 'CA', cert: 'CERT', key: 'KEY', serverName: 'api' },
+    });
+  },
+);
 
-t.test('a token works without a client certificate', async (t) => {
+t.test('loadKubeconfig accepts a user that has a token and no client certificate', async (t) => {
   const path = join(t.testdir(), 'config');
   await writeFile(path, kubeconfig(`certificate-authority-data: ${base64('CA')}`, 'token: secret'));
   t.match(await loadKubeconfig(path), { token: 'secret', tls: { ca: 'CA' } });
 });
 
-t.test('what is wrong is said, with the file', async (t) => {
+t.test('loadKubeconfig rejects an invalid kubeconfig with an error that names the file and the problem', async (t) => {
   const directory = t.testdir();
   const fails = async (text: string, message: RegExp, context?: string): Promise<void> => {
     const path = join(directory, 'config');
@@ -50,7 +54,7 @@ t.test('what is wrong is said, with the file', async (t) => {
   await t.rejects(loadKubeconfig(join(directory, 'absent')), { code: 'INVALID_KUBECONFIG' });
 });
 
-t.test('a server that cannot be verified is refused before anything is sent', (t) => {
+t.test('createApiClient rejects a malformed server URL, and an HTTPS server without a CA certificate', (t) => {
   const make = (server: string) => () => createApiClient({ transport: 'rest', server });
   t.throws(make('127.0.0.1:6443'), { code: 'INVALID_SERVER' });
   t.throws(make('https://127.0.0.1:6443'), /needs a certificate authority/);

@@ -1,9 +1,10 @@
+/** Tests the write behavior of the in-memory API server. */
 import { secrets } from '@flotilla/api';
 import { createMemoryServer } from '@flotilla/api-client';
 import { systemClock } from '@flotilla/base';
 import t from 'tap';
 
-t.test('a repeated apply is not written', async (t) => {
+t.test('the in-memory API server leaves an object unchanged when the same server-side apply is repeated', async (t) => {
   let nowMs = 0;
   const clock = { ...systemClock, wallMs: () => nowMs };
   const resource = createMemoryServer({ clock }).client().resource(secrets);

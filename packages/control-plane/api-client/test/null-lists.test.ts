@@ -1,4 +1,7 @@
-/** kube-apiserver sends a nil slice as null, unless its field is `omitempty`. */
+/**
+ * Tests that the client converts null lists to empty arrays. kube-apiserver sends a nil Go slice as null, unless its
+ * field is `omitempty`.
+ */
 import { once } from 'node:events';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
@@ -30,7 +33,7 @@ const cases: readonly (readonly [Kind, (list: readonly never[] | null) => object
 ];
 
 for (const [kind, contentWith] of cases) {
-  t.test(`null lists of ${kind.plural} are read as empty`, async (t) => {
+  t.test(`the REST client converts null list fields in ${kind.plural} to empty arrays`, async (t) => {
     const head = { apiVersion: kind.apiVersion, kind: kind.kind, metadata };
     served = { ...head, ...contentWith(null) };
     const wanted = { ...head, ...contentWith([]) };

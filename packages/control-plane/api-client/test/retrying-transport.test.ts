@@ -1,3 +1,4 @@
+/** Tests which calls retryingTransport retries, and how long it waits before a retry. */
 import { forbidden, tooManyRequests } from '@flotilla/api';
 import type { Transport } from '@flotilla/api-client';
 import { createManualClock, seededRandomness } from '@flotilla/base';
@@ -7,7 +8,7 @@ import { retryingTransport } from '../dist/transport/retrying-transport.js';
 const ref = { group: '', version: 'v1', resource: 'pods', namespace: 'default' };
 const resource = { group: '', resource: 'pods' };
 
-/** Fails as often as there are failures, then answers. */
+/** Creates a retrying transport whose `create` fails with each of the given errors in turn, and then succeeds. */
 function scripted(...failures: readonly Error[]) {
   const left = [...failures];
   const made = { calls: 0 };
@@ -21,7 +22,7 @@ function scripted(...failures: readonly Error[]) {
   return { made, clock, call: (signal?: AbortSignal) => transport.create(ref, {}, { signal }) };
 }
 
-t.test('a call that a busy server refused is made again after the time that the server says', async (t) => {
+t.test('retryingTransport retries a throttled call after the Retry-After delay that the server requests', async (t) => {
   const { made, clock, call } = scripted(tooManyRequests('busy', 2), tooManyRequests('busy', 1));
   const answer = call();
   await clock.advance(1_900);
@@ -32,7 +33,7 @@ t.test('a call that a busy server refused is made again after the time that the 
   t.equal(await answer, 'made');
 });
 
-t.test('other refusals are final, and so is one without a time', async (t) => {
+t.test('retryingTransport does not retry a 403, or a 429 without a Retry-After delay', async (t) => {
   for (const failure of [forbidden(resource, 'p', 'no'), tooManyRequests('a budget keeps the pod', 0)]) {
     const { made, call } = scripted(failure);
     await t.rejects(call(), failure);
@@ -40,7 +41,7 @@ t.test('other refusals are final, and so is one without a time', async (t) => {
   }
 });
 
-t.test('whoever gives up waits no longer', async (t) => {
+t.test('retryingTransport stops waiting for a retry when the caller aborts the call', async (t) => {
   const { made, call } = scripted(tooManyRequests('busy', 60));
   const giveUp = new AbortController();
   const answer = call(giveUp.signal);

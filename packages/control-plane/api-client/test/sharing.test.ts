@@ -1,3 +1,4 @@
+/** Tests sharingParts, the informer transform that lets cached objects share their identical parts. */
 import type { KubeObject } from '@flotilla/api';
 import { sharingParts } from '@flotilla/api-client';
 import fc from 'fast-check';
@@ -10,17 +11,20 @@ function objectOf(spec: string, owner = 'a'): WithSpec {
   return JSON.parse(`{"metadata":${metadata},"spec":${spec}}`) as WithSpec;
 }
 
-t.test('objects of one controller share their equal parts, whatever comes between them', (t) => {
-  const share = sharingParts<WithSpec>();
-  const first = share(objectOf('{"containers":[{"image":"web"}]}'));
-  share(objectOf('{"containers":[{"image":"db"}]}', 'b'));
-  const second = share(objectOf('{"nodeName":"n1","containers":[{"image":"web"}]}'));
-  t.equal(second.spec['containers'], first.spec['containers']);
-  t.equal(second.metadata.ownerReferences, first.metadata.ownerReferences);
-  t.end();
-});
+t.test(
+  "sharingParts shares identical parts between objects of one controller, even if another controller's object comes between",
+  (t) => {
+    const share = sharingParts<WithSpec>();
+    const first = share(objectOf('{"containers":[{"image":"web"}]}'));
+    share(objectOf('{"containers":[{"image":"db"}]}', 'b'));
+    const second = share(objectOf('{"nodeName":"n1","containers":[{"image":"web"}]}'));
+    t.equal(second.spec['containers'], first.spec['containers']);
+    t.equal(second.metadata.ownerReferences, first.metadata.ownerReferences);
+    t.end();
+  },
+);
 
-t.test('sharing changes the JSON of no object', (t) => {
+t.test('sharingParts never changes the JSON of an object', (t) => {
   const { json } = fc.letrec<{ json: string }>((tie) => ({
     json: fc.oneof(
       { maxDepth: 3 },

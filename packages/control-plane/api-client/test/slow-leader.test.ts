@@ -1,4 +1,7 @@
-/** A slow machine costs a leader its lease, but not its term, unless another candidate has led meanwhile. */
+/**
+ * Tests leader election on a slow machine. A leader whose lease expires keeps its term, unless another candidate has
+ * led in the meantime.
+ */
 import { configMaps, leases } from '@flotilla/api';
 import { type ApiClient, type LeaderElectorOptions, createMemoryServer } from '@flotilla/api-client';
 import { createManualClock, markHandled, sleep } from '@flotilla/base';
@@ -24,7 +27,10 @@ function setUp(t: Test) {
     await clock.advance(10);
     return candidate;
   };
-  /** A client that records the TTLs it asks for. While `link.isCut`, it gets no new lease. */
+  /**
+   * Creates a client that records the lease TTLs that it requests. While `link.isCut` is true, its requests for a new
+   * lease fail.
+   */
   const observedClient = () => {
     const [client, { elections }] = [server.client(), server];
     const link = { isCut: false, grants: [] as number[] };
@@ -50,78 +56,89 @@ function write(client: ApiClient, name: string): Promise<unknown> {
   return written;
 }
 
-t.test('a leader whose lease expired without a rival continues its term with a new fence', async (t) => {
-  const { clock, server, start } = setUp(t);
-  const a = await start('a');
-  const client = termClient(a);
-  const oldFence = { key: client.fence?.key ?? Buffer.of(), createRevision: client.fence?.createRevision ?? 0 };
-  server.elections.expireLease(election);
-  const batching = client.withBatchedWrites();
-  const writes = [write(client, 'alone'), write(batching, 'first'), write(batching, 'second')];
-  await clock.advance(10);
-  await t.resolves(Promise.all(writes), 'the writes that met the old fence were sent again');
-  t.match(a, { terms: { length: 1, 0: { signal: { aborted: false } } }, elector: { isLeader: true } });
-  t.ok((client.fence?.createRevision ?? 0) > oldFence.createRevision);
-  await t.rejects(write(server.client().withFence(oldFence), 'late'), fenced);
+t.test(
+  'a leader whose lease expired continues its term with a new fencing token if there is no other candidate',
+  async (t) => {
+    const { clock, server, start } = setUp(t);
+    const a = await start('a');
+    const client = termClient(a);
+    const oldFence = { key: client.fence?.key ?? Buffer.of(), createRevision: client.fence?.createRevision ?? 0 };
+    server.elections.expireLease(election);
+    const batching = client.withBatchedWrites();
+    const writes = [write(client, 'alone'), write(batching, 'first'), write(batching, 'second')];
+    await clock.advance(10);
+    await t.resolves(Promise.all(writes), 'the writes that met the old fence were sent again');
+    t.match(a, { terms: { length: 1, 0: { signal: { aborted: false } } }, elector: { isLeader: true } });
+    t.ok((client.fence?.createRevision ?? 0) > oldFence.createRevision);
+    await t.rejects(write(server.client().withFence(oldFence), 'late'), fenced);
 
-  server.elections.expireLease(election);
-  await clock.advance(60_000);
-  t.match([a.terms.length, server.elections.leader(election)], [1, 'a'], 'an idle leader notices an expiry too');
-});
+    server.elections.expireLease(election);
+    await clock.advance(60_000);
+    t.match([a.terms.length, server.elections.leader(election)], [1, 'a'], 'an idle leader notices an expiry too');
+  },
+);
 
-t.test('the term ends, and its held writes fail, if a rival has led in between and is gone again', async (t) => {
-  const rivals = {
-    'with a fence, and without touching the Lease object': async ({
-      server: { elections },
-    }: ReturnType<typeof setUp>) => {
-      const { lease } = await elections.grant(5, {});
-      await elections.campaign({ name: election, identity: 'rival', lease }, {});
-      await elections.revoke(lease, {});
-    },
-    'without a fence': async ({ server }: ReturnType<typeof setUp>) => {
-      const lock = server.client().resource(leases);
-      const held = await lock.get(leaseName);
-      await lock.update({ ...held, spec: { holderIdentity: '', leaseTransitions: 1 } });
-    },
-  };
-  for (const [kind, leadBriefly] of Object.entries(rivals)) {
-    await t.test(kind, async (t) => {
-      const setting = setUp(t);
-      const { clock, server, start, observedClient } = setting;
-      const { link, client } = observedClient();
-      const a = await start('a', { client });
-      link.isCut = true;
-      server.elections.expireLease(election);
-      const held = write(termClient(a), 'decided-before-the-rival');
-      await clock.advance(10);
-      t.equal(a.elector.isLeader, false, 'it does not claim to lead while it campaigns');
-      await leadBriefly(setting);
-      link.isCut = false;
-      await clock.advance(2000);
-      await t.rejects(held, fenced);
-      t.same(
-        a.terms.map(({ signal }) => signal.aborted),
-        [true, false],
-      );
-    });
-  }
-});
+t.test(
+  "a leader's term ends and its paused writes fail if another candidate led briefly while its lease was expired",
+  async (t) => {
+    const rivals = {
+      'the other candidate used fencing and never wrote the Lease object': async ({
+        server: { elections },
+      }: ReturnType<typeof setUp>) => {
+        const { lease } = await elections.grant(5, {});
+        await elections.campaign({ name: election, identity: 'rival', lease }, {});
+        await elections.revoke(lease, {});
+      },
+      'the other candidate used only the Lease object, without fencing': async ({
+        server,
+      }: ReturnType<typeof setUp>) => {
+        const lock = server.client().resource(leases);
+        const held = await lock.get(leaseName);
+        await lock.update({ ...held, spec: { holderIdentity: '', leaseTransitions: 1 } });
+      },
+    };
+    for (const [kind, leadBriefly] of Object.entries(rivals)) {
+      await t.test(kind, async (t) => {
+        const setting = setUp(t);
+        const { clock, server, start, observedClient } = setting;
+        const { link, client } = observedClient();
+        const a = await start('a', { client });
+        link.isCut = true;
+        server.elections.expireLease(election);
+        const held = write(termClient(a), 'decided-before-the-rival');
+        await clock.advance(10);
+        t.equal(a.elector.isLeader, false, 'it does not claim to lead while it campaigns');
+        await leadBriefly(setting);
+        link.isCut = false;
+        await clock.advance(2000);
+        await t.rejects(held, fenced);
+        t.same(
+          a.terms.map(({ signal }) => signal.aborted),
+          [true, false],
+        );
+      });
+    }
+  },
+);
 
-t.test('a leader that cannot campaign ends its term after one lease duration', async (t) => {
-  const { clock, server, start, observedClient } = setUp(t);
-  const { link, client } = observedClient();
-  const a = await start('a', { client });
-  link.isCut = true;
-  server.elections.expireLease(election);
-  const held = write(termClient(a), 'held');
-  await clock.advance(4900);
-  t.equal(a.terms[0]?.signal.aborted, false);
-  await clock.advance(200);
-  t.equal(a.terms[0]?.signal.aborted, true);
-  await t.rejects(held, fenced);
-});
+t.test(
+  'a leader whose lease expired ends its term if it cannot campaign again within one lease duration',
+  async (t) => {
+    const { clock, server, start, observedClient } = setUp(t);
+    const { link, client } = observedClient();
+    const a = await start('a', { client });
+    link.isCut = true;
+    server.elections.expireLease(election);
+    const held = write(termClient(a), 'held');
+    await clock.advance(4900);
+    t.equal(a.terms[0]?.signal.aborted, false);
+    await clock.advance(200);
+    t.equal(a.terms[0]?.signal.aborted, true);
+    await t.rejects(held, fenced);
+  },
+);
 
-t.test('with endsTermOnExpiry an expired lease ends the term', async (t) => {
+t.test("with endsTermOnExpiry, the elector ends the leader's term as soon as its lease expires", async (t) => {
   const { clock, server, start } = setUp(t);
   const a = await start('a', { endsTermOnExpiry: true });
   server.elections.expireLease(election);
@@ -129,68 +146,80 @@ t.test('with endsTermOnExpiry an expired lease ends the term', async (t) => {
   t.equal(a.terms[0]?.signal.aborted, true);
 });
 
-t.test('a leader that was too slow to renew the Lease object stays ahead of its standby', async (t) => {
-  const { clock, server, start } = setUp(t);
-  const [a, b] = [await start('a'), await start('b')];
-  server.intercept = ({ verb }) => {
-    if (verb === 'update' && a.elector.isLeader) throw new Error('too slow');
-  };
-  await clock.advance(60_000);
-  t.same([a.terms.length, b.terms.length, a.elector.isLeader], [1, 0, true]);
-});
+t.test(
+  'a leader that fails to renew the Lease object in time keeps its term, and its standby does not take over',
+  async (t) => {
+    const { clock, server, start } = setUp(t);
+    const [a, b] = [await start('a'), await start('b')];
+    server.intercept = ({ verb }) => {
+      if (verb === 'update' && a.elector.isLeader) throw new Error('too slow');
+    };
+    await clock.advance(60_000);
+    t.same([a.terms.length, b.terms.length, a.elector.isLeader], [1, 0, true]);
+  },
+);
 
-t.test('a sole replica leads without interruption while its Lease object cannot be written for 50 s', async (t) => {
+t.test('a sole replica remains the leader while its Lease object cannot be written for 50 s', async (t) => {
   const { clock, server, start } = setUp(t);
   const a = await start('a', { replication: { isSoleReplica: () => true } });
   server.intercept = ({ verb }) => {
     if (verb === 'update') throw new Error('too slow');
   };
-  // The first renewal is due within 24 s.
+  // The first renewal is due within 24 s, so after 74 s the renewals have been failing for at least 50 s.
   await clock.advance(74_000);
   t.ok(a.elector.isLeader);
   const { spec } = await server.client().resource(leases).get(leaseName);
   t.equal(spec?.leaseDurationSeconds, 90, 'a candidate without a fence waits for at least as long');
 });
 
-t.test('a sole replica has a long lease, and a short one once it has a peer', async (t) => {
-  const { clock, start, observedClient } = setUp(t);
-  const { link, client } = observedClient();
-  let isSole = true;
-  const a = await start('a', { client, replication: { isSoleReplica: () => isSole } });
-  await clock.advance(100_000);
-  t.same(link.grants, [90]);
-  isSole = false;
-  await clock.advance(2200);
-  t.same(link.grants, [90, 5]);
-  t.same([a.terms.length, a.elector.isLeader], [1, true]);
-});
+t.test(
+  'the elector requests a 90 s lease for a sole replica, and switches to a short lease when a second replica appears',
+  async (t) => {
+    const { clock, start, observedClient } = setUp(t);
+    const { link, client } = observedClient();
+    let isSole = true;
+    const a = await start('a', { client, replication: { isSoleReplica: () => isSole } });
+    await clock.advance(100_000);
+    t.same(link.grants, [90]);
+    isSole = false;
+    await clock.advance(2200);
+    t.same(link.grants, [90, 5]);
+    t.same([a.terms.length, a.elector.isLeader], [1, true]);
+  },
+);
 
-t.test('over REST a sole replica has a long Lease too, and steps down to take a short one', async (t) => {
-  const { clock, server, start } = setUp(t);
-  const seconds = async () => (await server.client().resource(leases).get(leaseName)).spec?.leaseDurationSeconds;
-  let isSole = true;
-  const replication = { isSoleReplica: () => isSole };
-  const a = await start('a', { client: server.client({ elections: false }), replication });
-  t.equal(await seconds(), 90);
-  isSole = false;
-  await clock.advance(2200);
-  t.same([await seconds(), a.terms.length], [5, 2]);
-});
+t.test(
+  'without fencing, a sole replica holds a 90 s Lease, and steps down to take a short Lease when a second replica appears',
+  async (t) => {
+    const { clock, server, start } = setUp(t);
+    const seconds = async () => (await server.client().resource(leases).get(leaseName)).spec?.leaseDurationSeconds;
+    let isSole = true;
+    const replication = { isSoleReplica: () => isSole };
+    const a = await start('a', { client: server.client({ elections: false }), replication });
+    t.equal(await seconds(), 90);
+    isSole = false;
+    await clock.advance(2200);
+    t.same([await seconds(), a.terms.length], [5, 2]);
+  },
+);
 
-t.test('a replica takes over at once from its own dead predecessor, and from nobody else', async (t) => {
-  for (const [dead, takesOver] of [
-    ['a', true],
-    ['b', false],
-  ] as const) {
-    const { server, start } = setUp(t);
-    const { lease } = await server.elections.grant(90, {});
-    await server.elections.campaign({ name: election, identity: dead, lease }, {});
-    const a = await start('a', { replication: { isSoleReplica: () => true } });
-    t.equal(a.elector.isLeader, takesOver, `the dead leader is ${dead}`);
-  }
-});
+t.test(
+  'a restarted replica takes over immediately from a dead leader with the same identity, but not from one with another identity',
+  async (t) => {
+    for (const [dead, takesOver] of [
+      ['a', true],
+      ['b', false],
+    ] as const) {
+      const { server, start } = setUp(t);
+      const { lease } = await server.elections.grant(90, {});
+      await server.elections.campaign({ name: election, identity: dead, lease }, {});
+      const a = await start('a', { replication: { isSoleReplica: () => true } });
+      t.equal(a.elector.isLeader, takesOver, `the dead leader is ${dead}`);
+    }
+  },
+);
 
-t.test('two live processes with one identity do not depose each other for ever', async (t) => {
+t.test('two live candidates with the same identity do not keep deposing each other', async (t) => {
   const { clock, start } = setUp(t);
   const replication = { isSoleReplica: () => false };
   const [first, second] = [await start('a', { replication }), await start('a', { replication })];
@@ -201,31 +230,34 @@ t.test('two live processes with one identity do not depose each other for ever',
   );
 });
 
-t.test('a replica whose answers come too late gets a longer lease, until the cluster is fast again', async (t) => {
-  const { clock, server, start, observedClient } = setUp(t);
-  const { link, client } = observedClient();
-  let delayMs = 5_000;
-  const { elections } = client.transport;
-  const slowElections: typeof elections = {
-    ...elections,
-    async grant(ttlSeconds, options) {
-      await sleep(clock, delayMs, options.signal);
-      return elections.grant(ttlSeconds, options);
-    },
-    async *keepAlive(lease, ticks, options) {
-      for await (const remaining of server.elections.keepAlive(lease, ticks, options)) {
+t.test(
+  'the elector requests longer leases while the server responds too slowly, and a short lease again once the server is fast',
+  async (t) => {
+    const { clock, server, start, observedClient } = setUp(t);
+    const { link, client } = observedClient();
+    let delayMs = 5_000;
+    const { elections } = client.transport;
+    const slowElections: typeof elections = {
+      ...elections,
+      async grant(ttlSeconds, options) {
         await sleep(clock, delayMs, options.signal);
-        yield remaining;
-      }
-    },
-  };
-  const slowClient = { ...client, transport: { ...client.transport, elections: slowElections } };
-  await start('a', { client: slowClient, ttlSeconds: 6, replication: { isSoleReplica: () => false } });
-  await clock.advance(200_000);
-  t.strictSame(link.grants.splice(0), [6, 6, 12, 24]);
-  delayMs = 0;
-  await clock.advance(290_000);
-  t.strictSame(link.grants, []);
-  await clock.advance(30_000);
-  t.strictSame(link.grants, [6]);
-});
+        return elections.grant(ttlSeconds, options);
+      },
+      async *keepAlive(lease, ticks, options) {
+        for await (const remaining of server.elections.keepAlive(lease, ticks, options)) {
+          await sleep(clock, delayMs, options.signal);
+          yield remaining;
+        }
+      },
+    };
+    const slowClient = { ...client, transport: { ...client.transport, elections: slowElections } };
+    await start('a', { client: slowClient, ttlSeconds: 6, replication: { isSoleReplica: () => false } });
+    await clock.advance(200_000);
+    t.strictSame(link.grants.splice(0), [6, 6, 12, 24]);
+    delayMs = 0;
+    await clock.advance(290_000);
+    t.strictSame(link.grants, []);
+    await clock.advance(30_000);
+    t.strictSame(link.grants, [6]);
+  },
+);

@@ -1,3 +1,4 @@
+/** Tests the work queue, including a property test that compares it with a simple reference model. */
 import { createManualClock, seededRandomness } from '@flotilla/base';
 import { createWorkQueue } from '@flotilla/api-client';
 import fc from 'fast-check';
@@ -19,7 +20,9 @@ const steps = fc.array(
   { maxLength: 60 },
 );
 
-/** The slow, obvious queue: lists of keys, and of (time, key). */
+/**
+ * Creates a slow but obviously correct model of the work queue, which keeps waiting and delayed keys in plain arrays.
+ */
 function createModel() {
   let nowMs = 0;
   let waiting: string[] = [];
@@ -60,7 +63,7 @@ function createModel() {
   };
 }
 
-t.test('the queue gives the keys that the obvious queue gives, in its order', async () => {
+t.test('the work queue returns the same keys in the same order as a simple reference model', async () => {
   await fc.assert(
     fc.asyncProperty(steps, async (script) => {
       const clock = createManualClock();
@@ -78,23 +81,26 @@ t.test('the queue gives the keys that the obvious queue gives, in its order', as
         model[does](key, ms);
       }
       queue.close();
-      if (clock.pending > 0) throw new Error('a closed queue holds no timer');
+      if (clock.pending > 0) throw new Error('the closed queue still has a pending timer');
     }),
     { numRuns: 200 },
   );
 });
 
-t.test('a waiting worker gets the next key at once, and workers are served in turn', async (t) => {
-  const queue = createWorkQueue();
-  const first = queue.next();
-  const second = queue.next();
-  queue.add('a');
-  queue.add('b');
-  t.equal(await first, 'a');
-  t.equal(await second, 'b');
-});
+t.test(
+  'the work queue hands new keys to waiting workers immediately, in the order in which the workers started waiting',
+  async (t) => {
+    const queue = createWorkQueue();
+    const first = queue.next();
+    const second = queue.next();
+    queue.add('a');
+    queue.add('b');
+    t.equal(await first, 'a');
+    t.equal(await second, 'b');
+  },
+);
 
-t.test('a worker that gave up waiting takes no key with it', async (t) => {
+t.test('the work queue does not lose a key to a worker that has aborted its call to next', async (t) => {
   const queue = createWorkQueue();
   const stop = new AbortController();
   const gone = queue.next(stop.signal);
@@ -104,7 +110,7 @@ t.test('a worker that gave up waiting takes no key with it', async (t) => {
   t.equal(await queue.next(), 'a');
 });
 
-t.test('the back-off of a key doubles until it is forgotten, and leaves other keys alone', async (t) => {
+t.test("the work queue doubles a key's backoff until forget resets it, without affecting other keys", async (t) => {
   const clock = createManualClock();
   const backoff = { initialMs: 100, maxMs: 1000, jitter: 0 };
   const queue = createWorkQueue({ clock, backoff, randomness: seededRandomness(1) });
@@ -122,7 +128,7 @@ t.test('the back-off of a key doubles until it is forgotten, and leaves other ke
   t.equal(await delayOf('a'), 100);
 });
 
-t.test('the backlog waits for the work in progress, but does not starve', async (t) => {
+t.test('the work queue processes backlog keys after normal keys, but does not starve the backlog', async (t) => {
   const queue = createWorkQueue();
   for (const key of ['new-1', 'new-2', 'hurried']) queue.addToBacklog(key);
   queue.add('hurried');

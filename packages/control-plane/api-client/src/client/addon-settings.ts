@@ -1,4 +1,4 @@
-/** Enables and disables add-ons. */
+/** Enables and disables add-ons by writing their state to the ConfigMap that holds the add-on settings. */
 import { addonSettings, configMaps } from '@flotilla/api';
 import type { ApiClient } from './client.ts';
 
@@ -9,7 +9,8 @@ export async function setAddons(
 ): Promise<void> {
   const resource = client.resource(configMaps);
   const object = { apiVersion: 'v1', kind: 'ConfigMap', metadata: addonSettings } as const;
-  // Applying no data creates the ConfigMap if need be, and leaves what other commands have set.
+  // A server-side apply without data creates the ConfigMap if it is missing, and preserves the entries that other
+  // commands have set.
   await resource.patch(addonSettings, { type: 'application/apply-patch+yaml', body: object, force: true });
   const data = Object.fromEntries(names.map((name) => [name, to]));
   await resource.patch(addonSettings, { type: 'application/merge-patch+json', body: { data } });

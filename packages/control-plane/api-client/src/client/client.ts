@@ -1,6 +1,7 @@
 /**
- * The typed client. A `ResourceClient` has the verbs of one kind. An `ApiClient` creates them, and carries what all
- * writes share: the field manager and, for a leader, the fence of its term (`withFence`).
+ * The typed API client. A `ResourceClient` has the verbs (get, list, create and so on) of one kind. An `ApiClient`
+ * creates ResourceClients, and adds to every write the field manager and, if the caller is an elected leader, the fence
+ * (fencing token) of its term. See `withFence`.
  */
 import { type DeleteOptions, type KubeObject, type Model, fillNullLists, livesOn } from '@flotilla/api';
 import { OperatingError, systemClock, systemRandomness } from '@flotilla/base';
@@ -41,22 +42,25 @@ export interface ResourceType<T extends KubeObject = KubeObject> {
   /** The resource name in URLs, such as `pods`. */
   readonly plural: string;
   readonly namespaced: boolean;
-  /** The fields of a built-in kind. @internal */
+  /** The schema that describes the fields of the kind. Only built-in kinds have one. @internal */
   readonly model?: Model<T> | undefined;
 }
 
-/** Names one object; `namespace` is absent for cluster-scoped kinds. */
+/** Identifies one object by name and namespace. `namespace` is absent for cluster-scoped kinds. */
 export interface ObjectName {
   readonly namespace?: string | undefined;
   readonly name: string;
 }
 
 export interface InNamespace {
-  /** Absent: all namespaces. */
+  /** Restricts the call to this namespace. Default: all namespaces. */
   readonly namespace?: string | undefined;
 }
 
-/** Options of a write. The fence is the client's and cannot be left out by a caller. */
+/**
+ * The options of a write. They exclude `fence`, because the client always adds its own fencing token and a caller must
+ * not override it.
+ */
 export type ChangeOptions = Omit<WriteOptions, 'fence'>;
 
 export interface PatchOptions extends ChangeOptions {
@@ -71,15 +75,18 @@ export interface ApplyOptions extends PatchOptions {
 /** The verbs of a subresource, such as POST pods/NAME/binding. */
 export interface SubresourceClient {
   get(at: ObjectName, options?: CallOptions): Promise<KubeObject>;
-  /** @returns the response: an object or a Status. */
+  /**
+   * Posts `body` to the subresource.
+   * @returns the server's response, which is an object or a Status
+   */
   create(at: ObjectName, body: KubeObject, options?: ChangeOptions): Promise<unknown>;
   update(at: ObjectName, body: KubeObject, options?: ChangeOptions): Promise<KubeObject>;
 }
 
 /**
  * The verbs of one kind. A write takes its namespace and name from the object's metadata; with `generateName`, the
- * server generates the name. Throws `ApiError` if the server rejects the call, and `OperatingError` `API_UNREACHABLE`
- * if there is no response.
+ * server generates the name. Every method throws `ApiError` if the server rejects the call, and `OperatingError`
+ * `API_UNREACHABLE` if there is no response.
  */
 export interface ResourceClient<T extends KubeObject> {
   readonly type: ResourceType<T>;
@@ -89,69 +96,94 @@ export interface ResourceClient<T extends KubeObject> {
   create(object: T | Manifest<T>, options?: ChangeOptions): Promise<T>;
   /** Server-side apply: creates the object or sets the given fields, and writes nothing if they already have these values. */
   apply(object: T | Manifest<T>, options?: ApplyOptions): Promise<T>;
-  /** If the object has a resourceVersion, the update succeeds only on that version. */
+  /**
+   * Replaces the object. If `object` has a resourceVersion, the update fails with a conflict unless the stored object
+   * still has that version.
+   */
   update(object: T | Manifest<T>, options?: ChangeOptions): Promise<T>;
   updateStatus(object: T | Manifest<T>, options?: ChangeOptions): Promise<T>;
   patch(at: ObjectName, patch: Patch, options?: PatchOptions): Promise<T>;
-  /** @returns the object if it is still terminating (grace period, finalizers); undefined if it is gone. */
+  /**
+   * Deletes the object.
+   * @returns the object if it is still terminating (because of a grace period or finalizers), or undefined if it has
+   *   been removed
+   */
   delete(at: ObjectName, body?: DeleteOptions, options?: ChangeOptions): Promise<T | undefined>;
   subresource(name: string): SubresourceClient;
 }
 
 export interface ApiClient {
   readonly transport: Transport;
-  /** The fence that all writes of this client carry. */
+  /**
+   * The fencing token that this client sends with every write, so that the server rejects the writes of a deposed
+   * leader.
+   */
   readonly fence: Fence | undefined;
   resource<T extends KubeObject>(type: ResourceType<T>): ResourceClient<T>;
-  /** A client over the same connection whose writes carry the fence. Closing either closes the connection. */
+  /**
+   * Returns a client that sends the given fencing token with every write. The two clients share one connection, and
+   * closing either one closes it.
+   */
   withFence(fence: Fence): ApiClient;
-  /** A client on the same connection that batches concurrent writes into one call. Not for aggregated APIs. */
+  /**
+   * Returns a client that shares this client's connection and batches concurrent writes into one call. Do not use it
+   * for aggregated APIs.
+   */
   withBatchedWrites(): ApiClient;
   close(): void;
 }
 
 export interface ApiClientTls {
-  /** PEM. */
+  /** The CA certificate that verifies the server, in PEM format. */
   readonly ca: string | Uint8Array;
   readonly cert?: string | Uint8Array | undefined;
   readonly key?: string | Uint8Array | undefined;
-  /** The name to verify instead of the server's host. */
+  /** The name to expect in the server's certificate. Default: the host of the server's URL. */
   readonly serverName?: string | undefined;
 }
 
 export interface ApiClientOptions {
-  /** `auto` is gRPC, and REST if the server turns out to be kube-apiserver. */
+  /** The protocol to use. `auto` uses gRPC, and falls back to REST if the server turns out to be kube-apiserver. */
   readonly transport: 'auto' | 'grpc' | 'rest';
   /**
    * The gRPC implementation of the `grpc` transport: `@grpc/grpc-js`, or Flotilla's own, which loads faster and uses
    * less CPU. Default: `grpc-js`.
    */
   readonly grpcEngine?: 'grpc-js' | 'builtin' | undefined;
-  /** `https://host:port`. */
+  /** The URL of the API server, in the form `https://host:port`. */
   readonly server: string;
   readonly tls?: ApiClientTls | undefined;
-  /** A bearer token, where no client certificate is used. */
+  /** The bearer token to authenticate with if no client certificate is used. */
   readonly token?: BearerToken | undefined;
-  /** The writer's name in `managedFields`, and the user agent. Default: `flotilla`. */
+  /**
+   * The name under which this client's writes appear in `managedFields`. It is also the user agent. Default:
+   * `flotilla`.
+   */
   readonly fieldManager?: string | undefined;
   /** Timeout of calls other than watches, in milliseconds. Default: 30,000. */
   readonly timeoutMs?: number | undefined;
-  /** Called after each attempt of a call other than a watch, for metrics. */
+  /** A metrics callback that is called after each attempt of every call except watches. */
   readonly onCall?: CallObserver | undefined;
 }
 
-/** Connects lazily, on the first call. @throws OperatingError code `INVALID_SERVER` */
+/**
+ * Creates an API client. The client does not connect until its first call.
+ * @throws OperatingError `INVALID_SERVER` if the server's URL is malformed, or is an HTTPS URL and `tls` is missing
+ */
 export function createApiClient(options: ApiClientOptions): ApiClient {
   return retryingClient(transportOf(options), options);
 }
 
 export interface RenewableClient {
   readonly client: ApiClient;
-  /** Later calls use this certificate and key, given as PEM. */
+  /** Replaces the client certificate and key (both in PEM format) for all later calls. */
   readonly renew: (credential: { readonly cert: string; readonly key: string }) => void;
 }
 
-/** A client whose certificate can be rotated while in use. It cannot campaign (see replaceable-transport.ts). */
+/**
+ * Creates a client whose certificate can be rotated while the client is in use. Such a client cannot campaign in a
+ * fenced leader election (see replaceable-transport.ts).
+ */
 export function createRenewableClient(options: ApiClientOptions): RenewableClient {
   const transport = replaceableTransport(transportOf(options));
   return {
@@ -203,7 +235,7 @@ interface Writing {
   readonly fence: Fence | undefined;
 }
 
-/** A client over any transport, such as a fake one in tests. */
+/** Creates a client on top of any transport, such as a fake one in tests. */
 export function clientOver(transport: Transport, writing: Writing): ApiClient {
   return {
     transport,
@@ -223,7 +255,10 @@ async function* eventsAs<T extends KubeObject>(
   for await (const event of events) yield { ...event, object: as(event.object) };
 }
 
-/** A manifest is sent as it is. The server fills in its defaults, and rejects it if it is incomplete. */
+/**
+ * Casts a manifest to an API object without checking it. The server fills in the defaults, and rejects a manifest that
+ * is incomplete.
+ */
 function toObject(manifest: object): KubeObject {
   return manifest as KubeObject;
 }
@@ -246,12 +281,13 @@ function resourceClient<T extends KubeObject>(
     subresource,
   });
   const write = (options: ChangeOptions = {}): WriteOptions => ({ ...writing, ...options, fence: writing.fence });
-  // kube-apiserver sends some empty lists as null. It speaks only REST, so gRPC calls are spared the walk.
+  // kube-apiserver sends some empty lists as null, so `fillNullLists` replaces them with empty arrays. gRPC responses
+  // skip that traversal, because kube-apiserver only speaks REST.
   const { model } = type;
   const hasNulls = (): boolean => transport.protocol() === 'rest';
   const as = (value: unknown): T => {
     if (model && hasNulls()) fillNullLists(model, value);
-    // The server validates what it stores, so a response for kind T is a T if it has metadata.
+    // The cast is safe because the server validates what it stores: a response for kind T that has metadata is a T.
     return asObject(value) as T;
   };
 

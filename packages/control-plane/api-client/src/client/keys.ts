@@ -1,4 +1,7 @@
-/** Keys of objects in caches and queues: `namespace/name`, or `name` for cluster-scoped kinds. */
+/**
+ * Builds and parses the keys that identify objects in caches and work queues: `namespace/name`, or `name` for
+ * cluster-scoped kinds.
+ */
 import type { KubeObject } from '@flotilla/api';
 import { OperatingError } from '@flotilla/base';
 import type { ObjectName } from './client.ts';
@@ -18,7 +21,7 @@ export function nameOfKey(key: string): ObjectName {
 
 /**
  * Parses a resourceVersion as a store revision. Since 1.35 Kubernetes lets clients compare resourceVersions.
- * @throws OperatingError code `API_BAD_RESPONSE`
+ * @throws OperatingError `API_BAD_RESPONSE` if the resourceVersion is missing or not an integer
  */
 export function parseResourceVersion(resourceVersion: string | undefined): number {
   const revision = Number(resourceVersion === undefined || resourceVersion === '' ? NaN : resourceVersion);

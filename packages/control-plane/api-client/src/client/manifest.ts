@@ -1,12 +1,13 @@
 /**
- * The input type of writes. The types of kinds describe objects as the server returns them, with their defaults. A manifest is what a
- * person writes, and the server decides whether it is complete (docs/decisions/manifests-are-partial.md).
+ * Defines `Manifest`, the input type of writes. Types such as `Pod` describe an object as the server returns it, with
+ * defaults filled in. A manifest is the partial object that a person writes, and the server validates whether it is
+ * complete (docs/decisions/manifests-are-partial.md).
  */
 import type { KubeObject } from '@flotilla/api';
 
 /**
- * An object of the kind `T` as it is written: every field below `apiVersion`, `kind` and `metadata` may be absent or null, and a
- * quantity may be a number (`cpu: 1`). Unknown fields and values of the wrong type do not compile.
+ * An object of kind `T` as a user writes it. Apart from `apiVersion`, `kind` and `metadata`, every field may be absent
+ * or null, and a quantity may be a number (`cpu: 1`). Unknown fields and values of the wrong type do not compile.
  */
 export type Manifest<T extends KubeObject> = ManifestValue<T> & {
   readonly apiVersion: string;
@@ -38,8 +39,9 @@ export type QuantityValue<T> = T extends string
       : ManifestValue<T>;
 
 /**
- * The names of the fields that hold quantities. A `value` beside a `name`, `key` or `type` is a plain string, as in an environment
- * variable, except in the target of a metric.
+ * The names of the fields that hold quantities. A field named `value` is a plain string, not a quantity, if it has a
+ * sibling field `name`, `key` or `type` (as in an environment variable). The exception is a metric target, whose
+ * `value` is a quantity.
  */
 export type QuantityField<Parent> =
   | ('averageValue' extends keyof Parent

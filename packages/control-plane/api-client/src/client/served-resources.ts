@@ -1,4 +1,4 @@
-/** Discovery: the built-in, custom and aggregated resources that a server serves. */
+/** Uses API discovery to list the built-in, custom and aggregated resources that a server serves. */
 import type { GroupDiscoveryList, KubeObject } from '@flotilla/api';
 import { isRecord } from '@flotilla/base';
 import type { ApiClient, ResourceType } from './client.ts';
@@ -7,14 +7,14 @@ import type { CallOptions } from '../transport/transport.ts';
 
 export interface ServedResource extends ResourceType<KubeObject> {
   readonly verbs: readonly string[];
-  /** Their names, such as `status` and `scale`. */
+  /** The names of the resource's subresources, such as `status` and `scale`. */
   readonly subresources: readonly string[];
 }
 
 export interface Discovery {
-  /** Each resource once, in its preferred version. */
+  /** The served resources. Each is listed once, in its preferred version. */
   readonly resources: readonly ServedResource[];
-  /** Group versions whose aggregated server is unavailable. Their resources may be missing. */
+  /** The group versions whose aggregated API server is unavailable. Their resources may be missing from `resources`. */
   readonly staleVersions: readonly string[];
 }
 

@@ -1,6 +1,7 @@
 /**
- * A client that acts as a ServiceAccount, as each controller of kube-controller-manager does. Another client creates the account and
- * requests its tokens, at the first call and whenever a token is about to expire or is rejected.
+ * Provides a client that authenticates as a ServiceAccount, as each controller of kube-controller-manager does. A
+ * second client, the issuer, creates the account and requests its tokens: before the first call, and whenever a token
+ * is about to expire or is rejected.
  */
 import { type KubeObject, serviceAccounts } from '@flotilla/api';
 import { type Clock, isRecord, systemClock } from '@flotilla/base';
@@ -11,14 +12,20 @@ import { type ApiClient, type ApiClientOptions, type ObjectName, clientOver, cre
 
 export interface ServiceAccountClientOptions extends ApiClientOptions {
   readonly account: ObjectName;
-  /** May create the account and its tokens. Its fence passes to the new client. */
+  /**
+   * A client with permission to create the ServiceAccount and its tokens. The new client inherits the issuer's fencing
+   * token.
+   */
   readonly issuer: ApiClient;
   readonly clock?: Clock;
 }
 
 const lifeSeconds = 3600;
 
-/** The credentials in `options` are not used. The client can neither watch nor campaign. */
+/**
+ * Creates a client that authenticates as the ServiceAccount `options.account`, ignoring any credentials in `options`.
+ * The client cannot watch, and cannot campaign in a leader election.
+ */
 export function createServiceAccountClient(options: ServiceAccountClientOptions): ApiClient {
   const { account, issuer, clock = systemClock, tls, fieldManager = 'flotilla' } = options;
   let token = { text: '', renewAtMs: -Infinity };
@@ -26,7 +33,7 @@ export function createServiceAccountClient(options: ServiceAccountClientOptions)
   const { transport } = createApiClient({
     ...options,
     transport: issuer.transport.protocol() === 'rest' ? 'rest' : options.transport,
-    // A certificate would take precedence over the token.
+    // The client certificate is left out because it would take precedence over the token.
     tls: tls && { ca: tls.ca, serverName: tls.serverName },
     token: () => token.text,
   });
@@ -42,7 +49,8 @@ export function createServiceAccountClient(options: ServiceAccountClientOptions)
       try {
         return await call();
       } catch (error) {
-        // The account was deleted, or the signing key replaced. The server has not looked at the request.
+        // A 401 means that the ServiceAccount was deleted or the signing key was replaced. The server has not processed
+        // the request, so it is safe to retry once with a new token.
         if (isRetry || !isUnauthorized(error)) throw error;
         used.renewAtMs = -Infinity;
       }
@@ -78,12 +86,13 @@ async function requestToken(issuer: ApiClient, account: ObjectName, call: CallOp
       });
     return await ask();
   };
-  // Callers take a NotFound to be about their own object.
+  // A NotFound from the token request is converted to another error. Otherwise the caller would conclude that the
+  // object of its own request does not exist.
   const answer = await ask()
     .catch(createAndAsk)
     .catch((error: unknown) => {
       throw isNotFound(error)
-        ? badResponse(`no token for the ServiceAccount ${account.name}: ${error.message}`)
+        ? badResponse(`failed to get a token for the ServiceAccount ${account.name}: ${error.message}`)
         : error;
     });
   const token = isRecord(answer) && isRecord(answer['status']) ? answer['status']['token'] : undefined;

@@ -1,10 +1,13 @@
-/** The subresources that components call, as functions: bind and evict a pod, read and set a scale. */
+/**
+ * Functions for the subresources that components call: binding a pod, evicting a pod, and reading and writing a
+ * `scale`.
+ */
 import { type DeleteOptions, type KubeObject, type Pod, type Scale, pods } from '@flotilla/api';
 import type { ApiClient, ChangeOptions, ObjectName, ResourceType } from './client.ts';
 import type { CallOptions } from '../transport/transport.ts';
 
 export interface PodBinding {
-  /** If the uid is given, it is a precondition. */
+  /** The pod to bind. If its metadata has a uid, the binding succeeds only if the stored pod has the same uid. */
   readonly pod: Pick<Pod, 'metadata'>;
   readonly node: string;
 }
@@ -40,7 +43,10 @@ export async function readScale<T extends KubeObject>(
   return (await client.resource(type).subresource('scale').get(at, options)) as Scale;
 }
 
-/** Sets the replica count. A resourceVersion in the scale's metadata is a precondition. */
+/**
+ * Sets the replica count through the `scale` subresource. If the Scale has a resourceVersion, the write succeeds only
+ * on that version.
+ */
 export async function writeScale<T extends KubeObject>(
   client: ApiClient,
   type: ResourceType<T>,

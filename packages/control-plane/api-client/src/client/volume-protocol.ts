@@ -1,36 +1,52 @@
 /**
  * The protocol of a kubelet's `POST /volumes/OPERATION`, which clients reach through the API server's `nodes/proxy`.
  *
- * A response is a sequence of frames, each with one byte for its type, four for its length, and its content. The last frame is a
- * result or an error. A response without one was cut off, even if a proxy has ended it cleanly.
+ * A response is a sequence of frames. Each frame has a one-byte type, a four-byte length, and its content. The last
+ * frame is a result or an error. A response that lacks such a final frame was truncated, even if a proxy ended the HTTP
+ * stream cleanly.
  */
 import { OperatingError } from '@flotilla/base';
 
-/** The result of each operation. Parameters are in the query; `directory` is the name of a directory among the node's volumes. */
+/**
+ * Maps each volume operation to the type of its result. An operation takes its parameters from the URL query. The
+ * parameter `directory` names one of the node's volume directories.
+ */
 export interface VolumeAnswers {
-  /** The directories that the node has. */
+  /** Lists the volume directories that exist on the node. */
   readonly list: { readonly path: string; readonly directories: readonly string[] };
-  /** The disk usage of `directory`. */
+  /** Measures the disk usage of `directory`. */
   readonly measure: { readonly bytes: number; readonly hasFiles: boolean };
-  /** The uids of the pods that may be using the claim `namespace`/`claim` on this node. */
+  /**
+   * Lists the uids of the pods on this node that may be using the PersistentVolumeClaim named by the parameters
+   * `namespace` and `claim`.
+   */
   readonly users: { readonly podUids: readonly string[] };
   /** Sends `directory`, or its `subdirectory`, as a tar archive in data frames. `changes` describes the files that changed while they were read. */
   readonly read: { readonly sha256: string; readonly changes: string };
-  /** A checksum of the files of `directory`, which does not depend on the file system. */
+  /** Computes a checksum of the files in `directory`. The checksum does not depend on the type of file system. */
   readonly checksum: { readonly sha256: string };
-  /** Takes the piece of a tar archive that begins at `offset`, for a `directory` that does not exist yet. */
+  /**
+   * Uploads the piece of a tar archive that begins at byte `offset`. The archive is for a `directory` that does not
+   * exist yet.
+   */
   readonly write: Record<string, never>;
   /**
-   * Ends an archive whose checksum is `sha256`. Once its files are on the disk, `directory` exists. With `verify`, the result
-   * of `checksum` for the original, the files must give the same result and have all their extended attributes. Otherwise
-   * `lostAttributes` describes the attributes that could not be set.
+   * Completes the upload of an archive whose checksum is `sha256`. `directory` appears only when all its files are on
+   * disk.
+   *
+   * The optional parameter `verify` is the result of `checksum` for the source directory. If it is given, the extracted
+   * files must have the same checksum and all their extended attributes. If it is not, `lostAttributes` describes the
+   * attributes that could not be set.
    */
   readonly finish: { readonly hasFiles: boolean; readonly lostAttributes: string };
-  /** Deletes `directory`, or what has been written for it. */
+  /** Deletes `directory`, or the partial upload for that directory. */
   readonly remove: Record<string, never>;
 }
 
-/** An archive is uploaded in pieces of at most this size, because servers limit the time that one request may take to arrive. */
+/**
+ * The maximum size of one piece of an uploaded archive. Archives are split because servers limit how long one request
+ * may take to arrive.
+ */
 export const maxPieceBytes = 2 * 2 ** 20;
 
 const frameTypes = ['keepalive', 'data', 'result', 'error'] as const;
@@ -39,7 +55,7 @@ const maxFrameBytes = 16 * 2 ** 20;
 
 export interface VolumeFrame {
   readonly type: (typeof frameTypes)[number];
-  /** JSON for a result, and a message for an error. */
+  /** The frame's payload. It is JSON in a `result` frame, and the error message in an `error` frame. */
   readonly content: Buffer;
 }
 
@@ -50,7 +66,10 @@ export function encodeVolumeFrame({ type, content }: VolumeFrame): Buffer {
   return Buffer.concat([header, content]);
 }
 
-/** Yields the complete frames. @throws OperatingError `VOLUME_TRANSFER_FAILED` for bytes that are no frame */
+/**
+ * Decodes a byte stream into frames, and yields each frame when it is complete.
+ * @throws OperatingError `VOLUME_TRANSFER_FAILED` if a frame has an unknown type or is too large
+ */
 export async function* decodeVolumeFrames(chunks: AsyncIterable<Buffer>): AsyncGenerator<VolumeFrame, void> {
   let pending: Buffer = Buffer.alloc(0);
   for await (const chunk of chunks) {

@@ -1,4 +1,7 @@
-/** Finds the API server and the credentials of a program: in the kubeconfig that `$KUBECONFIG` names, or else in its pod. */
+/**
+ * Finds the API server's address and a program's credentials: in the kubeconfig that `$KUBECONFIG` names, or else in
+ * the ServiceAccount of the pod that the program runs in.
+ */
 import { existsSync, readFileSync } from 'node:fs';
 import { isIPv6 } from 'node:net';
 import { delimiter, join } from 'node:path';
@@ -6,25 +9,33 @@ import { type Clock, OperatingError, errorMessageOf, systemClock } from '@flotil
 import { loadKubeconfig } from '@flotilla/base/kubeconfig';
 import type { ApiClientOptions } from '../client/client.ts';
 
-/** The part of a client's options that says where the API server is, and who calls it. */
+/** The client options that give the API server's address and the caller's credentials. */
 export type Credentials = Pick<ApiClientOptions, 'server' | 'tls' | 'token'>;
 
-/** Replaces the places where `findCredentials` looks. */
+/** Overrides the places where `findCredentials` looks for credentials. */
 export interface CredentialSources {
-  /** Default: `process.env`. */
+  /** The environment variables to read. Default: `process.env`. */
   readonly env?: Readonly<Record<string, string | undefined>>;
-  /** Default: `/var/run/secrets/kubernetes.io/serviceaccount`. */
+  /**
+   * The directory with the pod's ServiceAccount token and CA certificate. Default:
+   * `/var/run/secrets/kubernetes.io/serviceaccount`.
+   */
   readonly serviceAccountDirectory?: string;
   readonly clock?: Clock;
 }
 
-/** The kubelet replaces a token minutes before it expires. client-go rereads the file as often. */
+/**
+ * How long a ServiceAccount token is cached before its file is read again. client-go uses the same interval. It is
+ * short enough because the kubelet replaces a token minutes before it expires.
+ */
 const tokenMaxAgeMs = 60_000;
 
 /**
- * Returns the current context of `$KUBECONFIG` or, without that variable, the ServiceAccount of the pod. Of a list of files, the first
- * that exists is used. `~/.kube/config` is never read, so that a controller under development can't reach a cluster by accident.
- * @throws OperatingError code `NO_CREDENTIALS` or `INVALID_KUBECONFIG`
+ * Returns the credentials of the current context in `$KUBECONFIG` or, if that variable is not set, those of the pod's
+ * ServiceAccount. If `$KUBECONFIG` lists several files, the first one that exists is used. `~/.kube/config` is never
+ * read, so that a controller under development can't reach a cluster by accident.
+ * @throws OperatingError `NO_CREDENTIALS` if there are no credentials, or `INVALID_KUBECONFIG` if the kubeconfig cannot
+ *   be used
  */
 export async function findCredentials(sources: CredentialSources = {}): Promise<Credentials> {
   const { env = process.env, clock = systemClock } = sources;

@@ -1,17 +1,23 @@
-/** The health and metrics endpoints of a controller, over plain HTTP. */
+/** Serves the health and metrics endpoints of a controller over plain HTTP. */
 import { type Logger, OperatingError, errorMessageOf } from '@flotilla/base';
 import { type Metrics, createEndpoints, buildGauge, processMetrics } from '@flotilla/base/metrics';
 import { startMetricsServer } from '../monitoring/metrics-server.ts';
 
-/** The address of `/healthz`, `/livez`, `/readyz` and `/metrics`. */
+/** The address on which a controller serves `/healthz`, `/livez`, `/readyz` and `/metrics`. */
 export interface EndpointAddress {
-  /** Default: all addresses in a pod, and 127.0.0.1 elsewhere. */
+  /** The address to listen on. Default: all addresses when running in a pod, and 127.0.0.1 otherwise. */
   readonly host?: string | undefined;
-  /** Default: 8080 in a pod. Elsewhere a free port, which is logged, so that several replicas can share a machine. */
+  /**
+   * The port to listen on. Default: 8080 when running in a pod. Otherwise a free port is chosen and logged, so that
+   * several replicas can share a machine.
+   */
   readonly port?: number | undefined;
 }
 
-/** A standby is ready: otherwise a rolling update would wait for the old leader, which waits for the update. */
+/**
+ * The state of a controller replica. A standby reports itself as ready. Otherwise a rolling update would deadlock: the
+ * new replica would wait for the old leader to exit, and the old leader is only stopped when the new replica is ready.
+ */
 export type ReplicaState = 'standby' | 'syncing' | 'leading';
 
 interface EndpointOptions extends EndpointAddress {
@@ -21,10 +27,13 @@ interface EndpointOptions extends EndpointAddress {
   readonly logger: Logger;
 }
 
-/** @throws OperatingError code `LISTEN_FAILED` */
+/**
+ * Starts the HTTP server for the controller's health and metrics endpoints.
+ * @throws OperatingError `LISTEN_FAILED` if the server cannot listen on the address
+ */
 export async function serveEndpoints(options: EndpointOptions): Promise<{ close(): Promise<void> }> {
   const isInPod = Boolean(process.env['KUBERNETES_SERVICE_HOST']);
-  // Node takes an empty host as all addresses, of both IP families where the pod has them.
+  // An empty host makes Node.js listen on all addresses, both IPv4 and IPv6 if the pod has both.
   const { name, metrics, state, logger, host = isInPod ? '' : '127.0.0.1', port = isInPod ? 8080 : 0 } = options;
   metrics.collect(() => [
     ...processMetrics(),

@@ -1,4 +1,7 @@
-/** One call that runs a controller, as `@flotilla/api-client/controller`. It is an entry of its own because it loads the metrics server. */
+/**
+ * The entry point `@flotilla/api-client/controller`, which runs a controller with one function call. It is separate
+ * from the package's main entry point because it loads the metrics server.
+ */
 export { type CredentialSources, type Credentials, findCredentials } from './credentials.ts';
 export type { EndpointAddress } from './endpoints.ts';
 export type { ReconcileContext, ReconcilerOptions, WatchedKind } from './reconciler.ts';

@@ -1,4 +1,7 @@
-/** The usual shape of a controller: it reconciles the objects of one kind, when they or the objects that they own change. */
+/**
+ * Implements the most common type of controller, which reconciles each object of one kind whenever that object, or an
+ * object that it owns, changes.
+ */
 import { type KubeObject, controllerOf, parseApiVersion } from '@flotilla/api';
 import { type Logger, OperatingError } from '@flotilla/base';
 import type { ApiClient, ObjectName, ResourceType } from '../client/client.ts';
@@ -9,19 +12,20 @@ import type { Informer } from '../informer/informer.ts';
 import type { Requeue } from '../work-queue/workers.ts';
 import type { ControllerSetup } from './term.ts';
 
-/** The second argument of `reconcile`. */
+/** The context that is passed to `reconcile` as its second argument. */
 export interface ReconcileContext {
-  /** The client of the current term. Its writes fail once another replica leads. */
+  /** The API client for the current leadership term. Its writes fail once another replica has become the leader. */
   readonly client: ApiClient;
   /** Records the Events that `kubectl describe` shows. */
   readonly recorder: EventRecorder;
-  /** Adds the key of the reconciled object to each line. */
+  /** A logger that adds the key of the reconciled object to each log line. */
   readonly logger: Logger;
-  /** Aborted when this replica stops leading or shuts down. */
+  /** A signal that is aborted when this replica loses the leadership or shuts down. */
   readonly signal: AbortSignal;
   /**
-   * Returns the cache of `kind`, or of a kind in `owns` or `watches`. Its keys are `NAMESPACE/NAME`, or `NAME` for a cluster-scoped kind.
-   * @throws OperatingError code `KIND_NOT_WATCHED` for any other kind
+   * Returns the informer cache of the reconciled kind, or of a kind listed in `owns` or `watches`. The cache's keys are
+   * `NAMESPACE/NAME`, or `NAME` for a cluster-scoped kind.
+   * @throws OperatingError `KIND_NOT_WATCHED` for any other kind
    */
   readonly cache: <T extends KubeObject>(kind: ResourceType<T>) => ReadonlyIndexer<T>;
 }
@@ -36,17 +40,24 @@ export interface WatchedKind<Watched extends KubeObject, T extends KubeObject> {
 export interface ReconcilerOptions<T extends KubeObject, Watched extends readonly KubeObject[] = []> {
   /** The kind to reconcile. */
   readonly kind: ResourceType<T>;
-  /** The kinds that `reconcile` creates. When such an object changes, the owner in its `controllerReference` is reconciled. */
+  /**
+   * The kinds that `reconcile` creates. When an object of such a kind changes, the owner named in its
+   * `controllerReference` is reconciled.
+   */
   readonly owns?: readonly ResourceType[];
-  /** Other kinds whose changes matter. */
+  /** Other kinds to watch, each with a function that maps a changed object to the objects to reconcile. */
   readonly watches?: { readonly [I in keyof Watched]: WatchedKind<Watched[I], T> };
   /** Watches only this namespace. Default: all namespaces. */
   readonly namespace?: string | undefined;
-  /** The maximum number of objects that are reconciled at once. One object is never reconciled twice at once. Default: 4. */
+  /**
+   * The maximum number of objects that are reconciled concurrently. Two reconciles of the same object never overlap.
+   * Default: 4.
+   */
   readonly workers?: number | undefined;
   /**
-   * Drives the cluster toward what `object` specifies. It must be idempotent, and must not mutate `object`, which belongs to the cache.
-   * If it throws, it is called again with exponential backoff. It is not called for an object that is gone.
+   * Drives the cluster toward the state that `object` specifies. The function must be idempotent, and must not mutate
+   * `object`, which is shared with the cache. If it throws, it is retried with exponential backoff. It is not called
+   * for an object that no longer exists.
    */
   reconcile(object: T, context: ReconcileContext): Promise<Requeue | undefined | void>;
 }
@@ -69,7 +80,7 @@ export function reconcilerSetup<T extends KubeObject>(
     }
     const cache = <Cached extends KubeObject>(type: ResourceType<Cached>): Informer<Cached> => {
       const informer = informers.get(resourceId(type));
-      // Callers with the same group, version and plural mean the same type.
+      // The cast is safe because the same group, version and plural always denote the same object type.
       if (informer) return informer as unknown as Informer<Cached>;
       throw new OperatingError('KIND_NOT_WATCHED', `${type.plural} are not cached: add them to "owns" or "watches"`);
     };
@@ -90,7 +101,7 @@ export function reconcilerSetup<T extends KubeObject>(
       const enqueue = (...changed: readonly KubeObject[]): void => {
         for (const key of new Set(changed.flatMap(keysFor))) if (key !== undefined) queue.add(key);
       };
-      // An update passes both versions, because the object may have changed its owner.
+      // On an update, `enqueue` receives both the old and the new object, because the object's owner may have changed.
       cache(type).onChange({ added: enqueue, updated: enqueue, deleted: (object) => enqueue(object) });
     };
     follow(kind, (object) => [keyOf(object)]);

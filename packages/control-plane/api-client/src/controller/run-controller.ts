@@ -1,6 +1,7 @@
 /**
- * Runs a controller as a whole program: credentials, leader election, one term after another, health and metrics, and shutdown.
- * The models are controller-runtime's manager and kube-rs's `Controller`.
+ * Runs a controller as a complete program. It finds credentials, takes part in leader election, runs the controller
+ * during each leadership term, serves health and metrics, and shuts down cleanly. The design follows
+ * controller-runtime's manager and kube-rs's `Controller`.
  */
 import { randomBytes } from 'node:crypto';
 import { hostname } from 'node:os';
@@ -20,11 +21,15 @@ import { type ControllerSetup, runTerm } from './term.ts';
 /** The options that every controller has. */
 export interface ControllerOptions extends Pick<LeaderElectorOptions, 'replication' | 'endsTermOnExpiry'> {
   /**
-   * Names the election, its Lease in `kube-system`, and the field manager. All replicas use the same name, and no other controller in
-   * the cluster may use it. It must be a valid object name, such as `greeter`.
+   * The controller's name, which is also the name of its election, of its Lease in `kube-system`, and of its field
+   * manager. All replicas use the same name, and no other controller in the cluster may use it. It must be a valid
+   * object name, such as `greeter`.
    */
   readonly name: string;
-  /** The caller must close a client that it passes. Default: a client with the credentials of `findCredentials`. */
+  /**
+   * The API client to use. A caller that passes a client must also close it. Default: a new client with the credentials
+   * from `findCredentials`.
+   */
   readonly client?: ApiClient | undefined;
   /** This replica's name in the election, unique to each process. Default: `HOSTNAME_PID_RANDOM`. */
   readonly identity?: string | undefined;
@@ -32,16 +37,19 @@ export interface ControllerOptions extends Pick<LeaderElectorOptions, 'replicati
   readonly leaseTtlSeconds?: number | undefined;
   /** The `source.component` of Events. Default: `name`. */
   readonly eventSource?: string | undefined;
-  /** The address of the health and metrics endpoints, or false for none. */
+  /** The address of the health and metrics endpoints, or false to disable them. */
   readonly endpoints?: EndpointAddress | false | undefined;
-  /** Stops the controller. Default: the first SIGINT or SIGTERM stops it. */
+  /** Aborting this signal stops the controller. Default: the controller stops on the first SIGINT or SIGTERM. */
   readonly signal?: AbortSignal | undefined;
-  /** Default: JSON lines on stderr, from the level `info`. */
+  /** The destination of the controller's logs. Default: JSON lines on stderr, at level `info` and above. */
   readonly logger?: LogSink | undefined;
   readonly clock?: Clock | undefined;
 }
 
-/** Replaces `kind` and `reconcile` in a controller that needs several queues, indexes, selectors or timers. */
+/**
+ * An alternative to the options `kind` and `reconcile`, for a controller that needs several queues, indexes, selectors
+ * or timers.
+ */
 export interface SetupOptions {
   readonly setup: ControllerSetup;
 }
@@ -49,11 +57,13 @@ export interface SetupOptions {
 const objectName = /^[a-z0-9]([a-z0-9.-]{0,251}[a-z0-9])?$/;
 
 /**
- * Runs a controller until it is stopped. Any number of replicas may run; the one that wins the election reconciles. On Flotilla the
- * election is fenced, so the writes of a deposed leader fail. On any other Kubernetes it uses a plain Lease, as client-go does.
+ * Runs a controller until it is stopped. Any number of replicas may run, and only the elected leader reconciles. On
+ * Flotilla the election is fenced, so the writes of a deposed leader fail. On any other Kubernetes the election uses a
+ * plain Lease, as client-go does.
  *
- * The promise resolves after a clean shutdown: running reconciles have returned, pending Events are written, and the lease is released.
- * It rejects at once if there are no credentials, or if the API server is unreachable or rejects them. Later outages are retried.
+ * The promise resolves after a clean shutdown: running reconciles have returned, pending Events are written, and the
+ * lease is released. The promise rejects at startup if there are no credentials, or if the API server is unreachable or
+ * rejects the credentials. During later outages the controller keeps retrying.
  */
 export async function runController<T extends KubeObject, Watched extends readonly KubeObject[] = []>(
   options: ControllerOptions & (ReconcilerOptions<T, Watched> | SetupOptions),
@@ -61,7 +71,10 @@ export async function runController<T extends KubeObject, Watched extends readon
   const { name, endpoints = {}, leaseTtlSeconds: ttlSeconds = 15, eventSource = name, clock = systemClock } = options;
   if (!objectName.test(name)) {
     const rule = "lower-case letters, digits, '-' and '.'";
-    throw new OperatingError('INVALID_OPTIONS', `the name of a controller consists of ${rule}, not "${name}"`);
+    throw new OperatingError(
+      'INVALID_OPTIONS',
+      `the name of a controller must consist of ${rule}, but it is "${name}"`,
+    );
   }
   const { identity = `${hostname()}_${process.pid}_${randomBytes(3).toString('hex')}` } = options;
   const logger = loggerOver(options.logger ?? createLogger({ component: name, level: 'info' }));
@@ -86,7 +99,8 @@ export async function runController<T extends KubeObject, Watched extends readon
     const client = options.client ?? (await openClient(name, metrics));
     if (!options.client) {
       cleanups.push(() => client.close());
-      // The elector retries for ever, so a wrong address, credential or role would otherwise look like a standby.
+      // Read the Lease once to fail fast. The elector retries forever, so a replica with a wrong address, credential or
+      // RBAC role would otherwise look like a healthy standby.
       await unlessNotFound(client.resource(leases).get({ namespace: 'kube-system', name }, { signal }));
     }
     if (metrics) {
@@ -104,7 +118,10 @@ export async function runController<T extends KubeObject, Watched extends readon
   }
 }
 
-/** Runs a controller as a component of a larger process, which has its own signal handlers and endpoints. */
+/**
+ * Starts a controller as a component of a larger process. The controller installs no signal handlers and serves no
+ * health or metrics endpoints, because the process does that.
+ */
 export function startController(options: Omit<ControllerOptions, 'signal' | 'endpoints'> & SetupOptions): Running {
   const group = createTaskGroup();
   group.run(`controller ${options.name}`, (signal) => runController({ ...options, endpoints: false, signal }));
@@ -117,7 +134,10 @@ async function openClient(name: string, metrics: Metrics | undefined): Promise<A
   return createApiClient({ ...credentials, transport: 'auto', fieldManager: name, onCall });
 }
 
-/** Returns a signal that the first SIGINT or SIGTERM aborts. A second one has its default effect, and ends the process. */
+/**
+ * Returns an AbortSignal that is aborted by the first SIGINT or SIGTERM. A second SIGINT or SIGTERM has its default
+ * effect and terminates the process.
+ */
 function terminationSignal(cleanups: (() => void)[]): AbortSignal {
   const terminated = new AbortController();
   const stopListening = (): void => void process.off('SIGINT', terminate).off('SIGTERM', terminate);

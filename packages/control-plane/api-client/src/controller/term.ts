@@ -1,8 +1,9 @@
 /**
- * One term of a controller's leader: its informers, work queues, background tasks and Events, which all end with the term.
+ * Runs one leadership term of a controller. The term owns the controller's informers, work queues, background tasks and
+ * Event recorder, and stops them all when it ends.
  *
- * Only the leader has caches. They are listed after its election, and lists are linearizable, so they show all that earlier leaders
- * wrote. No worker starts before every cache has synced.
+ * Only the leader has caches. They are filled after the election by linearizable list calls, so they contain everything
+ * that earlier leaders wrote. No worker starts before every cache has synced.
  */
 import { setMaxListeners } from 'node:events';
 import type { KubeObject } from '@flotilla/api';
@@ -26,25 +27,31 @@ import { type Reconcile, runWorkers } from '../work-queue/workers.ts';
 export interface QueueOptions {
   /** The `name` label of the queue's metrics. */
   readonly name: string;
-  /** The maximum number of keys that are reconciled at once. */
+  /** The maximum number of keys that are reconciled concurrently. */
   readonly workers: number;
   readonly reconcile: Reconcile;
   /** The delay before a failed key is retried. Default: from 5 ms, doubling up to 1,000 s. */
   readonly backoff?: BackoffOptions;
 }
 
-/** The argument of a controller's `setup`. Everything that is created through it is stopped when the term ends. */
+/**
+ * The argument of a controller's `setup` function. Every informer, queue and task that is created through this object
+ * is stopped when the leadership term ends.
+ */
 export interface ControllerTerm {
-  /** The client of this term. Its writes fail once another replica leads. */
+  /** The API client for this leadership term. Its writes fail once another replica has become the leader. */
   readonly client: ApiClient;
   readonly recorder: EventRecorder;
   readonly logger: Logger;
   readonly clock: Clock;
-  /** Aborted when the term ends. */
+  /** A signal that is aborted when the leadership term ends. */
   readonly signal: AbortSignal;
   /** Runs background tasks until the term ends. A task that throws stops the controller. */
   readonly tasks: TaskGroup;
-  /** Starts an informer. Unless it has a `transform`, it caches objects without their `managedFields`. */
+  /**
+   * Starts an informer. Unless `options` has a `transform`, the informer strips `managedFields` from the objects that
+   * it caches.
+   */
   informer<T extends KubeObject>(kind: ResourceType<T>, options?: InformerOptions<T>): Informer<T>;
   /** Creates a work queue. Its workers start when `setup` has returned and all informers have synced. */
   queue(options: QueueOptions): WorkQueue;
@@ -52,7 +59,10 @@ export interface ControllerTerm {
   waitForSync(): Promise<void>;
 }
 
-/** Creates the informers and queues of a term. It is called each time this replica becomes the leader. */
+/**
+ * A function that creates a controller's informers and work queues. It is called each time this replica becomes the
+ * leader.
+ */
 export type ControllerSetup = (term: ControllerTerm) => void | Promise<void>;
 
 export interface TermOptions {
@@ -62,15 +72,21 @@ export interface TermOptions {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly queueMetrics?: WorkQueueMetrics | undefined;
-  /** Called when the workers start. */
+  /** Called when all informers have synced, just before the workers start. */
   readonly onSynced?: () => void;
-  /** Aborted when the whole controller shuts down. The leader then still holds its lease, and writes its pending Events. */
+  /**
+   * A signal that is aborted when the whole controller shuts down. In that case the leader still holds its lease, so it
+   * writes its pending Events before the term ends.
+   */
   readonly shutdown?: AbortSignal;
 }
 
 const eventFlushTimeoutMs = 2000;
 
-/** Runs until the term's signal is aborted. Rejects with the first failure of `setup`, a task or a worker, such as a lost fence. */
+/**
+ * Runs one leadership term until `leader.signal` is aborted. Rejects with the first error from `setup`, a task or a
+ * worker, such as a write that was rejected because this replica is no longer the leader.
+ */
 export async function runTerm(leader: Pick<LeaderTerm, 'client' | 'signal'>, options: TermOptions): Promise<void> {
   const { client } = leader;
   const { clock, logger, queueMetrics } = options;
@@ -115,7 +131,8 @@ export async function runTerm(leader: Pick<LeaderTerm, 'client' | 'signal'>, opt
   if (leader.signal.aborted) return;
   const end = (): void => void tasks.close();
   leader.signal.addEventListener('abort', end, { once: true });
-  // Workers that never started must return too.
+  // If the term ends before the caches have synced, unblock the workers that are still waiting to start, so that their
+  // tasks can return.
   signal.addEventListener('abort', () => startWorkers(), { once: true });
   tasks.run('setup', async () => {
     await options.setup(term);
@@ -126,7 +143,8 @@ export async function runTerm(leader: Pick<LeaderTerm, 'client' | 'signal'>, opt
   try {
     await tasks.stopped;
   } catch (error) {
-    // The group wraps a task's failure. The elector must see the original to recognize a lost fence.
+    // The task group wraps a task's error, so unwrap it. The elector needs the original error to recognize a fenced
+    // write, which means that the leadership was lost.
     throw error instanceof Error ? error.cause : error;
   } finally {
     leader.signal.removeEventListener('abort', end);

@@ -1,4 +1,7 @@
-/** The steps by which one process stands in a `flotilla.v1` election. `fenced-election.ts` puts them in order. */
+/**
+ * The individual steps that one candidate takes in a `flotilla.v1` leader election. `fenced-election.ts` runs the steps
+ * in order.
+ */
 import { type Backoff, createBackoff, errorMessageOf, sleep, untilSharedMoment } from '@flotilla/base';
 import type { CampaignResult, ElectionService } from '../transport/election-service.ts';
 import { isForbidden, isLeaderFenced, isUnimplemented, unlessNotFound } from '../transport/errors.ts';
@@ -7,26 +10,38 @@ import { type Acquisition, type LeaseLock, type Renewal, createLeaseLock } from 
 import { type LeaseSession, openLeaseSession } from './lease-session.ts';
 import { createLeaseStretch } from './lease-stretch.ts';
 
-/** Fenced candidates never wait for the Lease object to expire, so it can last longer and be written less often. */
+/**
+ * The duration of the Lease object, as a multiple of the election's TTL. Fenced candidates never wait for the Lease
+ * object to expire, so it can last longer than the TTL and be renewed less often.
+ */
 const leaseObjectTtls = 3;
-/** A short TTL buys a fast failover, and need not cost more writes than the default one. */
+/**
+ * The minimum duration of the Lease object. With this minimum, a short TTL (for fast failover) causes no more Lease
+ * writes than the default TTL does.
+ */
 const leaseObjectMinSeconds = 45;
 const int32Max = 2 ** 31 - 1;
 
-/** A won campaign, and the lease that its key is attached to. */
+/** The result of winning an election, together with the lease that the winner's election key is attached to. */
 export interface Victory extends CampaignResult {
   readonly session: LeaseSession;
 }
 
 export interface FencedCandidate {
   readonly lock: LeaseLock;
-  /** Returns the schedule on which to renew the Lease object that was acquired last. */
+  /** Returns the renewal schedule for the most recently acquired Lease object. */
   lockRenewal(): Renewal;
-  /** Takes a new lease, and resolves once its key leads. After a failure the lease is revoked. */
+  /**
+   * Obtains a new lease and campaigns with it. Resolves when this candidate has won the election. If the campaign
+   * fails, the lease is revoked.
+   */
   campaign(signal: AbortSignal): Promise<Victory>;
-  /** Writes the Lease object with the victory's fence. Returns undefined if an unfenced candidate holds it. */
+  /**
+   * Acquires the Lease object by writing it with the winner's fencing token. Returns undefined if a candidate that does
+   * not use fencing holds the Lease.
+   */
   acquireLock(victory: Victory, signal: AbortSignal): Promise<Acquisition | undefined>;
-  /** Repeats a call until it succeeds, the signal is aborted, or it fails in a way that no repetition can change. */
+  /** Retries a call until it succeeds, the signal is aborted, or it fails with an error that a retry cannot fix. */
   retrying<T>(call: () => Promise<T>, signal: AbortSignal): Promise<T>;
   createPauses(): Backoff;
 }
@@ -37,13 +52,20 @@ export function createFencedCandidate(elections: ElectionService, options: Elect
   let lockSeconds = usualLockSeconds;
   const lock = createLeaseLock({ ...options, durationSeconds: () => lockSeconds, isFenced: true });
   const createPauses = (): Backoff => createBackoff({ initialMs: 100, maxMs: 1000 }, randomness);
-  /** Leases of this process that may still exist, because revoking them is best effort. */
+  /** The IDs of this process's earlier leases. They may still exist, because revoking a lease is best effort. */
   const earlierLeases = new Set<bigint>();
-  /** Only until the first victory: two live processes with one identity would otherwise depose each other for ever. */
+  /**
+   * Whether to revoke the lease of a leader that has this candidate's identity, and is presumably its crashed
+   * predecessor. This stops after the first election win. Otherwise two live processes with the same identity would
+   * depose each other forever.
+   */
   let replacesPredecessor = replication !== undefined;
 
   const stretch = createLeaseStretch(ttlSeconds);
-  /** A candidate that has not described its replicas may rely on its TTL, as one that holds an address does. */
+  /**
+   * Chooses the TTL of the next lease. The TTL is never extended for a candidate without the `replication` option,
+   * because such a candidate may depend on the exact TTL, for example if it holds an IP address.
+   */
   const chooseLease = () =>
     replication && !replication.isSoleReplica() && options.endsTermOnExpiry !== true
       ? { ttlSeconds: stretch.ttlSeconds(), usualSeconds: ttlSeconds, onLost: stretch.note }
@@ -56,7 +78,7 @@ export function createFencedCandidate(elections: ElectionService, options: Elect
         return await call();
       } catch (error) {
         if (signal.aborted || isUnimplemented(error) || isLeaderFenced(error)) throw error;
-        // A missing permission does not go away by itself, so it is worth a warning.
+        // A missing permission is logged as a warning, because retrying will not fix it.
         const level = isForbidden(error) ? 'warn' : 'debug';
         logger[level]('failed to campaign; retrying', { election: name, reason: errorMessageOf(error) });
         await sleep(clock, pauses.nextMs(), signal);
@@ -65,8 +87,8 @@ export function createFencedCandidate(elections: ElectionService, options: Elect
   };
 
   /**
-   * Revokes the leader's lease while it is an earlier one of this replica. That is safe even if its holder lives: the holder's
-   * fence ends with the lease.
+   * Revokes the current leader's lease for as long as that lease is one of this replica's earlier leases. This is safe
+   * even if the holder is still alive, because revoking the lease also invalidates the holder's fencing token.
    */
   const revokeStaleLeases = async (own: bigint, signal: AbortSignal): Promise<void> => {
     try {
@@ -116,7 +138,8 @@ export function createFencedCandidate(elections: ElectionService, options: Elect
       }
     },
     acquireLock({ fence, session }, stopped) {
-      // A long lease is meant to outlast a long stall, which it can't do if the Lease object runs out first.
+      // The Lease object must last at least as long as the election lease. Otherwise it would expire during the long
+      // stall that a long election lease is meant to survive.
       lockSeconds = Math.min(Math.max(usualLockSeconds, session.requestedSeconds), int32Max);
       const signal = AbortSignal.any([stopped, session.signal]);
       return retrying(() => lock.acquire(client.withFence(fence), signal), signal);

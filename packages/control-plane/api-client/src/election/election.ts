@@ -1,21 +1,29 @@
 /**
- * The interface between the elector and an election method: `fenced-election.ts` over `flotilla.v1`, or
- * `plain-election.ts` over Lease objects for servers without it.
+ * The interface between the leader elector and an election method. There are two methods: `fenced-election.ts` uses the
+ * `flotilla.v1` service, and `plain-election.ts` uses Lease objects on servers that lack that service.
  */
 import { type Clock, type Logger, type Randomness, sleep, untilSharedMoment } from '@flotilla/base';
 import type { ApiClient } from '../client/client.ts';
 import { longLeaseSeconds } from '../renewal/backup-renewal.ts';
 import type { Fence } from '../transport/transport.ts';
 
-/** Describes the replicas of a program whose replicas keep their identities across restarts. */
+/** Tells the elector how a program is replicated. Use it only if each replica keeps its identity across restarts. */
 export interface Replication {
-  /** True while no other replica exists. It is asked every 2 s for as long as it returns true. */
+  /**
+   * Returns true if no other replica exists. The elector polls this function every 2 s for as long as it returns true.
+   */
   isSoleReplica(): boolean;
-  /** `host:port` of further API servers, through which the lease is renewed if the usual one shares a busy process with the leader. */
+  /**
+   * Returns the `host:port` of other API servers. The lease is also renewed through them if the leader's usual API
+   * server runs in the same process as the leader and that process is busy.
+   */
   readonly otherApiServers?: (() => readonly string[]) | undefined;
 }
 
-/** A short lease buys a fast failover, which is worth nothing without another replica. */
+/**
+ * Returns the lease TTL to request. A sole replica gets a long TTL, because a short TTL only serves fast failover and
+ * there is no replica to fail over to.
+ */
 export function leaseSecondsFor({
   ttlSeconds,
   replication,
@@ -23,7 +31,10 @@ export function leaseSecondsFor({
   return replication?.isSoleReplica() === true ? Math.max(ttlSeconds, longLeaseSeconds) : ttlSeconds;
 }
 
-/** Resolves, with the reason to give up a long lease, once a second replica exists or the signal is aborted. */
+/**
+ * Waits until a second replica exists or the signal is aborted. Returns the reason to log when the leader then gives up
+ * its long lease.
+ */
 export async function untilReplicated({ replication, clock }: ElectionOptions, signal: AbortSignal): Promise<string> {
   while (!signal.aborted && replication?.isSoleReplica() === true)
     await sleep(clock, untilSharedMoment(clock, 2000), signal);
@@ -32,7 +43,7 @@ export async function untilReplicated({ replication, clock }: ElectionOptions, s
 
 export interface ElectionOptions {
   readonly client: ApiClient;
-  /** The election's name, and that of its Lease object in kube-system. */
+  /** The name of the election, which is also the name of its Lease object in kube-system. */
   readonly name: string;
   /** The candidate's name, unique to each process. */
   readonly identity: string;
@@ -45,24 +56,30 @@ export interface ElectionOptions {
   readonly logger: Logger;
 }
 
-/** Acquired leadership, renewed in the background until it is lost or released. */
+/** The leadership that a candidate has won. It is renewed in the background until it is lost or released. */
 export interface Leadership {
-  /** Absent: nothing keeps a deposed leader from writing. */
+  /** The fencing token for this leader's writes. If it is undefined, nothing prevents a deposed leader from writing. */
   readonly fence: Fence | undefined;
   /** A store revision at which this candidate was the leader. All writes of earlier leaders precede it. */
   readonly electedRevision: number;
-  /** True while the leader campaigns again to continue its term. */
+  /**
+   * True while the leadership is in doubt, for example after the lease expired, and the leader is campaigning again to
+   * continue its term.
+   */
   readonly isInterrupted: boolean;
   /** Resolves with the reason when the leadership is lost; never rejects. */
   readonly lost: Promise<string>;
-  /** Stops renewing, so that another candidate can take over at once. Best effort; never rejects. */
+  /**
+   * Gives up the leadership, so that another candidate can take over immediately. This is best effort, and the promise
+   * never rejects.
+   */
   release(): Promise<void>;
 }
 
 export interface Election {
   /**
-   * Resolves once this candidate leads, retrying while the server is unreachable. Rejects when the signal is aborted,
-   * or with `API_UNIMPLEMENTED` if the server has no election service.
+   * Campaigns until this candidate is the leader, and retries while the server is unreachable. Rejects when the signal
+   * is aborted, or with `API_UNIMPLEMENTED` if the server has no election service.
    */
   win(signal: AbortSignal): Promise<Leadership>;
 }

@@ -1,10 +1,11 @@
 /**
- * Leadership over `flotilla.v1`: a lease kept alive, and an election key under it whose create revision is the fence of the
- * term. When the key is gone, every write that carries the fence fails, so two leaders never both write, whatever their clocks
- * do.
+ * Leader election through the `flotilla.v1` service. A candidate keeps a lease alive and attaches an election key to
+ * it. The key's create revision is the fence (fencing token) of the term. Once the key is deleted, every write that
+ * carries the fence fails, so two leaders can never both write, regardless of clock skew.
  *
- * Kubernetes' components know only the Lease object, so the winner must also acquire that. While one of them holds it, we don't even
- * campaign: the server rejects a candidate's unfenced writes, and the holder may be the same user.
+ * Kubernetes' own components elect a leader only through the Lease object, so the winner must acquire that object too.
+ * While such a component holds the Lease object, this candidate does not campaign. The server rejects unfenced writes
+ * from a user that is a candidate, and the holder may authenticate as the same user.
  */
 import { errorMessageOf, sleep } from '@flotilla/base';
 import type { ElectionService } from '../transport/election-service.ts';
@@ -13,7 +14,10 @@ import { type Victory, createFencedCandidate } from './candidate.ts';
 import type { Election, ElectionOptions } from './election.ts';
 import { keepLeadership } from './fenced-leadership.ts';
 
-/** kube-scheduler's `retryPeriod`. */
+/**
+ * How often a candidate checks whether the Lease object has become free. This is the same as kube-scheduler's
+ * `retryPeriod`.
+ */
 const pollMs = 2000;
 
 export function fencedElection(elections: ElectionService, options: ElectionOptions): Election {

@@ -1,12 +1,15 @@
 /**
- * Keeps a fenced leadership, also across an expired lease: the leader holds back its writes, campaigns again at once, and goes on
- * with a new fence if nobody led in between. Two facts together prove that:
+ * Maintains a fenced leadership, even if its lease expires. After an expiry the leader pauses its writes and campaigns
+ * again immediately. It continues its term with a new fence if no other candidate led in between. Two facts together
+ * prove that no other candidate led:
  *
- * - The server names the previous winner in its answer to a campaign, and honours only the fence of the last winner. If the previous
- *   winner is this leader's old key, no other fence was ever valid in between.
- * - The Lease object has kept its holder. So no candidate without a fence, such as Kubernetes' own, has led either.
+ * - The server's response to a campaign names the previous winner, and the server accepts only the fence of the latest
+ *   winner. If the previous winner is this leader's old key, no other fence was ever valid in between.
+ * - The holder of the Lease object has not changed. So no candidate without a fence, such as a Kubernetes component,
+ *   has led either.
  *
- * The term ends as soon as a rival is seen, and at the latest one lease duration after the interruption.
+ * The term ends as soon as another leader is detected, and at the latest one lease duration after the interruption if
+ * the leader has not won again.
  */
 import type { Lease } from '@flotilla/api';
 import { errorMessageOf, sleep } from '@flotilla/base';
@@ -26,17 +29,23 @@ interface Tenure {
 
 interface LeadershipContext extends ElectionOptions {
   readonly candidate: FencedCandidate;
-  /** Aborted when the elector stops. The leadership is then kept until it is released, but not won again. */
+  /**
+   * A signal that is aborted when the elector stops. After that, the leadership is still renewed until it is released,
+   * but the leader does not campaign again after an interruption.
+   */
   readonly stopped: AbortSignal;
 }
 
 interface Interruption {
   readonly reason: string;
-  /** True if only the Lease object has lapsed. The leader then keeps its key, and so its place ahead of the standbys. */
+  /**
+   * True if only the Lease object has expired. The leader then keeps its election key, and therefore stays ahead of the
+   * standbys in the election queue.
+   */
   readonly keepsKey?: boolean;
 }
 
-/** How often a leader that campaigns again looks for a rival in the Lease object. */
+/** How often a leader that is campaigning again checks whether another candidate has taken the Lease object. */
 const rivalPollMs = 500;
 const rivalLed = 'another candidate has led';
 
@@ -68,7 +77,8 @@ export function keepLeadership(first: Tenure, context: LeadershipContext): Leade
   const { victory, acquisition } = first;
   return {
     fence: termFence.fence,
-    // An unfenced leader may have written after this election was won.
+    // If the previous holder of the Lease object did not use fencing, it may still have written after this candidate
+    // won the election. So the revision at which the Lease object was acquired is used instead.
     electedRevision: acquisition.followsUnfenced
       ? parseResourceVersion(acquisition.lease.metadata.resourceVersion)
       : victory.electedRevision,
@@ -85,7 +95,10 @@ export function keepLeadership(first: Tenure, context: LeadershipContext): Leade
   };
 }
 
-/** Renews the Lease object until something puts the leadership in doubt, or until it is released. */
+/**
+ * Renews the Lease object until the leadership is released or in doubt (for example, the lease expired or a write was
+ * fenced), and returns the reason.
+ */
 async function untilInterrupted(
   { victory: { session, fence } }: Tenure,
   context: LeadershipContext,
@@ -108,7 +121,11 @@ async function untilInterrupted(
   return interruption;
 }
 
-/** @throws Error that says why the term can't continue. No lease of this leader is then kept alive. */
+/**
+ * Wins the leadership back after an interruption, so that the same term can continue.
+ * @throws Error with the reason if the term can't continue. In that case none of this leader's leases is kept alive any
+ *   longer.
+ */
 async function regain(
   previous: Tenure,
   { keepsKey = false }: Interruption,
@@ -151,7 +168,10 @@ async function regain(
   }
 }
 
-/** A campaign does not return while a rival leads, and the term's work should not go on for that long. */
+/**
+ * Polls the Lease object, and resolves when this candidate is no longer its holder. The poll is needed because a
+ * campaign blocks for as long as another candidate leads, and the old term's work must stop sooner than that.
+ */
 async function untilRivalHoldsLock(
   { candidate, identity, clock }: LeadershipContext,
   signal: AbortSignal,
@@ -171,7 +191,10 @@ function keptItsHolder(before: Lease, { lease, followsUnfenced }: Acquisition): 
   );
 }
 
-/** Resolves with the reason once `signal` is aborted. It stays pending if `until` is aborted first. */
+/**
+ * Resolves with the abort reason when `signal` is aborted. The promise stays pending forever if `until` is aborted
+ * first.
+ */
 function abortReason(signal: AbortSignal, until: AbortSignal): Promise<string> {
   return new Promise((resolve) => {
     const report = (): void => resolve(errorMessageOf(signal.reason));

@@ -1,15 +1,17 @@
 /**
- * Runs something only while this process leads.
+ * The leader elector, which runs a function (the work) only while this process is the leader.
  *
- * A term begins when an election is won and ends when the leadership is lost, the work returns, or the elector is stopped. An
- * expired lease ends a fenced term only if the leader can't win again before a rival does (`fenced-leadership.ts`). Its signal is aborted first, the work is awaited, and only then is the leadership
- * released and the next campaign begun. All writes of a term must go through the term's own client: it carries the
- * fence.
+ * A term begins when an election is won. It ends when the leadership is lost, the work returns, or the elector is
+ * stopped. An expired lease ends a fenced term only if the leader can't win again before another candidate does
+ * (`fenced-leadership.ts`). When a term ends, the elector aborts the term's signal and waits for the work to return.
+ * Only then does it release the leadership and begin the next campaign. All writes of a term must use the term's
+ * client, which carries the fence.
  *
- * The work must first wait until its caches show the store as of `electedRevision` (`InformerFactory.waitForRevision`).
- * Everything that earlier leaders wrote lies before that revision, and their fences fail from it on; so the new leader
- * sees all that was done and no earlier leader can write any more. The create revision of its own key would not do: a
- * candidate's key is made when it enters the election, while the current leader is still writing.
+ * The work must first wait until its caches have reached `electedRevision` (`InformerFactory.waitForRevision`). All
+ * writes of earlier leaders precede that revision, and their fences are invalid from that revision on. So the new
+ * leader sees all earlier writes, and no earlier leader can write any more. Waiting for the create revision of the
+ * leader's election key would not be enough, because that key is created when the candidate enters the election, while
+ * the previous leader is still writing.
  */
 import { setMaxListeners } from 'node:events';
 import {
@@ -29,36 +31,48 @@ import { plainElection } from './plain-election.ts';
 import type { Fence } from '../transport/transport.ts';
 
 export interface LeaderTerm {
-  /** Absent if the server does not support fencing. Its fields change when the term continues after an expired lease. */
+  /**
+   * The fencing token of this term, or undefined if the server does not support fencing. The token's fields change if
+   * the term continues after an expired lease.
+   */
   readonly fence: Fence | undefined;
-  /** The store revision that caches must have reached before anything is decided from them. */
+  /** The store revision that the leader's caches must reach before the leader acts on their contents. */
   readonly electedRevision: number;
-  /** The client whose writes belong to this term. */
+  /** The client to use for all writes of this term. It adds the term's fencing token to them. */
   readonly client: ApiClient;
-  /** Aborted when the term ends. */
+  /** A signal that is aborted when the leadership term ends. */
   readonly signal: AbortSignal;
 }
 
 export interface LeaderElectorOptions {
   readonly client: ApiClient;
-  /** The election's name, and that of its Lease object in kube-system, e.g. `kube-scheduler`. */
+  /** The name of the election, which is also the name of its Lease object in kube-system, e.g. `kube-scheduler`. */
   readonly name: string;
   /** The candidate's name, unique to each process. */
   readonly identity: string;
   /** The lease's duration: how long after a leader's crash another candidate can take over. */
   readonly ttlSeconds: number;
   /**
-   * With this option, a candidate that starts takes over at once from a leader with the same identity, which it takes for its dead
-   * predecessor; and a sole replica gets a lease of at least 90 s. Others get up to 60 s while the cluster is too slow
-   * for `ttlSeconds`. Default: none of this happens.
+   * Describes the program's replicas, which enables three behaviors:
+   * - A starting candidate takes over immediately from a leader with the same identity, which it assumes is its crashed
+   *   predecessor.
+   * - A sole replica gets a lease of at least 90 s.
+   * - If there are several replicas, the lease is extended up to 60 s while the cluster is too slow to renew it within
+   *   `ttlSeconds`.
+   *
+   * Default: all three are off.
    */
   readonly replication?: Replication | undefined;
   /**
-   * Ends the term as soon as its lease expires. Set it if the work has effects that no fence protects. Default: the work goes on, with
-   * its writes held back, for at most one more lease duration while the leader campaigns again.
+   * Ends the term as soon as its lease expires. Set this if the leader's work has side effects that fencing does not
+   * protect. Default: the work continues, with its writes paused, for at most one more lease duration while the leader
+   * campaigns again.
    */
   readonly endsTermOnExpiry?: boolean | undefined;
-  /** The work of a term: runs until its signal is aborted. An error other than `LeaderFenced` stops the elector. */
+  /**
+   * Does the leader's work for one term, and should run until `term.signal` is aborted. If it throws any error other
+   * than `LeaderFenced`, the elector stops.
+   */
   onStartedLeading(term: LeaderTerm): Promise<void>;
   onStoppedLeading?(): void;
   readonly clock?: Clock;
@@ -67,9 +81,9 @@ export interface LeaderElectorOptions {
 }
 
 export interface LeaderElector {
-  /** False while a leader whose lease has expired campaigns again. */
+  /** True while this process is the leader. It is false while a leader whose lease has expired is campaigning again. */
   readonly isLeader: boolean;
-  /** Campaigns and leads repeatedly until the signal is aborted. Rejects if a term's work fails. */
+  /** Campaigns and leads, term after term, until the signal is aborted. Rejects if `onStartedLeading` fails. */
   run(signal: AbortSignal): Promise<void>;
 }
 
@@ -138,7 +152,10 @@ export function createLeaderElector(options: LeaderElectorOptions): LeaderElecto
   };
 }
 
-/** How the work of a term ended. A lost fence is a normal ending. */
+/**
+ * Waits for the work of a term, and returns whether it ended normally or failed. A `LeaderFenced` error counts as a
+ * normal ending.
+ */
 function endingOf(work: Promise<void>): Promise<Ending> {
   return work.then(
     () => ({ reason: 'the work finished' }),

@@ -1,9 +1,11 @@
 /**
- * The coordination.k8s.io/v1 Lease of an election, used as client-go uses it. Every leader holds it, with or without a fence, so
- * Flotilla's candidates and Kubernetes' exclude each other.
+ * Acquires and renews the coordination.k8s.io/v1 Lease object of an election, in the same way as client-go. Every
+ * leader holds this Lease, whether or not it uses fencing, so a Flotilla candidate and a Kubernetes candidate never
+ * lead at the same time.
  *
- * A candidate takes another holder's Lease once it has seen no change for the Lease's duration *on its own clock*; written times are
- * never compared with it. A fenced leader need not wait for a fenced predecessor, whose writes already fail.
+ * A candidate takes over another holder's Lease once it has seen no change for the Lease's duration, measured *on its
+ * own clock*. The timestamps in the Lease are never compared with the local clock. A fenced leader need not wait for a
+ * fenced predecessor, because the predecessor's writes already fail.
  */
 import { type Lease, leases, microTimestamp } from '@flotilla/api';
 import { type Timer, errorMessageOf, sleep } from '@flotilla/base';
@@ -13,23 +15,32 @@ import type { ElectionOptions } from './election.ts';
 
 const namespace = 'kube-system';
 
-/** Repeats `spec.renewTime` when a fenced leader writes. Other holders keep annotations, so their writes make it stale. */
+/**
+ * The annotation that marks the holder of a Lease as fenced. A fenced leader sets it to the value of `spec.renewTime`
+ * on every write. Unfenced holders leave annotations unchanged, so after their writes the two values differ.
+ */
 const fencedRenewal = 'flotilla.dev/fenced-renew-time';
 
 export interface Acquisition {
   readonly lease: Lease;
-  /** True if a holder without a fence wrote the Lease last. */
+  /** True if the Lease's previous writer was a holder that does not use fencing. */
   readonly followsUnfenced: boolean;
 }
 
 export interface Renewal {
-  /** Milliseconds until the next renewal. */
+  /** Returns the number of milliseconds until the next renewal. */
   delayMs(): number;
-  /** The leader steps down this long after its last renewal. Must be shorter than the Lease's duration. */
+  /**
+   * Milliseconds after its last successful renewal at which the leader steps down. Must be shorter than the Lease's
+   * duration.
+   */
   readonly deadlineMs: number;
 }
 
-/** Methods that write take the term's client, which carries the fence. */
+/**
+ * A lock that is backed by a Lease object. `acquire` and `hold` take the client of the current term, so that their
+ * writes carry the term's fencing token.
+ */
 export interface LeaseLock {
   isHeldByAnother(signal: AbortSignal): Promise<boolean>;
   /** Reads the holder's identity. Returns undefined if there is no Lease. */
@@ -42,7 +53,7 @@ export interface LeaseLock {
 }
 
 export interface LeaseLockOptions extends ElectionOptions {
-  /** Returns the duration that the next write gives the Lease. */
+  /** Returns the `leaseDurationSeconds` to set in the next write of the Lease. */
   readonly durationSeconds: () => number;
   readonly isFenced: boolean;
 }
@@ -52,7 +63,7 @@ export function createLeaseLock(options: LeaseLockOptions): LeaseLock {
   const resource = options.client.resource(leases);
   const retryMs = (ttlSeconds * 1000) / 5;
   let observed: { readonly resourceVersion: string | undefined; readonly atMs: number } | undefined;
-  /** The last write, which saves the next renewal a read. */
+  /** The Lease as it was last written. Caching it lets the next renewal skip a read. */
   let written: Lease | undefined;
   let renewedMs = 0;
 
@@ -128,7 +139,10 @@ function hasFencedHolder({ metadata, spec }: Lease): boolean {
   return spec?.renewTime !== undefined && metadata.annotations?.[fencedRenewal] === spec.renewTime;
 }
 
-/** Returns the Lease with this candidate as its holder. A new holder counts as a transition. */
+/**
+ * Returns a copy of the Lease with this candidate as its holder. `leaseTransitions` is incremented if the holder
+ * changes.
+ */
 function heldLease(old: Lease | undefined, options: LeaseLockOptions, nowMs: number): Lease {
   const { name, identity, durationSeconds, isFenced } = options;
   const now = microTimestamp(nowMs);

@@ -1,8 +1,8 @@
 /**
- * A `flotilla.v1` lease, kept alive in the background across reconnects.
+ * Obtains a `flotilla.v1` lease and keeps it alive in the background, also across reconnects.
  *
- * The holder is conservative: the lease counts as lost one TTL after the last acknowledged keep-alive was *sent*. A
- * lost connection alone does not lose it.
+ * To be safe, the holder considers the lease lost one TTL after it *sent* the last keep-alive that was acknowledged. A
+ * broken connection does not by itself mean that the lease is lost.
  */
 import {
   type Clock,
@@ -18,44 +18,54 @@ import type { ElectionService } from '../transport/election-service.ts';
 
 export interface LeaseSession {
   readonly lease: bigint;
-  /** The TTL that was asked for. The server may have granted a longer one. */
+  /** The TTL that the client requested. The server may have granted a longer TTL. */
   readonly requestedSeconds: number;
-  /** Aborted, with the reason, when the lease is lost. */
+  /** A signal that is aborted when the lease is lost. The abort reason explains why. */
   readonly signal: AbortSignal;
   /**
-   * From now on a worker thread renews the lease whenever the main thread is too busy. A long lease needs no thread, and gets none.
-   * @param otherServers returns `host:port` of further API servers for that thread
+   * Starts a worker thread that renews the lease whenever the main thread is too busy to do so. No thread is started
+   * for a long lease, which outlasts such stalls.
+   * @param otherServers returns the `host:port` of additional API servers that the thread may use
    */
   renewWhileBusy(otherServers?: () => readonly string[]): void;
   /**
-   * Stops the keep-alives and revokes the lease (best effort), and with it all keys that are attached to it. Never
-   * rejects.
+   * Stops the keep-alives and revokes the lease (best effort), which deletes all keys that are attached to the lease.
+   * Never rejects.
    */
   close(): Promise<void>;
 }
 
 /**
- * `too slow`: the lease expired, and the server's answers had been late before. `sudden`: it expired without such a warning, as after a
- * pause or a partition. `fast again`: a stretched lease was given up, because a usual one would do.
+ * The reason why a lease ended:
+ * - `too slow`: the lease expired, and the server's responses had already been late.
+ * - `sudden`: the lease expired without earlier late responses, for example after a process pause or a network
+ *   partition.
+ * - `fast again`: a lease with an extended TTL was given up, because the cluster is fast enough for the normal TTL
+ *   again.
  */
 export type LeaseEnding = 'too slow' | 'sudden' | 'fast again';
 
 export interface LeaseSessionOptions {
   readonly elections: ElectionService;
   readonly ttlSeconds: number;
-  /** An answer that takes a sixth of this is late. A longer `ttlSeconds` counts as stretched. Default: `ttlSeconds`. */
+  /**
+   * The normal TTL, in seconds. A response that takes at least a sixth of this time is considered late. If `ttlSeconds`
+   * is longer, the lease is considered stretched (see lease-stretch.ts). Default: `ttlSeconds`.
+   */
   readonly usualSeconds?: number;
   /** Called when the lease is lost. */
   readonly onLost?: (ending: LeaseEnding) => void;
   readonly clock: Clock;
   readonly logger: Logger;
-  /** Aborts only the grant. */
+  /** Cancels the initial request for the lease. It has no effect after the lease has been granted. */
   readonly signal: AbortSignal;
 }
 
 /** Delay before a broken keep-alive stream is reopened, in milliseconds. */
 const reopenMs = 200;
-/** A stretched lease is given up when no answer has been late for this long. */
+/**
+ * A lease whose TTL was extended for a slow cluster is given up after this many milliseconds without a late response.
+ */
 const calmMs = 300_000;
 /** Timeout for revoking the lease, in milliseconds. */
 export const revokeTimeoutMs = 1000;
@@ -83,7 +93,7 @@ export async function openLeaseSession(options: LeaseSessionOptions): Promise<Le
     stop.abort();
   };
   let backup: BackupRenewal | undefined;
-  /** When the last keep-alive that was acknowledged on this thread was sent. */
+  /** The time at which this thread sent the most recent keep-alive that the server acknowledged. */
   let renewedMs = grantedMs;
   const ageMs = (): number => clock.monotonicMs() - renewedMs;
   const expireIn = (leftMs: number): Timer => clock.after(Math.max(0, leftMs), checkExpiry);
@@ -126,7 +136,8 @@ export async function openLeaseSession(options: LeaseSessionOptions): Promise<Le
     expiry.cancel();
     backup?.close();
     await running;
-    // The server may still hold a lease that counts as lost here. Its keys would keep all candidates waiting until it expires.
+    // Revoke the lease even if this client considers it lost, because it may still exist on the server. Its election
+    // keys would then block all candidates until it expires.
     await awaitBestEffort(elections.revoke(lease, { signal: timeoutSignal(revokeTimeoutMs) }), logger);
   };
   let closing: Promise<void> | undefined;
@@ -148,7 +159,9 @@ export async function openLeaseSession(options: LeaseSessionOptions): Promise<Le
   };
 }
 
-/** Awaits a best-effort call. If it fails, the lease expires by itself. */
+/**
+ * Awaits a call that revokes or releases a lease, and only logs a failure, because the lease then expires by itself.
+ */
 export async function awaitBestEffort(call: Promise<void>, logger: Logger): Promise<void> {
   try {
     await call;

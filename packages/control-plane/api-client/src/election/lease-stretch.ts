@@ -1,19 +1,26 @@
 /**
- * Lengthens a candidate's lease while the cluster is too slow for a short one. A lease that expires before its campaign has ended is
- * of no use, and each new campaign adds to the load that made it expire.
+ * Extends (stretches) the TTL of a candidate's lease while the cluster is too slow for a short TTL. A lease that
+ * expires before its campaign has finished is useless, and each new campaign adds to the load that made the lease
+ * expire.
  */
 import type { LeaseEnding } from './lease-session.ts';
 
 export interface LeaseStretch {
-  /** Returns the TTL to ask for, in seconds. */
+  /** Returns the TTL to request for the next lease, in seconds. */
   ttlSeconds(): number;
   note(ending: LeaseEnding): void;
 }
 
-/** This stays below the lease of a sole replica, so that a renewal thread runs. */
+/**
+ * The maximum extended TTL. It is below `longLeaseSeconds` (the TTL of a sole replica), because a lease that long gets
+ * no backup renewal thread.
+ */
 const longestSeconds = 60;
 
-/** The first lease that is lost to slowness changes nothing, and each further one in a row doubles the TTL. */
+/**
+ * Creates a tracker that chooses the TTL of the next lease. The first lease that is lost because the cluster is slow
+ * leaves the TTL unchanged, and each further consecutive loss doubles the TTL.
+ */
 export function createLeaseStretch(usualSeconds: number): LeaseStretch {
   let losses = 0;
   return {

@@ -1,6 +1,7 @@
 /**
- * Leadership by the Lease object alone, for API servers without `flotilla.v1`. It does not fence: a leader that was paused may write
- * for a moment after another has begun. As in client-go, a leader that could not renew for two thirds of the duration steps down.
+ * Leader election that uses only the Lease object, for API servers without the `flotilla.v1` service. There is no
+ * fencing, so a leader that was paused may still write briefly after another leader has taken over. As in client-go, a
+ * leader steps down if it could not renew the Lease for two thirds of the Lease's duration.
  */
 import { errorMessageOf, sleep, timeoutSignal } from '@flotilla/base';
 import { parseResourceVersion } from '../client/keys.ts';
@@ -44,7 +45,7 @@ export function plainElection(options: ElectionOptions): Election {
           const acquired = await lock.acquire(client, signal);
           if (acquired) return leadershipOf(acquired, lock, durationSeconds);
         } catch (error) {
-          // A missing permission does not go away by itself, so it is worth a warning.
+          // A missing permission is logged as a warning, because retrying will not fix it.
           const level = isForbidden(error) ? 'warn' : 'debug';
           if (!signal.aborted)
             logger[level]('failed to acquire the Lease', { election: name, reason: errorMessageOf(error) });

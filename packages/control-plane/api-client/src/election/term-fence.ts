@@ -1,5 +1,6 @@
 /**
- * The fence of a term, which changes when the leader wins again after its lease has expired.
+ * Tracks the fence (fencing token) of a leadership term. The token changes when the leader wins the election again
+ * after its lease has expired. The states are:
  *
  *   valid --suspend--> suspended --resume--> valid
  *     +-----end----> ended <--end--+
@@ -9,14 +10,14 @@ import type { RenewableFence } from '../transport/renewable-fence.ts';
 import type { Fence } from '../transport/transport.ts';
 
 export interface TermFence {
-  /** The fence that the term's client carries. */
+  /** The fencing token that the term's client sends with its writes. */
   readonly fence: RenewableFence;
-  /** Resolves when the server has rejected the fence that is valid now. */
+  /** Resolves when the server rejects a write that carries the current fencing token. */
   untilRejected(): Promise<void>;
-  /** Holds back the term's writes until `resume` or `end`. */
+  /** Pauses the term's writes until `resume` or `end` is called. */
   suspend(): void;
   resume(fence: Fence): void;
-  /** Fails the writes that were held back. */
+  /** Ends the term. Any writes that `suspend` had paused now fail. */
   end(): void;
 }
 

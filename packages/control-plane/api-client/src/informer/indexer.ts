@@ -1,32 +1,37 @@
 /**
- * An informer's cache: objects by key, and secondary indexes. The objects that it returns are shared and must not be
- * mutated.
+ * An informer's cache, which stores objects by key and maintains secondary indexes. The objects that it returns are
+ * shared and must not be mutated.
  *
- * Invariant: an object is indexed under exactly the values that its indexers return for the version in `objects`.
+ * Invariant: an object is indexed under exactly the values that the index functions return for the object's version in
+ * `objects`.
  */
 import type { KubeObject } from '@flotilla/api';
 import { assert } from '@flotilla/base';
 import { keyOf } from '../client/keys.ts';
 
-/** Index name → the function that computes an object's index values. */
+/** Maps the name of each index to the function that computes an object's values in that index. */
 export type Indexers<T extends KubeObject> = Readonly<Record<string, (object: T) => readonly string[]>>;
 
-/** The index that every informer has. */
+/** The name of the index by namespace, which every informer has. */
 export const namespaceIndex = 'namespace';
 
 export interface ReadonlyIndexer<T extends KubeObject> {
   readonly size: number;
   get(key: string): T | undefined;
   list(): readonly T[];
-  /** The objects with `value` in that index. */
+  /** Returns the objects that are indexed under `value` in the named index. */
   byIndex(index: string, value: string): readonly T[];
   countByIndex(index: string, value: string): number;
-  /** The values under which that index has objects. */
+  /** Returns all values in the named index that have at least one object. */
   indexValues(index: string): readonly string[];
 }
 
 export interface Indexer<T extends KubeObject> extends ReadonlyIndexer<T> {
-  /** @param key the object's key, if the caller has it. @returns the version that was replaced, if any. */
+  /**
+   * Adds an object to the cache, or replaces the cached version.
+   * @param key the object's key, if the caller has already computed it
+   * @returns the version that was replaced, if any
+   */
   put(object: T, key?: string): T | undefined;
   remove(key: string): T | undefined;
   keys(): readonly string[];
@@ -37,7 +42,7 @@ export interface Indexer<T extends KubeObject> extends ReadonlyIndexer<T> {
 export function createIndexer<T extends KubeObject>(indexers: Indexers<T>): Indexer<T> {
   const objects = new Map<string, T>();
   const definitions = new Map(Object.entries<Indexers<T>[string]>({ [namespaceIndex]: namespaceOf, ...indexers }));
-  /** An index is built at its first use. */
+  /** The indexes that have been built so far. Each index is built lazily, when it is first queried. */
   const indexes = new Map<string, Index<T>>();
 
   const setsOf = (name: string): Index<T>['sets'] => {
@@ -82,7 +87,7 @@ export function createIndexer<T extends KubeObject>(indexers: Indexers<T>): Inde
 
 interface Index<T> {
   readonly valuesOf: (object: T) => readonly string[];
-  /** Value → key → object. */
+  /** Maps each index value to the objects that have that value, by object key. */
   readonly sets: Map<string, Map<string, T>>;
 }
 
@@ -92,11 +97,15 @@ function namespaceOf({ metadata }: KubeObject): readonly string[] {
   return [metadata.namespace ?? ''];
 }
 
-/** Entries whose value stays are overwritten in place. They keep their position, and the one string that is their key. */
+/**
+ * Updates one index after an object was added, changed or removed. If the object keeps an index value, its entry is
+ * overwritten in place, which preserves the entry's position and reuses its key string.
+ */
 function move<T>({ valuesOf, sets }: Index<T>, key: string, old: T | undefined, object: T | undefined): void {
   const values: readonly string[] = object === undefined ? none : valuesOf(object);
   const oldValues = old === undefined ? none : valuesOf(old);
-  // Most indexes have one value for an object, but an object may have thousands of labels or owners.
+  // A Set is built only for long lists of values. Most indexes have one value per object, but an object may have
+  // thousands of labels or owners.
   const staying = Math.min(values.length, oldValues.length) > 8 ? new Set(values) : undefined;
   for (const value of oldValues) {
     if (staying ? staying.has(value) : values.includes(value)) continue;

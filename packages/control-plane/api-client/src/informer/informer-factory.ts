@@ -1,19 +1,28 @@
-/** Shared informers: each collection has one list and one watch, however many readers use it. */
+/**
+ * A factory of shared informers. Each resource is listed and watched only once, no matter how many consumers use its
+ * informer.
+ */
 import type { KubeObject } from '@flotilla/api';
 import type { TaskGroup } from '@flotilla/base';
 import type { ApiClient, ResourceType } from '../client/client.ts';
 import { type Informer, type InformerOptions, createInformer } from './informer.ts';
 
-/** The options that may differ from kind to kind. */
+/** The informer options that can be set separately for each kind. */
 export type KindInformerOptions<T extends KubeObject> = Pick<InformerOptions<T>, 'indexers' | 'transform' | 'hints'>;
 
 export interface InformerFactory {
-  /** The shared informer of a kind. The first call creates it, with that call's options. */
+  /**
+   * Returns the shared informer of a kind. The first call creates the informer, and the options of later calls are
+   * ignored.
+   */
   informer<T extends KubeObject>(type: ResourceType<T>, options?: KindInformerOptions<T>): Informer<T>;
   /** Starts the informers that are not running yet. */
   start(group: TaskGroup): void;
   waitForSync(signal: AbortSignal): Promise<void>;
-  /** A new leader waits for this before it acts: every cache shows the store as of `revision` or later. */
+  /**
+   * Resolves when every cache has reached the store revision `revision`. A new leader must wait for this before it
+   * acts.
+   */
   waitForRevision(revision: number, signal: AbortSignal): Promise<void>;
 }
 
@@ -31,7 +40,7 @@ export function createInformerFactory(
     informer<T extends KubeObject>(type: ResourceType<T>, own: KindInformerOptions<T> = {}) {
       const key = `${type.group}/${type.version}/${type.plural}`;
       const known = informers.get(key);
-      // Callers with the same group, version and plural mean the same type T.
+      // The cast is safe because the same group, version and plural always denote the same type T.
       if (known) return known as unknown as Informer<T>;
       const made = createInformer<T>(client, type, { ...options, ...own });
       informers.set(key, made as unknown as Informer<KubeObject>);

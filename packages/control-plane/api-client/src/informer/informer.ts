@@ -2,14 +2,15 @@
  * An informer: a local cache of a collection, filled by a reflector, with handlers that are notified after each change.
  *
  * Guarantees:
- * - The cached states of an object are a subsequence of its actual states, and the latest one eventually arrives.
- * - Handlers run synchronously, in order. A handler that is added later first gets `added` for every cached object.
- * - A deletion that is found by a relist is reported with `finalStateUnknown` and the last known state. A name that
- *   reappears with another uid is a deletion followed by an addition.
+ * - The cached states of an object are a subsequence of its actual states, and the latest state eventually arrives.
+ * - Handlers run synchronously, in order. A handler that is registered later first receives `added` for every cached
+ *   object.
+ * - A deletion that is found by a relist is reported with `finalStateUnknown` and the last known state. If a name
+ *   reappears with a different uid, that is reported as a deletion followed by an addition.
  *
  * There is no ordering across kinds, and intermediate states may be skipped.
  *
- * A handler must not throw or mutate an object. It should enqueue a key and return.
+ * A handler must not throw, and must not mutate an object. It should enqueue a key and return.
  */
 import type { KubeObject } from '@flotilla/api';
 import {
@@ -30,11 +31,14 @@ import type { ObjectList, ReadHints, Selectors, WatchEvent } from '../transport/
 export interface ChangeHandlers<T extends KubeObject> {
   added?(object: T): void;
   updated?(old: T, object: T): void;
-  /** With `finalStateUnknown`, the deletion was found by a relist and the object may be stale. */
+  /**
+   * Called when an object is deleted. If `finalStateUnknown` is true, the deletion was found by a relist and `object`
+   * may be stale.
+   */
   deleted?(object: T, options: { readonly finalStateUnknown: boolean }): void;
   /**
-   * Called after the collection was listed again and the differences were reported. An object that was created and
-   * deleted meanwhile is never reported.
+   * Called after a relist, once the differences from the cache have been reported. An object that was both created and
+   * deleted while the watch was down is never reported.
    */
   relisted?(): void;
 }
@@ -55,21 +59,27 @@ export interface Informer<T extends KubeObject> extends ReadonlyIndexer<T> {
   addIndexers(indexers: Indexers<T>): void;
   /** Starts to list and watch, as a task of the group. Call it only once. */
   start(group: TaskGroup): void;
-  /** Whether the first list has been delivered. */
+  /** Returns true once the initial list has been delivered to the handlers. */
   hasSynced(): boolean;
-  /** Resolves when `hasSynced`; rejects when the signal is aborted first. */
+  /** Resolves when `hasSynced` becomes true. Rejects if the signal is aborted first. */
   waitForSync(signal: AbortSignal): Promise<void>;
   /** The store revision that the cache has reached; 0 before the first list. */
   readonly revision: number;
-  /** Resolves once the cache shows everything up to that store revision, even if nothing changes in its collection. */
+  /**
+   * Resolves once the cache contains all changes up to the given store revision. This works even if the watched
+   * collection is idle.
+   */
   waitForRevision(revision: number, signal: AbortSignal): Promise<void>;
-  /** @returns a function that removes the handlers. */
+  /**
+   * Registers handlers that are called when the cache changes.
+   * @returns a function that unregisters the handlers
+   */
   onChange(handlers: ChangeHandlers<T>): () => void;
 }
 
 /**
- * A transform that strips `managedFields`, which are about half of an object. An update without them keeps the
- * server's.
+ * An informer transform that strips `managedFields`, which make up about half the size of an object. If an update omits
+ * `managedFields`, the server keeps the stored value.
  */
 export function withoutManagedFields<T extends KubeObject>(object: T): T {
   if (object.metadata.managedFields === undefined) return object;

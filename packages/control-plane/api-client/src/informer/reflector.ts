@@ -1,13 +1,15 @@
 /**
- * The reflector: keeps a sink equal to a collection by list and watch.
+ * The reflector, which keeps a sink (an informer's cache) in sync with a collection by listing and then watching it.
  *
- * - Lists are linearizable (no resourceVersion), so the cache of a new leader, or after a failover, never goes back in
- *   time. A long list is read in pages or as a stream, so only what the transform keeps adds up in memory.
- * - A watch that ends or breaks is resumed from the last resourceVersion seen; bookmarks keep that current while the
- *   collection is idle. If the server reports the version as expired (410) or too large, the reflector relists.
- * - Failures back off from 0.8 to 30 s. A watch that ends within a second without an event counts as a failure.
- * - `catchUp` advances the version of an idle collection by starting a new watch, to which Flotilla's gRPC API sends a
- *   bookmark at once. It relists only if that bookmark is missing or too old.
+ * - Lists are linearizable (they have no resourceVersion), so a cache never goes back in time, even for a new leader or
+ *   after a failover. A long list is read in pages or as a stream, so only the transformed objects accumulate in
+ *   memory.
+ * - A watch that ends or breaks is resumed from the last resourceVersion seen. Bookmarks keep that version current
+ *   while the collection is idle. If the server reports the version as expired (410) or too large, the reflector
+ *   relists.
+ * - Failures back off from 0.8 to 30 s. A watch that ends within a second without an event is treated as a failure.
+ * - `catchUp` advances the version of an idle collection by starting a new watch, because Flotilla's gRPC API
+ *   immediately sends a bookmark on a new watch. The reflector relists only if that bookmark is missing or too old.
  */
 import { setMaxListeners } from 'node:events';
 import type { KubeObject } from '@flotilla/api';
@@ -18,9 +20,9 @@ import { isExpired, isResourceVersionTooLarge } from '../transport/errors.ts';
 import type { ObjectList, ReadHints, Selectors, WatchEvent } from '../transport/transport.ts';
 
 export interface ReflectorSink<T extends KubeObject> {
-  /** The whole collection as of the list's version. */
+  /** Replaces the contents of the sink with the result of a full list. */
   replace(list: ObjectList<T>): void;
-  /** One change, or a bookmark. */
+  /** Applies one watch event, which is either a change or a bookmark. */
   apply(event: WatchEvent<T>): void;
   /** Returns the number of objects that the sink holds. */
   size(): number;
@@ -28,7 +30,7 @@ export interface ReflectorSink<T extends KubeObject> {
 
 export interface ReflectorOptions<T extends KubeObject> extends Selectors, InNamespace {
   readonly resource: ResourceClient<T>;
-  /** Applied to each object before the sink gets it. */
+  /** Transforms each object before it is passed to the sink. */
   readonly transform: (object: T) => T;
   readonly hints?: ReadHints | undefined;
   readonly sink: ReflectorSink<T>;
@@ -40,17 +42,20 @@ export interface ReflectorOptions<T extends KubeObject> extends Selectors, InNam
 export interface Reflector {
   /** Runs until the signal is aborted. Rejects only for a bug, such as a handler that threw. */
   run(signal: AbortSignal): Promise<void>;
-  /** Brings the sink to this revision of the store, without waiting for a change or for the end of a back-off. */
+  /**
+   * Makes the reflector advance the sink to this store revision now, without waiting for the next change or for a
+   * backoff to end.
+   */
   catchUp(revision: number): void;
 }
 
-/** A watch that lasts this long counts as a success, even without events. */
+/** A watch that lasts at least this long is considered successful, even if it delivered no events. */
 const shortWatchMs = 1000;
-/** The time in which a new watch has to catch up. */
+/** How long a new watch may take to reach the revision that `catchUp` requested. After that, the reflector relists. */
 const catchUpMs = 1000;
 /** Further time for each cached object. Listing 150,000 pods again takes about 30 s, so a slow watch is still the faster way. */
 const catchUpMsPerObject = 0.2;
-/** As in client-go. */
+/** The number of objects in one page of a list, the same as in client-go. */
 const pageSize = 500;
 
 // oxlint-disable-next-line max-lines-per-function -- one list-and-watch loop
@@ -62,7 +67,7 @@ export function createReflector<T extends KubeObject>(options: ReflectorOptions<
   let interruption = new AbortController();
   let version: string | undefined;
   let isListing = false;
-  /** The revision that somebody waits for; 0 for none. */
+  /** The store revision that `catchUp` has requested, or 0 if there is no such request. */
   let wanted = 0;
 
   const relistIfBehind = (): void => {
@@ -74,7 +79,10 @@ export function createReflector<T extends KubeObject>(options: ReflectorOptions<
     interruption.abort();
   };
 
-  /** Marks errors of the sink and the transform as bugs, so that they are not mistaken for a lost connection. */
+  /**
+   * Runs a call to the sink or the transform, and marks any error from it as a bug, so that the error is not mistaken
+   * for a lost connection.
+   */
   const guarded = <R>(work: () => R): R => {
     try {
       return work();
@@ -94,7 +102,8 @@ export function createReflector<T extends KubeObject>(options: ReflectorOptions<
       for (let token = pages[0]?.continue; token; token = pages.at(-1)?.continue)
         pages.push(await resource.list({ ...request, limit: pageSize, continue: token }));
     } catch (error) {
-      // The store was compacted between two pages, and might be again.
+      // The continue token expired because the store was compacted between two pages. That could happen again, so list
+      // everything in one request.
       if (isExpired(error)) return await resource.list(request);
       throw error;
     }
@@ -144,7 +153,7 @@ export function createReflector<T extends KubeObject>(options: ReflectorOptions<
 
   return {
     async run(signal) {
-      // The caches of a process share one signal.
+      // Remove the listener limit, because all informers of a process share one abort signal.
       setMaxListeners(0, signal);
       signal.addEventListener('abort', () => interruption.abort(), { once: true });
       while (!signal.aborted) {
@@ -171,13 +180,13 @@ export function createReflector<T extends KubeObject>(options: ReflectorOptions<
     catchUp(revision) {
       wanted = Math.max(wanted, revision);
       backoff.reset();
-      // A list is followed by a new watch anyway.
+      // A running list is not interrupted, because a new watch starts after the list anyway.
       if (!isListing) interruption.abort();
     },
   };
 }
 
-/** The resourceVersion is expired or too large. */
+/** Returns true if the server rejected the resourceVersion as expired or too large, which requires a relist. */
 function isVersionLost(error: unknown): boolean {
   return isExpired(error) || isResourceVersionTooLarge(error);
 }

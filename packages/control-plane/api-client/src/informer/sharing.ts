@@ -1,22 +1,31 @@
 /**
- * Lets cached objects share their equal parts. The pods of one template differ in a few names, addresses and times; their
- * labels, owners, containers and tolerations need to be in memory only once. Each object stays complete.
+ * Saves memory by letting cached objects share their identical parts. Pods from one template differ only in a few
+ * names, addresses and timestamps, so their labels, owners, containers and tolerations need to be in memory only once.
+ * Each object still has all its fields.
  */
 import { type KubeObject, controllerOf } from '@flotilla/api';
 import { createBoundedMap } from '@flotilla/base';
 
 const controllersMax = 16_384;
-/** The uid in an owner reference can be any text. Longer ones name no controller, and are not remembered. */
+/**
+ * The maximum length of an owner uid that is cached. An owner reference can contain any string as its uid, but a longer
+ * uid cannot belong to a real controller.
+ */
 const uidMaxLength = 64;
-/** Deeper parts are not shared. Some objects hold arbitrary JSON, which could exhaust the stack. */
+/**
+ * The maximum nesting depth at which parts of objects are shared. Some objects hold arbitrary JSON, and unlimited
+ * recursion could overflow the stack.
+ */
 const depthMax = 16;
 
 /**
- * Makes a transform for one informer. It compares an object with the last one of the same controller, or else with the
- * last one of all, and replaces its equal parts in place.
+ * Creates a memory-saving transform for one informer. The transform compares each object with the previous object that
+ * has the same controller (or, if there is none, with the previous object overall). It then replaces the identical
+ * parts of the new object, in place, with references to the previous object's parts.
  */
 export function sharingParts<T extends KubeObject>(): (object: T) => T {
-  // A deleted object must not stay in memory only because it was the last of its controller.
+  // The map holds weak references, so that a deleted object is not kept in memory just because it was the last one seen
+  // for its controller.
   const siblings = createBoundedMap<string, WeakRef<T>>(controllersMax);
   let last: T | undefined;
   return (object) => {
@@ -31,7 +40,10 @@ type Parts = Record<string, unknown>;
 
 const hasParts = (value: unknown): value is Parts => typeof value === 'object' && value !== null;
 
-/** Replaces the parts of `value` that `model` has too. @returns whether both have the same JSON, with the same order of keys. */
+/**
+ * Replaces each part of `value` that is identical in `model` with a reference to the part in `model`.
+ * @returns true if `value` and `model` serialize to the same JSON, including the order of keys
+ */
 function share(value: unknown, model: unknown, depth: number): boolean {
   if (value === model) return true;
   if (!hasParts(value) || !hasParts(model) || depth === 0) return false;

@@ -1,4 +1,7 @@
-/** The in-memory server's leases and elections: the oldest candidate leads, and a fence holds while its key leads. */
+/**
+ * Implements leases and leader elections for the in-memory API server. The oldest candidate is the leader, and a
+ * fencing token is valid for as long as its election key belongs to the leader.
+ */
 import { type Clock, type Timer, assert, OperatingError } from '@flotilla/base';
 import type { ElectionService } from '../transport/election-service.ts';
 import { apiUnreachable } from '../transport/errors.ts';
@@ -6,9 +9,12 @@ import type { Fence } from '../transport/transport.ts';
 
 export interface MemoryElections extends ElectionService {
   holds(fence: Fence): boolean;
-  /** Ends a leader's lease, as if its keep-alives had stopped arriving. Without a rival, its term continues with a new fence. */
+  /**
+   * Expires the leader's lease, as if its keep-alives had stopped arriving. If there is no other candidate, the
+   * leader's term continues with a new fencing token.
+   */
   expireLease(name: string): void;
-  /** Ends a leader's lease and its term, as if another candidate had led for a moment. */
+  /** Expires the leader's lease and also ends its term, as if another candidate had briefly been the leader. */
   deposeLeader(name: string): void;
   leader(name: string): string | undefined;
 }

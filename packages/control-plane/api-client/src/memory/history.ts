@@ -1,11 +1,11 @@
 /**
- * The state of the in-memory server: every change has a revision, the log of changes feeds the watches, and a prefix of the log
- * may be compacted.
+ * The storage of the in-memory API server. Every change gets a revision and is appended to a log, from which watches
+ * are served. The log can be compacted.
  */
 import { type KubeObject, expired, resourceVersionTooLarge } from '@flotilla/api';
 import { type AsyncQueue, createAsyncQueue } from '@flotilla/base';
 
-/** One change of one key; `object` is absent after a deletion. */
+/** One change to one stored object. `object` is undefined if the change is a deletion. */
 export interface Change {
   readonly revision: number;
   readonly collection: string;
@@ -14,27 +14,39 @@ export interface Change {
   readonly object: KubeObject | undefined;
 }
 
-/** A change, or a bookmark that says that nothing else happened up to a revision. */
+/**
+ * An event on a watch: either a change, or a bookmark, which confirms that all changes up to its revision have been
+ * delivered.
+ */
 export type HistoryEvent = Change | { readonly bookmark: number };
 
 export interface History {
   readonly revision: number;
   get(collection: string, key: string): KubeObject | undefined;
   list(collection: string): readonly KubeObject[];
-  /** Writes the object as it will be at the next revision, or deletes it. @returns the object as it was written. */
+  /**
+   * Stores the object at the next revision, or deletes the key if `object` is undefined.
+   * @returns the stored object, with its new resourceVersion
+   */
   put(collection: string, key: string, object: KubeObject | undefined): KubeObject | undefined;
-  /** Advances the revision without changing an object, as a change of another key would. */
+  /** Advances the revision without changing any object, which simulates a write to an unrelated key. */
   tick(): number;
-  /** The changes of a collection after that revision, as they come. With `bookmark`, one follows those that are there already. */
+  /**
+   * Starts a watch, and returns a queue of all past and future changes to the collection after revision `after`. If
+   * `bookmark` is true, a bookmark is sent after the past changes.
+   */
   follow(collection: string, after: number, options: { readonly bookmark: boolean }): AsyncQueue<HistoryEvent>;
   unfollow(queue: AsyncQueue<HistoryEvent>): void;
-  /** Forgets the changes up to the current revision. */
+  /** Discards the change log up to the current revision, so that watches from older revisions fail. */
   compact(): void;
-  /** Ends all watches, as a restarted server does; with an error if one is given. */
+  /** Ends all watches, as a server restart would. If `error` is given, the watches fail with that error. */
   breakWatches(error?: Error): void;
-  /** Tells all watches the current revision. */
+  /** Sends a bookmark with the current revision to all watches. */
   bookmark(): void;
-  /** Holds back what watches of one collection are told, as a slow network does; lists and gets show it all the same. */
+  /**
+   * Delays the watch events of one collection until `releaseWatches`, which simulates a slow network. Lists and gets
+   * still return the latest state.
+   */
   holdWatches(collection: string): void;
   releaseWatches(): void;
 }

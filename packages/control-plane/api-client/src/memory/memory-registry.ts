@@ -1,6 +1,7 @@
 /**
- * The in-memory server's registry: the rules of `api` over a map. Only this file and history.ts are specific to it. The
- * rules for writing and deleting objects are those of the real API server.
+ * The registry of the in-memory API server, which stores objects in a map. It writes and deletes objects by the same
+ * rules as the real API server, from the `api` package. Only this file and history.ts are specific to the in-memory
+ * server.
  */
 import {
   type DeleteOptions,
@@ -25,7 +26,7 @@ import type { History } from './history.ts';
 export interface MemoryRegistry {
   read(target: Target, subresource: string): KubeObject;
   write(request: WriteRequest): KubeObject;
-  /** Returns the object if it is still terminating; undefined if it is gone. */
+  /** Deletes an object. Returns the object if it is still terminating, or undefined if it has been removed. */
   delete(target: Target, options: DeleteOptions): KubeObject | undefined;
 }
 
@@ -77,7 +78,9 @@ function partOf(target: Target, subresource: string, verb: string): ServedPart {
   return part;
 }
 
-/** All versions of a resource are one collection. */
+/**
+ * Returns the name of the collection in which a kind is stored. All API versions of a resource share one collection.
+ */
 export function collectionName({ resource }: Kind): string {
   return `${resource.group}/${resource.plural}`;
 }

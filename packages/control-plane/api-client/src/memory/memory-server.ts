@@ -1,7 +1,8 @@
 /**
- * An API server in memory: the twin of the transport seam, for tests of whatever is built on `ApiClient`. It keeps the built-in
- * kinds with their own defaults, strategies and validation, revisions, watches with history and compaction, fences and
- * elections. It has no authentication, no admission, no cluster IPs, and nothing survives it.
+ * An in-memory API server behind the `Transport` interface, for testing code that is built on `ApiClient`. It serves
+ * the built-in kinds with their real defaults, strategies and validation. It supports revisions, watches with history
+ * and compaction, fencing and leader elections. It has no authentication, admission, cluster IP allocation or
+ * persistence.
  */
 import {
   type Kind,
@@ -49,19 +50,23 @@ export interface MemoryServer {
   /** Runs before each call. It may wait, or throw to fail the call. */
   intercept: (call: MemoryCall) => Promise<void> | void;
   /**
-   * Runs between each write and its response. If it throws, the caller gets that error although the write succeeded.
+   * Runs after each write has been applied and before its response is sent. If this hook throws, the caller gets the
+   * error although the write succeeded.
    */
   interceptAnswer: (call: MemoryCall) => Promise<void> | void;
-  /** A new client. Without `elections` it behaves like the REST transport. */
+  /**
+   * Creates a client of this server. With `elections: false` the client has no election service, like a client that
+   * uses the REST transport.
+   */
   client(options?: { readonly elections?: boolean }): ApiClient;
 }
 
 export interface MemoryServerOptions {
   readonly clock?: Clock;
   readonly randomness?: Randomness;
-  /** With `false`, objects are stored without `managedFields`, which halves the cost of a write. Default: true. */
+  /** Whether to store `managedFields`. Turning this off halves the cost of a write. Default: true. */
   readonly keepsManagers?: boolean;
-  /** Custom kinds to serve beside the built-in ones. Default: none. */
+  /** Custom kinds to serve in addition to the built-in kinds. Default: none. */
   readonly customKinds?: readonly Kind[];
 }
 
@@ -142,8 +147,8 @@ function transportTo(server: MemoryServer, dependencies: Required<MemoryServerOp
       const { kind, namespace } = await begin('list', ref);
       const selected = selectorOf(kind, { ...options, namespace });
       const all = history.list(collectionName(kind)).filter(selected);
-      // The token is the position of the next page. Unlike on a real server, that page shows the state at the later
-      // call.
+      // The continue token is simply the offset of the next page. Unlike on a real server, the pages are not one
+      // snapshot: each page shows the state at the time of its own call.
       const start = Number(options.continue ?? 0);
       const end = start + (options.hints?.wantsAllPages ? all.length : (options.limit ?? all.length));
       const { keep = asItIs } = options;
@@ -208,7 +213,10 @@ function selectorOf(kind: Kind, selectors: Selectors & { readonly namespace: str
     matchesFields(fields, kind.resource, object);
 }
 
-/** Returns the change as a watcher with that selector sees it: an object that no longer matches is deleted for the watcher. */
+/**
+ * Converts a change to the watch event for a watcher with the given selector. An object that stops matching the
+ * selector is reported as DELETED.
+ */
 function eventOf(kind: Kind, change: HistoryEvent, selected: Selected): WatchEvent | undefined {
   if ('bookmark' in change) {
     const metadata = { name: '', resourceVersion: String(change.bookmark) };

@@ -1,8 +1,11 @@
-/** The metrics of client-go's REST client. */
+/** Records the API request metrics of a client, under the same names as client-go's REST client. */
 import type { Metrics } from '@flotilla/base/metrics';
 import type { CallObserver } from '../transport/observed-transport.ts';
 
-/** Returns the `onCall` of a client. @param server `https://host:port` */
+/**
+ * Registers the request metrics, and returns the callback to pass as a client's `onCall` option.
+ * @param server the URL of the API server, in the form `https://host:port`
+ */
 export function clientMetrics(metrics: Metrics, server: string): CallObserver {
   const host = server.replace(/^\w+:\/\/|\/$/gu, '');
   const total = metrics.counter({

@@ -1,6 +1,7 @@
 /**
- * Delegated authentication and authorization. A certificate or a token identifies the client. The API server verifies the
- * token and decides on each right. Its answers are cached for a while, as in Kubernetes.
+ * Delegated authentication and authorization for a component's own HTTP server. A client is identified by a certificate
+ * or a bearer token. The API server verifies tokens (TokenReview) and authorizes each request (SubjectAccessReview). As
+ * in Kubernetes, the results are cached for a while.
  */
 import { X509Certificate, createHash } from 'node:crypto';
 import type { IncomingMessage } from 'node:http';
@@ -18,9 +19,15 @@ import type { ApiClient } from '../client/client.ts';
 
 export type RequestedAccess = Pick<SubjectAccessReview['spec'], 'resourceAttributes' | 'nonResourceAttributes'>;
 
-/** Both methods reject if the API server can't be asked. */
+/**
+ * Authenticates and authorizes requests through the API server. Both methods reject if the request to the API server
+ * fails.
+ */
 export interface DelegatedAccess {
-  /** Returns `anonymousUser` for a request without any credential, and undefined for an invalid one. */
+  /**
+   * Returns the user who sent the request. Returns `anonymousUser` if the request has no credentials, and undefined if
+   * its credentials are invalid.
+   */
   authenticate(request: IncomingMessage): Promise<UserInfo | undefined>;
   allows(user: UserInfo, access: RequestedAccess): Promise<boolean>;
 }
@@ -50,7 +57,7 @@ export function createDelegatedAccess(client: ApiClient, clock: Clock): Delegate
     },
     async allows(user, access) {
       const review = (): Promise<boolean> => reviewAccess(client, user, access);
-      // A node's removal takes effect at once.
+      // Decisions about nodes are not cached, so that a node loses access as soon as it is removed from the cluster.
       return user.extra?.[nodeKeyExtra] ? review() : rights.get(digestOf(JSON.stringify([user, access])), review);
     },
   };
@@ -58,12 +65,13 @@ export function createDelegatedAccess(client: ApiClient, clock: Clock): Delegate
 
 function certifiedUser(socket: TLSSocket, clock: Clock): UserInfo | undefined {
   const certificate = socket.authorized ? shownCertificate(socket) : undefined;
-  // A connection may outlive its certificate.
+  // The expiry is checked on every request, because a connection may stay open after its certificate has expired.
   if (!certificate || certificate.commonName === '' || clock.wallMs() > certificate.validUntilMs) return undefined;
   const { commonName, organizations, der } = certificate;
   const user = { username: commonName, groups: [...organizations, 'system:authenticated'] };
   if (!der || !organizations.includes('system:nodes')) return user;
-  // Only the API server knows whether this key is still the node's.
+  // Pass the hash of the node's public key to the API server, because only the API server knows whether the key still
+  // belongs to that node.
   return { ...user, extra: { [nodeKeyExtra]: [publicKeyHash(new X509Certificate(der).publicKey)] } };
 }
 
@@ -84,7 +92,10 @@ async function reviewAccess(client: ApiClient, user: UserInfo, access: Requested
   return status?.allowed === true;
 }
 
-/** The cache stores digests, so it keeps no tokens, and a client cannot choose the size of an entry. */
+/**
+ * Returns the SHA-256 digest that is used as a cache key. With digests as keys, the cache holds no tokens, and a client
+ * cannot control the size of an entry.
+ */
 function digestOf(text: string): string {
   return createHash('sha256').update(text).digest('base64');
 }

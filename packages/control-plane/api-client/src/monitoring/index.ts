@@ -1,4 +1,7 @@
-/** Kubernetes' component metrics and health checks, as `@flotilla/api-client/monitoring`. */
+/**
+ * The entry point `@flotilla/api-client/monitoring`, which provides the metrics and health checks of Kubernetes
+ * components.
+ */
 export { clientMetrics } from './client-metrics.ts';
 export {
   type DelegatedAccess,

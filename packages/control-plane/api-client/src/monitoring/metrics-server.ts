@@ -1,6 +1,7 @@
 /**
  * Serves a component's health and metrics, over HTTPS with delegated authorization or over plain HTTP. Most of these
- * servers are never asked, so there is only a listening socket until the first connection.
+ * servers never receive a request, so at first only a listening socket is opened, and the HTTP server is created on the
+ * first connection.
  */
 import { once } from 'node:events';
 import { type IncomingMessage, type RequestListener, type Server, createServer as createHttpServer } from 'node:http';
@@ -14,27 +15,32 @@ import type { Endpoint, PlainResponse } from '@flotilla/base/metrics';
 import { type FrontProxies, type FrontProxySettings, frontProxies, oneHandshake } from '@flotilla/wire';
 import { type DelegatedAccess, anonymousUser } from './delegated-access.ts';
 
-/** Without either, clients need a token. */
+/**
+ * The ways in which clients may authenticate with a certificate. If neither field is set, clients need a bearer token.
+ */
 export interface TrustedClients {
-  /** PEM: verifies client certificates. */
+  /** The CA that verifies client certificates, in PEM format. */
   readonly clientCa?: string | undefined;
   readonly frontProxy?: FrontProxySettings | undefined;
 }
 
 export interface SecureServing {
-  /** Called at the first connection, and after a change of `trusted`. */
+  /**
+   * Returns the serving certificate and key. It is called on the first connection, and again whenever the result of
+   * `trusted` changes.
+   */
   keyPair(): Promise<KeyPair>;
-  /** Called for each connection. */
+  /** Returns the CAs that are currently trusted to sign client certificates. It is called for each connection. */
   trusted(): TrustedClients;
   readonly access: DelegatedAccess;
 }
 
 export interface MetricsServerOptions {
   readonly host: string;
-  /** 0 picks a free port. */
+  /** The port to listen on. 0 picks a free port. */
   readonly port: number;
   readonly endpoints: ReadonlyMap<string, Endpoint>;
-  /** Undefined: plain HTTP, open to all. */
+  /** The TLS and authorization settings. If this is undefined, the server uses plain HTTP without authentication. */
   readonly secure: SecureServing | undefined;
   readonly logger: Logger;
 }
@@ -44,10 +50,16 @@ export interface MetricsServer {
   close(): Promise<void>;
 }
 
-/** Longer than the usual scrape intervals, so that Prometheus keeps its connection. */
+/**
+ * The timeout for idle connections. It is longer than the usual scrape intervals, so that Prometheus can reuse its
+ * connection.
+ */
 const idleMs = 90_000;
 
-/** @throws Node's own listen errors, e.g. code `EADDRINUSE` */
+/**
+ * Starts listening for health and metrics requests.
+ * @throws Error from Node.js if listening fails, e.g. with code `EADDRINUSE`
+ */
 export async function startMetricsServer(options: MetricsServerOptions): Promise<MetricsServer> {
   const { host, port, logger } = options;
   let http: { readonly trusted: TrustedClients | undefined; readonly server: Promise<Server> } | undefined;
@@ -59,7 +71,8 @@ export async function startMetricsServer(options: MetricsServerOptions): Promise
       (server) => {
         if (socket.destroyed) return;
         server.emit('connection', socket);
-        // A TLS server reads through a socket of its own.
+        // Only a plain HTTP connection has to be resumed here. A TLS server wraps the socket in a TLSSocket, which
+        // starts reading by itself.
         if (!options.secure) socket.resume();
       },
       (error: unknown) => {
@@ -97,7 +110,8 @@ async function httpServer(options: MetricsServerOptions, trusted: TrustedClients
     cert,
     key,
     ca,
-    // Without a CA of its own, Node would verify clients against the public ones.
+    // Client certificates are requested only if a CA is configured. Otherwise Node.js would verify them against the
+    // public root CAs.
     requestCert: ca.length > 0,
     rejectUnauthorized: false,
     minVersion: 'TLSv1.2',
@@ -116,7 +130,8 @@ async function respond(
 ): Promise<PlainResponse> {
   const [path = ''] = (request.url ?? '').split('?', 1);
   const endpoint = endpoints.get(path);
-  // Every user may get some paths of the API server, such as `/api/*`. That must not count here.
+  // An unknown path is authorized as if it were `/metrics`. RBAC lets every user get some API server paths, such as
+  // `/api/*`, and that permission must not grant access to this server.
   const reviewed = endpoint ? path : '/metrics';
   const rejection =
     secure && endpoint?.isPublic !== true
@@ -134,7 +149,8 @@ async function rejectionOf(
   const user = proxied ? { ...proxied, username: proxied.name } : await access.authenticate(request);
   if (!user) return { code: 401, text: 'Unauthorized' };
   const verb = (request.method ?? '').toLowerCase();
-  // Anonymous requests are not reviewed: anybody could keep the API server busy with them.
+  // Anonymous requests are rejected without a SubjectAccessReview. Otherwise anyone could use them to flood the API
+  // server with reviews.
   if (user !== anonymousUser && (await access.allows(user, { nonResourceAttributes: { verb, path } })))
     return undefined;
   return { code: 403, text: `forbidden: User "${user.username}" cannot ${verb} path "${path}"` };

@@ -1,6 +1,7 @@
 /**
- * Renews a leader's or a node's lease from a worker thread while the main thread is too busy to do so: see `renewal-thread.ts`. All leases of a
- * process share one thread, which exists only while the process has such a lease.
+ * Renews a leader's or a node's lease from a worker thread while the main thread is too busy to do so (see
+ * `renewal-thread.ts`). All leases of a process share one thread, which exists only while the process has a lease that
+ * needs it.
  */
 import { Worker } from 'node:worker_threads';
 import {
@@ -30,13 +31,22 @@ export {
   startProcessorMeter,
 } from './processor-time.ts';
 
-/** A lease is renewed after a third of its duration, so one of this duration outlasts every stall that does not count as a hang. */
+/**
+ * The lease duration from which no backup renewal thread is needed. A lease is renewed after a third of its duration,
+ * so a lease this long survives any stall that is shorter than `hungAfterMs`.
+ */
 export const longLeaseSeconds = (1.5 * hungAfterMs) / 1000;
 
 export interface BackupRenewal {
-  /** Tells the thread that the main thread has renewed the lease, with a request that it sent `ageMs` ago. */
+  /**
+   * Notifies the worker thread that the main thread has renewed the lease, with a request that was sent `ageMs`
+   * milliseconds ago.
+   */
   renewed(ageMs: number): void;
-  /** Milliseconds since either thread sent the last successful renewal. */
+  /**
+   * Returns the milliseconds since the last successful renewal was sent, by either the main thread or the worker
+   * thread.
+   */
   ageMs(): number;
   close(): void;
 }
@@ -53,18 +63,24 @@ export interface BackupRenewalOptions {
 
 interface RenewalThread {
   readonly worker: Worker;
-  /** The logger of each lease that the thread looks after. */
+  /** The logger of each lease that the worker thread is responsible for, by lease key. */
   readonly loggers: Map<number, Logger>;
   idleTimer?: Timer;
 }
 
-/** A leader that has lost its lease on a slow machine needs the thread again at once, and starting one is costly there. */
+/**
+ * How long the renewal thread keeps running after its last lease is closed. A leader that loses its lease on a slow
+ * machine needs the thread again immediately, and starting a thread is expensive on such a machine.
+ */
 const idleMs = 30_000;
 
 let shared: RenewalThread | undefined;
 let lastKey = 0;
 
-/** Returns undefined for a long lease, which needs no thread; and, with a warning, if this process can't start a thread. */
+/**
+ * Registers a lease with the backup renewal thread, and starts the thread if necessary. Returns undefined for a long
+ * lease, which needs no backup. Also returns undefined, and logs a warning, if the thread cannot be started.
+ */
 export function startBackupRenewal(options: BackupRenewalOptions): BackupRenewal | undefined {
   const { lease, ttlMs, servers, logger } = options;
   if (ttlMs >= longLeaseSeconds * 1000) return undefined;

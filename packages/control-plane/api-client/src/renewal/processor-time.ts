@@ -1,35 +1,44 @@
 /**
  * Measures how much CPU time the main thread of this process gets.
  *
- * A kubelet that is starved of CPU time can't answer `flotilla status`, but now and then a renewal of its Lease gets through. So each
- * renewal, by the main thread or by the renewal thread, carries the measurement in an annotation for as long as it shows starvation.
+ * A kubelet that is starved of CPU time can't respond to `flotilla status`, but a renewal of its Lease still succeeds
+ * occasionally. So for as long as the measurement shows starvation, each renewal (by the main thread or by the renewal
+ * thread) publishes the measurement in an annotation of the Lease.
  */
 import { closeSync, existsSync, openSync, readSync } from 'node:fs';
 import { type Clock, type Timer, untilSharedMoment } from '@flotilla/base';
 
-/** How the main thread has spent the last seconds. */
+/** How long the main thread ran, and how long it waited for a CPU, during the last `periodMs` milliseconds. */
 export interface ProcessorReport {
   readonly periodMs: number;
   readonly ranMs: number;
-  /** The time for which it was ready to run and got no processor. */
+  /** Milliseconds during which the thread was runnable but waiting for a CPU. */
   readonly waitedMs: number;
 }
 
 export interface ProcessorMeter {
-  /** Returns undefined in the meter's first seconds, and where the kernel keeps no scheduler statistics. */
+  /**
+   * Returns the CPU statistics of the recent period. Returns undefined during the meter's first seconds, and if the
+   * kernel provides no scheduler statistics.
+   */
   read(): ProcessorReport | undefined;
   readonly close: () => void;
 }
 
-/** A report usually covers between one and two of these periods. */
+/**
+ * The interval between samples of the scheduler statistics. A report usually covers between one and two such intervals.
+ */
 const samplePeriodMs = 10_000;
 const shortestReportMs = samplePeriodMs / 2;
-/** These are the main thread's statistics, whichever thread reads them. */
+/**
+ * The file with the kernel's scheduler statistics. It describes the main thread, regardless of which thread reads it.
+ */
 const schedulerStatistics = '/proc/self/schedstat';
 
 export function startProcessorMeter(clock: Clock, statisticsFile = schedulerStatistics): ProcessorMeter {
   if (!existsSync(statisticsFile)) return { read: () => undefined, close: () => undefined };
-  // The file stays open, so that a sample can't fail while clients have used up the file descriptors.
+  // The file is kept open, so that sampling still works when client connections have exhausted the process's file
+  // descriptors.
   let file: number | undefined = openSync(statisticsFile, 'r');
   const buffer = Buffer.alloc(128);
   const sample = () => {
@@ -41,7 +50,8 @@ export function startProcessorMeter(clock: Clock, statisticsFile = schedulerStat
   let older = newer;
   let timer: Timer;
   const rotate = (): void => {
-    // The timers of a starved thread fire late, so two of them can be close together.
+    // Skip the sample if the previous sample is too recent. The timers of a starved thread fire late, so two timers can
+    // fire in quick succession.
     if (clock.monotonicMs() - newer.atMs >= shortestReportMs) [older, newer] = [newer, sample()];
     schedule();
   };
@@ -64,22 +74,31 @@ export function startProcessorMeter(clock: Clock, statisticsFile = schedulerStat
   };
 }
 
-/** A busy machine is not starved. A starved one gives the thread less than a fifteenth of a core when it has work, and often so. */
+/**
+ * Returns true if the report shows CPU starvation, as opposed to a machine that is merely busy. A thread is starved if
+ * it waited for a CPU for more than a fifth of the period, and ran for less than a fifteenth of the time in which it
+ * was runnable.
+ */
 export function isStarved({ periodMs, ranMs, waitedMs }: ProcessorReport): boolean {
   return waitedMs > periodMs / 5 && waitedMs > 14 * ranMs;
 }
 
-/** The annotation of a node's Lease. Its value looks like `period=12000ms ran=40ms waited=9000ms`. */
+/**
+ * The annotation on a node's Lease that reports CPU starvation of the kubelet. Its value looks like
+ * `period=12000ms ran=40ms waited=9000ms`.
+ */
 export const starvationAnnotation = 'flotilla.dev/cpu-starvation';
 
-/** Returns the value of the annotation, or undefined if the report shows no starvation. */
+/**
+ * Formats a report as the value of the CPU starvation annotation. Returns undefined if the report shows no starvation.
+ */
 export function formatStarvation(report: ProcessorReport | undefined): string | undefined {
   if (!report || !isStarved(report)) return undefined;
   const { periodMs, ranMs, waitedMs } = report;
   return `period=${Math.round(periodMs)}ms ran=${Math.floor(ranMs)}ms waited=${Math.ceil(waitedMs)}ms`;
 }
 
-/** Returns undefined for a value that is absent or malformed. */
+/** Parses the value of the CPU starvation annotation. Returns undefined if the value is absent or malformed. */
 export function parseStarvation(value: string | undefined): ProcessorReport | undefined {
   const match = /^period=(\d{1,9})ms ran=(\d{1,9})ms waited=(\d{1,9})ms$/.exec(value ?? '');
   return match ? { periodMs: Number(match[1]), ranMs: Number(match[2]), waitedMs: Number(match[3]) } : undefined;

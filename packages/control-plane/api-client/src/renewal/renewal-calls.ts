@@ -1,4 +1,7 @@
-/** The calls with which the renewal thread renews a lease. Each has a connection of its own, because they are rare. */
+/**
+ * The API calls with which the renewal thread renews a lease. Each call opens a new connection, because these calls are
+ * rare.
+ */
 import { once } from 'node:events';
 import type { IncomingMessage } from 'node:http';
 import { connectService, flotillaLeaseService, fromId, openChannel, toSafeInteger } from '@flotilla/wire';
@@ -9,11 +12,18 @@ import type { RenewedLease } from './renewal-order.ts';
 interface Call {
   readonly signal: AbortSignal;
   readonly timeoutMs: number;
-  /** The main thread's CPU time, which a node's Lease notes if it is too little. */
+  /**
+   * The CPU statistics of the main thread. If they show starvation, they are written to an annotation of the node's
+   * Lease.
+   */
   readonly processor: ProcessorReport | undefined;
 }
 
-/** @returns false if the lease has ended for good. @throws if the server does not renew it */
+/**
+ * Renews a lease through one API server.
+ * @returns true if the lease was renewed, or false if it no longer exists and cannot be renewed
+ * @throws Error if the request fails
+ */
 export function renewAt(server: GrpcAccess, lease: RenewedLease, call: Call): Promise<boolean> {
   return lease.type === 'election' ? keepAlive(server, lease.id, call) : patchRenewTime(server, lease, call);
 }
@@ -34,13 +44,16 @@ async function keepAlive(
       metadata,
     });
     for await (const { TTL } of answers) return toSafeInteger(TTL) > 0;
-    throw new Error(`${target} ended the call without an answer`);
+    throw new Error(`${target} ended the call without a response`);
   } finally {
     channel.close();
   }
 }
 
-/** Uses REST, which kube-apiserver speaks too. A patch needs no read, and never creates a Lease that was deleted. */
+/**
+ * Updates the `renewTime` of a Lease object. It uses REST, so that it also works with kube-apiserver. It sends a patch,
+ * because a patch needs no prior read and never recreates a Lease that was deleted.
+ */
 async function patchRenewTime(
   { target, tls, metadata }: GrpcAccess,
   { namespace, name, fieldManager }: Extract<RenewedLease, { type: 'object' }>,
@@ -58,7 +71,7 @@ async function patchRenewTime(
     ...(tls && { ca: pem(tls.ca), cert: pem(tls.cert), key: pem(tls.key), servername: tls.serverName }),
   });
   call.on('timeout', () => call.destroy(new Error(`${target} did not answer`)));
-  // A MicroTime has six decimals.
+  // A MicroTime has six decimal places, but `toISOString` gives only three.
   const renewTime = new Date().toISOString().replace('Z', '000Z');
   const annotations = { [starvationAnnotation]: formatStarvation(processor) ?? null };
   call.end(JSON.stringify({ metadata: { annotations }, spec: { renewTime } }));

@@ -1,16 +1,19 @@
-/** The messages and the memory that the main thread shares with the renewal thread. */
+/** Defines the messages that the main thread sends to the renewal thread, and the memory that the two threads share. */
 import type { GrpcAccess } from '../transport/election-service.ts';
 
-/** When each thread sent its last successful renewal, in nanoseconds of `process.hrtime`, which all threads share. */
+/**
+ * Shared memory with the time at which each thread sent its last successful renewal. Times are in nanoseconds of
+ * `process.hrtime`, which is the same clock in all threads.
+ */
 type RenewalTimes = BigInt64Array;
 
-/** The `flotilla.v1` lease of a leader, or the Lease object of a node. */
+/** The lease to renew: either a leader's `flotilla.v1` lease, or a node's Lease object. */
 export type RenewedLease =
   | { readonly type: 'election'; readonly id: bigint }
   | { readonly type: 'object'; readonly namespace: string; readonly name: string; readonly fieldManager: string };
 
 export interface LeaseToRenew {
-  /** Identifies the lease in this process. */
+  /** A number that identifies the lease within this process. */
   readonly key: number;
   readonly lease: RenewedLease;
   readonly ttlMs: number;
@@ -18,7 +21,10 @@ export interface LeaseToRenew {
   readonly servers: readonly GrpcAccess[];
 }
 
-/** A second `renew` with the same key replaces its servers. */
+/**
+ * A message from the main thread to the renewal thread. Sending `renew` again with the same key replaces the list of
+ * API servers for that lease.
+ */
 export type RenewalOrder =
   | ({ readonly type: 'renew' } & LeaseToRenew)
   | { readonly type: 'forget'; readonly key: number };
@@ -29,7 +35,10 @@ export function createRenewalTimes(): RenewalTimes {
   return new BigInt64Array(new SharedArrayBuffer(2 * BigInt64Array.BYTES_PER_ELEMENT));
 }
 
-/** @param ageMs how long ago the renewal was sent */
+/**
+ * Records in shared memory that a thread has renewed the lease.
+ * @param ageMs how many milliseconds ago the renewal request was sent
+ */
 export function recordRenewal(times: RenewalTimes, thread: keyof typeof slots, ageMs: number): void {
   Atomics.store(times, slots[thread], process.hrtime.bigint() - BigInt(Math.ceil(ageMs * 1e6)));
 }

@@ -1,9 +1,11 @@
 /**
- * The worker thread behind `backup-renewal.ts`. It renews a lease, over connections of its own, when the renewal is overdue and the
- * main thread is busy. It leaves a lease alone in two cases, so that a standby takes over, or the node's pods move:
+ * The worker thread that `backup-renewal.ts` starts. It renews a lease over separate connections when the renewal is
+ * overdue and the main thread is busy. In two cases it deliberately lets the lease expire, so that a standby takes over
+ * or the node's pods are rescheduled:
  *
- * - The main thread is hung: its event loop has not turned for 60 s.
- * - The main thread is responsive. Its renewals then fail because its API server does, and its writes would fail too.
+ * - The main thread is hung: its event loop has made no progress for 60 s.
+ * - The main thread is responsive. Its renewals must then be failing because its API server is failing, so its other
+ *   writes would fail too.
  */
 import { type MessagePort, parentPort, workerData } from 'node:worker_threads';
 import { errorMessageOf, sleep, systemClock as clock, watchProgress } from '@flotilla/base';
@@ -11,7 +13,10 @@ import { type ProcessorMeter, startProcessorMeter } from './processor-time.ts';
 import { renewAt } from './renewal-calls.ts';
 import { type LeaseToRenew, type RenewalOrder, msSinceRenewal, recordRenewal } from './renewal-order.ts';
 
-/** The main thread renews after each third of a leader's TTL, and each quarter of a node's. */
+/**
+ * The fraction of the TTL after which a renewal is overdue. Normally the main thread renews a leader's lease after a
+ * third of the TTL, and a node's Lease after a quarter.
+ */
 const overdueShare = 0.45;
 const recheckMs = 100;
 
@@ -19,7 +24,7 @@ if (!parentPort) throw new Error('this module runs only as a worker thread');
 const parent = parentPort;
 const checkProgress = watchProgress(workerData as MessagePort, clock);
 const leases = new Map<number, LeaseToRenew>();
-/** Only a process with a node's Lease has one. */
+/** Measures the main thread's CPU time. It is started only if this process renews a node's Lease. */
 let meter: ProcessorMeter | undefined;
 
 parent.on('message', (order: RenewalOrder) => {
@@ -38,7 +43,7 @@ async function lookAfter(key: number): Promise<void> {
   }
 }
 
-/** Asks all servers at once, because the usual one may run in the busy process. */
+/** Sends the renewal to all API servers in parallel, because the usual API server may run in the same busy process. */
 async function renew({ key, lease, ttlMs, times, servers }: LeaseToRenew): Promise<void> {
   const sentMs = clock.monotonicMs();
   const done = new AbortController();

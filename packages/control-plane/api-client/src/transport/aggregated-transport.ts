@@ -1,7 +1,7 @@
 /**
- * Aggregated APIs (`custom.metrics.k8s.io`, …) are served only over REST. A gRPC call for an unknown resource is
- * therefore retried over a REST connection, which is opened lazily. With `fallsBack`, all calls take that connection once the
- * server has shown that it has no gRPC API.
+ * Adds a REST fallback to the gRPC transport. Aggregated APIs (`custom.metrics.k8s.io`, …) are served only over REST,
+ * so a gRPC call that fails because the resource is unknown is retried over a REST connection, which is opened lazily.
+ * With `fallsBack`, all calls switch to REST once the server turns out to have no gRPC API.
  */
 import { ApiError } from '@flotilla/api';
 import { isNotFound, isUnimplemented } from './errors.ts';
@@ -39,7 +39,8 @@ export function aggregatedTransport(
       try {
         yield* first.watch(ref, options);
       } catch (error) {
-        // An unknown resource has delivered no events, so the retry over REST repeats none.
+        // A watch on an unknown resource fails before it delivers any event, so retrying it over REST cannot duplicate
+        // events.
         if (first !== transport || !needsRest(error)) throw error;
         yield* rest().watch(ref, options);
       }
@@ -60,7 +61,10 @@ export function aggregatedTransport(
   };
 }
 
-/** A NotFound for a missing object names the object. One for an unknown resource names nothing. */
+/**
+ * Returns true if a NotFound error means that the resource type is unknown. A NotFound for a missing object has the
+ * object's name or kind in its details, and a NotFound for an unknown resource has neither.
+ */
 function isUnknownResource(error: unknown): error is ApiError {
   if (!isNotFound(error)) return false;
   const { name, kind } = error.status.details ?? {};

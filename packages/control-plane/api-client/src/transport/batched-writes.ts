@@ -1,13 +1,20 @@
 /**
- * Batches writes: those of one turn, and those that arrive while earlier ones are in flight, are sent in one call. A
- * busy server thus gets fewer, larger calls. Each write has its own result, as if it had been sent alone.
+ * Batches concurrent writes. Writes that are issued in the same event loop iteration, or while earlier calls are in
+ * flight, are sent in one call. A busy server therefore receives fewer, larger calls. Each write has its own result, as
+ * if it had been sent alone.
  */
 import { atTurnEnd } from '@flotilla/base';
 import { type Transport, type Write, writeAlone } from './transport.ts';
 
-/** Larger batches save little. They outlive the server's young generation, and let one stage of a rollout crowd out the later ones. */
+/**
+ * The maximum number of writes in one batch. Larger batches save little. They also live long enough to survive the
+ * server's young-generation garbage collections, and they let one stage of a rollout delay the later stages.
+ */
 const writesMax = 32;
-/** The calls in flight for each lane. While the server works on one call, the next one is in transit. */
+/**
+ * The maximum number of calls in flight for each lane (each verb and resource). With two, the next call is already in
+ * transit while the server processes the current one.
+ */
 const callsMax = 2;
 
 interface Waiting {
@@ -16,14 +23,20 @@ interface Waiting {
   readonly reject: (reason: unknown) => void;
 }
 
-/** The writes with one verb on one resource or subresource. Only they can share a call. */
+/**
+ * The queue of writes that have the same verb and the same resource or subresource. Only such writes can be batched
+ * into one call.
+ */
 interface Lane {
   readonly waiting: Waiting[];
   calls: number;
   isPlanned: boolean;
 }
 
-/** Returns the transport unchanged if it does not support batches. */
+/**
+ * Wraps a transport so that concurrent writes are batched. Returns the transport unchanged if it does not support
+ * batches.
+ */
 export function withBatchedWrites(transport: Transport): Transport {
   const { writeMany } = transport;
   if (!writeMany) return transport;
@@ -73,7 +86,10 @@ export function withBatchedWrites(transport: Transport): Transport {
   };
 }
 
-/** Takes the first writes of the lane that have the same signal. */
+/**
+ * Removes the next batch from the front of a lane: up to `writesMax` consecutive writes that have the same abort
+ * signal.
+ */
 function takeBatch({ waiting }: Lane): readonly Waiting[] {
   const signal = waiting[0]?.write.options.signal;
   const end = waiting.findIndex(({ write }, i) => i === writesMax || write.options.signal !== signal);

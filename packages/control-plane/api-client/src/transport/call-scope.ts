@@ -1,13 +1,16 @@
 /**
- * The calls in flight on one connection. Each call gets a signal that is aborted by its caller's signal, its timeout or
- * the connection's end. The listeners are removed when the call is over. (`AbortSignal.any` keeps growing on signals
- * that live as long as a process.)
+ * Tracks the calls in flight on one connection. Each call gets a signal that is aborted when the caller aborts, the
+ * call times out, or the connection is closed. The abort listeners are removed when the call ends. `AbortSignal.any` is
+ * not used, because it leaks memory on signals that live as long as the process.
  */
 import { startTimer } from '@flotilla/base';
 
 export interface OpenCall {
   readonly signal: AbortSignal;
-  /** Call this when the call is over, whatever its result. */
+  /**
+   * Releases the call's timer and listeners. It must be invoked when the call has ended, whether it succeeded or
+   * failed.
+   */
   leave(): void;
 }
 

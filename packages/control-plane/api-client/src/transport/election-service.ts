@@ -1,6 +1,7 @@
 /**
- * `flotilla.v1.Lease` and `flotilla.v1.Election` as the elector needs them. The messages are etcd's; ids and revisions are
- * converted here and nowhere else.
+ * The client of the `flotilla.v1.Lease` and `flotilla.v1.Election` services, limited to the calls that the leader
+ * elector needs. The wire messages are etcd's. Lease IDs and revisions are converted from and to their wire types only
+ * in this file.
  */
 import { setImmediate as yieldTurn } from 'node:timers/promises';
 import {
@@ -17,21 +18,33 @@ import {
 import { assert, decodeUtf8 } from '@flotilla/base';
 import type { CallOptions, Fence } from './transport.ts';
 
-/** The result of a won campaign. */
+/** The result of a campaign that the candidate has won. */
 export interface CampaignResult {
-  /** The leader's key and its create revision, which is when the candidate entered the election. */
+  /**
+   * The fencing token: the leader's election key and the revision at which that key was created, when the candidate
+   * entered the election.
+   */
   readonly fence: Fence;
-  /** The store revision at which the candidate was seen to lead. All writes of earlier leaders precede it. */
+  /**
+   * The store revision at which the server saw that this candidate was the leader. All writes of earlier leaders
+   * precede this revision.
+   */
   readonly electedRevision: number;
-  /** The create revision in the fence of the previous winner; 0 if there was none, or if the server does not know it. */
+  /**
+   * The create revision of the previous winner's election key. It is 0 if there was no previous winner, or if the
+   * server has no record of one.
+   */
   readonly previousCreateRevision: number;
 }
 
-/** Plain data with which another thread can call the same API server as the same user. */
+/**
+ * The address and credentials of an API server connection, as plain data. Another thread can use them to call the same
+ * server as the same user.
+ */
 export interface GrpcAccess {
-  /** `host:port`. */
+  /** The address of the API server, as `host:port`. */
   readonly target: string;
-  /** Certificates and key in PEM. */
+  /** The CA certificate, the client certificate and the client key, in PEM format. */
   readonly tls?:
     | {
         readonly ca: string | Uint8Array;
@@ -44,29 +57,47 @@ export interface GrpcAccess {
 }
 
 export interface ElectionService {
-  /** @returns the lease's id and the TTL that the server granted, which may be longer than asked for. */
+  /**
+   * Creates a lease.
+   * @returns the lease's ID and the TTL that the server granted, which may be longer than the requested TTL
+   */
   grant(ttlSeconds: number, options: CallOptions): Promise<{ readonly lease: bigint; readonly ttlSeconds: number }>;
   revoke(lease: bigint, options: CallOptions): Promise<void>;
-  /** Sends one keep-alive for each request that arrives; yields the remaining TTL in seconds, 0 when the lease is gone. */
+  /**
+   * Sends one keep-alive for each item of `ticks`. For each response it yields the lease's remaining TTL in seconds, or
+   * 0 if the lease no longer exists.
+   */
   keepAlive(lease: bigint, ticks: AsyncIterable<void>, options: CallOptions): AsyncIterable<number>;
-  /** Resolves once this candidate leads. With the same lease it may be repeated after a lost connection. */
+  /**
+   * Enters the election, and resolves when this candidate is the leader. After a lost connection the call can be
+   * retried with the same lease.
+   */
   campaign(candidate: Candidate, options: CallOptions): Promise<CampaignResult>;
-  /** Returns the candidate that leads an election, or undefined if the election has no candidates. */
+  /** Returns the current leader of an election, or undefined if the election has no candidates. */
   readLeader(name: string, options: CallOptions): Promise<Candidate | undefined>;
-  /** Absent if the server can't be reached from another thread. */
+  /**
+   * Returns the address and credentials with which another thread can call the same server. This function is absent if
+   * the server can't be reached from another thread.
+   */
   readonly access?: () => GrpcAccess;
 }
 
 export interface Candidate {
-  /** The election, e.g. `kube-scheduler`. */
+  /** The name of the election, e.g. `kube-scheduler`. */
   readonly name: string;
   readonly identity: string;
   readonly lease: bigint;
 }
 
-/** Makes calls with the transport's credentials and timeout, and maps their errors. */
+/**
+ * Makes gRPC calls with the transport's credentials and timeout, and converts gRPC errors to the client's error types.
+ */
 export interface GrpcCalls {
-  /** @param timed whether the transport's timeout applies. A campaign waits for as long as another candidate leads. */
+  /**
+   * Makes a unary call.
+   * @param timed whether the transport's timeout applies. It is false for a campaign, which blocks for as long as
+   *   another candidate is the leader.
+   */
   unary<T>(options: CallOptions, timed: boolean, send: (rpc: RpcOptions) => Promise<T>): Promise<T>;
   stream<T>(options: CallOptions, open: (rpc: RpcOptions) => AsyncIterable<T>): AsyncIterable<T>;
 }
@@ -95,7 +126,8 @@ export function grpcElections(channel: Channel, calls: GrpcCalls, access: () => 
         elections.Campaign(request, rpc),
       );
       assert(leader !== null && leader !== undefined, 'a won campaign names its leader key');
-      // The server has sent a bookmark on each of the winner's watches. Those that came in the same read are still on their way to the caches.
+      // The server has sent a bookmark on each of the winner's watches. Bookmarks that arrived in the same socket read
+      // as this response have not reached the informer caches yet, so yield to the event loop first.
       await yieldTurn();
       return {
         fence: { key: Uint8Array.from(leader.key ?? []), createRevision: toSafeInteger(leader.rev) },

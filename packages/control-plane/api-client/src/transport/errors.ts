@@ -1,6 +1,6 @@
 /**
- * The errors of a call: `ApiError` (from @flotilla/api) if the server rejected it, or `OperatingError` with the codes
- * below if there was no response. Callers match them with these predicates.
+ * Predicates that classify the errors of API calls. A call fails with `ApiError` (from @flotilla/api) if the server
+ * rejected it, or with an `OperatingError` that has one of the codes below if there was no response.
  */
 import { ApiError, isConflict, isReason } from '@flotilla/api';
 import { OperatingError } from '@flotilla/base';
@@ -9,7 +9,7 @@ import { apiUnreachable } from './unreachable.ts';
 export { ApiError, isConflict };
 export { apiUnreachable, isAborted, apiUnreachableError } from './unreachable.ts';
 
-/** The server or the protocol does not support the call. */
+/** The error code for a call that the server or the protocol does not support. */
 export const apiUnimplemented = 'API_UNIMPLEMENTED';
 
 export const isNotFound = (error: unknown): error is ApiError => isReason(error, 'NotFound');
@@ -17,20 +17,23 @@ export const isAlreadyExists = (error: unknown): error is ApiError => isReason(e
 export const isInvalid = (error: unknown): error is ApiError => isReason(error, 'Invalid');
 export const isUnauthorized = (error: unknown): error is ApiError => isReason(error, 'Unauthorized');
 export const isForbidden = (error: unknown): error is ApiError => isReason(error, 'Forbidden');
-/** The requested resourceVersion is compacted: relist. */
+/** Returns true if the requested resourceVersion has been compacted. The caller must relist. */
 export const isExpired = (error: unknown): error is ApiError => isReason(error, 'Expired') || isReason(error, 'Gone');
-/** Another process leads: the term is over, and the write must never be retried. */
+/**
+ * Returns true if a write was rejected because another process is now the leader. The caller's term is over, and the
+ * write must never be retried.
+ */
 export const isLeaderFenced = (error: unknown): error is ApiError => isReason(error, 'LeaderFenced');
 export const isTooManyRequests = (error: unknown): error is ApiError => isReason(error, 'TooManyRequests');
 
-/** The requested resourceVersion is ahead of the server. */
+/** Returns true if the requested resourceVersion is newer than the server's latest revision. */
 export function isResourceVersionTooLarge(error: unknown): error is ApiError {
   if (!(error instanceof ApiError)) return false;
   const causes = error.status.details?.causes ?? [];
   return causes.some(({ reason }) => reason === 'ResourceVersionTooLarge');
 }
 
-/** The namespace is being deleted: nothing can be created in it any more. */
+/** Returns true if a create was rejected because the namespace is being deleted. */
 export function isNamespaceTerminating(error: unknown): error is ApiError {
   if (!isForbidden(error)) return false;
   const causes = error.status.details?.causes ?? [];
@@ -45,7 +48,7 @@ export function isUnimplemented(error: unknown): error is OperatingError {
   return error instanceof OperatingError && error.code === apiUnimplemented;
 }
 
-/** The result of a call; undefined if it fails with NotFound. */
+/** Awaits a call and returns its result, or undefined if the call fails with NotFound. */
 export async function unlessNotFound<T>(call: Promise<T>): Promise<T | undefined> {
   try {
     return await call;

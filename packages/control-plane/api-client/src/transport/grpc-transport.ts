@@ -1,4 +1,7 @@
-/** The transport over `flotilla.v1.Resources`: the same JSON objects as REST, many calls on one connection. */
+/**
+ * The gRPC transport, which uses the `flotilla.v1.Resources` service. It exchanges the same JSON objects as the REST
+ * API, and multiplexes many calls on one connection.
+ */
 import type { KubeObject } from '@flotilla/api';
 import {
   type CallOptions as RpcOptions,
@@ -30,7 +33,7 @@ import {
 } from './transport.ts';
 
 export interface GrpcTransportOptions {
-  /** `host:port`. */
+  /** The address of the API server, as `host:port`. */
   readonly target: string;
   readonly engine: GrpcEngine;
   readonly tls?: ChannelTls | undefined;
@@ -66,14 +69,17 @@ export function grpcTransport({ target, engine, tls, token, timeoutMs }: GrpcTra
     return resultOf(write, object);
   };
 
-  /** Lists by a watch that begins with the current state. Neither side ever holds the JSON of the whole list. */
+  /**
+   * Lists a collection through a watch that sends the current state as initial events. That way neither the server nor
+   * the client holds the JSON of the whole list in memory.
+   */
   const streamedList = async (ref: ResourceRef, { keep = asItIs, ...options }: ListOptions): Promise<ObjectList> => {
     const request = { ...readFields(ref, options), ...initialEvents };
     const items: KubeObject[] = [];
     for await (const { events } of calls.stream(options, (rpc) => resources.Watch(request, rpc))) {
       for (const event of events) {
         const { type, object } = eventOf(event);
-        // The first bookmark ends the initial events.
+        // The first bookmark marks the end of the initial events.
         if (type === 'BOOKMARK') return { resourceVersion: object.metadata.resourceVersion ?? '', continue: '', items };
         items.push(keep(object));
       }
@@ -106,7 +112,8 @@ export function grpcTransport({ target, engine, tls, token, timeoutMs }: GrpcTra
           hints?.wantsBookmarks ? { ...rpc, metadata: { ...rpc.metadata, 'flotilla-bookmarks': 'true' } } : rpc,
         ),
       );
-      // Further pages would be read from the store, and the stream comes from the watch cache.
+      // If the list has more pages, fetch it as a stream instead. The server would read further pages from the store,
+      // but it serves the stream from its watch cache.
       if (response.continue !== '' && hints?.wantsAllPages) return await streamedList(ref, options);
       const remainingItemCount = Number(response.remaining_item_count);
       return {
@@ -227,7 +234,8 @@ function errorOf(target: string, error: unknown): Error {
   if (!isRpcError(error)) return error instanceof Error ? error : new Error(String(error));
   const status = error.trailers[statusTrailer];
   if (status !== undefined) return responseToApiError(500, parseJson(status), error);
-  // To kube-apiserver a gRPC method is an unknown path, which only administrators may ask for.
+  // A plain HTTP 403 is treated as UNIMPLEMENTED. kube-apiserver sees a gRPC method as an unknown URL path, and
+  // responds with 403 to everyone except administrators.
   switch (/HTTP status (code )?403$/u.test(error.message) ? StatusCode.UNIMPLEMENTED : error.status) {
     case StatusCode.UNIMPLEMENTED:
       return new OperatingError(
@@ -250,7 +258,10 @@ function errorOf(target: string, error: unknown): Error {
   }
 }
 
-/** Makes calls that carry the credentials, end with the scope, and fail with the client's own errors. */
+/**
+ * Wraps gRPC calls so that they carry the credentials, are aborted when `scope` is closed, and throw `ApiError` or
+ * `OperatingError` instead of gRPC errors.
+ */
 function scopedCalls(
   { target, timeoutMs }: Pick<GrpcTransportOptions, 'target' | 'timeoutMs'>,
   scope: ReturnType<typeof createCallScope>,

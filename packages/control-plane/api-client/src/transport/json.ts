@@ -1,10 +1,13 @@
-/** Parses the API server's responses, and rejects those that are not objects. */
+/** Parses the JSON responses of the API server, and converts malformed responses and HTTP error responses to errors. */
 import { ApiError, type KubeObject, type Status, statusCodes } from '@flotilla/api';
 import { OperatingError, isRecord } from '@flotilla/base';
 
 const decoder = new TextDecoder();
 
-/** @throws OperatingError code `API_BAD_RESPONSE` */
+/**
+ * Parses a response body as JSON.
+ * @throws OperatingError `API_BAD_RESPONSE` if the body is not valid JSON
+ */
 export function parseJson(bytes: Uint8Array | string): unknown {
   try {
     const value: unknown = JSON.parse(typeof bytes === 'string' ? bytes : decoder.decode(bytes));
@@ -14,7 +17,10 @@ export function parseJson(bytes: Uint8Array | string): unknown {
   }
 }
 
-/** @throws OperatingError code `API_BAD_RESPONSE` unless the value is an object with metadata. */
+/**
+ * Checks that a value is an API object, and returns it with that type.
+ * @throws OperatingError `API_BAD_RESPONSE` unless the value is an object with metadata
+ */
 export function asObject(value: unknown): KubeObject {
   if (!isRecord(value) || !isRecord(value['metadata'])) throw badResponse('an object without metadata');
   return value as unknown as KubeObject;
@@ -26,12 +32,15 @@ export function parseObject(bytes: Uint8Array | string): KubeObject {
 
 export const asItIs = (object: KubeObject): KubeObject => object;
 
-/** A Status, if the value is one. */
+/** Returns the value as a Status if its kind is `Status`, and undefined otherwise. */
 export function asStatus(value: unknown): Status | undefined {
   return isRecord(value) && value['kind'] === 'Status' ? (value as unknown as Status) : undefined;
 }
 
-/** The error for a response with this HTTP status code, whether or not its body is a Status. */
+/**
+ * Converts an HTTP error response to an `ApiError`. If the body is not a Status, a Status is built from the HTTP status
+ * code.
+ */
 export function responseToApiError(code: number, body: unknown, cause?: unknown): ApiError {
   const status = asStatus(body);
   if (status) return new ApiError(status, { cause });

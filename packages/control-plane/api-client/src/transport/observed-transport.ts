@@ -1,4 +1,7 @@
-/** Reports the outcome and the duration of each call but a watch, as those of the same request over REST. */
+/**
+ * Wraps a transport to report the outcome and the duration of every call except watches. A gRPC call is reported with
+ * the HTTP method and status that the same request would have over REST.
+ */
 import { ApiError } from '@flotilla/api';
 import type { Clock } from '@flotilla/base';
 import type { Transport } from './transport.ts';
@@ -6,7 +9,10 @@ import type { Transport } from './transport.ts';
 export type CallObserver = (call: {
   /** The HTTP method. */
   readonly method: string;
-  /** The HTTP status; undefined if there was no response. A success is 201 for a create, and else 200. */
+  /**
+   * The HTTP status code, or undefined if there was no response. A success is reported as 201 for a create, and as 200
+   * otherwise.
+   */
   readonly code: number | undefined;
   readonly seconds: number;
 }) => void;

@@ -1,25 +1,41 @@
 /**
- * Lets the writes of a term survive a change of its fence. A leader whose lease has expired gets a new fence if nobody led in
- * between. A write that was rejected with the old fence has changed nothing, so it is sent again with the new one.
+ * Lets a leader's writes succeed even though the fence (fencing token) of its term changes. A leader whose lease has
+ * expired gets a new fence if no other candidate led in between. A write that was rejected because of the old fence had
+ * no effect, so it is resent with the new fence.
  */
 import { leaderFenced } from '@flotilla/api';
 import { unlessAborted } from '@flotilla/base';
 import { isLeaderFenced } from './errors.ts';
 import { type Fence, type Transport, type Write, writeAlone } from './transport.ts';
 
-/** The fence of a term. Its `key` and `createRevision` are always those of the newest fence. */
+/**
+ * A fencing token that can be replaced during a leadership term. `key` and `createRevision` always return the values of
+ * the newest token.
+ */
 export interface RenewableFence extends Fence {
   /** The election's name. */
   readonly election: string;
-  /** The fence to send now; undefined while the leader campaigns again. After the term it is the term's last fence. */
+  /**
+   * Returns the fencing token to send now, or undefined while the leader is campaigning again. After the term has
+   * ended, it returns the term's last token.
+   */
   current(): Fence | undefined;
-  /** Resolves with a fence other than `rejected` once the leader holds one, or with undefined when the term is over. */
+  /**
+   * Waits until the leader holds a fencing token other than `rejected`, and returns that token. Returns undefined if
+   * the term ends first.
+   */
   next(rejected?: Fence): Promise<Fence | undefined>;
-  /** Milliseconds since the leadership was last in doubt: 0 while it is, and Infinity if it never was. */
+  /**
+   * Returns the milliseconds since the leadership last resumed after an interruption. Returns 0 during an interruption,
+   * and Infinity if there has never been one.
+   */
   uninterruptedMs(): number;
 }
 
-/** A server that rejects several new fences in a row has another reason than an expired lease. */
+/**
+ * How many times a write is resent with a new fencing token. If the server rejects several new tokens in a row, the
+ * cause is not an expired lease.
+ */
 const resendsMax = 3;
 
 export function isRenewableFence(fence: Fence | undefined): fence is RenewableFence {
@@ -41,7 +57,10 @@ export function withFenceRenewal(transport: Transport): Transport {
     }
   };
 
-  /** @throws the failure, unless it was a rejected fence and the term has got a new one */
+  /**
+   * Resends a write that was rejected because of its fencing token, once the term has a new token.
+   * @throws the original `failure` if it is any other error, if the term has ended, or after `resendsMax` resends
+   */
   const resend = async (sent: Write, term: RenewableFence, failure: unknown, resends = 0): Promise<unknown> => {
     if (!isLeaderFenced(failure) || resends === resendsMax) throw failure;
     const fence = await unlessAborted(term.next(sent.options.fence), sent.options.signal);

@@ -1,8 +1,9 @@
 /**
- * A transport whose connection can be replaced while in use, to rotate the client certificate.
+ * A transport whose connection can be replaced while it is in use, in order to rotate the client certificate.
  *
- * Later calls use the new connection. The old one is closed after its last response; its watches break, and their
- * callers resume them as after any lost connection. It does not support elections: a term ends with its connection.
+ * Later calls use the new connection. The old connection is closed after its last response. That breaks its watches,
+ * and their callers resume them as they do after any lost connection. This transport does not support elections,
+ * because a leadership term ends with its connection.
  */
 import { type Transport, postOver } from './transport.ts';
 
@@ -12,13 +13,13 @@ export interface ReplaceableTransport extends Transport {
 
 interface Connection {
   readonly transport: Transport;
-  /** Calls in flight, excluding watches. */
+  /** The number of calls in flight, excluding watches. */
   calls: number;
 }
 
 export function replaceableTransport(first: Transport): ReplaceableTransport {
   let current: Connection = { transport: first, calls: 0 };
-  /** Replaced connections that still have calls. */
+  /** Connections that have been replaced but still have calls in flight. */
   const old = new Set<Connection>();
 
   const leave = (used: Connection): void => {

@@ -1,6 +1,6 @@
 /**
- * HTTP/1.1 with keep-alive to one API server. A GET is retried once if the server closed its reused connection; nothing
- * else is retried.
+ * A pool of HTTP/1.1 keep-alive connections to one API server. A GET is retried if it fails on a reused connection,
+ * which the server may have closed. No other request is retried.
  */
 import * as http from 'node:http';
 import * as https from 'node:https';
@@ -17,7 +17,10 @@ export interface RestTls {
 }
 
 export interface RestConnectionOptions {
-  /** `https://host:port`. Behind a proxy it may have a path, which precedes that of each request. */
+  /**
+   * The URL of the API server, in the form `https://host:port`. For a server behind a proxy the URL may include a path,
+   * which is prepended to the path of each request.
+   */
   readonly server: string;
   readonly tls?: RestTls | undefined;
   readonly token?: BearerToken | undefined;
@@ -26,7 +29,7 @@ export interface RestConnectionOptions {
 
 export interface RestRequest {
   readonly method: 'GET' | 'POST' | 'PUT' | 'PATCH' | 'DELETE';
-  /** Path and query. */
+  /** The URL path of the request, including the query string. */
   readonly path: string;
   readonly body?: { readonly type: string; readonly text: string | Uint8Array } | undefined;
   readonly headers?: Readonly<Record<string, string>> | undefined;
@@ -39,7 +42,9 @@ export interface RestConnection {
   close(): void;
 }
 
-/** Each watch holds one socket. When all sockets are in use, further calls wait. */
+/**
+ * The maximum number of open sockets. Each watch occupies one socket. When all sockets are in use, further calls wait.
+ */
 const maxSockets = 100;
 
 export function openRestConnection(options: RestConnectionOptions): RestConnection {
@@ -52,7 +57,8 @@ export function openRestConnection(options: RestConnectionOptions): RestConnecti
     ? new https.Agent({ ...agentOptions, ...(tls?.serverName !== undefined && { servername: tls.serverName }) })
     : new http.Agent(agentOptions);
   const headers = { accept: 'application/json', 'user-agent': userAgent };
-  // Given the PEM texts instead, the agent would parse them for each socket, and build its pool's key from them for each call.
+  // The TLS context is created once and reused. If the agent were given the PEM strings instead, it would parse them
+  // for every socket, and build its connection pool key from them for every request.
   let secureContext: SecureContext | undefined;
 
   const sendOnce = (request: RestRequest): Promise<http.IncomingMessage> =>
@@ -78,7 +84,8 @@ export function openRestConnection(options: RestConnectionOptions): RestConnecti
         resolve(response);
       });
       call.on('error', (error) => {
-        // The reader of the response gets this error. Nobody would await a retry.
+        // If the response has already started, the code that reads the response receives this error. A retry would be
+        // pointless, because the promise has already been resolved.
         if (isAnswered) return;
         const staleSocket = call.reusedSocket && method === 'GET' && !isAborted(signal);
         if (staleSocket) resolve(sendOnce(request));
@@ -99,16 +106,19 @@ function contextOf(tls: RestTls): SecureContext {
   });
 }
 
-/** An IPv6 literal without its brackets. */
+/** Returns the URL's hostname, without the brackets around an IPv6 address. */
 function bareHost({ hostname }: URL): string {
   return hostname.startsWith('[') ? hostname.slice(1, -1) : hostname;
 }
 
-/** A list comes in one body. V8 has no string of more than 512 MiB. */
+/**
+ * The maximum size of a response body. It is large because a whole list arrives in one body, but it must stay below
+ * V8's maximum string length of 512 MiB.
+ */
 const bodyMaxBytes = 500 << 20;
-/** For the Status, or the page of a proxy, that comes with an error code. */
+/** The maximum size of the body of an error response, which is a Status or a proxy's error page. */
 const errorBodyMaxBytes = 16 << 20;
-/** For one event of a watch, as in client-go. */
+/** The maximum length of one watch event, the same as in client-go. */
 const lineMaxLength = 16 << 20;
 
 /** Returns the whole body as text. */
@@ -120,7 +130,10 @@ export async function readText(server: string, response: http.IncomingMessage): 
   }
 }
 
-/** Yields the body line by line, without empty lines. Leaving the loop closes the connection. */
+/**
+ * Yields the response body line by line, and skips empty lines. The connection is closed when the caller stops
+ * iterating.
+ */
 export async function* readLines(server: string, response: http.IncomingMessage): AsyncGenerator<string, void> {
   const splitter = createLineSplitter(lineMaxLength);
   try {

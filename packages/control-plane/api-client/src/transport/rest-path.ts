@@ -1,7 +1,10 @@
-/** Paths and queries of the REST interface. */
+/** Builds the URL paths and query strings of the Kubernetes REST API. */
 import type { ResourceRef } from './transport.ts';
 
-/** `/api/v1/namespaces/default/pods/web/status`, `/apis/apps/v1/deployments`, … */
+/**
+ * Returns the REST path of a collection, object or subresource, such as `/apis/apps/v1/deployments` or
+ * `/api/v1/namespaces/default/pods/web/status`.
+ */
 export function restPath({ group, version, resource, namespace, name, subresource }: ResourceRef): string {
   const segments = group === '' ? ['api', version] : ['apis', group, version];
   if (namespace !== undefined && namespace !== '') segments.push('namespaces', namespace);
@@ -11,7 +14,10 @@ export function restPath({ group, version, resource, namespace, name, subresourc
   return `/${segments.map(encodeURIComponent).join('/')}`;
 }
 
-/** `?a=1&b=2`, or the empty string; absent, empty and false values are left out. */
+/**
+ * Builds a query string such as `?a=1&b=2`. Values that are undefined, empty, false or 0 are omitted. Returns the empty
+ * string if no value remains.
+ */
 export function restQuery(values: Readonly<Record<string, string | number | boolean | undefined>>): string {
   const query = new URLSearchParams();
   for (const [key, value] of Object.entries(values)) {

@@ -1,7 +1,7 @@
 /**
- * The transport over Kubernetes' REST API, for our API server and a real kube-apiserver alike. REST has no elections,
- * so a leader holds a plain Lease object (see plain-election.ts). A fence that was acquired over gRPC is sent in custom
- * headers.
+ * The transport that uses the Kubernetes REST API. It works with both Flotilla's API server and kube-apiserver. The
+ * REST API has no election service, so a leader holds a plain Lease object (see plain-election.ts). A fencing token
+ * that was acquired over gRPC is sent in custom headers.
  */
 import { type DeleteOptions, type KubeObject, objectJson } from '@flotilla/api';
 import { isRecord, stringOrEmpty } from '@flotilla/base';
@@ -121,7 +121,10 @@ function writeQuery({ fieldManager, fieldValidation, dryRun }: WriteOptions): Re
   return { fieldManager, fieldValidation, dryRun: dryRun === true ? 'All' : undefined };
 }
 
-/** Flotilla's own headers. Other servers ignore them, and terms there have no fence. */
+/**
+ * Returns the Flotilla-specific HTTP headers that carry a write's fencing token. Other API servers ignore these
+ * headers, and a leader on such a server has no token anyway.
+ */
 function fenceHeaders({ fence }: WriteOptions): Record<string, string> {
   if (!fence) return {};
   const key = Buffer.from(fence.key).toString('base64');
@@ -132,7 +135,10 @@ function jsonOrText(text: string): unknown {
   return text.trimStart().startsWith('{') ? parseJson(text) : text;
 }
 
-/** List items have no `apiVersion` or `kind` in Kubernetes' JSON; they are derived from the list's. */
+/**
+ * Converts a REST list response to an `ObjectList`. Kubernetes omits `apiVersion` and `kind` from list items, so both
+ * are derived from those of the list.
+ */
 function listOf(value: unknown): ObjectList {
   if (!isRecord(value)) throw badResponse('the list is not an object');
   const { apiVersion, kind, metadata, items } = value;

@@ -1,6 +1,6 @@
 /**
- * Retries calls that were throttled (429). The server never started such a call, so any call is safe to repeat. Like
- * client-go, it honors Retry-After and limits the attempts.
+ * Retries calls that the server throttled with HTTP 429. The server never started processing such a call, so even a
+ * write is safe to repeat. As in client-go, Retry-After is honored and the number of attempts is limited.
  */
 import { ApiError } from '@flotilla/api';
 import { type Clock, type Randomness, sleep } from '@flotilla/base';
@@ -20,7 +20,7 @@ export function retryingTransport(
       } catch (error) {
         const seconds = waitOf(error);
         if (seconds === 0 || tries === triesMax || isAborted(signal)) throw error;
-        // Jitter keeps calls that were throttled together from being retried together.
+        // Jitter prevents calls that were throttled at the same time from being retried at the same time.
         await sleep(clock, seconds * 1_000 * (1 + randomness.next() / 2), signal);
         if (isAborted(signal)) throw error;
       }
@@ -40,7 +40,8 @@ export function retryingTransport(
 }
 
 /**
- * Returns the seconds to wait. 0: the server does not ask for a retry, as when a disruption budget blocks an eviction.
+ * Returns the number of seconds that the server wants the client to wait before a retry. Returns 0 if the server does
+ * not request a retry, for example when a PodDisruptionBudget blocks an eviction.
  */
 function waitOf(error: unknown): number {
   if (!(error instanceof ApiError) || !isTooManyRequests(error)) return 0;

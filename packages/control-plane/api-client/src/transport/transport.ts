@@ -1,29 +1,32 @@
 /**
- * The seam to an API server: the verbs on collections, objects and subresources, with plain JSON values. It has two
- * implementations, gRPC (`flotilla.v1`) and REST.
+ * Defines `Transport`, the low-level interface to an API server. It has the verbs for collections, objects and
+ * subresources, and exchanges plain JSON values. There are two implementations, gRPC (`flotilla.v1`) and REST.
  *
- * Every call takes a signal. A rejected call throws `ApiError` with the server's Status. A call without a response
- * throws an `OperatingError` with code `API_UNREACHABLE`; a write may then have happened or not. Nothing is retried
- * here: only the caller knows what is safe to repeat.
+ * Every call accepts an abort signal. A rejected call throws `ApiError` with the server's Status. A call that gets no
+ * response throws an `OperatingError` with code `API_UNREACHABLE`, and a write may then have been applied or not. A
+ * transport does not retry, because only the caller knows which calls are safe to repeat.
  */
 import type { DeleteOptions, GroupVersionResource, KubeObject } from '@flotilla/api';
 import type { ElectionService } from './election-service.ts';
 
 /** The target of a call: a collection (no name), an object, or a subresource of one. */
 export interface ResourceRef extends GroupVersionResource {
-  /** Absent for cluster-scoped resources, and for all namespaces in list and watch. */
+  /** The namespace. It is omitted for cluster-scoped resources, and to list or watch across all namespaces. */
   readonly namespace?: string | undefined;
   readonly name?: string | undefined;
   readonly subresource?: string | undefined;
 }
 
-/** The election key, with its create revision, that a leader's write must still find in the store. */
+/**
+ * A fencing token: a leader's election key and that key's create revision. The server accepts a write that carries the
+ * token only if this key still exists in the store with this create revision.
+ */
 export interface Fence {
   readonly key: Uint8Array;
   readonly createRevision: number;
 }
 
-/** A function is asked before each call. */
+/** A bearer token, or a function that returns the current token. The function is called before each request. */
 export type BearerToken = string | (() => string);
 
 export function authorizationHeader(token: BearerToken): { readonly authorization: string } {
@@ -35,7 +38,7 @@ export interface CallOptions {
 }
 
 export interface GetOptions extends CallOptions {
-  /** '0' accepts any cached version; absent asks for the newest. */
+  /** The resourceVersion to read. '0' accepts any cached version. Default: the latest version. */
   readonly resourceVersion?: string | undefined;
   /** Extra query parameters for aggregated APIs, such as `metricLabelSelector`. */
   readonly query?: Readonly<Record<string, string>> | undefined;
@@ -47,15 +50,21 @@ export interface Selectors {
   readonly fieldSelector?: string | undefined;
 }
 
-/** Ways to make a read cheaper. Only the gRPC API has them; other transports ignore them. */
+/** Optional hints that make a read cheaper. Only the gRPC transport uses them, and other transports ignore them. */
 export interface ReadHints {
-  /** The caller does not read `managedFields`. */
+  /** Allows the server to omit `managedFields`, because the caller does not read them. */
   readonly omitManagedFields?: boolean | undefined;
-  /** The caller of a list wants all pages. They may be streamed, and returned as one page regardless of `limit`. */
+  /**
+   * Indicates that the caller will fetch all pages of a list. The transport may then stream the list and return it as a
+   * single page, regardless of `limit`.
+   */
   readonly wantsAllPages?: boolean | undefined;
-  /** Before a list returns, the same user's watches get a bookmark at its version or later. Only gRPC can ask for that. */
+  /**
+   * Makes the server send a bookmark to the same user's watches before a list returns. The bookmark is at the list's
+   * resourceVersion or later. Only the gRPC transport supports this.
+   */
   readonly wantsBookmarks?: boolean | undefined;
-  /** The events of a busy watch may wait this long, to arrive together. */
+  /** Milliseconds for which the server may delay the events of a busy watch, in order to send them in one batch. */
   readonly coalesceMs?: number | undefined;
 }
 
@@ -71,7 +80,10 @@ export interface ListOptions extends CallOptions, Selectors {
 
 export interface WatchOptions extends CallOptions, Selectors {
   readonly hints?: ReadHints | undefined;
-  /** Watch from after this version. If absent, the current state comes first. */
+  /**
+   * The watch reports the changes after this resourceVersion. If it is omitted, the watch first sends the current
+   * state.
+   */
   readonly resourceVersion?: string | undefined;
   readonly allowWatchBookmarks?: boolean | undefined;
   readonly timeoutSeconds?: number | undefined;
@@ -82,7 +94,10 @@ export interface WriteOptions extends CallOptions {
   readonly fieldManager?: string | undefined;
   readonly fieldValidation?: 'Ignore' | 'Warn' | 'Strict' | undefined;
   readonly dryRun?: boolean | undefined;
-  /** The caller of a create or update reads only the result's metadata. The rest may then be what was sent. */
+  /**
+   * Indicates that the caller of a create or update reads only the metadata of the result. The other fields of the
+   * result may then simply be copied from the request.
+   */
   readonly metadataOnly?: boolean | undefined;
 }
 
@@ -93,7 +108,7 @@ export type Write = { readonly ref: ResourceRef; readonly options: WriteOptions 
   | { readonly verb: 'delete'; readonly body: DeleteOptions }
 );
 
-/** Sends a write in a call of its own. */
+/** Sends a single write as a separate call, without batching. */
 export function writeAlone(transport: Transport, write: Write): Promise<unknown> {
   switch (write.verb) {
     case 'create':
@@ -106,7 +121,7 @@ export function writeAlone(transport: Transport, write: Write): Promise<unknown>
   }
 }
 
-/** The media type of a patch decides how it is applied. */
+/** The media type of a patch, which determines how the server applies the patch. */
 export type PatchType =
   | 'application/json-patch+json'
   | 'application/merge-patch+json'
@@ -115,59 +130,70 @@ export type PatchType =
 
 export interface Patch {
   readonly type: PatchType;
-  /** JSON. */
+  /** The patch document, as a JSON value. */
   readonly body: unknown;
-  /** Server-side apply only: take ownership of conflicting fields. */
+  /** Takes ownership of conflicting fields. This applies only to server-side apply. */
   readonly force?: boolean | undefined;
 }
 
 export interface ObjectList<T extends KubeObject = KubeObject> {
   /** The resourceVersion of the list. */
   readonly resourceVersion: string;
-  /** The token of the next page, or the empty string. */
+  /** The continue token for the next page, or the empty string on the last page. */
   readonly continue: string;
   /** The number of items after this page. Absent on the last page, and in a list with a selector. */
   readonly remainingItemCount?: number;
   readonly items: readonly T[];
 }
 
-/** One change. A DELETED object is the last state, with the version of the deletion. */
+/** One event of a watch. For DELETED, `object` is the object's last state, with the resourceVersion of the deletion. */
 export interface WatchEvent<T extends KubeObject = KubeObject> {
   readonly type: 'ADDED' | 'MODIFIED' | 'DELETED' | 'BOOKMARK';
   readonly object: T;
 }
 
 export interface Transport {
-  /** May change from `grpc` to `rest` with the first response. */
+  /**
+   * Returns the protocol in use. It may change from `grpc` to `rest` after the first response, if the server has no
+   * gRPC API.
+   */
   protocol(): 'grpc' | 'rest';
-  /** `flotilla.v1` Lease and Election; absent where the protocol has none. */
+  /** The `flotilla.v1` Lease and Election services. This is absent if the protocol does not provide them. */
   readonly elections?: ElectionService;
-  /** The aggregated discovery documents of the core group and of the named groups. */
+  /** Fetches the aggregated discovery documents of the core group and of the named groups. */
   discover(options: CallOptions): Promise<readonly unknown[]>;
   get(ref: ResourceRef, options: GetOptions): Promise<unknown>;
   list(ref: ResourceRef, options: ListOptions): Promise<ObjectList>;
-  /** Ends normally when the watch times out on the server. An ERROR event is thrown as `ApiError`. */
+  /**
+   * Watches a collection. The iteration ends normally when the watch times out on the server. An ERROR event is thrown
+   * as `ApiError`.
+   */
   watch(ref: ResourceRef, options: WatchOptions): AsyncIterable<WatchEvent>;
   create(ref: ResourceRef, object: unknown, options: WriteOptions): Promise<unknown>;
   update(ref: ResourceRef, object: unknown, options: WriteOptions): Promise<unknown>;
   patch(ref: ResourceRef, patch: Patch, options: WriteOptions): Promise<unknown>;
-  /** Returns the object, or for most kinds a Status if it was removed at once. */
+  /**
+   * Deletes an object. The response is the object or, for most kinds, a Status if the object was removed immediately.
+   */
   delete(ref: ResourceRef, body: DeleteOptions, options: WriteOptions): Promise<unknown>;
   /**
-   * Writes with one verb, on one resource or subresource, in one call. The results are in request order. Absent if the
-   * protocol has no batches.
+   * Sends several writes in one call. They must all have the same verb and the same resource or subresource. The
+   * results are in request order. This method is absent if the protocol does not support batches.
    */
   writeMany?(writes: readonly Write[], options: CallOptions): Promise<readonly PromiseSettledResult<unknown>[]>;
   /**
-   * Posts bytes to a path of the REST API, such as a node's proxy, and yields the response as it arrives. It has no timeout, and is never
-   * retried. Absent if the transport has no REST connection.
+   * Posts bytes to a path of the REST API, such as a node's proxy, and yields the response as it arrives. The call has
+   * no timeout and is never retried. This method is absent if the transport has no REST connection.
    */
   post?(path: string, body: Uint8Array, options: CallOptions): AsyncIterable<Buffer>;
   /** Cancels all calls and closes the connections. */
   close(): void;
 }
 
-/** Calls `post` of a transport that must have it. */
+/**
+ * Calls the transport's optional `post` method.
+ * @throws TypeError if the transport has no `post` method
+ */
 export function postOver(
   transport: Transport,
   path: string,

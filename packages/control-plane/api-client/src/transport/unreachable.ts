@@ -1,7 +1,10 @@
-/** The error for a call that got no response. */
+/** Defines the error that is thrown when an API call gets no response. */
 import { OperatingError } from '@flotilla/base';
 
-/** There was no connection, or it was lost before the response. A write may or may not have happened. */
+/**
+ * The error code for a call that could not connect, or lost its connection before the response arrived. A write may or
+ * may not have been applied.
+ */
 export const apiUnreachable = 'API_UNREACHABLE';
 
 export function apiUnreachableError(server: string, cause: unknown): OperatingError {
@@ -9,7 +12,7 @@ export function apiUnreachableError(server: string, cause: unknown): OperatingEr
   return new OperatingError(apiUnreachable, `the API server ${server} cannot be reached: ${why}`, { cause });
 }
 
-/** Whether the call ended because its own signal was aborted. */
+/** Returns true if the signal exists and has been aborted. */
 export function isAborted(signal: AbortSignal | undefined): boolean {
   return signal?.aborted === true;
 }

@@ -1,14 +1,17 @@
 /**
  * A work queue of keys, as in client-go.
  *
- * - Deduplicated: a key waits at most once, however often it is added.
- * - Exclusive: two workers never process the same key at once. A key that is added meanwhile is requeued after `done`.
+ * - Deduplicated: a key is queued at most once, however often it is added.
+ * - Exclusive: two workers never process the same key concurrently. A key that is added during its processing is
+ *   requeued after `done`.
  * - Fair: keys are processed in the order in which they were added.
- * - Work in progress first: keys in the backlog wait for the others, so that in a burst early work also finishes early.
- * - `addAfter` keeps the earliest of several delays. `addRateLimited` uses a per-key backoff, which `forget` resets.
+ * - Work in progress first: keys in the backlog (a low-priority queue for new work) are processed after the other keys,
+ *   so that in a burst the work that started early also finishes early.
+ * - If a key is delayed several times with `addAfter`, the earliest time applies. `addRateLimited` uses a per-key
+ *   backoff, which `forget` resets.
  *
- * Invariants: a waiting key is in `dirty`, and in either `waiting` or `backlog`; a key in `dirty` and in `processing` is
- * in neither; `idle` workers exist only while no key waits.
+ * Invariants: a waiting key is in `dirty`, and in either `waiting` or `backlog`. A key that is in both `dirty` and
+ * `processing` is in neither `waiting` nor `backlog`. There are `idle` workers only while no key is waiting.
  */
 import { type Backoff, type BackoffOptions, type Clock, type Randomness, type Timer } from '@flotilla/base';
 import { createBackoff, systemClock, systemRandomness } from '@flotilla/base';
@@ -29,18 +32,24 @@ export interface WorkQueue {
   readonly working: number;
   /** Age of the oldest waiting or running key, in milliseconds; 0 if there is none. */
   readonly oldestMs: number;
-  /** How long each running key has been processed, in milliseconds. */
+  /** Returns, for each key that is being processed, how many milliseconds its processing has taken so far. */
   workingMs(): readonly number[];
   add(key: string): void;
-  /** Adds a key that begins new work. `add` takes it out of the backlog. */
+  /**
+   * Adds a key with low priority. Use this for a key that starts new work, so that work in progress finishes first. A
+   * later `add` of the same key promotes it to normal priority.
+   */
   addToBacklog(key: string): void;
   addAfter(key: string, delayMs: number): void;
   addRateLimited(key: string): void;
   /** Resets the key's back-off. Call it after a success. */
   forget(key: string): void;
-  /** How often the key was rate-limited since it was last forgotten. */
+  /** Returns how many times `addRateLimited` was called for the key since the last `forget`. */
   retries(key: string): number;
-  /** The next key, as soon as there is one; undefined when the queue is closed or the signal aborted. `done` must follow. */
+  /**
+   * Waits for the next key and returns it. Returns undefined if the queue is closed or the signal is aborted. The
+   * caller must call `done` after processing the key.
+   */
   next(signal?: AbortSignal): Promise<string | undefined>;
   done(key: string): void;
   /** Drops the waiting keys, and resolves all pending `next` calls. Idempotent. */
@@ -48,18 +57,21 @@ export interface WorkQueue {
 }
 
 const defaultBackoff: BackoffOptions = { initialMs: 5, maxMs: 1_000_000 };
-/** The backlog gets a turn after this many other keys, so it never starves. */
+/**
+ * After this many consecutive normal-priority keys, one key is taken from the low-priority backlog, so that the backlog
+ * never starves.
+ */
 const overtakesMax = 100;
 
 // oxlint-disable-next-line max-lines-per-function -- one queue, whose methods share its invariants
 export function createWorkQueue(options: WorkQueueOptions = {}): WorkQueue {
   const { clock = systemClock, randomness = systemRandomness, backoff = defaultBackoff, observer } = options;
-  /** Key → the monotonic time when it was added; oldest first. */
+  /** Maps each waiting key to the monotonic time at which it was added, oldest first. */
   const waiting = new Map<string, number>();
   const backlog = new Map<string, number>();
   /**
-   * Positioned before the oldest key. A new iterator would skip over all deleted entries, which is quadratic in a long
-   * queue.
+   * A long-lived iterator over `waiting` whose next item is always the oldest key. A new iterator for each key would
+   * have to skip all deleted entries again, which takes quadratic time in a long queue.
    */
   const line = waiting.entries();
   const backlogLine = backlog.entries();

@@ -1,9 +1,10 @@
 /**
- * Workers that take keys off a queue and reconcile them, at most `workers` at once.
+ * Runs workers that take keys from a work queue and reconcile them, with at most `workers` reconciles running
+ * concurrently.
  *
- * A failed reconcile is retried after the key's backoff, or after the delay that the server asks for. Conflicts are
- * normal and are not logged. Two failures stop the workers instead: a lost fence, which ends the leader's term, and an
- * assertion, which is a bug.
+ * A failed reconcile is retried after the key's backoff, or after the delay that the server requests. Conflicts are
+ * normal and are not logged. Two kinds of error stop the workers instead: a fenced write, which means that the leader's
+ * term has ended, and a failed assertion, which is a bug.
  */
 import { setMaxListeners } from 'node:events';
 import { AssertionFailure, errorMessageOf, silentLogger } from '@flotilla/base';
@@ -25,12 +26,15 @@ export interface WorkersOptions {
   readonly logger?: LogSink;
 }
 
-/** Resolves when the signal is aborted or the queue closed, and every running reconcile has returned. */
+/**
+ * Runs the workers. Resolves after the signal is aborted or the queue is closed, once every running reconcile has
+ * returned.
+ */
 export async function runWorkers(queue: WorkQueue, options: WorkersOptions): Promise<void> {
   const { workers, reconcile, logger = silentLogger } = options;
   const stop = new AbortController();
   const signal = AbortSignal.any([options.signal, stop.signal]);
-  // Every running call adds a listener to this signal.
+  // Remove the listener limit, because every API call in flight adds a listener to this signal.
   setMaxListeners(0, signal);
   let failure: Error | undefined;
   let running = 0;
@@ -43,7 +47,8 @@ export async function runWorkers(queue: WorkQueue, options: WorkersOptions): Pro
       if (requeue) queue.addAfter(key, requeue.requeueAfterMs);
     } catch (error) {
       if (isLeaderFenced(error) || error instanceof AssertionFailure) {
-        // This stops the other workers too: nothing may be written after such a failure.
+        // Aborting stops the other workers too, because nothing may be written after a lost leadership or a failed
+        // assertion.
         failure ??= error;
         return stop.abort();
       }
@@ -61,7 +66,7 @@ export async function runWorkers(queue: WorkQueue, options: WorkersOptions): Pro
   };
   const oneEnds = (): Promise<void> => new Promise((resolve) => (onEnd = resolve));
 
-  // One loop hands out the keys, so an idle worker costs nothing.
+  // A single loop dispatches all keys, so idle workers use no resources.
   for (let key = await queue.next(signal); key !== undefined; key = await queue.next(signal)) {
     if (signal.aborted) {
       queue.done(key);

@@ -1,4 +1,7 @@
-/** Electors whose terms do nothing, so that a test can write in their name. */
+/**
+ * Test helpers that start leader electors which do no work during their terms. A test can then write with the client of
+ * a term itself.
+ */
 import type { ConfigMap } from '@flotilla/api';
 import {
   type LeaderElector,
