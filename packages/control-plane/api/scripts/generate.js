@@ -1,4 +1,7 @@
-/** Makes `gen/` from `facts/`: the facts as the package loads them, descriptions, and the TypeScript types of all objects. */
+/**
+ * Generates `gen/` from the tables in `facts/`. The output contains the field definitions in the format that the
+ * package loads, the OpenAPI descriptions, and the TypeScript types of all API objects.
+ */
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { readFacts } from './read-facts.js';
 import { descriptionsModule } from './write-descriptions.js';

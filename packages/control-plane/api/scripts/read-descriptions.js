@@ -1,6 +1,6 @@
 /**
- * Reads what Kubernetes says of its models and their fields: comments in the declarations of its JavaScript client, which is generated
- * from its OpenAPI document.
+ * Reads Kubernetes' descriptions of its API types and their fields. They are taken from the doc comments in the type
+ * declarations of the official JavaScript client, which is generated from Kubernetes' OpenAPI document.
  */
 import { existsSync, readFileSync } from 'node:fs';
 
@@ -8,13 +8,14 @@ const comment = String.raw`/\*\*\n((?:\s*\* .*\n)+)\s*\*/\n`;
 const classPattern = new RegExp(String.raw`${comment}export declare class (\w+)`);
 const fieldPattern = new RegExp(String.raw`${comment}\s*'([^']+)'\??: `, 'g');
 
-/** The versions to try for a struct that was not yet stable when the client was made. */
+/** The API versions to fall back to for a struct that was not yet stable when the JavaScript client was generated. */
 const earlierVersions = ['V1beta1', 'V1alpha1'];
 
 /**
+ * Returns the descriptions of one struct and its fields.
  * @typedef {{ text: string, fields: Record<string, string> }} Description
- * @param {URL} models The folder of the client's declarations.
- * @returns {Description | undefined} Undefined for a struct that the client does not have.
+ * @param {URL} models The directory with the JavaScript client's type declarations.
+ * @returns {Description | undefined} Undefined if the client has no such struct.
  */
 export function readDescription(models, section, name) {
   const [group, version] = section.split('/');
@@ -22,7 +23,7 @@ export function readDescription(models, section, name) {
   const file = names.map((one) => new URL(`${one}.d.ts`, models)).find((one) => existsSync(one));
   if (!file) return undefined;
   const text = readFileSync(file, 'utf8');
-  // A field that is a word of JavaScript has a `_` in front.
+  // The client prefixes a field name with `_` if the name is a reserved word in JavaScript, so that prefix is removed.
   const fields = [...text.matchAll(fieldPattern)].map(([, lines, field]) => [
     field.replace(/^_/, ''),
     plainText(lines),
@@ -34,7 +35,10 @@ function capital(word) {
   return word.charAt(0).toUpperCase() + word.slice(1);
 }
 
-/** Without the comment's stars, and the escapes that the generator leaves. */
+/**
+ * Returns the text of a doc comment, without the leading asterisks and the backslash escapes that the client's
+ * generator adds.
+ */
 function plainText(lines) {
   const text = lines.replaceAll(/^\s*\* /gm, '').trim();
   return text.replaceAll(/\\(['"\\])/g, '$1');

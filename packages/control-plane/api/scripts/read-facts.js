@@ -1,16 +1,22 @@
 /**
- * Reads `facts/fields.tsv`, whose head tells its form, and says what each Go type in it is to us. A type's word is a scalar's name
- * (`string`, `time`), a section and a name (`core/v1.Pod`), or one of these with `[]` (a list) or `{}` (a map by string) in front. `<>` is a
- * list, too, which protobuf puts into a message of its own.
+ * Reads `facts/fields.tsv`, the table of Kubernetes' Go structs and their fields. The file's header documents its
+ * format.
+ *
+ * This module also converts each Go type to a "type word", the notation that the package uses for types. A type word is
+ * the name of a scalar (`string`, `time`), or a section and a struct name (`core/v1.Pod`), optionally prefixed with
+ * `[]` (a list) or `{}` (a map with string keys). The prefix `<>` denotes a list that protobuf wraps in a separate
+ * message.
  */
 import { readFileSync } from 'node:fs';
 
 /**
- * @typedef {{ name: string, goType: string, number: number, markers: string[] }} Field A field without a name is inline: its
- *   own fields stand in the parent's JSON.
+ * The types of the parsed table.
+ * @typedef {{ name: string, goType: string, number: number, markers: string[] }} Field A field without a name is
+ *   inline: in JSON, its fields appear directly in the parent object.
  * @typedef {{ markers: string[], fields: Field[] }} Struct
  * @typedef {{ structs: Map<string, Struct>, aliases: Map<string, string> }} Section
- * @typedef {Map<string, Section>} Facts By group and version as Go's packages name them, such as `rbac/v1`.
+ * @typedef {Map<string, Section>} Facts The sections, keyed by group and version as in Go's package names, such as
+ *   `rbac/v1`.
  */
 
 const scalars = new Map([
@@ -27,7 +33,7 @@ const scalars = new Map([
   ['runtime.RawExtension', 'raw'],
 ]);
 
-/** Structs to Go, but not in JSON. */
+/** Types that are structs in Go but are treated as scalars, because they have a custom JSON encoding. */
 const scalarStructs = new Map([
   ['meta/v1.Time', 'time'],
   ['meta/v1.MicroTime', 'microTime'],
@@ -39,7 +45,9 @@ const scalarStructs = new Map([
   ['apiextensions/v1.JSONSchemaPropsOrStringArray', 'raw'],
 ]);
 
-/** Lists with a name that are messages in protobuf; the other ones are repeated fields. */
+/**
+ * The named Go list types that protobuf encodes as a wrapper message. All other lists are encoded as repeated fields.
+ */
 const messageLists = new Set(['ExtraValue', 'Verbs']);
 
 const imports = new Map([
@@ -50,7 +58,7 @@ const imports = new Map([
   ['v1', ['core/v1', 'meta/v1']],
 ]);
 
-/** Groups that publish their types under another name than `io.k8s.api.GROUP`. */
+/** The OpenAPI name prefixes of the groups whose types are not published as `io.k8s.api.GROUP`. */
 const publishedGroups = {
   meta: 'io.k8s.apimachinery.pkg.apis.meta',
   apiextensions: 'io.k8s.apiextensions-apiserver.pkg.apis.apiextensions',
@@ -60,13 +68,16 @@ const publishedGroups = {
   external_metrics: 'io.k8s.metrics.pkg.apis.external_metrics',
 };
 
-/** In OpenAPI documents, such as `io.k8s.api.core.v1.Pod`. */
+/** Returns the name of a struct in OpenAPI documents, such as `io.k8s.api.core.v1.Pod`. */
 export function publishedName(section, name) {
   const [group, version] = section.split('/');
   return `${publishedGroups[group] ?? `io.k8s.api.${group}`}.${version}.${name}`;
 }
 
-/** @returns {Facts} */
+/**
+ * Parses the table of structs and fields at `url`.
+ * @returns {Facts}
+ */
 export function readFacts(url) {
   const facts = new Map();
   let section;
@@ -99,7 +110,7 @@ function fieldOf(name, [goType, number, markers]) {
   return { name: name === '(inline)' ? '' : name, goType, number: Number(number) || 0, markers: words(markers) };
 }
 
-/** The word of a Go type that stands in `section`. */
+/** Converts a Go type that is used in `section` to this package's type notation, such as `[]core/v1.Container`. */
 export function typeWord(facts, section, goType) {
   const type = goType.replace(/^\*/, '');
   const scalar = scalars.get(type);
@@ -119,7 +130,7 @@ function declaredWord(facts, section, type) {
     if (structs.has(name)) return `${home}.${name}`;
     if (aliases.has(name)) return aliasWord(facts, home, name);
   }
-  throw new Error(`no type ${type} is known in ${section}`);
+  throw new Error(`unknown type ${type} in ${section}`);
 }
 
 function aliasWord(facts, home, name) {
@@ -127,7 +138,10 @@ function aliasWord(facts, home, name) {
   return messageLists.has(name) ? word.replace('[]', '<>') : word;
 }
 
-/** Whether the struct is a whole object: it has a type and metadata of its own, which a template has not. */
+/**
+ * Returns true if the struct is a top-level API object, which has both TypeMeta and ObjectMeta. A template, such as
+ * PodTemplateSpec, has no TypeMeta.
+ */
 export function isObject({ fields }) {
   return (
     fields.some(isTypeMeta) && fields.some(({ name, goType }) => name === 'metadata' && goType.endsWith('ObjectMeta'))
@@ -138,15 +152,18 @@ export function isTypeMeta({ name, goType }) {
   return name === '' && goType.endsWith('TypeMeta');
 }
 
-/** As Kubernetes' OpenAPI documents have it: a marker decides, and where there is none, whether Go leaves out the zero value. */
+/**
+ * Returns true if Kubernetes' OpenAPI documents list the field as required. A `+required` or `+optional` marker
+ * decides. A field with neither marker is required unless it is `omitempty`.
+ */
 export function isRequired({ markers }) {
   if (markers.includes('+required')) return true;
   return !markers.includes('+optional') && !markers.includes('omitempty');
 }
 
 /**
- * Whether a decoded object has the field, if only as a zero value, though nobody has to give it: Go always writes what is no pointer and not
- * `omitempty`, which means nothing for a struct.
+ * Returns true if a decoded object always has the field, at least as a zero value, even if the user omits it. Go always
+ * serializes a non-pointer field that is not `omitempty`, and it ignores `omitempty` on a field of struct type.
  */
 export function isFilled(facts, section, { goType, markers }) {
   if (goType.startsWith('*')) return false;
@@ -154,10 +171,13 @@ export function isFilled(facts, section, { goType, markers }) {
   return !markers.includes('omitempty') || /^\w+[/]\w+[.]|^quantity$|^intOrString$/.test(word);
 }
 
-/** Filled structs that those who make an object in TypeScript have to give, so that those who read it need not ask. */
+/**
+ * Struct fields that the TypeScript types declare as required although they are `omitempty`. Code that builds an object
+ * must set these fields, so that code that reads an object need not check for undefined.
+ */
 const givenStructs = new Set(['metadata', 'spec', 'strategy', 'template', 'updateStrategy']);
 
-/** Whether the TypeScript type has the field in every object. */
+/** Returns true if the field is declared as required in the generated TypeScript type. */
 export function isPresent(field) {
   const { name, goType, markers } = field;
   if (isRequired(field)) return true;

@@ -1,6 +1,7 @@
 /**
- * Writes the descriptions of models and fields, which the package loads when OpenAPI is asked for: by published name, packed, since it is
- * the largest part of all that we know about the objects.
+ * Generates the module with the descriptions of API types and their fields, keyed by OpenAPI name. The package loads
+ * the module only when an OpenAPI document is requested. The descriptions are compressed, because they are the largest
+ * part of the generated data.
  */
 import { readFileSync } from 'node:fs';
 import { brotliCompressSync } from 'node:zlib';
@@ -12,15 +13,20 @@ const notice = `/*!
  * Licensed under the Apache License, Version 2.0: http://www.apache.org/licenses/LICENSE-2.0
  */`;
 
-/** Our own words for what the client does not have yet: lines of section, struct, field (`-` for the struct itself) and text. */
+/**
+ * Reads Flotilla's own descriptions for the types and fields that Kubernetes' JavaScript client does not have yet. Each
+ * line has a section, a struct, a field (`-` for the struct itself) and the text.
+ */
 function ownWords(url) {
   const lines = readFileSync(url, 'utf8').split('\n');
   return lines.filter((line) => line !== '' && !line.startsWith('#')).map((line) => line.split('\t'));
 }
 
 /**
+ * Returns the source code of `gen/descriptions.js`.
  * @param {import('./read-facts.js').Facts} facts
- * @param {{ models: URL, own: URL }} sources The declarations of Kubernetes' JavaScript client, and our own words.
+ * @param {{ models: URL, own: URL }} sources The type declarations of Kubernetes' JavaScript client, and the file with
+ *   Flotilla's own descriptions.
  */
 export function descriptionsModule(facts, { models, own }) {
   const descriptions = {};

@@ -1,12 +1,16 @@
 /**
- * The facts as the package loads them: an object of texts, of which it reads those that it needs. The first line of a text is
- * `atomic` or empty; then comes a line a field:
+ * Generates the module with the field definitions of all structs. Each struct is one string, which the package parses
+ * only when it needs that struct. The first line of the string is `atomic` or empty. Each further line describes one
+ * field:
  *
  *     name type number flags markers…
  *
- * The type is a word of `read-facts.js`, without the section where that is the text's own. Flags are `r` (required), `f` (filled), `p`
- * (a pointer: absent is not zero), `o` (left out when empty) and `z` (a struct that is left out when it is zero), or `-`. Only the
- * markers that say how values merge are there, and defaults, which stand for absent keys of items. `publishedNames` has the beginning of the names in OpenAPI for each section.
+ * The type is a type word (see `read-facts.js`), without the section if that is the struct's own section. The flags are
+ * `r` (required), `f` (filled: always present after decoding), `p` (a pointer, so absent differs from zero), `o`
+ * (omitted when empty) and `z` (a struct that is omitted when it is zero), or `-` for none. The only markers included
+ * are those that control how values merge, and defaults, which are used when a list item omits a key field.
+ *
+ * `publishedNames` maps each section to the prefix of its OpenAPI names.
  */
 import { isFilled, isRequired, publishedName, typeWord } from './read-facts.js';
 
@@ -38,7 +42,10 @@ function structText(facts, section, { markers, fields }) {
   return [head, ...given.map((field) => fieldLine(facts, section, field))].join('\n');
 }
 
-/** @param {import('./read-facts.js').Facts} facts */
+/**
+ * Returns the source code of `gen/fields.js`.
+ * @param {import('./read-facts.js').Facts} facts
+ */
 export function fieldsModule(facts) {
   const sections = [...facts].map(([section, { structs }]) => [
     section,

@@ -1,7 +1,10 @@
 /**
- * The TypeScript types: a module a section, and an index. A field that is not in every object may be absent or `undefined`. The index has all
- * sections as namespaces (`autoscalingV2.MetricSpec`), and a type by its plain name if no other section has the name; those of meta/v1 come
- * first in this, then those of core/v1.
+ * Generates the TypeScript types of all API objects: one module per section (group and version), and an index. An
+ * optional field may be absent or `undefined`.
+ *
+ * The index exports every section as a namespace (`autoscalingV2.MetricSpec`). It also exports a type under its plain
+ * name if no other section uses that name. If several sections do, the plain name goes to meta/v1 or else to core/v1,
+ * if either has it.
  */
 import { isObject, isPresent, isTypeMeta, typeWord } from './read-facts.js';
 
@@ -44,7 +47,10 @@ export interface KubeList<T extends KubeObject = KubeObject> {
 }
 `;
 
-/** `core/v1` is in `core-v1.d.ts`, and `coreV1` to those who import it. */
+/**
+ * Returns the base name of a section's module. For example, `core/v1` is in `core-v1.d.ts`, which is imported as
+ * `coreV1`.
+ */
 function fileName(section) {
   return section.replace('/', '-').replaceAll('_', '-');
 }
@@ -69,7 +75,10 @@ function fieldText(facts, section, field) {
   return isPresent(field) ? `  readonly ${name}: ${type};` : `  readonly ${name}?: ${type} | undefined;`;
 }
 
-/** A list of whole objects, such as PodList; undefined for anything else. */
+/**
+ * Returns the item type if the struct is a list of API objects, such as PodList. Returns undefined for any other
+ * struct.
+ */
 function itemOf(facts, section, { fields }) {
   const items = fields.find(({ name }) => name === 'items');
   if (!items || !fields.some(isTypeMeta)) return undefined;
@@ -131,7 +140,7 @@ function indexModule(facts) {
 }
 
 /**
- * Names and texts of the modules.
+ * Returns the name and the source code of each generated type module.
  * @param {import('./read-facts.js').Facts} facts
  */
 export function typeModules(facts) {

@@ -1,10 +1,16 @@
-/** The record of a cluster's enabled add-ons, which every component that is part of one follows. */
+/**
+ * Defines the ConfigMap that records which add-ons are enabled in a cluster. Every component that implements part of an
+ * add-on obeys this ConfigMap.
+ */
 import type { ConfigMap } from './object.ts';
 
-/** The ConfigMap that maps an add-on's name to `enabled` or `disabled`. Without such a value, the add-on has its default. */
+/**
+ * The ConfigMap that maps each add-on's name to `enabled` or `disabled`. An add-on without such an entry is in its
+ * default state.
+ */
 export const addonSettings = { namespace: 'kube-system', name: 'flotilla-addons' } as const;
 
-/** The `spec.controller` of the IngressClasses that the add-on `ingress` serves. */
+/** The `spec.controller` value of the IngressClasses that the `ingress` add-on serves. */
 export const ingressControllerName = 'flotilla.dev/ingress-controller';
 
 export interface AddonSwitch {
@@ -12,19 +18,25 @@ export interface AddonSwitch {
   readonly isOffByDefault?: boolean | undefined;
 }
 
-/** @param settings the ConfigMap `addonSettings`; undefined if it does not exist */
+/**
+ * Returns true if the add-on is enabled, either explicitly or by default.
+ * @param settings the ConfigMap that `addonSettings` names, or undefined if it does not exist
+ */
 export function isAddonEnabled({ name, isOffByDefault }: AddonSwitch, settings: ConfigMap | undefined): boolean {
   const value = settings?.data?.[name];
   return isOffByDefault === true ? value === 'enabled' : value !== 'disabled';
 }
 
-/** The message for the user of a disabled add-on; undefined if it is enabled. */
+/**
+ * Returns a message that tells the user that an add-on is disabled and how to enable it. Returns undefined if the
+ * add-on is enabled.
+ */
 export function addonProblem(addon: AddonSwitch, settings: ConfigMap | undefined): string | undefined {
   if (isAddonEnabled(addon, settings)) return undefined;
   return `the ${addon.name} add-on is disabled: \`flotilla addons enable ${addon.name}\` enables it`;
 }
 
-/** The ConfigMap from which tools such as Tilt learn the address of a local registry (KEP-1755). */
+/** The ConfigMap in which tools such as Tilt look up the address of the cluster's local image registry (KEP-1755). */
 export const registryHosting = { namespace: 'kube-public', name: 'local-registry-hosting' } as const;
 const registryHostingKey = 'localRegistryHosting.v1';
 
@@ -32,7 +44,7 @@ export function registryHostingData(host: string): Record<string, string> {
   return { [registryHostingKey]: `host: "${host}"\n` };
 }
 
-/** Reads what `registryHostingData` wrote. */
+/** Returns the registry host from a ConfigMap whose data was produced by `registryHostingData`. */
 export function readRegistryHost(hosting: ConfigMap | undefined): string | undefined {
   return /^host: "(.+)"\n$/.exec(hosting?.data?.[registryHostingKey] ?? '')?.[1];
 }

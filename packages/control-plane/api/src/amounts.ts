@@ -1,4 +1,4 @@
-/** Arithmetic with resource lists: exact amounts by name. */
+/** Exact arithmetic on resource lists, which map resource names such as `cpu` to quantities. */
 import type { ResourceList } from './object.ts';
 import {
   type Quantity,
@@ -20,7 +20,10 @@ export function toResourceList(amounts: Amounts): ResourceList {
   return Object.fromEntries([...amounts].map(([name, amount]) => [name, formatQuantity(amount)]));
 }
 
-/** An amount that only one of the two has is taken over unchanged. */
+/**
+ * Merges two resource lists by applying `combine` to each resource that is in both. A resource that is in only one list
+ * is copied unchanged.
+ */
 export function combineAmounts(a: Amounts, b: Amounts, combine: (a: Quantity, b: Quantity) => Quantity): Amounts {
   const result = new Map(a);
   for (const [name, amount] of b) {
@@ -34,7 +37,7 @@ export function addAmounts(a: Amounts, b: Amounts): Amounts {
   return combineAmounts(a, b, addQuantities);
 }
 
-/** `a - b`, omitting zero amounts. */
+/** Returns `a - b` for each resource, and omits the resources whose difference is zero. */
 export function subtractAmounts(a: Amounts, b: Amounts): Amounts {
   const zero = { nanos: 0n, notation: 'decimal' } as const;
   const names = new Set([...a.keys(), ...b.keys()]);
@@ -48,7 +51,10 @@ export function maxQuantity(a: Quantity, b: Quantity): Quantity {
   return compareQuantities(a, b) < 0 ? b : a;
 }
 
-/** Rounds the amounts in some resource lists of a struct up to thousandths, which is Kubernetes' default for every such list. */
+/**
+ * Returns `holder` with the quantities in the resource lists named by `keys` rounded up to thousandths. Kubernetes'
+ * defaulting does this to every resource list.
+ */
 export function withRoundedLists<Key extends string, T extends { readonly [Name in Key]?: ResourceList | undefined }>(
   holder: T,
   ...keys: readonly Key[]

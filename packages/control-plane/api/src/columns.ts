@@ -1,4 +1,4 @@
-/** Columns that many kinds share, and short ways to make others. */
+/** The table columns (as shown by `kubectl get`) that many kinds share, and helpers that define other columns. */
 import type { KubeObject, StringMap } from './object.ts';
 import { age } from './units/duration.ts';
 import type { Cell, CellContext, Column } from './kind.ts';
@@ -19,7 +19,7 @@ export function integerColumn<T extends KubeObject>({ name, description }: Named
 export function booleanColumn<T extends KubeObject>({ name, description }: Named, cell: CellOf<T>): Column<T> {
   return { name, type: 'boolean', format: '', description, priority: 0, cell };
 }
-/** Shown with `-o wide` only. */
+/** Marks a column so that kubectl shows it only with `-o wide`. */
 export function wideOnlyColumn<T extends KubeObject>(column: Column<T>): Column<T> {
   return { ...column, priority: 1 };
 }
@@ -38,7 +38,7 @@ export const ageColumn: Column = textColumn(
   ({ metadata }, { nowMs }) => age(metadata.creationTimestamp, nowMs),
 );
 
-/** Kinds for which Kubernetes has no columns show this instead of an age. */
+/** The "Created At" column. Kinds for which Kubernetes defines no columns show it instead of "Age". */
 export const createdColumn: Column = {
   name: 'Created At',
   type: 'date',
@@ -55,7 +55,7 @@ export function joinOrNone(values: readonly string[] | undefined): string {
   return values === undefined || values.length === 0 ? none : values.join(',');
 }
 
-/** `a=1,b=2`, in the order of the keys. */
+/** Formats labels as a sorted list, such as `a=1,b=2`. */
 export function labelsText(labels: StringMap | undefined): string {
   return joinOrNone(
     Object.entries(labels ?? {})

@@ -9,7 +9,10 @@ interface WithConditions<C extends Condition> {
   readonly status?: { readonly conditions?: readonly C[] | undefined } | undefined;
 }
 
-/** Returns the object's condition of this type, whatever its status is; undefined if the object or the condition is missing. */
+/**
+ * Returns the object's condition of the given type, regardless of its status. Returns undefined if the object or the
+ * condition is missing.
+ */
 export function findCondition<C extends Condition>(object: WithConditions<C> | undefined, type: string): C | undefined {
   return object?.status?.conditions?.find((condition) => condition.type === type);
 }

@@ -1,4 +1,7 @@
-/** From the text of a request to an object: JSON, decoding, and the Status that a client gets when either fails. */
+/**
+ * Converts a request body to an API object. It parses the JSON, decodes the fields, and builds the Status that the
+ * client receives if either step fails.
+ */
 import type { KubeObject } from './object.ts';
 import { errorMessageOf } from '@flotilla/base';
 import { type Codec, compiledCodec } from './schema/codec.ts';
@@ -17,7 +20,7 @@ export interface BodyType<T> {
   readonly codec: Codec<T>;
 }
 
-/** The type of a request body that is not a served kind. */
+/** Creates the `BodyType` for a request body that is not a served kind, such as a Binding. */
 export function bodyType<T>(apiVersion: string, kind: string, model: Model<T>): BodyType<T> {
   return { apiVersion, kind, model, codec: compiledCodec(model) };
 }
@@ -25,7 +28,10 @@ export function bodyType<T>(apiVersion: string, kind: string, model: Model<T>): 
 /** How unknown and duplicate fields are handled: the query parameter `fieldValidation`. */
 export type FieldValidation = 'Ignore' | 'Warn' | 'Strict';
 
-/** `Pod in version "v1" cannot be handled as a Pod: …`, as the apiserver introduces every decoding failure. */
+/**
+ * Returns the BadRequest error for a decoding failure, with kube-apiserver's prefix:
+ * `Pod in version "v1" cannot be handled as a Pod: …`.
+ */
 function cannotHandle({ apiVersion, kind }: BodyType<unknown>, text: string, cause?: unknown): ApiError {
   const version = apiVersion.slice(apiVersion.indexOf('/') + 1);
   return badRequest(`${kind} in version ${JSON.stringify(version)} cannot be handled as a ${kind}: ${text}`, cause);
@@ -43,7 +49,7 @@ function parseBody(text: string, type: BodyType<unknown>): unknown {
   }
 }
 
-/** A body may leave out its type, but not name another one. */
+/** Throws BadRequest if the body has a different `kind` or `apiVersion` than expected. The body may omit both. */
 function checkType(value: unknown, type: BodyType<unknown>): void {
   if (typeof value !== 'object' || value === null) return;
   const { apiVersion, kind } = value as Partial<Record<'apiVersion' | 'kind', unknown>>;
@@ -57,7 +63,10 @@ function checkType(value: unknown, type: BodyType<unknown>): void {
   }
 }
 
-/** Decodes a parsed value; throws BadRequest. `apiVersion` and `kind` are filled in. */
+/**
+ * Decodes a parsed JSON value as the given type, and fills in `apiVersion` and `kind`.
+ * @throws ApiError BadRequest if the value cannot be decoded
+ */
 export function decodeObject<T extends Partial<Pick<KubeObject, 'apiVersion' | 'kind'>>>(
   type: BodyType<T>,
   value: unknown,
@@ -71,24 +80,34 @@ export function decodeObject<T extends Partial<Pick<KubeObject, 'apiVersion' | '
   }
 }
 
-/** Whether both objects would be stored identically. For example, an empty optional field counts as absent. */
+/**
+ * Returns true if two objects would be identical once stored. For example, an empty optional field is the same as an
+ * absent one.
+ */
 export function sameWhenStored<T extends KubeObject>({ codec }: { readonly codec: Codec<T> }, a: T, b: T): boolean {
   return deepEqual(a, b) || deepEqual(codec.decode(apartFrom(a, b)).object, codec.decode(apartFrom(b, a)).object);
 }
 
-/** Leaves out the parts that the object shares with the other one. Most callers change the status alone. */
+/**
+ * Returns the object without the top-level fields that it shares by reference with `other`. This avoids decoding them,
+ * and most callers change only the status.
+ */
 function apartFrom(object: KubeObject, other: KubeObject): unknown {
   return Object.fromEntries(Object.entries(object).filter(([key, part]) => part !== Reflect.get(other, key)));
 }
 
-/** Decodes a request body. Unknown and duplicate fields throw with `Strict`, and are returned with `Warn`. */
+/**
+ * Parses and decodes a request body. Unknown and duplicate fields cause a BadRequest with `Strict`, and are returned in
+ * `strictProblems` with `Warn`.
+ */
 export function decodeBody<T extends Partial<Pick<KubeObject, 'apiVersion' | 'kind'>>>(
   type: BodyType<T>,
   text: string,
   fieldValidation: FieldValidation,
 ): Decoded<T> {
   const value = parseBody(text, type);
-  // Most bodies are compact JSON, and this check costs a fraction of the search.
+  // A body that serializes back to the same text has no duplicate keys. That holds for most bodies, which are compact
+  // JSON, and the check is much cheaper than searching for duplicates.
   const mayRepeatKeys = fieldValidation !== 'Ignore' && JSON.stringify(value) !== text.trimEnd();
   const { object, strictProblems: unknown } = decodeObject(type, value);
   if (fieldValidation === 'Ignore') return { object, strictProblems: [] };

@@ -1,13 +1,16 @@
-/** Storage classes and ingress classes: which of several is the default. */
+/** Determines which StorageClass or IngressClass is the cluster's default. */
 import type { KubeObject } from './object.ts';
 
-/** A StorageClass is a default if one of these annotations is `true`. */
+/** The annotations that mark a StorageClass as the default, if either is set to `true`. */
 export const storageClassMarks: readonly string[] = [
   'storageclass.kubernetes.io/is-default-class',
   'storageclass.beta.kubernetes.io/is-default-class',
 ];
 
-/** If several classes are marked as default, the newest wins, so the default can be replaced without a gap. */
+/**
+ * Returns the name of the default class. If several classes are marked as default, the newest wins, so that the default
+ * can be replaced without a period in which there is none.
+ */
 export function defaultClassAmong(classes: readonly KubeObject[], marks: readonly string[]): string | undefined {
   const isDefault = ({ metadata }: KubeObject): boolean =>
     marks.some((mark) => metadata.annotations?.[mark] === 'true');

@@ -1,37 +1,47 @@
-/** The answer of an API server at `/flotilla/elections`: who leads each election. Kubernetes has no such path. */
+/**
+ * Defines the response of the API server's `/flotilla/elections` endpoint, which reports the leader of each election.
+ * Kubernetes has no such endpoint.
+ */
 
 export interface ElectionReport {
   readonly elections: readonly ElectionStatus[];
 }
 
 export interface ElectionStatus {
-  /** An election whose Lease object is outside kube-system is named `NAMESPACE/NAME`. */
+  /** The name of the election. If its Lease object is outside kube-system, the name is `NAMESPACE/NAME`. */
   readonly name: string;
-  /** `raft` among the store's members, `fenced` over `flotilla.v1`, or `lease` by a Lease object alone. */
+  /**
+   * How the leader is elected: `raft` among the store members, `fenced` through the `flotilla.v1` service, or `lease`
+   * with only a Lease object.
+   */
   readonly method: 'raft' | 'fenced' | 'lease';
-  /** Empty if the election is vacant. */
+  /** The identity of the leader, or the empty string if there is no leader. */
   readonly holder: string;
   /**
-   * A holder keeps its lease until that expires, even if it is dead. It is `disconnected` if its keep-alive stream has
-   * broken, and `overdue` if it has stopped renewing.
+   * The health of the leader. A leader holds its lease until the lease expires, even if its process is dead. The state
+   * is `disconnected` if the leader's keep-alive stream has broken, and `overdue` if the leader has stopped renewing
+   * its lease.
    */
   readonly state: 'leading' | 'disconnected' | 'overdue' | 'vacant';
-  /** Changes with each new leadership, even if the holder's name stays. 0 if the election is vacant. */
+  /**
+   * A number that changes with each new leadership term, even if the leader's identity stays the same. It is 0 if there
+   * is no leader.
+   */
   readonly term: number;
-  /** The number of candidates, including the holder. Only fenced elections know it. */
+  /** The number of candidates, including the leader. It is available only for fenced elections. */
   readonly candidates?: number;
-  /** The latest changes that this API server has seen since it started, newest first. */
+  /** The most recent leader changes that this API server has seen since it started, newest first. */
   readonly changes: readonly ElectionChange[];
 }
 
 export interface ElectionChange {
-  /** RFC 3339. */
+  /** The time of the leader change, in RFC 3339 format. */
   readonly time: string;
-  /** Empty if the election became vacant. */
+  /** The identity of the new leader, or the empty string if the election was left without a leader. */
   readonly holder: string;
 }
 
-/** The elections of Flotilla's own components. A cluster does not work while one of them is vacant. */
+/** The elections of Flotilla's own components. A cluster does not work while any of these elections has no leader. */
 export const builtinElections = {
   store: 'store (Raft)',
   scheduler: 'kube-scheduler',
@@ -42,7 +52,10 @@ export function isBuiltinElection(name: string): boolean {
   return Object.values<string>(builtinElections).includes(name);
 }
 
-/** Says what is wrong with an election, or returns undefined. A user's election may be vacant, because its program may have ended. */
+/**
+ * Returns a message that describes an election's problem, or undefined if the election is healthy. It is not a problem
+ * if a user's election has no leader, because the user's program may simply have exited.
+ */
 export function electionProblem({ name, holder, state }: ElectionStatus): string | undefined {
   if (state === 'disconnected') return `${name} has no working leader: ${holder} has disconnected`;
   if (state === 'overdue') return `${name} has no working leader: ${holder} has stopped renewing its lease`;

@@ -1,10 +1,10 @@
 /**
- * An error in one field: an outcome of validation, never thrown. The texts are Kubernetes' own (apimachinery
- * `validation/field`): clients and tests match on them.
+ * Defines `FieldError`, a validation error in one field. Field errors are returned, never thrown. The messages are
+ * exactly those of Kubernetes (apimachinery `validation/field`), because clients and tests match on them.
  */
 import { isRecord } from '@flotilla/base';
 
-/** The `reason` of a cause in a Status of reason Invalid. */
+/** The type of a field error. It appears as the `reason` of one cause in an `Invalid` Status. */
 export type FieldErrorType =
   | 'FieldValueNotFound'
   | 'FieldValueRequired'
@@ -19,15 +19,18 @@ export type FieldErrorType =
 
 export interface FieldError {
   readonly type: FieldErrorType;
-  /** Path such as `spec.containers[0].name`. */
+  /** The path of the field, such as `spec.containers[0].name`. */
   readonly field: string;
-  /** Text without the path: `Invalid value: "x": must be …`. */
+  /** The error message without the field path, such as `Invalid value: "x": must be …`. */
   readonly message: string;
 }
 
 const escapes: Readonly<Record<string, string>> = { '<': '\\u003c', '>': '\\u003e', '&': '\\u0026' };
 
-/** Strings are quoted, numbers and booleans plain, the rest is JSON as Go writes it, in which labels and the like stand in order. */
+/**
+ * Formats a value for an error message. Strings are quoted, and numbers and booleans are not. Anything else is JSON as
+ * Go writes it, with the keys of string maps (such as labels) sorted.
+ */
 function shown(value: unknown): string {
   if (value === undefined || value === null) return 'null';
   if (typeof value === 'string') return quoteLikeGo(value);
@@ -44,7 +47,9 @@ function sortedByKey(map: Readonly<Record<string, string>>): Readonly<Record<str
   return Object.fromEntries(Object.entries(map).toSorted(([a], [b]) => (a < b ? -1 : 1)));
 }
 
-/** Go's %q for the printable characters that names and values hold. */
+/**
+ * Quotes a string like Go's `%q`. The result is the same for the printable characters that names and values contain.
+ */
 export function quoteLikeGo(text: string): string {
   return JSON.stringify(text);
 }
@@ -59,7 +64,7 @@ export function requiredField(field: string, detail = ''): FieldError {
 export function invalidField(field: string, value: unknown, detail: string): FieldError {
   return { type: 'FieldValueInvalid', field, message: detailed(`Invalid value: ${shown(value)}`, detail) };
 }
-/** Like `invalidField`, for a value of another type than the schema of a custom resource wants. */
+/** Returns an error like `invalidField` does, for a value whose type does not match the schema of a custom resource. */
 export function wrongType(field: string, value: unknown, detail: string): FieldError {
   return { ...invalidField(field, value, detail), type: 'FieldValueTypeInvalid' };
 }
@@ -91,25 +96,37 @@ export function fieldErrorText(error: FieldError): string {
   return `${error.field}: ${error.message}`;
 }
 
-/** Validation of a list or map stops beyond this many errors: finding all of them would only keep the server busy. */
+/**
+ * Validation of a list or map stops once it has found more than this many errors, because finding them all would only
+ * waste server time.
+ */
 const soughtErrorsMax = 1000;
-/** It also stops beyond this many characters, because each error may repeat the same long name or value. */
+/**
+ * Validation of a list or map also stops once its errors total more than this many characters, because each error may
+ * repeat the same long name or value.
+ */
 const soughtLengthMax = 1024 * 1024;
-/** The most errors that are reported. A body can have very many, and each message is much longer than the mistake. */
+/**
+ * The maximum number of errors in a response. A request body can have very many mistakes, and each message is much
+ * longer than the mistake that causes it.
+ */
 const toldErrorsMax = 100;
-/** No further error is reported once the texts are this long, in characters. */
+/** Once the errors in a response total more than this many characters, no further error is added. */
 export const toldLengthMax = 256 * 1024;
 
 type Located = Pick<FieldError, 'field' | 'message'>;
 
-/** The length of an error or of a warning; 0 for anything else. */
+/** Returns the number of characters in a field error or a warning string, and 0 for anything else. */
 function textLength(found: unknown): number {
   if (typeof found === 'string') return found.length;
   const { field = '', message = '' } = found as Partial<Located>;
   return field.length + message.length;
 }
 
-/** Like `flatMap`, for errors or warnings: it stops when it has found too many, or too much text. */
+/**
+ * Runs `check` on each item and concatenates the resulting errors or warnings, like `flatMap`. It stops early when
+ * there are too many results or too much text.
+ */
 export function collectErrors<T, Told = FieldError>(
   items: readonly T[],
   check: (item: T, index: number) => readonly Told[],
@@ -125,7 +142,10 @@ export function collectErrors<T, Told = FieldError>(
   return found;
 }
 
-/** Splits errors into those that an answer reports, and a remark such as `and 3 more` if there are others. */
+/**
+ * Truncates a list of errors for a response. Returns the errors to report, and a remark such as `and 3 more` if some
+ * were left out.
+ */
 export function errorsToTell<T extends Located>(
   errors: readonly T[],
 ): { readonly told: readonly T[]; readonly remark: readonly string[] } {

@@ -1,6 +1,12 @@
-/** The answer of an API server at `/flotilla/status`: what is wrong with the cluster. Kubernetes has no such path. */
+/**
+ * Defines the response of the API server's `/flotilla/status` endpoint, which lists the cluster's current problems
+ * (findings). Kubernetes has no such endpoint.
+ */
 
-/** The codes are stable, because scripts and alerts match on them. Causes come before their effects. docs/status.md explains each. */
+/**
+ * The codes of all findings, ordered so that root causes come before their effects. The codes are stable, because
+ * scripts and alerts match on them. docs/status.md explains each code.
+ */
 export const findingCodes = [
   'restore-unfinished',
   'server-replaced',
@@ -41,16 +47,22 @@ export type FindingCode = (typeof findingCodes)[number];
 
 export interface Finding {
   readonly code: FindingCode;
-  /** `cluster`, `KIND/NAME` or `KIND/NAMESPACE/NAME`, such as `node/w` or `deployment/default/web`. */
+  /**
+   * The thing that has the problem: `cluster`, `KIND/NAME` or `KIND/NAMESPACE/NAME`, such as `node/w` or
+   * `deployment/default/web`.
+   */
   readonly subject: string;
-  /** A sentence without a full stop, which names the subject. It may quote tenants and nodes, so escape it. */
+  /**
+   * A description of the problem, as a sentence that names the subject and has no final period. It may quote untrusted
+   * text from tenants and nodes, so escape it before display.
+   */
   readonly cause: string;
-  /** A sentence without a full stop that says what to do. */
+  /** Advice on how to fix the problem, as a sentence without a final period. */
   readonly remedy: string;
 }
 
 export interface StatusReport {
-  /** Sorted by `findingCodes`. Empty only if every check was made and has passed. */
+  /** The problems, in the order of `findingCodes`. The list is empty only if every check was run and passed. */
   readonly findings: readonly Finding[];
 }
 

@@ -1,6 +1,7 @@
 /**
- * An object as Go's encoder writes it has fields that we store only if they were sent: `resources: {}`, `lastProbeTime: null`. Both forms
- * mean the same, and clients send either.
+ * Reconciles two equivalent forms of an object. Go's JSON encoder always writes some empty fields, such as
+ * `resources: {}` and `lastProbeTime: null`, whereas Flotilla stores them only if the client sent them. Clients may
+ * send either form.
  */
 import { isRecord } from '@flotilla/base';
 import { deepEqual, getOwnEntry } from './object-rules.ts';
@@ -9,14 +10,14 @@ import { parseQuantity } from './units/quantity.ts';
 
 const writtenFields = new WeakMap<Model['fields'], readonly (readonly [string, Field])[]>();
 
-/** The fields that Go always writes, if only with their zero value. */
+/** Returns the fields of a struct that Go's JSON encoder always writes, even if they have their zero value. */
 export function alwaysWritten(fields: Model['fields']): readonly (readonly [string, Field])[] {
   const found = writtenFields.get(fields) ?? Object.entries(fields).filter(([, { unset }]) => unset !== undefined);
   writtenFields.set(fields, found);
   return found;
 }
 
-/** Returns a decoded value with the fields that Go always writes. */
+/** Returns a decoded value with the empty fields added that Go's JSON encoder always writes. */
 export function inGoForm(schema: Schema, value: unknown): unknown {
   if (schema.type === 'list' && Array.isArray(value)) return value.map((item) => inGoForm(schema.items, item));
   if (!isRecord(value) || (schema.type !== 'model' && schema.type !== 'map')) return value;
@@ -29,7 +30,8 @@ export function inGoForm(schema: Schema, value: unknown): unknown {
     [...entries, ...absent.map(([key, { unset }]) => [key, unset] as const)].map(([key, inner]) => {
       const field = Object.hasOwn(fields, key) ? fields[key] : undefined;
       if (!field) return [key, inner];
-      // Protobuf, in which kube-apiserver stores objects, has no empty lists.
+      // An empty list becomes null, because kube-apiserver stores objects as protobuf, which does not distinguish an
+      // empty list from a missing one.
       const isNil = field.unset !== undefined && Array.isArray(inner) && inner.length === 0;
       return [key, isNil ? null : inGoForm(field.schema, inner)];
     }),
@@ -37,10 +39,10 @@ export function inGoForm(schema: Schema, value: unknown): unknown {
 }
 
 /**
- * Returns `value` with each empty struct present or absent as it is in `stored`. Otherwise a Go client that writes back what it has read
- * would raise the generation, roll out a template, or break the rule of an immutable field.
+ * Returns `value` with each empty struct added or removed to match `stored`. Otherwise a Go client that writes back an
+ * unchanged object would increment its generation, trigger a rollout, or be rejected for changing an immutable field.
  *
- * The result shares its unchanged parts with `stored`, so later comparisons skip them.
+ * The result shares its unchanged parts with `stored`, so later comparisons can skip them.
  */
 export function inStoredForm<T>(schema: Schema, value: T, stored: unknown): T {
   if (deepEqual(value, stored)) return stored as T;
@@ -63,7 +65,10 @@ export function inStoredForm<T>(schema: Schema, value: T, stored: unknown): T {
   return result as T;
 }
 
-/** Returns `stored` with each quantity spelled as in `value`, if both are the same amount: `1Gi` and `1073741824`. */
+/**
+ * Returns `stored` with each quantity spelled as it is in `value`, if the two are the same amount, such as `1Gi` and
+ * `1073741824`.
+ */
 export function respellQuantities<T>(schema: Schema | undefined, stored: T, value: unknown): T {
   if (!schema || deepEqual(stored, value)) return stored;
   if (schema.type === 'quantity' && typeof stored === 'string' && typeof value === 'string')
@@ -79,7 +84,10 @@ export function respellQuantities<T>(schema: Schema | undefined, stored: T, valu
   return Object.fromEntries(entries) as T;
 }
 
-/** A quantity is a struct in Go too. */
+/**
+ * Returns true if the value is the zero value of a struct field that Go always writes. Quantities are included, because
+ * a Quantity is a struct in Go.
+ */
 function isEmptyStruct({ schema, unset }: Field, value: unknown): boolean {
   if (unset === undefined || (schema.type !== 'model' && schema.type !== 'quantity')) return false;
   return deepEqual(inGoForm(schema, value), inGoForm(schema, unset));

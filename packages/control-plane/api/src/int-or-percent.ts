@@ -1,7 +1,10 @@
-/** A count, or a percentage of one: `maxSurge`, `maxUnavailable` (apimachinery `util/intstr`). */
+/**
+ * Handles values that are either an integer or a percentage, such as `maxSurge` and `maxUnavailable` (apimachinery
+ * `util/intstr`).
+ */
 import type { IntOrString } from './object.ts';
 
-/** The percentage of `"25%"`; undefined for anything else. */
+/** Returns the number in a percentage string such as `"25%"`, or undefined for any other value. */
 export function parsePercent(value: IntOrString): number | undefined {
   const match = typeof value === 'string' ? /^([0-9]+)%$/u.exec(value) : null;
   return match ? Number(match[1]) : undefined;

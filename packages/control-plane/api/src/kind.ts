@@ -1,7 +1,8 @@
 /**
- * A kind: one served version of a resource, the shape that objects have on the wire. Data and functions, no state, so
- * that a custom resource is the same row made at run time. Discovery, OpenAPI, tables and patches follow from the row;
- * how objects are stored and what is allowed is defined by its `resource`, which all its versions share.
+ * Defines `Kind`, which describes one served API version of a resource, and thus the form that its objects have on the
+ * wire. A Kind has only data and functions and no state, so the Kind of a custom resource can be built at run time in
+ * the same form. Discovery, OpenAPI, tables and patches are all derived from the Kind. Storage and validation are
+ * defined by its `resource`, which all versions share.
  */
 import type { Codec } from './schema/codec.ts';
 import type { FieldError } from './field-error.ts';
@@ -38,49 +39,71 @@ export interface Column<T extends KubeObject = KubeObject> {
 type Awaitable<T> = T | Promise<T>;
 
 /**
- * Converts custom resources from and to their stored form. They are validated in the request's version, and may be
- * stored in any version that was once the storage version.
+ * Converts custom resources to and from their stored form. A custom resource is validated in the request's version, and
+ * an existing object may be stored in any version that was once the storage version.
  */
 export interface Conversion {
-  /** The strategy `None` changes only `apiVersion`, and prunes the fields that the other version does not define. */
+  /**
+   * The CRD's conversion strategy. `None` changes only `apiVersion`, and prunes the fields that the target version does
+   * not define.
+   */
   readonly strategy: 'None' | 'Webhook';
-  /** Converts objects to a kind's version, a whole list in one call. */
+  /** Converts a list of objects to the version of `kind`, all in one call. */
   served(objects: readonly KubeObject[], kind: Kind): Awaitable<readonly KubeObject[]>;
   /** Converts an object to the storage version. */
   stored(object: KubeObject): Awaitable<KubeObject>;
-  /** Prunes and defaults a stored object by the current definition. */
+  /** Prunes and defaults a stored object according to the current CRD. */
   read(object: KubeObject): KubeObject;
   /**
-   * Converts synchronously. With a webhook, the caller must run inside `during`.
-   * @throws ApiError if the webhook failed.
+   * Converts an object to the version of `kind` synchronously. If the CRD uses a conversion webhook, this must be
+   * called inside `during`.
+   * @throws ApiError if the webhook failed
    */
   now(object: KubeObject, kind: Kind): KubeObject;
-  /** Runs a function that calls `now`, and reruns it after each webhook conversion. */
+  /**
+   * Runs a synchronous function that calls `now`. Whenever `now` needs a webhook conversion, the webhook is called and
+   * the function is run again.
+   */
   during<T>(compute: () => T): Awaitable<T>;
 }
 
-/** `Stored` is the shape in which the resource is stored: `T` itself for the storage version. */
+/**
+ * One served API version of a resource, whose objects have the type `T`. `Stored` is the type in which the objects are
+ * stored, which is `T` itself for the storage version.
+ */
 export interface Kind<T extends KubeObject = KubeObject, Stored extends KubeObject = T> extends GroupVersionKind {
-  /** `apps/v1`, or `v1` for the core group. */
+  /** The `apiVersion` of the objects, such as `apps/v1`, or `v1` for the core group. */
   readonly apiVersion: string;
   readonly listKind: string;
   /** The resource name in URLs, such as `pods`. */
   readonly plural: string;
   readonly namespaced: boolean;
-  /** The fields of an object and their types. Patches, managed fields and OpenAPI follow the model. */
+  /** The fields of an object and their types. Patching, managed fields and OpenAPI are all based on this model. */
   readonly model: Model<T>;
   readonly codec: Codec<T>;
   readonly columns: readonly Column<T>[];
-  /** For a version with its own field names: field selector label → the resource's label for that field. */
+  /**
+   * Maps this version's field selector labels to the resource's labels. It is needed only if the version has different
+   * field names than the stored form.
+   */
   readonly fieldLabels?: Readonly<Record<string, string>> | undefined;
   /** The deprecation warning that is sent with each response. */
   readonly deprecation: string | undefined;
   readonly resource: Resource<Stored>;
-  /** The conversion is lossless in both directions: fields that a version lacks are kept in annotations. */
+  /**
+   * Converts an object to its stored form. The conversion is lossless in both directions, because fields that one
+   * version lacks are kept in annotations.
+   */
   toStored(object: T): Stored;
   fromStored(object: Stored): T;
-  /** Rules that hold only for writes in this version, besides those of the resource. `old` is absent on create. */
+  /**
+   * Additional validation that applies only to writes in this API version, on top of the resource's validation. `old`
+   * is undefined on create.
+   */
   validateVersion?(object: Stored, old: Stored | undefined): readonly FieldError[];
-  /** Absent for built-in kinds, which are validated in their stored form. */
+  /**
+   * The version conversion of a custom resource. It is absent for built-in kinds, which are validated in their stored
+   * form.
+   */
   readonly conversion?: Conversion;
 }

@@ -1,4 +1,4 @@
-/** The Kubernetes release whose fields, defaults and validation are served. */
+/** The Kubernetes release whose API fields, defaults and validation Flotilla implements. */
 export const kubernetesVersion = { major: 1, minor: 36 } as const;
 
 const { major, minor } = kubernetesVersion;

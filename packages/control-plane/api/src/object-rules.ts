@@ -1,6 +1,6 @@
 /**
- * The rules that the writes of all kinds share: which metadata a client may set, and how generations count. `deepEqual` compares
- * JSON; a field that is `undefined` equals an absent one.
+ * Rules that apply to writes of all kinds: which metadata a client may set, and when `metadata.generation` is
+ * incremented. The file also has `deepEqual`, which compares JSON values and treats an `undefined` field as absent.
  */
 import { isRecord } from '@flotilla/base';
 import type { KubeObject, NamedMeta } from './object.ts';
@@ -9,12 +9,13 @@ export function deepEqual(a: unknown, b: unknown): boolean {
   if (a === b) return true;
   if (Array.isArray(a)) {
     if (!Array.isArray(b) || a.length !== b.length) return false;
-    // A closure here would make every call allocate its context.
+    // This is a plain loop because a callback would make V8 allocate a closure context on every call of `deepEqual`.
     for (let index = 0; index < a.length; index++) if (!deepEqual(a[index], b[index])) return false;
     return true;
   }
   if (!isRecord(a) || !isRecord(b)) return false;
-  // Unlike `Object.keys`, `for…in` allocates nothing, and V8 reads the object's own values without a lookup.
+  // `for…in` is used for speed: unlike `Object.keys` it allocates nothing, and V8 can read `a[key]` without a property
+  // lookup.
   let surplus = 0;
   for (const key in a) {
     if (a[key] === undefined) continue;
@@ -29,13 +30,19 @@ export function withMetadata<T extends KubeObject>(object: T, metadata: Partial<
   return { ...object, metadata: { ...object.metadata, ...metadata } };
 }
 
-/** A new object has not begun to be deleted, whatever the client sent. */
+/**
+ * Prepares the metadata of a new object: removes any deletion fields and `selfLink` that the client sent, and sets the
+ * generation.
+ */
 export function freshMetadata<T extends KubeObject>(object: T, generation: number | undefined): T {
   const { deletionTimestamp: _, deletionGracePeriodSeconds: _grace, selfLink: _link, ...kept } = object.metadata;
   return { ...object, metadata: { ...kept, generation: generation ?? kept.generation } };
 }
 
-/** Keeps the metadata that the server set and that the client left out; generation is the server's alone. */
+/**
+ * Copies server-set metadata that the client omitted from the old object into an update. `generation` always comes from
+ * the old object, because clients cannot set it.
+ */
 export function metadataFromOld<T extends KubeObject>(object: T, { metadata: old }: KubeObject): T {
   const { uid, creationTimestamp, deletionTimestamp, deletionGracePeriodSeconds } = object.metadata;
   return withMetadata(object, {
@@ -47,23 +54,26 @@ export function metadataFromOld<T extends KubeObject>(object: T, { metadata: old
   });
 }
 
-/** Whether `key` differs between two versions of an object. */
+/** Returns a predicate that is true if the field `key` differs between the new and the old version of an object. */
 export function whenFieldChanged<T extends KubeObject>(key: keyof T): (object: T, old: T) => boolean {
   return (object, old) => !deepEqual(object[key], old[key]);
 }
 
-/** The value of a map or a table at a key that a client chose. A key such as `constructor` is found only if the map itself has it. */
+/** Looks up a client-supplied key in a plain object, ignoring inherited properties such as `constructor`. */
 export function getOwnEntry<T>(map: Readonly<Record<string, T>> | undefined, key: string): T | undefined {
   return map !== undefined && Object.hasOwn(map, key) ? map[key] : undefined;
 }
 
-/** A write to the status that can change no metadata: all of it is that of the old object, except `managedFields` and `resourceVersion`. */
+/** Discards all metadata changes in a status update, except changes to `managedFields` and `resourceVersion`. */
 export function withOldMetadata<T extends KubeObject>(object: T, { metadata: old }: KubeObject): T {
   const { managedFields, resourceVersion } = object.metadata;
   return { ...object, metadata: { ...old, managedFields, resourceVersion } };
 }
 
-/** A write to the status that can't change labels, annotations, finalizers or owners (apimachinery `ResetObjectMetaForStatus`). */
+/**
+ * Discards changes to labels, annotations, finalizers, owner references and the deletion timestamp in a status update,
+ * like `ResetObjectMetaForStatus` in apimachinery.
+ */
 export function withResetMetadata<T extends KubeObject>(object: T, { metadata: old }: KubeObject): T {
   const { labels, annotations, finalizers, ownerReferences, deletionTimestamp } = old;
   return withMetadata(object, { labels, annotations, finalizers, ownerReferences, deletionTimestamp });

@@ -1,7 +1,9 @@
 /**
- * The types of all built-in objects, made from `facts/fields.tsv`, and what every object has. An object that was read
- * has a name. Before an object with `generateName` is created, its name is the empty string. A type whose name several
- * groups have is reached by its group: `eventsV1.Event`.
+ * Exports the TypeScript types of all built-in objects, generated from `facts/fields.tsv`, and the types common to all
+ * objects.
+ *
+ * An object read from the API always has a name. An object with `generateName` has the empty string as its name until
+ * it is created. A type name that exists in several API groups is qualified by its group, as in `eventsV1.Event`.
  */
 import type { KubeList, KubeObject } from '../gen/types/index.d.ts';
 import { loadModel } from './schema/model-of.ts';

@@ -1,20 +1,28 @@
-/** Owner references: which object an object belongs to, and which one manages it. */
+/**
+ * Functions that create and inspect controller owner references, which identify the object that manages another object.
+ */
 import type { KubeObject, OwnerReference } from './object.ts';
 import { assert } from '@flotilla/base';
 
-/** The controller owner reference to `owner`, which was read from the API and so has a uid. */
+/**
+ * Returns an owner reference that marks `owner` as the controller. `owner` must have been read from the API, so that it
+ * has a UID.
+ */
 export function controllerReference({ apiVersion, kind, metadata }: KubeObject): OwnerReference {
   const { name, uid } = metadata;
   assert(uid !== undefined && uid !== '', `${kind} ${name} has no uid, so it can't own anything`);
   return { apiVersion, kind, name, uid, controller: true, blockOwnerDeletion: true };
 }
 
-/** The controller of an object, if it has one. */
+/** Returns the owner reference of the object's controller, or undefined if the object has no controller. */
 export function controllerOf({ metadata }: Pick<KubeObject, 'metadata'>): OwnerReference | undefined {
   return metadata.ownerReferences?.find(({ controller }) => controller === true);
 }
 
-/** Owners are compared by uid, so a recreated owner is a different one. */
+/**
+ * Returns true if `owner` is the controller of `object`. UIDs are compared, so an owner that was deleted and recreated
+ * does not match.
+ */
 export function isControlledBy(object: KubeObject, owner: KubeObject): boolean {
   return owner.metadata.uid !== undefined && controllerOf(object)?.uid === owner.metadata.uid;
 }

@@ -1,4 +1,4 @@
-/** A boolean in the query of a request. */
+/** Parsing of boolean query parameters in API requests. */
 
 /**
  * Parses a boolean query parameter as Kubernetes does: everything but `false` (in any case) and `0` is true, even the

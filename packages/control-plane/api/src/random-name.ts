@@ -1,12 +1,18 @@
-/** Names that the server makes: `generateName` plus five letters (apimachinery `util/rand`), and hashes in the same alphabet. */
+/**
+ * Generates object names from `generateName` plus five random characters, like `util/rand` in apimachinery, and encodes
+ * hashes in the same alphabet.
+ */
 
-/** No vowels and no look-alike characters, so that no name spells a word. */
+/** The characters used in generated names. Vowels and look-alike digits are left out, so that no name spells a word. */
 export const nameAlphabet = 'bcdfghjklmnpqrstvwxz2456789';
 
 const suffixLength = 5;
 const maxPrefixLength = 63 - suffixLength;
 
-/** `random()` returns a number in [0, 1), like Math.random. The prefix is truncated so that the name fits a label. */
+/**
+ * Appends five random characters to `prefix`. The prefix is truncated so that the name fits in a 63-character label.
+ * @param random returns a number in [0, 1), like `Math.random`.
+ */
 export function generatedName(prefix: string, random: () => number): string {
   const letters = Array.from({ length: suffixLength }, () =>
     nameAlphabet.charAt(Math.floor(random() * nameAlphabet.length)),
@@ -14,7 +20,7 @@ export function generatedName(prefix: string, random: () => number): string {
   return `${prefix.slice(0, maxPrefixLength)}${letters.join('')}`;
 }
 
-/** Digits written in the alphabet of names, so that a decimal hash may stand in a name. */
+/** Maps each digit of a decimal hash to a character of `nameAlphabet`, for use in an object name. */
 export function safeEncoded(digits: string): string {
   return Array.from(digits, (char) => nameAlphabet.charAt((char.codePointAt(0) ?? 0) % nameAlphabet.length)).join('');
 }

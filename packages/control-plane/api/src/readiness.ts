@@ -1,4 +1,7 @@
-/** Whether an object is ready, as `kubectl rollout status` and `kubectl wait` see it, and if not, why. Pure. */
+/**
+ * Pure functions that decide whether an object is ready, in the sense of `kubectl rollout status` and `kubectl wait`,
+ * and give the reason if it is not.
+ */
 import { type JsonObject, isRecord, recordsInList, stringOrEmpty } from '@flotilla/base';
 import { isReady } from './conditions.ts';
 
@@ -11,7 +14,10 @@ export type Readiness =
 const ready: Readiness = { state: 'ready' };
 const waiting = (why: string): Readiness => ({ state: 'waiting', why });
 
-/** The rule of each kind, by the kind's name. Any other kind is ready when its condition `Ready` or `Available` says so, or when it has neither. */
+/**
+ * The readiness rule of each kind, by kind name. An object of any other kind is ready if its `Ready` or `Available`
+ * condition is true, or if it has neither condition.
+ */
 const rules: Readonly<Record<string, (object: JsonObject) => Readiness>> = {
   Deployment: (object) => replicas(object, { updated: 'updatedReplicas', available: 'availableReplicas' }),
   StatefulSet: (object) => replicas(object, { updated: 'updatedReplicas', available: 'readyReplicas' }),
@@ -37,7 +43,7 @@ export function assessReadiness(object: JsonObject): Readiness {
 }
 
 interface ReplicaFields {
-  /** Pods of the newest template. */
+  /** The name of the status field that counts the pods created from the latest template. */
   readonly updated?: string;
   readonly available: string;
 }
@@ -81,7 +87,10 @@ function pod(object: JsonObject): Readiness {
   return status['phase'] === 'Failed' ? { state: 'failed', why } : waiting(why);
 }
 
-/** Returns the reason why a pod does not run: the scheduler's sentence, or the one of a waiting container. */
+/**
+ * Returns the reason why a pod is not running or ready, taken from the scheduler's message, a waiting or terminated
+ * container, or the Ready condition.
+ */
 function podTrouble(object: JsonObject): string | undefined {
   const scheduled = conditionOf(object, 'PodScheduled');
   if (scheduled?.['status'] === 'False') return `unschedulable: ${stringOrEmpty(scheduled['message'])}`;

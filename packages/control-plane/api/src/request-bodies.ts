@@ -1,4 +1,6 @@
-/** Models of what requests carry beside the objects of kinds. */
+/**
+ * The models of request bodies and options that are not stored objects, such as Binding, Eviction and DeleteOptions.
+ */
 import { loadModel } from './schema/model-of.ts';
 
 export const bindingModel = loadModel('core/v1', 'Binding');

@@ -1,9 +1,11 @@
 /**
- * A resource: what is stored, whatever versions it is served in. autoscaling/v1 and v2 are two kinds of one resource, with one
- * place in the store and one watch cache; so are the two Event APIs.
+ * Defines `Resource`, a collection of stored objects, independent of the API versions in which it is served. For
+ * example, the HorizontalPodAutoscalers of autoscaling/v1 and v2 are one resource, with one storage prefix and one
+ * watch cache. The same holds for the two Event APIs.
  *
- * All functions here work on the stored shape. Objects are immutable: every function that changes one returns a new one. A
- * function that is not here does not depend on the resource (see object-rules.ts for metadata, which all share).
+ * All functions of a resource work on the storage version. Objects are immutable, so a function that changes an object
+ * returns a new one. Logic that is the same for all resources, such as the metadata rules in object-rules.ts, is not
+ * part of this interface.
  */
 import type { FieldError } from './field-error.ts';
 import type { Column, GroupVersionKind, Kind } from './kind.ts';
@@ -12,23 +14,28 @@ import type { Model } from './schema/schema.ts';
 
 export type Verb = 'create' | 'delete' | 'deletecollection' | 'get' | 'list' | 'patch' | 'update' | 'watch';
 
-/** Declared as a method, so that TypeScript accepts a specific kind wherever any kind is expected. */
+/**
+ * A function that returns the value of a selectable field. It is declared as a method because method parameters are
+ * bivariant, so TypeScript accepts a specific kind where any kind is expected.
+ */
 type FieldValue<T> = { value(object: T): string }['value'];
-/** Field selector label → its accessor. */
+/** Maps each field selector label to the function that reads the field from an object. */
 export type FieldLabels<T extends KubeObject = KubeObject> = Readonly<Record<string, FieldValue<T>>>;
 
 /**
- * A subresource that reads and writes part of its object. Its representation has the shape `type`, which may be another
+ * The behavior of a subresource that reads and writes a part of its parent object. Clients may see that part as another
  * kind, such as Scale.
  */
 export interface Part {
-  /** Whether the writer gets no entry in `managedFields`. Kubernetes records none for a binding. */
+  /**
+   * If true, a write adds no entry to `managedFields`. For example, Kubernetes records no field manager for a binding.
+   */
   readonly isUnmanaged?: boolean;
-  /** Whether an update without a resourceVersion is allowed. Default: that of the resource's strategy. */
+  /** Whether an update without a resourceVersion is allowed. Default: the setting in the resource's strategy. */
   readonly allowUnconditionalUpdate?: boolean;
   /** Returns the representation that clients read and patch. */
   view(stored: KubeObject): KubeObject;
-  /** Returns the representation to patch, for a write-only subresource. Default: `view`. */
+  /** Returns the representation that a patch is applied to, for a write-only subresource. Default: `view`. */
   readonly draft?: (stored: KubeObject) => KubeObject;
   /**
    * Merges the request body into the stored object, before the strategy runs.
@@ -38,67 +45,103 @@ export interface Part {
   /** For a subresource of another kind: maps an applied configuration to the fields of the parent object. */
   readonly appliedFields?: (configuration: unknown) => object;
   /**
-   * The strategy and validation that a write goes through: the object's, its status', none, or the subresource's own.
+   * Selects the strategy and validation for a write: those of an object update, those of a status update, none, or
+   * custom `PartRules`.
    */
   readonly rules: 'object' | 'status' | 'none' | PartRules;
 }
 
-/** Rules that hold at one endpoint only. */
+/** The preparation and validation rules that are specific to one subresource. */
 export interface PartRules {
-  /** Paths of fields that a write to this endpoint leaves unchanged, and that its writer does not come to own. Default: none. */
+  /**
+   * Paths of the fields that a write to this subresource cannot change. The writer does not become their field manager.
+   * Default: none.
+   */
   readonly keeps?: readonly (readonly string[])[];
-  /** The object as it is to be stored; what `keeps` names comes from `old`. `now` is RFC 3339. */
+  /**
+   * Returns the object to store, with the fields listed in `keeps` taken from `old`. `now` is an RFC 3339 timestamp.
+   */
   prepare(object: KubeObject, old: KubeObject, now: string): KubeObject;
-  /** All problems of the prepared object. */
+  /** Validates the prepared object and returns all errors. */
   validate(object: KubeObject, old: KubeObject): readonly FieldError[];
 }
 
-/** A subresource. `responseKind` may be in another group: pods/eviction uses policy/v1. */
+/**
+ * A subresource, such as pods/status. `responseKind` may be in a different API group from the parent: pods/eviction
+ * uses policy/v1.
+ */
 export interface Subresource {
   readonly name: string;
   readonly responseKind: GroupVersionKind;
   readonly verbs: readonly Verb[];
   /** The model of the body; absent if the body is not an object, as for logs. */
   readonly model?: Model;
-  /** The table columns for a response of another kind than the resource. Default: name and age. */
+  /** The table columns, used if the subresource returns a different kind from its parent. Default: name and age. */
   readonly columns?: readonly Column[];
-  /** Absent if the server does more than write the object, as for logs and evictions. */
+  /**
+   * How the subresource reads and writes its parent object. Absent if the API server has a dedicated handler for it, as
+   * for logs and evictions.
+   */
   readonly part?: Part;
 }
 
-/** A kind's hooks between decoding and validation, and on deletion. */
+/**
+ * The settings and hooks that customize create, update and delete for a kind. On a write, the hooks run after decoding
+ * and before validation.
+ */
 export interface Strategy<T extends KubeObject = KubeObject> {
   /** Whether an update without a resourceVersion is allowed. */
   readonly allowUnconditionalUpdate: boolean;
-  /** An update of an absent object creates it. */
+  /** Whether an update of an object that does not exist creates the object. */
   readonly allowCreateOnUpdate: boolean;
-  /** Paths beside `spec` that a write to the status leaves unchanged. The writer does not become their owner. */
+  /**
+   * Paths of fields, in addition to `spec`, that a status update cannot change. The writer does not become their field
+   * manager.
+   */
   readonly statusKeeps?: readonly (readonly string[])[];
-  /** Whether a write to the status takes over the fields of `spec` that it tries to change. */
+  /** Whether the writer of a status update becomes the field manager of `spec` fields that it tries to change. */
   readonly statusOwnsSpec?: boolean;
-  /** As `statusKeeps` for a write to the object, beside `status`. */
+  /**
+   * Paths of fields, in addition to `status`, that an update of the main resource cannot change. The writer does not
+   * become their field manager.
+   */
   readonly updateKeeps?: readonly (readonly string[])[];
-  /** Objects expire this long after their last write. */
+  /** Seconds after its last write at which an object expires. Undefined if objects do not expire. */
   readonly ttlSeconds: number | undefined;
-  /** The default propagation policy of a delete. With `none`, every policy is ignored. */
+  /**
+   * What happens to dependents by default when an object is deleted. With `none`, the propagation policy of the request
+   * is ignored.
+   */
   readonly dependents: 'deleted' | 'orphaned' | 'none';
-  /** The response to a delete that removes the object. Typed clients expect the same as from Kubernetes. */
+  /**
+   * Whether a completed delete returns a Status or the deleted object. This must match Kubernetes, because typed
+   * clients decode the response.
+   */
   readonly deleteAnswer: 'status' | 'object';
-  /** Warnings about a new object, for what `prepareForCreate` is going to change. */
+  /** Returns warnings about the changes that `prepareForCreate` is about to make to a new object. */
   preparationWarnings?(object: T): readonly string[];
-  /** Warnings for the caller of a delete. */
+  /** Returns the warnings for the client of a delete request. */
   deleteWarnings?(options: DeleteOptions): readonly string[];
   /** Fills in the fields whose default is the time of the write. `now` is RFC 3339. */
   defaultTimes?(object: T, now: string): T;
-  /** Clears what clients may not set, and sets generation to 1 if the resource has one. */
+  /**
+   * Prepares a new object: clears the fields that clients may not set, and sets `metadata.generation` to 1 if the
+   * resource uses it.
+   */
   prepareForCreate(object: T): T;
-  /** An update of the main resource: keeps the old status, and increments generation if the spec changed. */
+  /**
+   * Prepares an update of the main resource: keeps the old status, and increments `metadata.generation` if the spec
+   * changed.
+   */
   prepareForUpdate(object: T, old: T): T;
-  /** An update of the status subresource: keeps everything but status and parts of metadata. `now` is RFC 3339. */
+  /**
+   * Prepares a status update: discards all changes except those to the status and to parts of the metadata. `now` is an
+   * RFC 3339 timestamp.
+   */
   prepareForStatusUpdate(object: T, old: T, now: string): T;
   /**
-   * The grace period of a delete, in seconds; `undefined` means immediate deletion. `requestedSeconds` comes from
-   * DeleteOptions.
+   * Returns the grace period of a delete in seconds, or undefined for immediate deletion. `requestedSeconds` comes from
+   * the DeleteOptions.
    */
   gracePeriodSeconds(object: T, requestedSeconds: number | undefined): number | undefined;
   /** Prepares an object that becomes terminating because of finalizers or a grace period. `now` is RFC 3339. */
@@ -106,7 +149,10 @@ export interface Strategy<T extends KubeObject = KubeObject> {
 }
 
 export interface Resource<T extends KubeObject = KubeObject> {
-  /** Group and plural of the storage version; `resource.group` of requests is that of the version they name. */
+  /**
+   * The API group of the storage version. A request may name a different group if the resource is served in several, as
+   * Events are.
+   */
   readonly group: string;
   readonly plural: string;
   readonly singular: string;
@@ -114,15 +160,18 @@ export interface Resource<T extends KubeObject = KubeObject> {
   readonly categories: readonly string[];
   readonly namespaced: boolean;
   readonly verbs: readonly Verb[];
-  /** Kubernetes' own key layout, ending with a slash, e.g. `/registry/minions/`. */
+  /**
+   * The key prefix of the objects in the store, with a trailing slash. It is the same as in Kubernetes, for example
+   * `/registry/minions/` for nodes.
+   */
   readonly storagePrefix: string;
   readonly subresources: readonly Subresource[];
   /** The supported field selector labels, including `metadata.name` and `metadata.namespace`. */
   readonly fieldSelectors: FieldLabels<T>;
-  /** All kinds in which it is served, the storage version first. */
+  /** The served versions of the resource. The storage version comes first. */
   readonly versions: readonly Kind[];
   defaults(object: T): T;
-  /** The part of `defaults` that concerns status and metadata. A write to the status subresource gets these alone. */
+  /** Applies only the defaults of the status and metadata. A status update calls this instead of `defaults`. */
   statusDefaults(object: T): T;
   /** Validates a new object, including its metadata. */
   validate(object: T): readonly FieldError[];
@@ -130,7 +179,7 @@ export interface Resource<T extends KubeObject = KubeObject> {
   validateUpdate(object: T, old: T): readonly FieldError[];
   /** Validates a status update. */
   validateStatusUpdate(object: T, old: T): readonly FieldError[];
-  /** Warnings for the client. `old` is absent on create. */
+  /** Returns the warnings for the client that writes the object. `old` is undefined on create. */
   warnings(object: T, old: T | undefined): readonly string[];
   readonly strategy: Strategy<T>;
 }

@@ -1,4 +1,7 @@
-/** The view that a served version has of its resource. */
+/**
+ * Functions that describe a resource as seen through one served version: its verbs, subresources and table columns. The
+ * file also orders API versions by priority.
+ */
 import { ageColumn, nameColumn } from './columns.ts';
 import type { Column, Kind } from './kind.ts';
 import type { Subresource } from './resource.ts';
@@ -8,14 +11,17 @@ export function isStorageVersion(kind: Kind): boolean {
   return kind.resource.versions[0] === kind;
 }
 
-/** Whether a verb may be used on objects of this kind, or on one of their subresources. */
+/** Returns true if the kind supports a verb on the given subresource. `subresource` is empty for the main resource. */
 export function servesVerb(kind: Kind, subresource: string, verb: string): boolean {
   const { verbs, subresources } = kind.resource;
   const served = subresource === '' ? verbs : subresources.find(({ name }) => name === subresource)?.verbs;
   return served?.some((one) => one === verb) === true;
 }
 
-/** The subresources of a kind. Those that return the object itself use the served version. */
+/**
+ * Returns the subresources of a kind. A subresource that returns the object itself, such as `status`, is adapted to the
+ * kind's version.
+ */
 export function servedSubresources(kind: Kind): readonly Subresource[] {
   const { subresources, versions } = kind.resource;
   const [stored] = versions;
@@ -28,7 +34,10 @@ export function servedSubresources(kind: Kind): readonly Subresource[] {
   );
 }
 
-/** The table columns of an endpoint's response. @param subresource empty for the main resource. */
+/**
+ * Returns the table columns for the responses of a resource or subresource.
+ * @param subresource the name of the subresource, or the empty string for the main resource.
+ */
 export function servedColumns(kind: Kind, subresource: string): readonly Column[] {
   const row = kind.resource.subresources.find(({ name }) => name === subresource);
   if (row?.columns) return row.columns;
@@ -42,7 +51,10 @@ function rankOf(version: string): readonly [number, number, number] | undefined 
   return major === undefined ? undefined : [stages.indexOf(stage), Number(major), Number(minor)];
 }
 
-/** Sorts by version priority: `v2 v1 v11beta2 v2beta1 v3alpha1 foo`. Other names come last, alphabetically. */
+/**
+ * Compares API versions by Kubernetes version priority, which gives the order `v2 v1 v11beta2 v2beta1 v3alpha1 foo`.
+ * Names that do not look like versions come last, alphabetically.
+ */
 export function byVersion(a: string, b: string): number {
   const [rankA, rankB] = [rankOf(a), rankOf(b)];
   if (!rankA || !rankB) return rankA ? -1 : rankB ? 1 : a < b ? -1 : a > b ? 1 : 0;

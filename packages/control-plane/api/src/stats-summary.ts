@@ -1,6 +1,6 @@
 /**
- * The kubelet's `/stats/summary` response, with Kubernetes' names and units. A figure that the runtime or OS can't
- * provide is absent. `window` is ours; Kubernetes clients ignore it.
+ * Types of the kubelet's `/stats/summary` response, with the same names and units as in Kubernetes. A value that the
+ * runtime or OS cannot provide is absent. `window` is a Flotilla extension that Kubernetes clients ignore.
  */
 export interface CpuStats {
   readonly time: string;
@@ -17,7 +17,7 @@ export interface MemoryStats {
   readonly time: string;
   readonly availableBytes?: number;
   readonly usageBytes?: number;
-  /** Memory that can't be reclaimed without harm. */
+  /** The working set, in bytes: memory that is in active use and cannot be reclaimed under pressure. */
   readonly workingSetBytes: number;
   readonly rssBytes?: number;
 }
@@ -59,7 +59,7 @@ export interface PodStatsSummary {
   readonly containers: readonly ContainerStatsSummary[];
   readonly cpu: CpuStats;
   readonly memory: MemoryStats;
-  /** Absent for a pod without its own network namespace. */
+  /** Network statistics. Absent if the pod does not have its own network namespace. */
   readonly network?: InterfaceStats & { readonly time: string; readonly interfaces: readonly InterfaceStats[] };
   /** The CSI volumes whose driver reports their usage. */
   readonly volume?: readonly VolumeStats[];

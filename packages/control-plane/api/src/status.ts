@@ -1,12 +1,16 @@
 /**
- * Failures of the API as data: an `ApiError` carries the `Status` that goes over the wire, whatever the transport. The message
- * texts are Kubernetes' own (apimachinery `api/errors`): kubectl prints them, clients match on them.
+ * Constructors for API errors. An `ApiError` carries the `Status` object that is sent to the client, over any
+ * transport. The messages are copied from `api/errors` in apimachinery, because kubectl prints them and clients match
+ * on them.
  */
 import type { Status, StatusDetails } from './object.ts';
 import { errorMessageOf } from '@flotilla/base';
 import { errorsToTell, fieldErrorText, type FieldError } from './field-error.ts';
 
-/** The one table from a Status' reason to its HTTP code (apimachinery `meta/v1/types.go`; `LeaderFenced` is Flotilla's own). */
+/**
+ * The HTTP status code of each Status reason, from `meta/v1/types.go` in apimachinery. `LeaderFenced` is specific to
+ * Flotilla.
+ */
 export const statusCodes = {
   Unauthorized: 401,
   Forbidden: 403,
@@ -31,7 +35,7 @@ export const statusCodes = {
 
 export type StatusReason = keyof typeof statusCodes;
 
-/** Kubernetes' own cause types that are not field errors. */
+/** The Status cause types of Kubernetes other than field errors. */
 export type CauseReason =
   | 'ResourceVersionTooLarge'
   | 'NamespaceTerminating'
@@ -48,7 +52,7 @@ export class ApiError extends Error {
     this.status = status;
   }
 
-  /** The reason, or the empty string if another server sent none. */
+  /** The reason in the Status, or the empty string if a remote server sent none. */
   get reason(): string {
     return this.status.reason ?? '';
   }
@@ -58,14 +62,14 @@ export class ApiError extends Error {
   }
 }
 
-/** Narrows a caught value to an API failure with this reason. */
+/** Returns true if a caught value is an `ApiError` with the given reason. */
 export function isReason(error: unknown, reason: StatusReason): error is ApiError {
   return error instanceof ApiError && error.reason === reason;
 }
 
 /**
- * True if the object has changed or was replaced: read it again and retry. A patch that names the uid of a replaced object is rejected
- * as Invalid, which counts too. A lost fence does not.
+ * Returns true if a write failed because the object was modified or recreated, so the caller should read it again and
+ * retry. This includes the Invalid error for a patch with an outdated UID, but not `LeaderFenced`.
  */
 export function isConflict(error: unknown): error is ApiError {
   if (!(error instanceof ApiError)) return false;
@@ -99,7 +103,7 @@ function failure({ reason, message, details }: Failure, cause?: unknown): ApiErr
   return new ApiError(status, cause === undefined ? undefined : { cause });
 }
 
-/** `deployments.apps`, or `pods` for the core group. */
+/** Formats a resource with its group, such as `deployments.apps`, or `pods` for the core group. */
 function qualified({ group, resource }: GroupResource): string {
   return group === '' ? resource : `${resource}.${group}`;
 }
@@ -116,7 +120,7 @@ export function notFound(resource: GroupResource, name: string): ApiError {
   });
 }
 
-/** The URL matches no resource. */
+/** Returns the NotFound error for a URL that matches no resource. */
 export function unknownResource(): ApiError {
   return failure({ reason: 'NotFound', message: 'the server could not find the requested resource', details: {} });
 }
@@ -126,7 +130,7 @@ export function alreadyExists(resource: GroupResource, name: string): ApiError {
   return failure({ reason: 'AlreadyExists', message, details: about(resource, name) });
 }
 
-/** Eight generated names in a row were taken. */
+/** Returns the error for a create with `generateName` after eight generated names in a row already existed. */
 export function generateNameConflict(resource: GroupResource, name: string): ApiError {
   const message = `${qualified(resource)} ${JSON.stringify(name)} already exists, the server was not able to generate a unique name for the object`;
   return failure({ reason: 'AlreadyExists', message, details: { ...about(resource, name), retryAfterSeconds: 1 } });
@@ -141,13 +145,16 @@ export function conflict(resource: GroupResource, name: string, detail: string =
 }
 
 export interface FieldConflict {
-  /** In words, such as `"kubectl-edit" using apps/v1`. */
+  /** The conflicting field manager as shown in the message, such as `"kubectl-edit" using apps/v1`. */
   readonly manager: string;
-  /** Such as `.spec.replicas`. */
+  /** The path of the conflicting field, such as `.spec.replicas`. */
   readonly field: string;
 }
 
-/** An applied configuration names fields that others have set to something else. @param count of all conflicts, also of unlisted ones. */
+/**
+ * Returns the Conflict error for a server-side apply that would change fields owned by other field managers.
+ * @param count the total number of conflicts, including those left out of `conflicts`.
+ */
 export function applyConflict(conflicts: readonly FieldConflict[], count = conflicts.length): ApiError {
   const [first] = conflicts;
   const byManager = new Map<string, string[]>();
@@ -172,13 +179,19 @@ export function applyConflict(conflicts: readonly FieldConflict[], count = confl
   return failure({ reason: 'Conflict', message, details: { causes } });
 }
 
-/** The writer is no longer the leader. Ends its term; never retried. */
+/**
+ * Returns the error for a write by a client that has lost its leader election. The client must stop acting as leader
+ * and must not retry.
+ */
 export function leaderFenced(resource: GroupResource, name: string, election: string): ApiError {
   const message = `Operation cannot be fulfilled on ${qualified(resource)} ${JSON.stringify(name)}: the writer no longer leads the election ${JSON.stringify(election)}`;
   return failure({ reason: 'LeaderFenced', message, details: about(resource, name) });
 }
 
-/** Validation failed. `group` and `kind` name the kind, as in `Deployment.apps "web" is invalid: …`. */
+/**
+ * Returns the Invalid error for an object that failed validation. `group` and `kind` appear in the message, as in
+ * `Deployment.apps "web" is invalid: …`.
+ */
 export function invalidObject(
   { group, kind }: { readonly group: string; readonly kind: string },
   name: string,
@@ -199,7 +212,10 @@ export function invalidObject(
   });
 }
 
-/** The request is well-formed but cannot be processed, such as a JSON patch whose test fails. */
+/**
+ * Returns the 422 error for a well-formed request that cannot be processed, such as a JSON patch whose `test` operation
+ * fails.
+ */
 export function unprocessable(detail: string): ApiError {
   return failure({
     reason: 'Invalid',
@@ -247,8 +263,8 @@ export function unsupportedMediaType(supported: readonly string[]): ApiError {
 }
 
 /**
- * The requested resourceVersion is compacted; the client relists. With `continueToken` a paged list can continue
- * inconsistently.
+ * Returns the 410 error for a resourceVersion that has been compacted, after which the client must relist. If
+ * `continueToken` is given, the client can use it to continue a paginated list, but loses the consistent snapshot.
  */
 export function expired(message: string, continueToken?: string): ApiError {
   const error = failure({ reason: 'Expired', message });
@@ -276,7 +292,7 @@ export function timeout(message: string, retryAfterSeconds: number): ApiError {
   return failure({ reason: 'Timeout', message: `Timeout: ${message}`, details: { retryAfterSeconds } });
 }
 
-/** The requested resourceVersion is in the future; the client retries. */
+/** Returns the error for a request with a resourceVersion newer than the current one. The client should retry. */
 export function resourceVersionTooLarge({
   requested,
   current,
@@ -292,7 +308,7 @@ export function resourceVersionTooLarge({
   });
 }
 
-/** The server timed out; the client may retry. */
+/** Returns the ServerTimeout error, which tells the client that it may retry the operation. */
 export function serverTimeout(resource: GroupResource, operation: string, retryAfterSeconds: number): ApiError {
   const message = `The ${operation} operation against ${qualified(resource)} could not be completed at this time, please try again.`;
   return failure({ reason: 'ServerTimeout', message, details: { ...about(resource, operation), retryAfterSeconds } });
@@ -302,7 +318,7 @@ export function serviceUnavailable(message: string): ApiError {
   return failure({ reason: 'ServiceUnavailable', message });
 }
 
-/** A failure for which Kubernetes sets no reason. */
+/** Returns a 500 error without a Status reason, for failures that have no reason in Kubernetes either. */
 export function statusWithoutReason(message: string, cause?: unknown): ApiError {
   const status: Status = { kind: 'Status', apiVersion: 'v1', metadata: {}, status: 'Failure', message, code: 500 };
   return new ApiError(status, cause === undefined ? undefined : { cause });
@@ -316,7 +332,7 @@ export function internalError(cause: unknown): ApiError {
   );
 }
 
-/** The response to a delete that removed the object. */
+/** Returns the success Status that is sent in response to a completed delete. */
 export function deletedStatus({ group, resource }: GroupResource, name: string, uid: string): Status {
   return {
     kind: 'Status',

@@ -1,7 +1,10 @@
-/** A computation that yields between its steps, so that its caller can let other work run. */
+/**
+ * Defines `Steps`, a synchronous computation written as a generator. It yields between steps so that the caller can let
+ * other work run.
+ */
 export type Steps<T> = Generator<void, T, void>;
 
-/** Runs all steps without a pause. */
+/** Runs a `Steps` computation to completion without pausing, and returns its result. */
 export function atOnce<T>(steps: Steps<T>): T {
   for (;;) {
     const step = steps.next();
@@ -9,7 +12,7 @@ export function atOnce<T>(steps: Steps<T>): T {
   }
 }
 
-/** Returns a result that is already known, for a caller that takes steps. */
+/** Wraps an already computed result as `Steps`. */
 export function* noSteps<T>(result: T): Steps<T> {
   yield;
   return result;

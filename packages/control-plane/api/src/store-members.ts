@@ -1,4 +1,7 @@
-/** The answer of an API server at `/flotilla/members`: the members of the store behind it. Kubernetes has no such path. */
+/**
+ * Types of the API server's `/flotilla/members` response, which lists the members of the store. This endpoint does not
+ * exist in Kubernetes.
+ */
 
 export interface StoreMembers {
   /** The highest revision of any member; 0 if none responds. */
@@ -7,14 +10,16 @@ export interface StoreMembers {
 }
 
 export interface StoreMember {
-  /** Empty if the store does not report it. */
+  /** The name of the store member. Empty if the store does not report a name. */
   readonly name: string;
   /** The address at which the API server reaches the member. */
   readonly endpoint: string;
   readonly role: 'leader' | 'follower' | 'learner' | 'no leader' | 'down';
   readonly term?: number;
-  /** The number of entries that are committed on some member, and not applied on this one. */
+  /**
+   * How far this member lags: the number of log entries that some member has committed but this member has not applied.
+   */
   readonly lagEntries?: number;
-  /** The member's alarms, or why it is not responding. */
+  /** The member's active alarms, or the reason why the member is not responding. */
   readonly problem?: string;
 }

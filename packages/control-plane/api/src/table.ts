@@ -1,4 +1,4 @@
-/** Tables: what `kubectl get` prints, computed here from the columns of the kind (`meta.k8s.io/v1 Table`). */
+/** Builds the `meta.k8s.io/v1` Table responses that `kubectl get` prints, from the column definitions of a kind. */
 import type { KubeObject, ListMeta } from './object.ts';
 import type { Cell, Column, Kind } from './kind.ts';
 
@@ -22,7 +22,7 @@ export interface Table {
   readonly kind: 'Table';
   readonly apiVersion: 'meta.k8s.io/v1';
   readonly metadata: ListMeta;
-  /** Absent in all watch events but the first. */
+  /** The definitions of the columns. In a watch, only the first event includes them. */
   readonly columnDefinitions?: readonly ColumnDefinition[];
   readonly rows: readonly TableRow[];
 }

@@ -1,23 +1,36 @@
-/** The URLs of Services and Ingresses, read from their status. Pure, and imports only types, so a browser can use it. */
+/**
+ * Derives the URLs of Services and Ingresses from their status. The functions are pure and the file imports only types,
+ * so it can run in a browser.
+ */
 import type { Ingress, Service, ServicePort } from './object.ts';
 
-/** A local cluster sets this condition on the Services that it serves on its machine. The message is their URLs, separated by spaces. */
+/**
+ * The condition that a local cluster sets on a Service that it exposes on the local machine. The message lists the
+ * Service's URLs, separated by spaces.
+ */
 export const servedCondition = 'flotilla.dev/Served';
-/** Kubernetes' condition for ports that can't be served. */
+/** The Kubernetes condition type that reports LoadBalancer ports which cannot be served. */
 export const portsErrorCondition = 'LoadBalancerPortsError';
 
-/** The URLs at which clients outside of the cluster reach a Service, port by port. Empty while it has none. */
+/**
+ * Returns the URLs at which clients outside the cluster can reach a Service, for each port. The list is empty until the
+ * Service has an external address.
+ */
 export function serviceUrls(service: Service): readonly string[] {
   const served = messageOf(service, servedCondition);
   if (served !== undefined) return served.split(' ').filter((url) => /^(https?|udp):\/\//u.test(url));
   const hosts = (service.status?.loadBalancer?.ingress ?? []).flatMap(({ ip, hostname }) => ip ?? hostname ?? []);
-  // Until the condition says so, a local port may be moved, or belong to another program.
+  // A loopback address gives no URL until the Served condition is set, because until then the port may be remapped or
+  // belong to another program.
   if (hosts.some((host) => host.startsWith('127.'))) return [];
   const ports = (service.spec.ports ?? []).filter(({ protocol }) => protocol !== 'SCTP');
   return ports.flatMap((port) => hosts.map((host) => portUrl(port, { host, port: port.port })));
 }
 
-/** Says why an address of the Service can't be served. Undefined if there is no such problem. */
+/**
+ * Returns the message that explains why a port of the Service cannot be served, or undefined if there is no such
+ * problem.
+ */
 export function serviceProblem(service: Service): string | undefined {
   return messageOf(service, portsErrorCondition);
 }
@@ -31,7 +44,10 @@ interface Place {
   readonly port: number;
 }
 
-/** The URL of a Service's port that is served at this place. The scheme is a guess. */
+/**
+ * Returns the URL of a Service port that is exposed at the given host and port. The scheme is guessed from the port's
+ * protocol, number and name.
+ */
 export function portUrl({ protocol, port, name }: ServicePort, place: Place): string {
   if (protocol === 'UDP') return `udp://${authorityOf(place)}`;
   return `${port === 443 || port === 8443 || name === 'https' ? 'https' : 'http'}://${authorityOf(place)}/`;
@@ -42,8 +58,9 @@ function authorityOf({ host, port }: Place): string {
 }
 
 /**
- * A URL for each host and path of an Ingress. Empty while no controller serves it. In a local cluster these need no DNS
- * record and no trusted certificate: the host `shop.example` becomes `http://shop.example.localhost:PORT/`.
+ * Returns a URL for each host and path of an Ingress, or an empty list until a controller serves the Ingress. In a
+ * local cluster, the URLs need no DNS record or trusted certificate: the host `shop.example` becomes
+ * `http://shop.example.localhost:PORT/`.
  */
 export function ingressUrls({ spec, status }: Ingress): readonly string[] {
   const entries = status?.loadBalancer?.ingress ?? [];

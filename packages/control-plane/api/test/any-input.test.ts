@@ -1,4 +1,7 @@
-/** No input crashes anything: objects made at random from the schema, and out of it, meet every function of their kind. */
+/**
+ * Fuzz tests that check that no input crashes the API machinery. Random objects, some of which violate their schema,
+ * are passed to every function of their kind.
+ */
 import { seededRandomness } from '@flotilla/base';
 import {
   ApiError,
@@ -40,7 +43,10 @@ function pick<T>(values: readonly T[], random: Random): T | undefined {
   return values[Math.floor(random() * values.length)];
 }
 
-/** A value of the schema; every fortieth is something else. Schemas that contain themselves come to an end. */
+/**
+ * Generates a random value for a schema. About one value in 40 is replaced by an arbitrary one that may not fit. The
+ * depth is limited so that recursive schemas terminate.
+ */
 function valueOf(schema: Schema, random: Random, depth = 0): unknown {
   if (depth > 12 || random() < 0.025) return pick(oddities, random);
   const some = Array.from({ length: Math.floor(random() * 3) });
@@ -83,7 +89,10 @@ function objectOf(
   return Object.fromEntries(directive ? [...chosen, directive] : chosen);
 }
 
-/** The result, or undefined where the input was refused as it should be. Anything else that is thrown fails the test. */
+/**
+ * Returns the result of `run`, or undefined if it rejects its input with an ApiError. Any other exception fails the
+ * test.
+ */
 function unlessRefused<T>(run: () => T): T | undefined {
   try {
     return run();
@@ -103,7 +112,7 @@ function decoded(kind: Kind, random: Random): KubeObject | undefined {
   return unlessRefused(() => decodeObject(kind, value).object);
 }
 
-/** Everything that a create, an update and a get do with objects of the kind. */
+/** Calls every function of the kind that a create, an update or a get would call. */
 function live(kind: Kind, object: KubeObject, old: KubeObject): void {
   const { strategy } = kind.resource;
   const created = strategy.prepareForCreate(kind.resource.defaults(object));
@@ -122,7 +131,7 @@ function live(kind: Kind, object: KubeObject, old: KubeObject): void {
   for (const value of Object.values(kind.resource.fieldSelectors)) value(object);
 }
 
-void t.test('whatever decodes can be defaulted, validated and shown', (t) => {
+void t.test('any object that decodes can be defaulted, validated and shown in a table without a crash', (t) => {
   let count = 0;
   fc.assert(
     fc.property(fc.integer(), (seed) => {
@@ -140,7 +149,7 @@ void t.test('whatever decodes can be defaulted, validated and shown', (t) => {
   t.end();
 });
 
-void t.test('what was decoded and defaulted decodes to itself, and defaults change it no more', (t) => {
+void t.test('decoding and defaulting are idempotent for random objects of every kind', (t) => {
   fc.assert(
     fc.property(fc.integer(), (seed) => {
       const { next } = seededRandomness(seed);
@@ -160,7 +169,7 @@ void t.test('what was decoded and defaulted decodes to itself, and defaults chan
   t.end();
 });
 
-void t.test('any patch is applied or refused', (t) => {
+void t.test('patchObject either applies a random patch or rejects it with an ApiError', (t) => {
   fc.assert(
     fc.property(fc.integer(), fc.constantFrom('merge', 'strategic-merge', 'json'), (seed, form) => {
       const { next } = seededRandomness(seed);

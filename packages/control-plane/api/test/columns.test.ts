@@ -1,3 +1,6 @@
+/**
+ * Tests the `kubectl get` table columns of pods and other built-in kinds, and the Table response that contains them.
+ */
 import {
   deployments,
   events,
@@ -36,7 +39,7 @@ const running = { running: { startedAt: '2026-01-01T00:00:00Z' } };
 const completed = { terminated: { exitCode: 0, reason: 'Completed' } };
 const ready = { type: 'Ready', status: 'True' };
 
-void t.test('the status of a pod is its phase, or what tells more', (t) => {
+void t.test('the Status column of a pod shows its phase, or a more specific reason if there is one', (t) => {
   const cases: readonly (readonly [string, PodParts])[] = [
     ['Pending', { status: { phase: 'Pending' } }],
     ['Evicted', { status: { phase: 'Failed', reason: 'Evicted' } }],
@@ -93,7 +96,7 @@ void t.test('the status of a pod is its phase, or what tells more', (t) => {
   t.end();
 });
 
-void t.test('a completed container beside one that runs is not the end', (t) => {
+void t.test('the Status column of a pod does not show Completed while another container is still running', (t) => {
   const containerStatuses = [
     { ...container, name: 'a', state: completed },
     { ...container, name: 'b', ready: true, state: running },
@@ -106,7 +109,7 @@ void t.test('a completed container beside one that runs is not the end', (t) => 
   t.end();
 });
 
-void t.test('while init containers have not ended, their progress is the status', (t) => {
+void t.test('the Status column of a pod shows the progress of its init containers until they have completed', (t) => {
   const spec = { initContainers: [{ name: 'x' }, { name: 'y' }], containers: [{ name: 'a' }] };
   const done = { ...container, name: 'x', state: completed };
   const cases: readonly (readonly [string, object])[] = [
@@ -131,7 +134,7 @@ void t.test('while init containers have not ended, their progress is the status'
   t.end();
 });
 
-void t.test('a sidecar that has started counts as a container', (t) => {
+void t.test('the Ready and Restarts columns of a pod include its started sidecars', (t) => {
   const spec = { initContainers: [{ name: 's', restartPolicy: 'Always' }], containers: [{ name: 'a' }] };
   const initContainerStatuses = [
     { ...container, name: 's', started: true, ready: true, restartCount: 1, state: running },
@@ -142,14 +145,14 @@ void t.test('a sidecar that has started counts as a container', (t) => {
   t.end();
 });
 
-void t.test('restarts tell when the last one was', (t) => {
+void t.test('the Restarts column of a pod shows the time since the last restart', (t) => {
   const lastState = { terminated: { exitCode: 1, finishedAt: '2026-01-01T00:55:00Z' } };
   const containerStatuses = [{ ...container, name: 'a', restartCount: 3, lastState, state: running }];
   t.match(row(pods, pod({ status: { phase: 'Running', containerStatuses } })), { Restarts: '3 (5m ago)', Age: '3m' });
   t.end();
 });
 
-void t.test('wide columns of a pod', (t) => {
+void t.test('the wide columns of a pod show its IP, node, nominated node and readiness gates', (t) => {
   const spec = { nodeName: 'node-1', readinessGates: [{ conditionType: 'x' }, { conditionType: 'y' }], containers: [] };
   const status = { podIPs: [{ ip: '127.1.2.3' }], conditions: [{ type: 'x', status: 'True' }] };
   t.match(row(pods, pod({ spec, status }), true), {
@@ -161,7 +164,7 @@ void t.test('wide columns of a pod', (t) => {
   t.end();
 });
 
-void t.test('a node tells its readiness, roles and what it is', (t) => {
+void t.test('the table columns of a node show its readiness, roles, addresses and OS image', (t) => {
   const node = {
     apiVersion: 'v1',
     kind: 'Node',
@@ -184,7 +187,7 @@ void t.test('a node tells its readiness, roles and what it is', (t) => {
   t.end();
 });
 
-void t.test('services, slices, events and config maps', (t) => {
+void t.test('the table columns of Services, EndpointSlices, Events and ConfigMaps summarize each object', (t) => {
   const meta = { apiVersion: 'v1', metadata: { name: 'x', namespace: 'default' } };
   const ports = [
     { port: 80, protocol: 'TCP', nodePort: 30080 },
@@ -230,7 +233,7 @@ void t.test('services, slices, events and config maps', (t) => {
   t.end();
 });
 
-void t.test('a table carries definitions, cells and metadata of the objects', (t) => {
+void t.test('buildTable returns the column definitions, and the cells and metadata of each object', (t) => {
   const object = {
     apiVersion: 'apps/v1',
     kind: 'Deployment',

@@ -1,4 +1,7 @@
-/** Kubernetes declares some rules of validation as `+k8s:` markers. Nothing here reads such markers, so no served type may have one. */
+/**
+ * Kubernetes declares some validation rules with `+k8s:` markers. Flotilla does not interpret these markers, so this
+ * test checks that no served type has one.
+ */
 import { readFileSync } from 'node:fs';
 import { builtinKinds } from '@flotilla/api';
 import t from 'tap';
@@ -6,10 +9,10 @@ import { publishedNames } from '../gen/fields.js';
 
 const facts = readFileSync(new URL('../facts/fields.tsv', import.meta.url), 'utf8');
 
-/** These markers tell how lists merge and which endpoints a kind has. */
+/** Markers that are not validation rules: they declare how a list merges and which subresources a kind has. */
 const noRules = new Set(['+k8s:listType', '+k8s:supportsSubresource']);
 
-/** Every marker that is a rule, with the section that has it, such as `scheduling/v1alpha2`. */
+/** Every line of the field table that has a validation marker, with its section, such as `scheduling/v1alpha2`. */
 const rules = facts.split(/^# (?=\w+\/v\w+$)/mu).flatMap((text) => {
   const [section = '', ...lines] = text.split('\n');
   return lines.flatMap((line) =>
@@ -17,7 +20,7 @@ const rules = facts.split(/^# (?=\w+\/v\w+$)/mu).flatMap((text) => {
   );
 });
 
-void t.test('no served type has a marker that is a rule of validation', (t) => {
+void t.test('no served API type has a +k8s: validation marker, which Flotilla would not enforce', (t) => {
   const unserved = 'scheduling/v1alpha2';
   const prefix = publishedNames[unserved] ?? '';
   t.notOk(

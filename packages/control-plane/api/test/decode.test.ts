@@ -1,3 +1,4 @@
+/** Tests `decodeBody`, which decodes the JSON body of a request into a typed object. */
 import { decodeBody, deployments, pods, configMaps, secrets, leases, nodes, type FieldValidation } from '@flotilla/api';
 import t from 'tap';
 
@@ -5,7 +6,7 @@ function problems(body: string, mode: FieldValidation = 'Warn'): readonly string
   return decodeBody(deployments, body, mode).strictProblems;
 }
 
-void t.test('an unknown field is dropped, and refused in strict mode with its path', (t) => {
+void t.test('decodeBody drops an unknown field, and in strict mode rejects it with its path', (t) => {
   const body = JSON.stringify({
     spec: { replicaz: 3, template: { spec: { containers: [{ name: 'a', imagee: 'b' }] } } },
   });
@@ -21,7 +22,7 @@ void t.test('an unknown field is dropped, and refused in strict mode with its pa
   t.end();
 });
 
-void t.test('a field that stands twice is refused in strict mode', (t) => {
+void t.test('decodeBody reports a duplicate field with its path', (t) => {
   t.same(problems('{"spec":{"replicas":1,"paused":true,"replicas":2}}'), ['duplicate field "spec.replicas"']);
   t.same(problems('{"metadata":{"labels":{"a":"1","b":"{\\"a\\":[","a":"2"}}}'), [
     'duplicate field "metadata.labels.a"',
@@ -31,7 +32,7 @@ void t.test('a field that stands twice is refused in strict mode', (t) => {
   t.end();
 });
 
-void t.test('a wrong type is refused as the decoder of Kubernetes words it', (t) => {
+void t.test('decodeBody rejects a value of the wrong type with the same message as Kubernetes', (t) => {
   const start = 'Deployment in version "v1" cannot be handled as a Deployment: ';
   const cases: readonly (readonly [string, string])[] = [
     [
@@ -62,7 +63,7 @@ void t.test('a wrong type is refused as the decoder of Kubernetes words it', (t)
   t.end();
 });
 
-void t.test('a body of another type is refused', (t) => {
+void t.test('decodeBody rejects a body with the wrong kind or apiVersion', (t) => {
   t.throws(() => problems('{"kind":"Pod"}'), {
     message: 'the kind in the data (Pod) does not match the expected kind (Deployment)',
   });
@@ -73,25 +74,28 @@ void t.test('a body of another type is refused', (t) => {
   t.end();
 });
 
-void t.test('null and empty optional lists count as absent, required fields get their zero value', (t) => {
-  const { object } = decodeBody(
-    pods,
-    '{"metadata":{"name":"a","labels":{},"finalizers":[],"creationTimestamp":null},"spec":{"containers":[{"ports":[{}]}],"volumes":null}}',
-    'Strict',
-  );
-  t.strictSame(object.metadata, { name: 'a' });
-  t.strictSame(object.spec, { containers: [{ name: '', ports: [{ containerPort: 0 }], resources: {} }] });
-  t.strictSame(decodeBody(pods, '{}', 'Strict').object, {
-    apiVersion: 'v1',
-    kind: 'Pod',
-    metadata: { name: '' },
-    spec: { containers: [] },
-    status: {},
-  });
-  t.end();
-});
+void t.test(
+  'decodeBody treats nulls and empty optional lists as absent, and sets missing required fields to their zero value',
+  (t) => {
+    const { object } = decodeBody(
+      pods,
+      '{"metadata":{"name":"a","labels":{},"finalizers":[],"creationTimestamp":null},"spec":{"containers":[{"ports":[{}]}],"volumes":null}}',
+      'Strict',
+    );
+    t.strictSame(object.metadata, { name: 'a' });
+    t.strictSame(object.spec, { containers: [{ name: '', ports: [{ containerPort: 0 }], resources: {} }] });
+    t.strictSame(decodeBody(pods, '{}', 'Strict').object, {
+      apiVersion: 'v1',
+      kind: 'Pod',
+      metadata: { name: '' },
+      spec: { containers: [] },
+      status: {},
+    });
+    t.end();
+  },
+);
 
-void t.test('structs that Go always writes make no difference', (t) => {
+void t.test('decodeBody gives the same result with or without the empty structs that Go always serializes', (t) => {
   const decoded = (template: unknown): unknown =>
     decodeBody(deployments, JSON.stringify({ spec: { template } }), 'Strict').object;
   const written = {
@@ -105,7 +109,7 @@ void t.test('structs that Go always writes make no difference', (t) => {
   t.end();
 });
 
-void t.test('quantities and times are kept in canonical text', (t) => {
+void t.test('decodeBody converts quantities and timestamps to canonical form, and rejects malformed ones', (t) => {
   const body = {
     metadata: { creationTimestamp: '2026-01-02T03:04:05.9+02:00' },
     status: { capacity: { cpu: 2, memory: '1024Mi' } },
@@ -125,7 +129,7 @@ void t.test('quantities and times are kept in canonical text', (t) => {
   t.end();
 });
 
-void t.test('bytes must be base64', (t) => {
+void t.test('decodeBody rejects Secret data that is not base64', (t) => {
   t.strictSame(decodeBody(secrets, '{"data":{"a":"aGk="}}', 'Strict').object.data, { a: 'aGk=' });
   t.throws(() => decodeBody(secrets, '{"data":{"a":"hi!"}}', 'Strict'), {
     message: /illegal base64 data at input byte 2/u,
@@ -133,7 +137,7 @@ void t.test('bytes must be base64', (t) => {
   t.end();
 });
 
-void t.test('a key named like a member of every object is only a key', (t) => {
+void t.test('decodeBody treats keys such as __proto__ and constructor as ordinary keys', (t) => {
   const { object, strictProblems } = decodeBody(
     configMaps,
     '{"data":{"__proto__":"a","constructor":"b"},"toString":1}',
@@ -144,7 +148,7 @@ void t.test('a key named like a member of every object is only a key', (t) => {
   t.end();
 });
 
-void t.test('what is nested without end is refused, not followed', (t) => {
+void t.test('decodeBody rejects JSON that is nested too deeply', (t) => {
   const deep = (depth: number): string => `{"metadata":{"annotations":${'{"a":'.repeat(depth)}1${'}'.repeat(depth)}}}`;
   t.throws(() => decodeBody(pods, deep(500_000), 'Strict'), {
     message: /json parse error: exceeded max depth/u,

@@ -1,7 +1,8 @@
+/** Tests the aggregated and legacy API discovery documents. */
 import { apiGroup, apiGroupList, apiResourceList, apiVersions, groupDiscoveryList, kinds } from '@flotilla/api';
 import t from 'tap';
 
-void t.test('aggregated discovery names every resource and its subresources', (t) => {
+void t.test('aggregated discovery lists every API group with its resources and subresources', (t) => {
   const [core] = groupDiscoveryList(kinds, 'core').items;
   t.same(core?.metadata, { creationTimestamp: null });
   const pods = core?.versions[0]?.resources.find(({ resource }) => resource === 'pods');
@@ -41,7 +42,7 @@ void t.test('aggregated discovery names every resource and its subresources', (t
   t.end();
 });
 
-void t.test('legacy discovery says the same, level by level', (t) => {
+void t.test('legacy discovery lists the API groups, versions and resources in separate documents', (t) => {
   const named = groupDiscoveryList(kinds, 'named').items;
   t.match(apiVersions('127.0.0.1:6443'), { kind: 'APIVersions', versions: ['v1'] });
   t.match(apiGroup(named, 'autoscaling'), {

@@ -1,3 +1,4 @@
+/** Tests the kind registry, and the defaults, validation and strategies of several built-in kinds. */
 import {
   decodeObject,
   decideDeletion,
@@ -38,7 +39,7 @@ function updateProblems<T extends KubeObject>(kind: Kind<T>, before: Json, after
     .map(fieldErrorText);
 }
 
-void t.test('kinds are found by resource and by type', (t) => {
+void t.test('the kind registry finds kinds by resource and by type, and rejects duplicate registrations', (t) => {
   t.equal(builtinKinds.byResource({ group: '', version: 'v1', resource: 'pods' }), pods);
   t.equal(builtinKinds.byKind({ group: 'coordination.k8s.io', version: 'v1', kind: 'Lease' }), leases);
   t.equal(builtinKinds.byType({ apiVersion: 'v1', kind: 'Node' }), nodes);
@@ -47,7 +48,7 @@ void t.test('kinds are found by resource and by type', (t) => {
   t.end();
 });
 
-void t.test('a service gets what Kubernetes fills in', (t) => {
+void t.test('a new Service gets the same defaults as in Kubernetes', (t) => {
   t.same(created(services, { spec: { ports: [{ port: 80 }] } }).spec, {
     type: 'ClusterIP',
     sessionAffinity: 'None',
@@ -62,21 +63,24 @@ void t.test('a service gets what Kubernetes fills in', (t) => {
   t.end();
 });
 
-void t.test('an update of a service keeps what was allocated', (t) => {
-  const spec = { type: 'NodePort', clusterIP: '10.0.0.1', ports: [{ name: 'a', port: 80, nodePort: 30080 }] };
-  const old = created(services, { spec });
-  const kept = services.resource.strategy.prepareForUpdate(
-    created(services, { spec: { type: 'NodePort', ports: [{ name: 'a', port: 80 }] } }),
-    old,
-  );
-  t.match(kept.spec, { clusterIP: '10.0.0.1', clusterIPs: ['10.0.0.1'], ports: [{ nodePort: 30080 }] });
-  t.same(updateProblems(services, { spec }, { spec: { ...spec, clusterIP: '10.0.0.2' } }), [
-    'spec.clusterIPs[0]: Invalid value: ["10.0.0.2"]: may not change once set',
-  ]);
-  t.end();
-});
+void t.test(
+  'an update of a Service keeps its allocated cluster IP and node ports, and cannot change the cluster IP',
+  (t) => {
+    const spec = { type: 'NodePort', clusterIP: '10.0.0.1', ports: [{ name: 'a', port: 80, nodePort: 30080 }] };
+    const old = created(services, { spec });
+    const kept = services.resource.strategy.prepareForUpdate(
+      created(services, { spec: { type: 'NodePort', ports: [{ name: 'a', port: 80 }] } }),
+      old,
+    );
+    t.match(kept.spec, { clusterIP: '10.0.0.1', clusterIPs: ['10.0.0.1'], ports: [{ nodePort: 30080 }] });
+    t.same(updateProblems(services, { spec }, { spec: { ...spec, clusterIP: '10.0.0.2' } }), [
+      'spec.clusterIPs[0]: Invalid value: ["10.0.0.2"]: may not change once set',
+    ]);
+    t.end();
+  },
+);
 
-void t.test('a namespace begins active, named by a label, held by its finalizer', (t) => {
+void t.test('a new Namespace is Active and has the name label and the kubernetes finalizer', (t) => {
   const namespace = created(namespaces, {});
   t.same(namespace.metadata.labels, { 'kubernetes.io/metadata.name': 'x' });
   t.same(namespace.spec, { finalizers: ['kubernetes'] });
@@ -87,7 +91,7 @@ void t.test('a namespace begins active, named by a label, held by its finalizer'
   t.end();
 });
 
-void t.test('a node registers with its status, and can give what it has', (t) => {
+void t.test('a new Node keeps its status, defaults allocatable to its capacity, and may not have a namespace', (t) => {
   const node = created(nodes, {
     status: { capacity: { cpu: '2' } },
     spec: { taints: [{ key: 'a', effect: 'NoSchedule' }] },
@@ -99,37 +103,45 @@ void t.test('a node registers with its status, and can give what it has', (t) =>
   t.end();
 });
 
-void t.test('string data of a secret is stored as base64', (t) => {
-  const secret = created(secrets, { stringData: { a: 'hi' }, data: { a: 'eA==', b: 'eA==' } });
-  t.match(secret, { type: 'Opaque', data: { a: 'aGk=', b: 'eA==' } });
-  t.notOk('stringData' in secret);
-  t.same(problems(secrets, { type: 'kubernetes.io/tls', data: { 'tls.crt': '' } }), ['data[tls.key]: Required value']);
-  t.same(updateProblems(secrets, {}, { type: 'other' }), ['type: Invalid value: "other": field is immutable']);
-  t.end();
-});
+void t.test(
+  "the stringData of a Secret is stored in data as base64, and the Secret's type is validated and immutable",
+  (t) => {
+    const secret = created(secrets, { stringData: { a: 'hi' }, data: { a: 'eA==', b: 'eA==' } });
+    t.match(secret, { type: 'Opaque', data: { a: 'aGk=', b: 'eA==' } });
+    t.notOk('stringData' in secret);
+    t.same(problems(secrets, { type: 'kubernetes.io/tls', data: { 'tls.crt': '' } }), [
+      'data[tls.key]: Required value',
+    ]);
+    t.same(updateProblems(secrets, {}, { type: 'other' }), ['type: Invalid value: "other": field is immutable']);
+    t.end();
+  },
+);
 
-void t.test('an endpoint slice may name loopback addresses', (t) => {
-  const slice = (address: string, addressType = 'IPv4'): Json => ({
-    addressType,
-    endpoints: [{ addresses: [address] }],
-    ports: [{ port: 80 }],
-  });
-  t.same(problems(endpointSlices, slice('127.1.2.3')), []);
-  t.same(created(endpointSlices, slice('127.1.2.3')).ports, [{ name: '', port: 80, protocol: 'TCP' }]);
-  t.same(problems(endpointSlices, slice('::1')), [
-    'endpoints[0].addresses: Invalid value: "::1": must be an IPv4 address',
-  ]);
-  t.same(problems(endpointSlices, { endpoints: [{}] }).slice(0, 2), [
-    'addressType: Required value',
-    'endpoints[0].addresses: Required value: must contain at least 1 address',
-  ]);
-  t.same(updateProblems(endpointSlices, slice('1.2.3.4'), slice('::1', 'IPv6')), [
-    'addressType: Invalid value: "IPv6": field is immutable',
-  ]);
-  t.end();
-});
+void t.test(
+  'an EndpointSlice accepts loopback addresses, but requires addresses that match its immutable addressType',
+  (t) => {
+    const slice = (address: string, addressType = 'IPv4'): Json => ({
+      addressType,
+      endpoints: [{ addresses: [address] }],
+      ports: [{ port: 80 }],
+    });
+    t.same(problems(endpointSlices, slice('127.1.2.3')), []);
+    t.same(created(endpointSlices, slice('127.1.2.3')).ports, [{ name: '', port: 80, protocol: 'TCP' }]);
+    t.same(problems(endpointSlices, slice('::1')), [
+      'endpoints[0].addresses: Invalid value: "::1": must be an IPv4 address',
+    ]);
+    t.same(problems(endpointSlices, { endpoints: [{}] }).slice(0, 2), [
+      'addressType: Required value',
+      'endpoints[0].addresses: Required value: must contain at least 1 address',
+    ]);
+    t.same(updateProblems(endpointSlices, slice('1.2.3.4'), slice('::1', 'IPv6')), [
+      'addressType: Invalid value: "IPv6": field is immutable',
+    ]);
+    t.end();
+  },
+);
 
-void t.test('an event lies where its object lies, and not for long', (t) => {
+void t.test('an Event must be in the namespace of its involved object, and expires after an hour', (t) => {
   t.same(problems(events, { involvedObject: { namespace: 'other' } }), [
     'involvedObject.namespace: Invalid value: "other": does not match event.namespace',
   ]);
@@ -140,7 +152,7 @@ void t.test('an event lies where its object lies, and not for long', (t) => {
   t.end();
 });
 
-void t.test('a lease lasts', (t) => {
+void t.test('a Lease needs a positive duration and does not allow unconditional updates', (t) => {
   t.same(problems(leases, { spec: { leaseDurationSeconds: 0, leaseTransitions: -1 } }), [
     'spec.leaseDurationSeconds: Invalid value: 0: must be greater than 0',
     'spec.leaseTransitions: Invalid value: -1: must be greater than or equal to 0',
@@ -154,8 +166,8 @@ const pluralsWith = (test: (strategy: Kind['resource']['strategy']) => boolean):
     .toSorted()
     .join(' ');
 
-// The source of these lists is `pkg/registry` of Kubernetes: its strategies and its stores.
-void t.test('kinds are updated and deleted as their registries in Kubernetes say', (t) => {
+// The expected lists are taken from the strategies and stores in `pkg/registry` of Kubernetes.
+void t.test('the update and delete settings of the built-in kinds match the registry strategies of Kubernetes', (t) => {
   t.equal(
     pluralsWith(({ allowUnconditionalUpdate }) => !allowUnconditionalUpdate),
     'apiservices csidrivers csinodes csistoragecapacities customresourcedefinitions leases mutatingadmissionpolicies mutatingadmissionpolicybindings mutatingwebhookconfigurations poddisruptionbudgets runtimeclasses validatingadmissionpolicies validatingadmissionpolicybindings validatingwebhookconfigurations volumeattachments',
@@ -175,22 +187,25 @@ void t.test('kinds are updated and deleted as their registries in Kubernetes say
   t.end();
 });
 
-void t.test('no finalizer holds an event for its dependents', (t) => {
+void t.test('a foreground delete removes an Event immediately, without adding a finalizer', (t) => {
   const event = created(events, { involvedObject: {} });
   t.equal(decideDeletion(events.resource, event, { propagationPolicy: 'Foreground' }, 0).type, 'delete');
   t.end();
 });
 
-void t.test('a write to the status of some kinds changes no metadata', (t) => {
-  for (const plural of ['resourceclaims', 'servicecidrs', 'validatingadmissionpolicies', 'volumeattachments']) {
-    const strategy = kinds.find((kind) => kind.plural === plural)?.resource.strategy;
-    const old = { apiVersion: '', kind: '', metadata: { name: 'x', finalizers: ['a/b'] } };
-    const sent = { ...old, metadata: { name: 'x', labels: { a: 'b' } } };
-    t.equal(
-      JSON.stringify(strategy?.prepareForStatusUpdate(sent, old, '').metadata),
-      JSON.stringify(old.metadata),
-      plural,
-    );
-  }
-  t.end();
-});
+void t.test(
+  'a status update of a ResourceClaim, ServiceCIDR, ValidatingAdmissionPolicy or VolumeAttachment cannot change metadata',
+  (t) => {
+    for (const plural of ['resourceclaims', 'servicecidrs', 'validatingadmissionpolicies', 'volumeattachments']) {
+      const strategy = kinds.find((kind) => kind.plural === plural)?.resource.strategy;
+      const old = { apiVersion: '', kind: '', metadata: { name: 'x', finalizers: ['a/b'] } };
+      const sent = { ...old, metadata: { name: 'x', labels: { a: 'b' } } };
+      t.equal(
+        JSON.stringify(strategy?.prepareForStatusUpdate(sent, old, '').metadata),
+        JSON.stringify(old.metadata),
+        plural,
+      );
+    }
+    t.end();
+  },
+);

@@ -1,4 +1,7 @@
-/** Keys of maps are the client's: those that every JavaScript object seems to have are keys like any other. */
+/**
+ * Tests that client-supplied keys which every JavaScript object inherits, such as `constructor` and `toString`, are
+ * treated like any other key.
+ */
 import {
   type KubeObject,
   builtinKinds,
@@ -19,7 +22,7 @@ const objects = {
 };
 
 for (const [name, content] of Object.entries(objects)) {
-  t.test(`amounts of a ${name}`, (t) => {
+  t.test(`validation of a ${name} rejects a resource named constructor like any other invalid name`, (t) => {
     const kind = builtinKinds.byType({ apiVersion: 'v1', kind: name });
     if (!kind) throw new Error(`${name} is not served`);
     const { object } = decodeObject<KubeObject>(kind, { metadata: { name: 'x', namespace: 'default' }, ...content });
@@ -30,7 +33,7 @@ for (const [name, content] of Object.entries(objects)) {
   });
 }
 
-t.test('operators of selectors', (t) => {
+t.test('label selectors do not accept constructor or toString as an operator', (t) => {
   t.throws(() => parseLabelSelector('a constructor (b)'), { code: 400 });
   t.notOk(matchesLabels([compileRequirement({ key: 'a', operator: 'toString', values: ['b'] })], { a: 'b' }));
   t.end();

@@ -1,3 +1,4 @@
+/** Tests generated names, pod template hashes, controller references and percentages. */
 import {
   controllerOf,
   controllerReference,
@@ -11,25 +12,28 @@ import {
 import fc from 'fast-check';
 import t from 'tap';
 
-void t.test('a generated name ends in five letters that make no words', (t) => {
-  t.equal(
-    generatedName('web-', () => 0),
-    'web-bbbbb',
-  );
-  t.equal(
-    generatedName('web-', () => 0.999),
-    'web-99999',
-  );
-  t.equal(generatedName('x'.repeat(80), () => 0).length, 63);
-  fc.assert(
-    fc.property(fc.double({ min: 0, max: 1, maxExcluded: true, noNaN: true }), (random) =>
-      nameAlphabet.includes(generatedName('', () => random).charAt(0)),
-    ),
-  );
-  t.end();
-});
+void t.test(
+  'generatedName appends five characters from the name alphabet and limits the name to 63 characters',
+  (t) => {
+    t.equal(
+      generatedName('web-', () => 0),
+      'web-bbbbb',
+    );
+    t.equal(
+      generatedName('web-', () => 0.999),
+      'web-99999',
+    );
+    t.equal(generatedName('x'.repeat(80), () => 0).length, 63);
+    fc.assert(
+      fc.property(fc.double({ min: 0, max: 1, maxExcluded: true, noNaN: true }), (random) =>
+        nameAlphabet.includes(generatedName('', () => random).charAt(0)),
+      ),
+    );
+    t.end();
+  },
+);
 
-void t.test('the hash of a template does not depend on the order of its keys', (t) => {
+void t.test("podTemplateHash ignores key order, but depends on the template's content and the collision count", (t) => {
   const hash = podTemplateHash({ metadata: { labels: { a: '1', b: '2' } }, spec: { containers: [] } });
   t.equal(
     podTemplateHash({ spec: { containers: [], hostname: undefined }, metadata: { labels: { b: '2', a: '1' } } }),
@@ -41,7 +45,7 @@ void t.test('the hash of a template does not depend on the order of its keys', (
   t.end();
 });
 
-void t.test('the controller of an object is told by uid', (t) => {
+void t.test('isControlledBy identifies the controller of an object by the UID in its controller reference', (t) => {
   const owner = { apiVersion: 'apps/v1', kind: 'ReplicaSet', metadata: { name: 'web', uid: 'u1' } };
   const reference = controllerReference(owner);
   t.same(reference, {
@@ -65,7 +69,7 @@ void t.test('the controller of an object is told by uid', (t) => {
   t.end();
 });
 
-void t.test('a percentage is taken of the total and rounded as asked', (t) => {
+void t.test('scaledValue applies a percentage to the total and rounds up or down as requested', (t) => {
   t.equal(parsePercent('25%'), 25);
   t.equal(parsePercent(25), undefined);
   t.equal(parsePercent('25'), undefined);

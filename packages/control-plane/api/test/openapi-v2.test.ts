@@ -1,3 +1,4 @@
+/** Tests the OpenAPI v2 document of the built-in kinds. */
 import { kinds, loadDescriptions, openApiDocument, openApiV2Document } from '@flotilla/api';
 import t from 'tap';
 
@@ -6,21 +7,21 @@ const descriptions = await loadDescriptions();
 const document = openApiV2Document(kinds, descriptions);
 const apiVersions = [...new Set(kinds.map(({ apiVersion }) => apiVersion))];
 
-/** Every value of `word` in a document, however deep. */
+/** Returns every value of the schema keyword `word` in a document, at any depth. */
 function valuesOf(word: string, value: unknown): readonly unknown[] {
   if (Array.isArray(value)) return value.flatMap((item) => valuesOf(word, item));
   if (typeof value !== 'object' || value === null) return [];
   return Object.entries(value).flatMap(([key, inner]) => {
-    // Names of fields are no words.
+    // The keys under `properties` are field names, so they must not be mistaken for schema keywords.
     if (key === 'properties') return valuesOf(word, Object.values(inner as object));
     return key === word ? [inner] : valuesOf(word, inner);
   });
 }
 
-/** Reviews are answered and never stored: there is nothing to patch. */
+/** The kinds that support patch. This excludes kinds that are never stored, such as TokenReview. */
 const patchable = kinds.filter(({ resource }) => resource.verbs.includes('patch'));
 
-void t.test('every reference is answered in the document', (t) => {
+void t.test('every $ref in the OpenAPI v2 document resolves to a definition', (t) => {
   const known = new Set<unknown>(Object.keys(document.definitions).map((name) => `#/definitions/${name}`));
   t.same(
     valuesOf('$ref', document).filter((reference) => !known.has(reference)),
@@ -29,7 +30,7 @@ void t.test('every reference is answered in the document', (t) => {
   t.end();
 });
 
-void t.test('it speaks of the same paths and models as the documents of v3', (t) => {
+void t.test('the OpenAPI v2 document has the same paths, models and operations as the v3 documents', (t) => {
   const v3 = apiVersions.map((apiVersion) => openApiDocument(kinds, apiVersion, descriptions));
   const keys = (records: readonly (Readonly<Record<string, unknown>> | undefined)[]): string[] =>
     [...new Set(records.flatMap((record) => Object.keys(record ?? {})))].sort();
@@ -40,34 +41,37 @@ void t.test('it speaks of the same paths and models as the documents of v3', (t)
   t.end();
 });
 
-void t.test('every kind can be patched, with the parameter that kubectl looks for', (t) => {
-  for (const { group, version, kind, apiVersion, plural, namespaced } of patchable) {
-    const root = group === '' ? '/api/v1' : `/apis/${apiVersion}`;
-    const item = document.paths[`${root}/${namespaced ? 'namespaces/{namespace}/' : ''}${plural}/{name}`];
-    t.match(
-      item?.patch,
-      {
-        consumes: [
-          'application/json-patch+json',
-          'application/merge-patch+json',
-          'application/strategic-merge-patch+json',
-        ],
-        'x-kubernetes-action': 'patch',
-        'x-kubernetes-group-version-kind': { group, version, kind },
-      },
-      kind,
-    );
-    const inQuery = item?.patch?.parameters.filter((parameter) => parameter.in === 'query') ?? [];
-    t.match(
-      inQuery.map(({ name }) => name),
-      ['dryRun', 'fieldManager', 'fieldValidation', 'force'],
-    );
-    t.match(item?.parameters[0], { name: 'name', in: 'path', required: true, type: 'string' });
-  }
-  t.end();
-});
+void t.test(
+  'the OpenAPI v2 document has a patch operation for every patchable kind, with the query parameters that kubectl checks',
+  (t) => {
+    for (const { group, version, kind, apiVersion, plural, namespaced } of patchable) {
+      const root = group === '' ? '/api/v1' : `/apis/${apiVersion}`;
+      const item = document.paths[`${root}/${namespaced ? 'namespaces/{namespace}/' : ''}${plural}/{name}`];
+      t.match(
+        item?.patch,
+        {
+          consumes: [
+            'application/json-patch+json',
+            'application/merge-patch+json',
+            'application/strategic-merge-patch+json',
+          ],
+          'x-kubernetes-action': 'patch',
+          'x-kubernetes-group-version-kind': { group, version, kind },
+        },
+        kind,
+      );
+      const inQuery = item?.patch?.parameters.filter((parameter) => parameter.in === 'query') ?? [];
+      t.match(
+        inQuery.map(({ name }) => name),
+        ['dryRun', 'fieldManager', 'fieldValidation', 'force'],
+      );
+      t.match(item?.parameters[0], { name: 'name', in: 'path', required: true, type: 'string' });
+    }
+    t.end();
+  },
+);
 
-void t.test('an operation says what goes in and out, in the words of v2', (t) => {
+void t.test('an OpenAPI v2 operation declares the media types and schemas of its request and response', (t) => {
   const collection = document.paths['/api/v1/namespaces/{namespace}/pods'];
   const pod = { $ref: '#/definitions/io.k8s.api.core.v1.Pod' };
   t.match(collection?.post, {
@@ -87,30 +91,36 @@ void t.test('an operation says what goes in and out, in the words of v2', (t) =>
   t.end();
 });
 
-void t.test('schemas carry what patches are computed from, and nothing that clients of v2 refuse', (t) => {
-  const { definitions } = document;
-  t.match(definitions['io.k8s.api.core.v1.Container']?.properties?.['ports'], {
-    type: 'array',
-    items: { $ref: '#/definitions/io.k8s.api.core.v1.ContainerPort' },
-    'x-kubernetes-list-map-keys': ['containerPort', 'protocol'],
-    'x-kubernetes-patch-merge-key': 'containerPort',
-    'x-kubernetes-patch-strategy': 'merge',
-  });
-  t.match(definitions['io.k8s.api.apps.v1.Deployment'], {
-    type: 'object',
-    'x-kubernetes-group-version-kind': [{ group: 'apps', version: 'v1', kind: 'Deployment' }],
-  });
-  t.match(definitions['io.k8s.api.core.v1.Container'], { required: ['name'] });
-  t.match(definitions['io.k8s.apimachinery.pkg.util.intstr.IntOrString'], { type: 'string', format: 'int-or-string' });
-  t.match(definitions['io.k8s.apimachinery.pkg.api.resource.Quantity'], { type: 'string' });
-  const schema = definitions['io.k8s.apiextensions-apiserver.pkg.apis.apiextensions.v1.JSONSchemaProps'];
-  t.strictSame(schema?.properties?.['enum']?.items, {}, 'the values of an enum have any type');
-  // Two have a property of that name.
-  const {
-    'io.k8s.api.core.v1.LimitRangeItem': _,
-    'io.k8s.api.resource.v1.CapacityRequestPolicy': _policy,
-    ...others
-  } = definitions;
-  for (const word of ['allOf', 'oneOf', 'default']) t.same(valuesOf(word, Object.values(others)), [], word);
-  t.end();
-});
+void t.test(
+  'OpenAPI v2 definitions have the patch extensions, and none of the keywords that v2 clients reject',
+  (t) => {
+    const { definitions } = document;
+    t.match(definitions['io.k8s.api.core.v1.Container']?.properties?.['ports'], {
+      type: 'array',
+      items: { $ref: '#/definitions/io.k8s.api.core.v1.ContainerPort' },
+      'x-kubernetes-list-map-keys': ['containerPort', 'protocol'],
+      'x-kubernetes-patch-merge-key': 'containerPort',
+      'x-kubernetes-patch-strategy': 'merge',
+    });
+    t.match(definitions['io.k8s.api.apps.v1.Deployment'], {
+      type: 'object',
+      'x-kubernetes-group-version-kind': [{ group: 'apps', version: 'v1', kind: 'Deployment' }],
+    });
+    t.match(definitions['io.k8s.api.core.v1.Container'], { required: ['name'] });
+    t.match(definitions['io.k8s.apimachinery.pkg.util.intstr.IntOrString'], {
+      type: 'string',
+      format: 'int-or-string',
+    });
+    t.match(definitions['io.k8s.apimachinery.pkg.api.resource.Quantity'], { type: 'string' });
+    const schema = definitions['io.k8s.apiextensions-apiserver.pkg.apis.apiextensions.v1.JSONSchemaProps'];
+    t.strictSame(schema?.properties?.['enum']?.items, {}, 'the values of an enum have any type');
+    // These two models are excluded because they have a property named `default`.
+    const {
+      'io.k8s.api.core.v1.LimitRangeItem': _,
+      'io.k8s.api.resource.v1.CapacityRequestPolicy': _policy,
+      ...others
+    } = definitions;
+    for (const word of ['allOf', 'oneOf', 'default']) t.same(valuesOf(word, Object.values(others)), [], word);
+    t.end();
+  },
+);

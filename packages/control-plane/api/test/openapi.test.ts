@@ -1,3 +1,4 @@
+/** Tests the OpenAPI v3 documents of the built-in kinds. */
 import { kinds, loadDescriptions, openApiDocument } from '@flotilla/api';
 import t from 'tap';
 
@@ -11,7 +12,7 @@ function at(value: unknown, ...path: readonly string[]): unknown {
 
 const apiVersions = [...new Set(kinds.map(({ apiVersion }) => apiVersion))];
 
-/** Every `$ref` in a document; one model has a field of that name. */
+/** Returns every `$ref` in a document. Only string values count, because one model has a field named `$ref`. */
 function references(value: unknown): readonly string[] {
   if (Array.isArray(value)) return value.flatMap(references);
   if (typeof value !== 'object' || value === null) return [];
@@ -20,15 +21,15 @@ function references(value: unknown): readonly string[] {
   );
 }
 
-/** Reviews are answered and never stored: there is nothing to patch. */
+/** The kinds that support patch. This excludes kinds that are never stored, such as TokenReview. */
 const patchable = kinds.filter(({ resource }) => resource.verbs.includes('patch'));
 
-void t.test('a version that is not served has no document', (t) => {
+void t.test('openApiDocument returns undefined for an API version that is not served', (t) => {
   t.equal(openApiDocument(kinds, 'batch/v3', descriptions), undefined);
   t.end();
 });
 
-void t.test('every reference of a document is answered in it', (t) => {
+void t.test('every $ref in an OpenAPI v3 document resolves to a schema in the same document', (t) => {
   for (const apiVersion of apiVersions) {
     const document = openApiDocument(kinds, apiVersion, descriptions);
     const known = new Set(
@@ -43,30 +44,33 @@ void t.test('every reference of a document is answered in it', (t) => {
   t.end();
 });
 
-void t.test('every kind can be patched, with the parameter that kubectl looks for', (t) => {
-  for (const { group, version, kind, apiVersion, plural, namespaced } of patchable) {
-    const root = group === '' ? '/api/v1' : `/apis/${apiVersion}`;
-    const path = namespaced ? `${root}/namespaces/{namespace}/${plural}/{name}` : `${root}/${plural}/{name}`;
-    const patch = at(openApiDocument(kinds, apiVersion, descriptions), 'paths', path, 'patch');
-    t.same(at(patch, 'x-kubernetes-group-version-kind'), { group, version, kind }, kind);
-    t.equal(at(patch, 'x-kubernetes-action'), 'patch');
-    const parameters = at(patch, 'parameters') as readonly { readonly name: string; readonly in: string }[];
-    for (const name of ['fieldValidation', 'fieldManager', 'dryRun'])
-      t.ok(
-        parameters.some((one) => one.name === name && one.in === 'query'),
-        name,
-      );
-    t.same(Object.keys(at(patch, 'requestBody', 'content') as Json), [
-      'application/json-patch+json',
-      'application/merge-patch+json',
-      'application/strategic-merge-patch+json',
-      'application/apply-patch+yaml',
-    ]);
-  }
-  t.end();
-});
+void t.test(
+  'the OpenAPI v3 documents have a patch operation for every patchable kind, with the query parameters that kubectl checks',
+  (t) => {
+    for (const { group, version, kind, apiVersion, plural, namespaced } of patchable) {
+      const root = group === '' ? '/api/v1' : `/apis/${apiVersion}`;
+      const path = namespaced ? `${root}/namespaces/{namespace}/${plural}/{name}` : `${root}/${plural}/{name}`;
+      const patch = at(openApiDocument(kinds, apiVersion, descriptions), 'paths', path, 'patch');
+      t.same(at(patch, 'x-kubernetes-group-version-kind'), { group, version, kind }, kind);
+      t.equal(at(patch, 'x-kubernetes-action'), 'patch');
+      const parameters = at(patch, 'parameters') as readonly { readonly name: string; readonly in: string }[];
+      for (const name of ['fieldValidation', 'fieldManager', 'dryRun'])
+        t.ok(
+          parameters.some((one) => one.name === name && one.in === 'query'),
+          name,
+        );
+      t.same(Object.keys(at(patch, 'requestBody', 'content') as Json), [
+        'application/json-patch+json',
+        'application/merge-patch+json',
+        'application/strategic-merge-patch+json',
+        'application/apply-patch+yaml',
+      ]);
+    }
+    t.end();
+  },
+);
 
-void t.test('schemas carry what patches are computed from', (t) => {
+void t.test('OpenAPI v3 schemas have the extensions that kubectl needs to compute patches', (t) => {
   const schemas = openApiDocument(kinds, 'v1', descriptions)?.components.schemas ?? {};
   const property = (model: string, name: string): Json =>
     at(schemas[`io.k8s.api.core.v1.${model}`], 'properties', name) as Json;
@@ -99,7 +103,7 @@ void t.test('schemas carry what patches are computed from', (t) => {
   t.end();
 });
 
-void t.test('a delete is described with the answer that it gets', (t) => {
+void t.test('the OpenAPI v3 delete operation of a kind declares whether it returns the object or a Status', (t) => {
   const document = openApiDocument(kinds, 'v1', descriptions);
   const answers = (plural: string) =>
     references(at(document, 'paths', `/api/v1/namespaces/{namespace}/${plural}/{name}`, 'delete', 'responses'));

@@ -1,3 +1,4 @@
+/** Tests `patchObject`, mainly with JSON patches, including its limits and error responses. */
 import { ApiError, configMaps, patchObject, type ConfigMap, type FieldValidation } from '@flotilla/api';
 import t from 'tap';
 
@@ -7,25 +8,28 @@ function patch(contentType: string, body: unknown, fieldValidation: FieldValidat
   return patchObject({ type: configMaps, current, contentType, body: JSON.stringify(body), fieldValidation }).object;
 }
 
-void t.test('a JSON patch is applied in order, or not at all', (t) => {
-  const type = 'application/json-patch+json';
-  const operations = [
-    { op: 'test', path: '/data/x', value: '1' },
-    { op: 'replace', path: '/data/x', value: '3' },
-    { op: 'remove', path: '/data/y' },
-    { op: 'add', path: '/data/a~1b', value: '4' },
-  ];
-  t.same(patch(type, operations).data, { x: '3', 'a/b': '4' });
-  t.same(current.data, { x: '1', y: '2' });
-  t.throws(() => patch(type, [{ op: 'test', path: '/data/x', value: '9' }]), { code: 422, reason: 'Invalid' });
-  t.throws(() => patch(type, [{ op: 'remove', path: '/data/zzz' }]), { code: 422 });
-  t.throws(() => patch(type, [{ op: 'melt', path: '/data' }]), { code: 400 });
-  t.throws(() => patch(type, {}), { code: 400 });
-  t.throws(() => patch(type, [{ op: 'replace', path: '', value: [] }]), { code: 422 });
-  t.end();
-});
+void t.test(
+  'patchObject applies the operations of a JSON patch in order, and rejects the whole patch if one fails',
+  (t) => {
+    const type = 'application/json-patch+json';
+    const operations = [
+      { op: 'test', path: '/data/x', value: '1' },
+      { op: 'replace', path: '/data/x', value: '3' },
+      { op: 'remove', path: '/data/y' },
+      { op: 'add', path: '/data/a~1b', value: '4' },
+    ];
+    t.same(patch(type, operations).data, { x: '3', 'a/b': '4' });
+    t.same(current.data, { x: '1', y: '2' });
+    t.throws(() => patch(type, [{ op: 'test', path: '/data/x', value: '9' }]), { code: 422, reason: 'Invalid' });
+    t.throws(() => patch(type, [{ op: 'remove', path: '/data/zzz' }]), { code: 422 });
+    t.throws(() => patch(type, [{ op: 'melt', path: '/data' }]), { code: 400 });
+    t.throws(() => patch(type, {}), { code: 400 });
+    t.throws(() => patch(type, [{ op: 'replace', path: '', value: [] }]), { code: 422 });
+    t.end();
+  },
+);
 
-void t.test('a JSON patch has at most 10,000 operations', (t) => {
+void t.test('patchObject rejects a JSON patch with more than 10,000 operations', (t) => {
   const operations = (count: number): unknown =>
     Array.from({ length: count }, () => ({ op: 'test', path: '/data/x', value: '1' }));
   t.same(patch('application/json-patch+json', operations(10_000)).data, current.data);
@@ -36,7 +40,7 @@ void t.test('a JSON patch has at most 10,000 operations', (t) => {
   t.end();
 });
 
-void t.test('a JSON patch may replace and test absent keys, and count from the end, as in Kubernetes', (t) => {
+void t.test('a JSON patch may replace and test missing keys, and use negative list indexes, as in Kubernetes', (t) => {
   const { metadata } = patch('application/json-patch+json', [
     { op: 'test', path: '/metadata/finalizers', value: null },
     { op: 'replace', path: '/metadata/finalizers', value: ['a', 'b', 'c'] },
@@ -48,7 +52,7 @@ void t.test('a JSON patch may replace and test absent keys, and count from the e
   t.end();
 });
 
-void t.test('operations work on places, as RFC 6902 has them', (t) => {
+void t.test('JSON patch operations follow RFC 6902, and fail with 422 if their path does not exist', (t) => {
   const operations = [
     { op: 'add', path: '/data', value: { list: [1, 2, 3], __proto__: null } },
     { op: 'move', from: '/data/list/0', path: '/data/list/1' },
@@ -82,38 +86,41 @@ void t.test('operations work on places, as RFC 6902 has them', (t) => {
   t.end();
 });
 
-void t.test('a JSON patch can not grow, nest or move the document without end', (t) => {
-  const refused = (operations: unknown, message: RegExp): void => {
-    t.throws(() => patch('application/json-patch+json', operations), {
-      code: 422,
-      status: { details: { causes: [{ message }] } },
-    });
-  };
-  const doubling = Array.from({ length: 24 }, (_, index) => ({ op: 'copy', from: '/data', path: `/data/k${index}` }));
-  refused(
-    doubling,
-    /^Unable to complete the copy, the accumulated size increase of copy is \d+, exceeding the limit 3145728$/u,
-  );
+void t.test(
+  'patchObject rejects a JSON patch that copies too much data, nests too deeply or shifts too many list items',
+  (t) => {
+    const refused = (operations: unknown, message: RegExp): void => {
+      t.throws(() => patch('application/json-patch+json', operations), {
+        code: 422,
+        status: { details: { causes: [{ message }] } },
+      });
+    };
+    const doubling = Array.from({ length: 24 }, (_, index) => ({ op: 'copy', from: '/data', path: `/data/k${index}` }));
+    refused(
+      doubling,
+      /^Unable to complete the copy, the accumulated size increase of copy is \d+, exceeding the limit 3145728$/u,
+    );
 
-  const steps = '/x'.repeat(600);
-  const deep = (count: number): unknown => (count === 0 ? {} : { x: deep(count - 1) });
-  const nesting = [
-    { op: 'add', path: '/a', value: deep(600) },
-    { op: 'add', path: '/b', value: deep(600) },
-    { op: 'move', from: '/a', path: `/b${steps}/a` },
-  ];
-  refused(nesting, /^exceeded max depth$/u);
+    const steps = '/x'.repeat(600);
+    const deep = (count: number): unknown => (count === 0 ? {} : { x: deep(count - 1) });
+    const nesting = [
+      { op: 'add', path: '/a', value: deep(600) },
+      { op: 'add', path: '/b', value: deep(600) },
+      { op: 'move', from: '/a', path: `/b${steps}/a` },
+    ];
+    refused(nesting, /^exceeded max depth$/u);
 
-  const list = Array.from({ length: 50_000 }, () => 0);
-  const moving = Array.from({ length: 2_000 }, () => ({ op: 'add', path: '/list/0', value: 0 }));
-  refused(
-    [{ op: 'add', path: '/list', value: list }, ...moving],
-    /^the operations move more than 50000000 items of lists$/u,
-  );
-  t.end();
-});
+    const list = Array.from({ length: 50_000 }, () => 0);
+    const moving = Array.from({ length: 2_000 }, () => ({ op: 'add', path: '/list/0', value: 0 }));
+    refused(
+      [{ op: 'add', path: '/list', value: list }, ...moving],
+      /^the operations move more than 50000000 items of lists$/u,
+    );
+    t.end();
+  },
+);
 
-void t.test('the content type says how to patch', (t) => {
+void t.test('patchObject selects the patch format by content type, and rejects other types with 415', (t) => {
   for (const type of ['application/merge-patch+json', 'application/strategic-merge-patch+json; charset=utf-8']) {
     t.same(patch(type, { data: { x: null, z: '5' } }).data, { y: '2', z: '5' }, type);
   }
@@ -122,7 +129,7 @@ void t.test('the content type says how to patch', (t) => {
   t.end();
 });
 
-void t.test('what a patch breaks is told as a field named patch', (t) => {
+void t.test('patchObject reports a result that cannot be decoded as an invalid field named patch', (t) => {
   const type = 'application/merge-patch+json';
   t.throws(() => patch(type, { dat: {} }), {
     message: /^ "" is invalid: patch: Invalid value: .*strict decoding error: unknown field "dat"$/u,

@@ -1,3 +1,4 @@
+/** Tests the defaults, validation, update rules, grace period and QoS class of pods. */
 import { decodeObject, fieldErrorText, pods, qosClassOf, type Pod } from '@flotilla/api';
 import t from 'tap';
 
@@ -14,7 +15,7 @@ function problems(spec: Json, metadata: Json = {}): readonly string[] {
   return pods.resource.validate(made(spec, metadata)).map(fieldErrorText);
 }
 
-void t.test('a pod gets what Kubernetes fills in', (t) => {
+void t.test('a new pod gets the same defaults as in Kubernetes', (t) => {
   const probe = { httpGet: { port: 80 }, periodSeconds: 0, timeoutSeconds: 5 };
   const container = {
     name: 'a',
@@ -69,22 +70,25 @@ void t.test('a pod gets what Kubernetes fills in', (t) => {
   t.end();
 });
 
-void t.test('the pull policy follows from the tag', (t) => {
-  const policy = (image: string): string | undefined =>
-    made({ containers: [{ name: 'a', image }] }).spec.containers[0]?.imagePullPolicy;
-  for (const image of ['node', 'node:latest', 'host:5000/node']) t.equal(policy(image), 'Always', image);
-  for (const image of ['node:22', 'host:5000/node:22', 'node@sha256:abc', 'node:22@sha256:abc'])
-    t.equal(policy(image), 'IfNotPresent', image);
-  t.end();
-});
+void t.test(
+  'the default imagePullPolicy is Always for an untagged or latest image, and IfNotPresent otherwise',
+  (t) => {
+    const policy = (image: string): string | undefined =>
+      made({ containers: [{ name: 'a', image }] }).spec.containers[0]?.imagePullPolicy;
+    for (const image of ['node', 'node:latest', 'host:5000/node']) t.equal(policy(image), 'Always', image);
+    for (const image of ['node:22', 'host:5000/node:22', 'node@sha256:abc', 'node:22@sha256:abc'])
+      t.equal(policy(image), 'IfNotPresent', image);
+    t.end();
+  },
+);
 
-void t.test('defaults change nothing when applied again', (t) => {
+void t.test('defaulting a pod a second time changes nothing', (t) => {
   const pod = made();
   t.same(pods.resource.defaults(pod), pod);
   t.end();
 });
 
-void t.test('the name of a pod is a subdomain, and there must be one', (t) => {
+void t.test('pod validation requires a name that is a DNS subdomain, a namespace and valid labels', (t) => {
   t.same(problems(plain, { name: '' }), ['metadata.name: Required value: name or generateName is required']);
   t.match(problems(plain, { name: 'Web_1' }), [
     /^metadata\.name: Invalid value: "Web_1": a lowercase RFC 1123 subdomain must consist of/u,
@@ -111,51 +115,57 @@ function updateProblems(change: (pod: Pod) => Pod, old: Pod = stored()): readonl
   return pods.resource.validateUpdate(updated(change, old), old).map(fieldErrorText);
 }
 
-void t.test('of a pod that exists, only image, deadline and tolerations may change', (t) => {
-  const setImage = (image: string) => (pod: Pod) => ({
-    ...pod,
-    spec: { ...pod.spec, containers: pod.spec.containers.map((one) => ({ ...one, image })) },
-  });
-  t.same(updateProblems(setImage('node:23')), []);
-  t.equal(updated(setImage('node:23')).metadata.generation, 2);
-  t.equal(updated((pod) => ({ ...pod, metadata: { ...pod.metadata, labels: { a: 'b' } } })).metadata.generation, 1);
-  t.same(
-    updateProblems((pod) => ({ ...pod, spec: { ...pod.spec, tolerations: [{ key: 'a', operator: 'Exists' }] } })),
-    [],
-  );
-  t.match(
-    updateProblems((pod) => ({ ...pod, spec: { ...pod.spec, hostname: 'x' } })),
-    [/^spec: Forbidden: pod updates may not change fields other than/u],
-  );
-  t.same(
-    updateProblems((pod) => ({ ...pod, spec: { ...pod.spec, containers: [] } })),
-    ['spec.containers: Required value', 'spec.containers: Forbidden: pod updates may not add or remove containers'],
-  );
-  t.same(
-    updateProblems((pod) => ({ ...pod, metadata: { ...pod.metadata, name: 'q', uid: 'v' } })),
-    ['metadata.name: Invalid value: "q": field is immutable', 'metadata.uid: Invalid value: "v": field is immutable'],
-  );
-  t.end();
-});
+void t.test(
+  'a pod update may change images and add tolerations, but may not change the hostname, container list, name or UID',
+  (t) => {
+    const setImage = (image: string) => (pod: Pod) => ({
+      ...pod,
+      spec: { ...pod.spec, containers: pod.spec.containers.map((one) => ({ ...one, image })) },
+    });
+    t.same(updateProblems(setImage('node:23')), []);
+    t.equal(updated(setImage('node:23')).metadata.generation, 2);
+    t.equal(updated((pod) => ({ ...pod, metadata: { ...pod.metadata, labels: { a: 'b' } } })).metadata.generation, 1);
+    t.same(
+      updateProblems((pod) => ({ ...pod, spec: { ...pod.spec, tolerations: [{ key: 'a', operator: 'Exists' }] } })),
+      [],
+    );
+    t.match(
+      updateProblems((pod) => ({ ...pod, spec: { ...pod.spec, hostname: 'x' } })),
+      [/^spec: Forbidden: pod updates may not change fields other than/u],
+    );
+    t.same(
+      updateProblems((pod) => ({ ...pod, spec: { ...pod.spec, containers: [] } })),
+      ['spec.containers: Required value', 'spec.containers: Forbidden: pod updates may not add or remove containers'],
+    );
+    t.same(
+      updateProblems((pod) => ({ ...pod, metadata: { ...pod.metadata, name: 'q', uid: 'v' } })),
+      ['metadata.name: Invalid value: "q": field is immutable', 'metadata.uid: Invalid value: "v": field is immutable'],
+    );
+    t.end();
+  },
+);
 
-void t.test('an update leaves the status, a status write leaves the rest', (t) => {
-  const old = stored();
-  t.same(updated((pod) => ({ ...pod, status: { phase: 'Running' } })).status, old.status);
-  const change = {
-    ...old,
-    metadata: { ...old.metadata, labels: { a: 'b' }, ownerReferences: [] },
-    spec: { containers: [] },
-    status: { phase: 'Running' },
-  };
-  const written = pods.resource.strategy.prepareForStatusUpdate(change, old, '2026-01-01T00:00:00Z');
-  t.same(written.spec, old.spec);
-  t.same(written.status, { phase: 'Running', qosClass: 'BestEffort' });
-  t.same(written.metadata.labels, { a: 'b' });
-  t.equal(written.metadata.ownerReferences, undefined);
-  t.end();
-});
+void t.test(
+  'a pod update cannot change the status, and a status update cannot change the spec or owner references',
+  (t) => {
+    const old = stored();
+    t.same(updated((pod) => ({ ...pod, status: { phase: 'Running' } })).status, old.status);
+    const change = {
+      ...old,
+      metadata: { ...old.metadata, labels: { a: 'b' }, ownerReferences: [] },
+      spec: { containers: [] },
+      status: { phase: 'Running' },
+    };
+    const written = pods.resource.strategy.prepareForStatusUpdate(change, old, '2026-01-01T00:00:00Z');
+    t.same(written.spec, old.spec);
+    t.same(written.status, { phase: 'Running', qosClass: 'BestEffort' });
+    t.same(written.metadata.labels, { a: 'b' });
+    t.equal(written.metadata.ownerReferences, undefined);
+    t.end();
+  },
+);
 
-void t.test('a finalizer can not be added to what is being deleted', (t) => {
+void t.test('an update cannot add a finalizer to a pod that is being deleted', (t) => {
   const old = stored();
   const dying = {
     ...old,
@@ -168,19 +178,22 @@ void t.test('a finalizer can not be added to what is being deleted', (t) => {
   t.end();
 });
 
-void t.test('a pod that runs gets its grace, others go at once', (t) => {
-  const { gracePeriodSeconds } = pods.resource.strategy;
-  const pod = made();
-  const bound = { ...pod, spec: { ...pod.spec, nodeName: 'n' } };
-  t.equal(gracePeriodSeconds(pod, undefined), 0);
-  t.equal(gracePeriodSeconds(bound, undefined), 30);
-  t.equal(gracePeriodSeconds(bound, 5), 5);
-  t.equal(gracePeriodSeconds(bound, -1), 1);
-  t.equal(gracePeriodSeconds({ ...bound, status: { phase: 'Failed' } }, 5), 0);
-  t.end();
-});
+void t.test(
+  'deleting a running pod uses a grace period, but an unscheduled or finished pod is deleted immediately',
+  (t) => {
+    const { gracePeriodSeconds } = pods.resource.strategy;
+    const pod = made();
+    const bound = { ...pod, spec: { ...pod.spec, nodeName: 'n' } };
+    t.equal(gracePeriodSeconds(pod, undefined), 0);
+    t.equal(gracePeriodSeconds(bound, undefined), 30);
+    t.equal(gracePeriodSeconds(bound, 5), 5);
+    t.equal(gracePeriodSeconds(bound, -1), 1);
+    t.equal(gracePeriodSeconds({ ...bound, status: { phase: 'Failed' } }, 5), 0);
+    t.end();
+  },
+);
 
-void t.test('the class of service follows from requests and limits', (t) => {
+void t.test('qosClassOf derives the QoS class of a pod from its requests and limits', (t) => {
   const qos = (...resources: readonly Json[]): string =>
     qosClassOf(
       made({ containers: resources.map((one, index) => ({ name: `c${index}`, image: 'x', resources: one })) }).spec,

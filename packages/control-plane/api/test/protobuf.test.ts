@@ -1,4 +1,7 @@
-/** Objects in Kubernetes' protobuf. That its bytes are those of Kubernetes' own code is shown in test/conformance/kubernetes. */
+/**
+ * Tests the protobuf encoding and decoding of Kubernetes objects. The tests in test/conformance/kubernetes check that
+ * the bytes match those of the Go code.
+ */
 import {
   type Model,
   type Schema,
@@ -12,7 +15,10 @@ import {
 } from '@flotilla/api';
 import t from 'tap';
 
-/** Schemas of custom resources are within themselves, and some of their keywords take a schema or something else. */
+/**
+ * Fixtures for the schema of a CustomResourceDefinition. It is written by hand because the type is recursive, and some
+ * of its keywords accept either a schema or another type.
+ */
 const text = { type: 'string' };
 const definitionSchema = {
   type: 'object',
@@ -25,7 +31,7 @@ const definitionSchema = {
   },
 };
 
-/** A value with every field once; no zero, which need not be written. */
+/** Builds a value in which every field of the schema is set. No value is zero, because zero values may be omitted. */
 function fullValue(schema: Schema): unknown {
   switch (schema.type) {
     case 'model':
@@ -61,14 +67,17 @@ function fullValue(schema: Schema): unknown {
   }
 }
 
-/** Without its type: that of an object within another, such as a claim's template, has no place in protobuf. */
+/**
+ * Builds an object with every field set except `apiVersion` and `kind`. Protobuf has no fields for these two in an
+ * embedded object, such as a volume claim template.
+ */
 function fullObject({ fields }: Model): Record<string, unknown> {
   const isType = (name: string): boolean => 'metadata' in fields && (name === 'apiVersion' || name === 'kind');
   const own = Object.entries(fields).filter(([name]) => !isType(name));
   return Object.fromEntries(own.map(([name, field]) => [name, fullValue(field.schema)]));
 }
 
-void t.test('every field of every kind survives', (t) => {
+void t.test('every field of every built-in kind survives a protobuf round trip', (t) => {
   for (const { apiVersion, kind, model } of kinds) {
     const object = { ...fullObject(model), apiVersion, kind };
     t.ok(deepEqual(decodeProtobuf(encodeProtobuf(object)), object), kind);
@@ -80,7 +89,7 @@ function varint(value: number): readonly number[] {
   return value < 128 ? [value] : [(value % 128) + 128, ...varint(Math.floor(value / 128))];
 }
 
-/** Wire format: a field with a length. */
+/** Encodes a length-delimited protobuf field. */
 function field(number: number, content: Uint8Array | string): Buffer {
   const bytes = Buffer.from(content);
   return Buffer.concat([Buffer.from([number * 8 + 2, ...varint(bytes.length)]), bytes]);
@@ -94,7 +103,7 @@ function body(kind: string, message: Uint8Array, apiVersion = 'v1'): Buffer {
   ]);
 }
 
-void t.test('what is no pointer is written even when it is zero, in the order of the numbers', (t) => {
+void t.test('encodeProtobuf writes non-pointer fields even when they are zero, in field number order', (t) => {
   const object = { apiVersion: 'v1', kind: 'Status', metadata: {}, status: 'Failure', code: 404 };
   const bytes = encodeProtobuf(object);
   const status = Buffer.concat([
@@ -109,7 +118,7 @@ void t.test('what is no pointer is written even when it is zero, in the order of
   t.end();
 });
 
-void t.test('a keyword that takes a schema or something else is a message with a field for each', (t) => {
+void t.test('decodeProtobuf decodes the CRD schema keywords that accept either a schema or another type', (t) => {
   const inner = field(5, 'string');
   const tag = (number: number, content: Buffer): Buffer =>
     Buffer.concat([Buffer.from([...varint(number * 8 + 2), content.length]), content]);
@@ -126,7 +135,7 @@ void t.test('a keyword that takes a schema or something else is a message with a
   t.end();
 });
 
-void t.test('only types that Kubernetes has messages for are known', (t) => {
+void t.test('hasProtobuf is true only for types that have a protobuf message in Kubernetes', (t) => {
   t.ok(hasProtobuf({ apiVersion: 'rbac.authorization.k8s.io/v1', kind: 'Role' }));
   t.ok(hasProtobuf({ apiVersion: 'example.com/v1', kind: 'DeleteOptions' }));
   t.notOk(hasProtobuf({ apiVersion: 'apps.example.com/v1', kind: 'Deployment' }));
@@ -137,7 +146,7 @@ void t.test('only types that Kubernetes has messages for are known', (t) => {
   t.end();
 });
 
-void t.test('what others write is read: packed numbers, fields twice, fields of later versions', (t) => {
+void t.test('decodeProtobuf accepts packed numbers, merges repeated messages and skips unknown fields', (t) => {
   const context = field(14, field(4, Buffer.from([1, 2, 0x80, 1])));
   const names = [field(2, field(1, 'a')), field(2, field(2, 'image'))];
   const spec = Buffer.concat([context, ...names, Buffer.from([0x98, 6, 1])]);
@@ -150,30 +159,36 @@ void t.test('what others write is read: packed numbers, fields twice, fields of 
   t.end();
 });
 
-void t.test('bytes that are no object are refused, and never take long', (t) => {
-  const whole = encodeProtobuf({ ...fullObject(kinds[0]?.model as Model), apiVersion: 'v1', kind: 'ConfigMap' });
-  for (let length = 0; length < whole.length; length++) {
-    // Between two fields the rest of a message may end.
-    try {
-      decodeProtobuf(whole.subarray(0, length));
-    } catch (error) {
-      t.match(error, { name: 'WireFormatError' }, { diagnostic: false });
+void t.test(
+  'decodeProtobuf rejects a truncated body, a body without the magic prefix and a body with too many fields',
+  (t) => {
+    const whole = encodeProtobuf({ ...fullObject(kinds[0]?.model as Model), apiVersion: 'v1', kind: 'ConfigMap' });
+    for (let length = 0; length < whole.length; length++) {
+      // Not every prefix must throw, because a body that is cut between two fields is still a valid message.
+      try {
+        decodeProtobuf(whole.subarray(0, length));
+      } catch (error) {
+        t.match(error, { name: 'WireFormatError' }, { diagnostic: false });
+      }
     }
-  }
-  t.throws(() => decodeProtobuf(Buffer.from('{}')), /must begin with/);
-  const items = Buffer.alloc(2 * protobufMaxFields + 2, Buffer.from([0x12, 0]));
-  t.throws(() => decodeProtobuf(body('ConfigMapList', items)), /more than 250000 fields/);
-  t.end();
-});
+    t.throws(() => decodeProtobuf(Buffer.from('{}')), /must begin with/);
+    const items = Buffer.alloc(2 * protobufMaxFields + 2, Buffer.from([0x12, 0]));
+    t.throws(() => decodeProtobuf(body('ConfigMapList', items)), /more than 250000 fields/);
+    t.end();
+  },
+);
 
-void t.test('a frame of a watch has its length in front, and the object with its head inside', (t) => {
-  const object = { apiVersion: 'v1', kind: 'ConfigMap', metadata: { name: 'a' } };
-  const frame = encodeWatchFrame('ADDED', object);
-  t.equal(frame.readUInt32BE(), frame.length - 4);
-  const inner = encodeProtobuf(object);
-  t.equal(
-    frame.subarray(4).toString('hex'),
-    Buffer.concat([field(1, 'ADDED'), field(2, field(1, inner))]).toString('hex'),
-  );
-  t.end();
-});
+void t.test(
+  'encodeWatchFrame writes a length prefix, then the event type and the object in its protobuf envelope',
+  (t) => {
+    const object = { apiVersion: 'v1', kind: 'ConfigMap', metadata: { name: 'a' } };
+    const frame = encodeWatchFrame('ADDED', object);
+    t.equal(frame.readUInt32BE(), frame.length - 4);
+    const inner = encodeProtobuf(object);
+    t.equal(
+      frame.subarray(4).toString('hex'),
+      Buffer.concat([field(1, 'ADDED'), field(2, field(1, inner))]).toString('hex'),
+    );
+    t.end();
+  },
+);

@@ -1,6 +1,6 @@
 /**
- * The models have the fields and types that Kubernetes publishes: held against the generated models of its JavaScript client, which is a
- * few versions older than our facts and so may lack some.
+ * Checks the fields and types of Flotilla's models against the generated models of the official Kubernetes JavaScript
+ * client. The client is a few versions older than Flotilla's field tables, so it may lack some fields.
  */
 import * as client from '@kubernetes/client-node';
 import { loadDescriptions, loadModel, type Model, type Schema } from '@flotilla/api';
@@ -19,14 +19,17 @@ function capital(word: string): string {
   return word.charAt(0).toUpperCase() + word.slice(1);
 }
 
-/** `V1Pod`, or with the group where several have the name: `CoreV1Event`. */
+/**
+ * Returns the client's class name for a model, such as `V1Pod`. The name includes the group if several groups have the
+ * type, as in `CoreV1Event`.
+ */
 function className({ name }: Model): string {
   const [group = '', version = '', struct = ''] = name.split('.').slice(-3);
   const long = `${capital(group)}${capital(version)}${struct}`;
   return classes.has(long) ? long : `${capital(version)}${struct}`;
 }
 
-/** Has the class of its namesake in meta/v1. */
+/** This model is skipped because the client's class with that name describes the Preconditions of meta/v1. */
 const unpublished = 'io.k8s.api.core.v1.Preconditions';
 
 function attributesOf(model: Model): readonly Attribute[] {
@@ -50,7 +53,7 @@ const scalarTypes: Readonly<Record<string, string>> = {
   raw: 'any',
 };
 
-/** The client's words for our schema. */
+/** Returns the type and format strings that the JavaScript client uses for a schema. */
 function clientType(schema: Schema): string {
   switch (schema.type) {
     case 'model':
@@ -72,7 +75,7 @@ const models = Object.entries(texts).flatMap(([section, structs]) =>
   Object.keys(structs).map((name) => loadModel(section as 'core/v1', name as 'Pod') as Model),
 );
 
-void t.test('the models have the fields and types that Kubernetes publishes', (t) => {
+void t.test('the API models have the same fields and types as the official Kubernetes JavaScript client', (t) => {
   const known = models.filter((model) => attributesOf(model).length > 0);
   t.ok(known.length > 550, `${known.length} models are known to the client`);
   for (const model of known) {
@@ -86,10 +89,10 @@ void t.test('the models have the fields and types that Kubernetes publishes', (t
   t.end();
 });
 
-/** Kubernetes publishes their fields without a word. */
+/** Models whose fields have no descriptions in Kubernetes either. */
 const silentModels = /[.](JSONSchemaProps|ExternalDocumentation|WatchEvent)$/u;
 
-void t.test('every field of a published model says what it is', async (t) => {
+void t.test('every field of a published API model has a description', async (t) => {
   const descriptions = await loadDescriptions();
   const published = models.filter((model) => descriptions[model.name]?.text);
   t.ok(published.length > 550);

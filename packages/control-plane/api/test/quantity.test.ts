@@ -1,3 +1,4 @@
+/** Tests the parsing, formatting and arithmetic of resource quantities. */
 import {
   addQuantities,
   canonicalQuantity,
@@ -11,7 +12,7 @@ import {
 import fc from 'fast-check';
 import t from 'tap';
 
-void t.test('a quantity is stored in the canonical text of Kubernetes', (t) => {
+void t.test('canonicalQuantity returns the same canonical form as Kubernetes', (t) => {
   const cases: Readonly<Record<string, string>> = {
     '0': '0',
     '0Gi': '0',
@@ -50,7 +51,7 @@ void t.test('a quantity is stored in the canonical text of Kubernetes', (t) => {
   t.end();
 });
 
-void t.test('what is no quantity is refused with the words of Kubernetes', (t) => {
+void t.test('parseQuantity rejects a malformed quantity with the same message as Kubernetes', (t) => {
   const format = "quantities must match the regular expression '^([+-]?[0-9.]+)([eEinumkKMGTP]*[-+]?[0-9]*)$'";
   t.throws(() => parseQuantity(''), { message: format, code: 'API_BAD_QUANTITY' });
   t.throws(() => parseQuantity('1 Gi'), { message: format });
@@ -60,7 +61,7 @@ void t.test('what is no quantity is refused with the words of Kubernetes', (t) =
   t.end();
 });
 
-void t.test('an absurd exponent costs no time', (t) => {
+void t.test('parseQuantity clamps huge exponents and rejects overlong strings, so that parsing stays fast', (t) => {
   t.equal(canonicalQuantity('1e999999999'), '1e240');
   t.equal(canonicalQuantity('1e-999999999'), '1e-9');
   t.equal(canonicalQuantity(`1${'0'.repeat(100)}e-100`), '1');
@@ -83,7 +84,7 @@ const factors: Readonly<Record<string, readonly [bigint, bigint]>> = {
 };
 const written = fc.tuple(fc.integer({ min: -1_000_000, max: 1_000_000 }), fc.constantFrom(...suffixes));
 
-void t.test('the value is the number times its factor', (t) => {
+void t.test('parseQuantity multiplies the number by the factor of its suffix', (t) => {
   fc.assert(
     fc.property(written, ([number, suffix]) => {
       const [multiply, divide] = factors[suffix] ?? [0n, 1n];
@@ -93,7 +94,7 @@ void t.test('the value is the number times its factor', (t) => {
   t.end();
 });
 
-void t.test('the canonical text keeps the value and is its own canonical text', (t) => {
+void t.test('formatQuantity preserves the value, and its result is already canonical', (t) => {
   fc.assert(
     fc.property(written, ([number, suffix]) => {
       const quantity = parseQuantity(`${number}${suffix}`);
@@ -104,7 +105,7 @@ void t.test('the canonical text keeps the value and is its own canonical text', 
   t.end();
 });
 
-void t.test('sum, difference and order are those of the values', (t) => {
+void t.test('adding, subtracting and comparing quantities agrees with their numeric values', (t) => {
   fc.assert(
     fc.property(written, written, (left, right) => {
       const [a, b] = [parseQuantity(left.join('')), parseQuantity(right.join(''))];
@@ -115,7 +116,7 @@ void t.test('sum, difference and order are those of the values', (t) => {
   t.end();
 });
 
-void t.test('whole units and thousandths are rounded away from zero', (t) => {
+void t.test('quantityUnits and quantityMillis round away from zero', (t) => {
   t.equal(quantityMillis('0.1'), 100);
   t.equal(quantityMillis('100u'), 1);
   t.equal(quantityUnits('64Mi'), 67_108_864);

@@ -1,3 +1,4 @@
+/** Tests the parsing and matching of label selectors and field selectors. */
 import {
   labelSelectorText,
   matchesFields,
@@ -17,46 +18,49 @@ function selects(selector: string, labels: Record<string, string>): boolean {
   return matchesLabels(parseLabelSelector(selector), labels);
 }
 
-void t.test('a query string selects by equality, sets, presence and order', (t) => {
-  const web = { app: 'web', tier: 'front', size: '5' };
-  for (const selector of [
-    '',
-    'app=web',
-    'app==web',
-    'app!=db',
-    'missing!=x',
-    'app in (db, web)',
-    'app notin (db)',
-    'missing notin (db)',
-    'app',
-    '!missing',
-    'size>4',
-    'size<6',
-    ' app = web , tier in (front) , !missing ',
-  ]) {
-    t.ok(selects(selector, web), selector);
-  }
-  for (const selector of [
-    'app=db',
-    'app!=web',
-    'app in (db)',
-    'app notin (web)',
-    'missing',
-    '!app',
-    'size>5',
-    'app>1',
-    'app=',
-    'app=web,tier=back',
-  ]) {
-    t.notOk(selects(selector, web), selector);
-  }
-  t.ok(selects('empty=', { empty: '' }));
-  t.ok(selects('empty in (,a)', { empty: '' }));
-  t.ok(selects('in in (in)', { in: 'in' }), 'operators are words like others where a word stands');
-  t.end();
-});
+void t.test(
+  'a label selector string matches labels by equality, set membership, existence and numeric comparison',
+  (t) => {
+    const web = { app: 'web', tier: 'front', size: '5' };
+    for (const selector of [
+      '',
+      'app=web',
+      'app==web',
+      'app!=db',
+      'missing!=x',
+      'app in (db, web)',
+      'app notin (db)',
+      'missing notin (db)',
+      'app',
+      '!missing',
+      'size>4',
+      'size<6',
+      ' app = web , tier in (front) , !missing ',
+    ]) {
+      t.ok(selects(selector, web), selector);
+    }
+    for (const selector of [
+      'app=db',
+      'app!=web',
+      'app in (db)',
+      'app notin (web)',
+      'missing',
+      '!app',
+      'size>5',
+      'app>1',
+      'app=',
+      'app=web,tier=back',
+    ]) {
+      t.notOk(selects(selector, web), selector);
+    }
+    t.ok(selects('empty=', { empty: '' }));
+    t.ok(selects('empty in (,a)', { empty: '' }));
+    t.ok(selects('in in (in)', { in: 'in' }), 'operators are words like others where a word stands');
+    t.end();
+  },
+);
 
-void t.test('a selector that makes no sense is refused with the words of Kubernetes', (t) => {
+void t.test('parseLabelSelector rejects a malformed selector with the same message as Kubernetes', (t) => {
   const cases: readonly (readonly [string, string])[] = [
     ['a,', "unable to parse requirement: found '', expected: identifier after ','"],
     ['a in b', "unable to parse requirement: found 'b', expected: '('"],
@@ -86,7 +90,7 @@ const selectorObject: fc.Arbitrary<LabelSelector> = fc.record({
   matchExpressions: fc.array(expression, { maxLength: 3 }),
 });
 
-/** A slow model that follows the definition of LabelSelector word by word. */
+/** A simple reference implementation that follows the definition of LabelSelector literally. */
 function obviously(
   { matchLabels = {}, matchExpressions = [] }: LabelSelector,
   labels: Readonly<Record<string, string>>,
@@ -103,47 +107,53 @@ function obviously(
   return true;
 }
 
-void t.test('a selector object means what its definition says, and its text means the same', (t) => {
-  fc.assert(
-    fc.property(selectorObject, fc.dictionary(word, word), (selector, labels) => {
-      const requirements = compileLabelSelector(selector);
-      const wanted = obviously(selector, labels);
-      const text = labelSelectorText(requirements);
-      return (
-        matchesLabels(requirements, labels) === wanted && matchesLabels(parseLabelSelector(text), labels) === wanted
-      );
-    }),
-  );
-  t.end();
-});
+void t.test(
+  'a compiled LabelSelector matches the same labels as the reference implementation, and so does its string form',
+  (t) => {
+    fc.assert(
+      fc.property(selectorObject, fc.dictionary(word, word), (selector, labels) => {
+        const requirements = compileLabelSelector(selector);
+        const wanted = obviously(selector, labels);
+        const text = labelSelectorText(requirements);
+        return (
+          matchesLabels(requirements, labels) === wanted && matchesLabels(parseLabelSelector(text), labels) === wanted
+        );
+      }),
+    );
+    t.end();
+  },
+);
 
-void t.test('no selector selects nothing, an empty one everything', (t) => {
+void t.test('an absent LabelSelector matches nothing, and an empty one matches everything', (t) => {
   t.notOk(matchesLabels(compileLabelSelector(undefined), { a: 'b' }));
   t.ok(matchesLabels(compileLabelSelector({}), undefined));
   t.end();
 });
 
-void t.test('fields select by the labels that the kind lists', (t) => {
-  const pod: Pod = {
-    apiVersion: 'v1',
-    kind: 'Pod',
-    metadata: { name: 'a', namespace: 'n' },
-    spec: { nodeName: 'node-1', containers: [] },
-    status: { phase: 'Running' },
-  };
-  const selectsPod = (text: string): boolean => matchesFields(parseFieldSelector(text, pods), pods.resource, pod);
-  t.ok(selectsPod(''));
-  t.ok(selectsPod('spec.nodeName=node-1,status.phase!=Succeeded,status.phase!=Failed'));
-  t.ok(selectsPod('metadata.name==a,metadata.namespace=n,status.podIP='));
-  t.notOk(selectsPod('metadata.name=b'));
-  t.throws(() => selectsPod('spec.foo=1'), { message: 'field label not supported: spec.foo', code: 400 });
-  t.throws(() => parseFieldSelector('data=1', configMaps), {
-    message: '"data" is not a known field selector: only "metadata.name", "metadata.namespace"',
-  });
-  t.throws(() => selectsPod('metadata.name'), {
-    message: "invalid selector: 'metadata.name'; can't understand 'metadata.name'",
-  });
-  const escaped = parseFieldSelector('metadata.name=a\\,b', pods);
-  t.ok(matchesFields(escaped, pods.resource, { ...pod, metadata: { name: 'a,b' } }));
-  t.end();
-});
+void t.test(
+  'a field selector matches on the fields that the kind supports, and is rejected for any other field',
+  (t) => {
+    const pod: Pod = {
+      apiVersion: 'v1',
+      kind: 'Pod',
+      metadata: { name: 'a', namespace: 'n' },
+      spec: { nodeName: 'node-1', containers: [] },
+      status: { phase: 'Running' },
+    };
+    const selectsPod = (text: string): boolean => matchesFields(parseFieldSelector(text, pods), pods.resource, pod);
+    t.ok(selectsPod(''));
+    t.ok(selectsPod('spec.nodeName=node-1,status.phase!=Succeeded,status.phase!=Failed'));
+    t.ok(selectsPod('metadata.name==a,metadata.namespace=n,status.podIP='));
+    t.notOk(selectsPod('metadata.name=b'));
+    t.throws(() => selectsPod('spec.foo=1'), { message: 'field label not supported: spec.foo', code: 400 });
+    t.throws(() => parseFieldSelector('data=1', configMaps), {
+      message: '"data" is not a known field selector: only "metadata.name", "metadata.namespace"',
+    });
+    t.throws(() => selectsPod('metadata.name'), {
+      message: "invalid selector: 'metadata.name'; can't understand 'metadata.name'",
+    });
+    const escaped = parseFieldSelector('metadata.name=a\\,b', pods);
+    t.ok(matchesFields(escaped, pods.resource, { ...pod, metadata: { name: 'a,b' } }));
+    t.end();
+  },
+);

@@ -1,3 +1,4 @@
+/** Tests the constructors of API errors: their messages, reasons, status codes and details. */
 import {
   configMaps,
   ApiError,
@@ -26,7 +27,7 @@ import t from 'tap';
 const pods = { group: '', resource: 'pods' };
 const deployments = { group: 'apps', resource: 'deployments' };
 
-void t.test('errors read as those of Kubernetes', (t) => {
+void t.test('API errors have the same messages and status codes as in Kubernetes', (t) => {
   const cases: readonly (readonly [ApiError, number, string])[] = [
     [notFound(pods, 'x'), 404, 'pods "x" not found'],
     [notFound(deployments, 'x'), 404, 'deployments.apps "x" not found'],
@@ -53,30 +54,33 @@ void t.test('errors read as those of Kubernetes', (t) => {
   t.end();
 });
 
-void t.test('an invalid object tells each field, once in the message', (t) => {
-  const one = invalidObject({ group: 'apps', kind: 'Deployment' }, 'x', [requiredField('spec.selector')]);
-  t.equal(one.message, 'Deployment.apps "x" is invalid: spec.selector: Required value');
-  const errors = [requiredField('a'), invalidField('b', 'c"', 'bad'), requiredField('a')];
-  const { message, status } = invalidObject({ group: '', kind: 'Pod' }, 'x', errors);
-  t.equal(message, 'Pod "x" is invalid: [a: Required value, b: Invalid value: "c\\"": bad]');
-  t.same(status.details, {
-    name: 'x',
-    kind: 'Pod',
-    causes: [
-      { reason: 'FieldValueRequired', message: 'Required value', field: 'a' },
-      { reason: 'FieldValueInvalid', message: 'Invalid value: "c\\"": bad', field: 'b' },
-      { reason: 'FieldValueRequired', message: 'Required value', field: 'a' },
-    ],
-  });
-  t.equal(status.code, 422);
-  const many = Array.from({ length: 1_000 }, (_, index) => requiredField(`f${index}`));
-  const { message: summary, status: bounded } = invalidObject({ group: '', kind: 'Pod' }, 'x', many);
-  t.ok(summary.endsWith('f99: Required value, and 900 more]'), summary);
-  t.equal(bounded.details?.causes?.length, 100);
-  t.end();
-});
+void t.test(
+  'invalidObject lists each distinct field error once in its message, and reports at most 100 errors',
+  (t) => {
+    const one = invalidObject({ group: 'apps', kind: 'Deployment' }, 'x', [requiredField('spec.selector')]);
+    t.equal(one.message, 'Deployment.apps "x" is invalid: spec.selector: Required value');
+    const errors = [requiredField('a'), invalidField('b', 'c"', 'bad'), requiredField('a')];
+    const { message, status } = invalidObject({ group: '', kind: 'Pod' }, 'x', errors);
+    t.equal(message, 'Pod "x" is invalid: [a: Required value, b: Invalid value: "c\\"": bad]');
+    t.same(status.details, {
+      name: 'x',
+      kind: 'Pod',
+      causes: [
+        { reason: 'FieldValueRequired', message: 'Required value', field: 'a' },
+        { reason: 'FieldValueInvalid', message: 'Invalid value: "c\\"": bad', field: 'b' },
+        { reason: 'FieldValueRequired', message: 'Required value', field: 'a' },
+      ],
+    });
+    t.equal(status.code, 422);
+    const many = Array.from({ length: 1_000 }, (_, index) => requiredField(`f${index}`));
+    const { message: summary, status: bounded } = invalidObject({ group: '', kind: 'Pod' }, 'x', many);
+    t.ok(summary.endsWith('f99: Required value, and 900 more]'), summary);
+    t.equal(bounded.details?.causes?.length, 100);
+    t.end();
+  },
+);
 
-void t.test('validation stops after a thousand errors', (t) => {
+void t.test('validation of an object stops after about a thousand errors', (t) => {
   const labels = Object.fromEntries(Array.from({ length: 5_000 }, (_, index) => [`key ${index}`, '']));
   const errors = configMaps.resource.validate({
     apiVersion: 'v1',
@@ -88,18 +92,21 @@ void t.test('validation stops after a thousand errors', (t) => {
   t.end();
 });
 
-void t.test('details tell clients how to go on', (t) => {
-  t.same(notFound(deployments, 'x').status.details, { name: 'x', group: 'apps', kind: 'deployments' });
-  t.match(resourceVersionTooLarge({ requested: 9, current: 3 }).status, {
-    reason: 'Timeout',
-    details: { retryAfterSeconds: 1, causes: [{ reason: 'ResourceVersionTooLarge' }] },
-  });
-  t.match(expired('too old', 'token').status, { reason: 'Expired', code: 410, metadata: { continue: 'token' } });
-  t.match(deletedStatus(pods, 'x', 'u'), { status: 'Success', details: { name: 'x', kind: 'pods', uid: 'u' } });
-  t.end();
-});
+void t.test(
+  'a Status carries the details that clients need, such as the object name, the retry delay and the continue token',
+  (t) => {
+    t.same(notFound(deployments, 'x').status.details, { name: 'x', group: 'apps', kind: 'deployments' });
+    t.match(resourceVersionTooLarge({ requested: 9, current: 3 }).status, {
+      reason: 'Timeout',
+      details: { retryAfterSeconds: 1, causes: [{ reason: 'ResourceVersionTooLarge' }] },
+    });
+    t.match(expired('too old', 'token').status, { reason: 'Expired', code: 410, metadata: { continue: 'token' } });
+    t.match(deletedStatus(pods, 'x', 'u'), { status: 'Success', details: { name: 'x', kind: 'pods', uid: 'u' } });
+    t.end();
+  },
+);
 
-void t.test('a lost fence is told apart from a conflict', (t) => {
+void t.test('a LeaderFenced error has status 409 but a different reason from Conflict', (t) => {
   const fenced = leaderFenced(pods, 'x', 'scheduler');
   t.equal(fenced.code, 409);
   t.ok(isReason(fenced, 'LeaderFenced'));
@@ -108,7 +115,7 @@ void t.test('a lost fence is told apart from a conflict', (t) => {
   t.end();
 });
 
-void t.test('each reason has the code that Kubernetes gives it', (t) => {
+void t.test('each Status reason maps to the same HTTP status code as in Kubernetes', (t) => {
   const { LeaderFenced, ...kubernetes } = statusCodes;
   t.equal(LeaderFenced, 409);
   t.same(kubernetes, {

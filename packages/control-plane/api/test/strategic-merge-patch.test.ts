@@ -1,3 +1,4 @@
+/** Tests strategic merge patch, including its directives and the order of merged lists. */
 import {
   applyMergePatch,
   applyStrategicMergePatch,
@@ -15,7 +16,7 @@ function patchPod(spec: Json, patch: Json): unknown {
   return applyStrategicMergePatch(pods.model, { spec }, { spec: patch })['spec'];
 }
 
-void t.test('lists with a merge key are merged item by item', (t) => {
+void t.test('strategic merge patch merges lists with a merge key item by item, and replaces other lists', (t) => {
   const spec = {
     containers: [
       { name: 'a', image: '1', args: ['x'] },
@@ -45,7 +46,7 @@ void t.test('lists with a merge key are merged item by item', (t) => {
   t.end();
 });
 
-void t.test('one item is changed by several of a patch, but not by any number', (t) => {
+void t.test('a strategic merge patch may change the same list item up to 100 times, but not more', (t) => {
   const change = (count: number): unknown =>
     patchPod(
       { containers: [{ name: 'a' }] },
@@ -56,37 +57,45 @@ void t.test('one item is changed by several of a patch, but not by any number', 
   t.end();
 });
 
-void t.test('the directives are delete and replace', (t) => {
-  const spec = { containers: [{ name: 'a', image: '1' }, { name: 'b' }], nodeSelector: { x: '1', y: '2' } };
-  t.same(patchPod(spec, { containers: [{ name: 'a', $patch: 'delete' }] }), { ...spec, containers: [{ name: 'b' }] });
-  t.same(patchPod(spec, { containers: [{ $patch: 'replace' }, { name: 'z' }] }), {
-    ...spec,
-    containers: [{ name: 'z' }],
-  });
-  t.same(patchPod(spec, { nodeSelector: { $patch: 'replace', z: '3' } }), { ...spec, nodeSelector: { z: '3' } });
-  t.same(patchPod(spec, { nodeSelector: { $patch: 'delete' } }), { ...spec, nodeSelector: {} });
-  t.same(patchPod(spec, { nodeSelector: null }), { containers: spec.containers });
-  t.throws(() => patchPod(spec, { nodeSelector: { $patch: 'merge' } }), {
-    message: 'Unknown patch type found: "merge"',
-    code: 400,
-  });
-  t.throws(() => patchPod(spec, { containers: [{ image: 'x' }] }), {
-    message: /does not contain declared merge key: name/u,
-    code: 400,
-  });
-  t.end();
-});
+void t.test(
+  'strategic merge patch supports $patch: delete and $patch: replace, and rejects other $patch values',
+  (t) => {
+    const spec = { containers: [{ name: 'a', image: '1' }, { name: 'b' }], nodeSelector: { x: '1', y: '2' } };
+    t.same(patchPod(spec, { containers: [{ name: 'a', $patch: 'delete' }] }), { ...spec, containers: [{ name: 'b' }] });
+    t.same(patchPod(spec, { containers: [{ $patch: 'replace' }, { name: 'z' }] }), {
+      ...spec,
+      containers: [{ name: 'z' }],
+    });
+    t.same(patchPod(spec, { nodeSelector: { $patch: 'replace', z: '3' } }), { ...spec, nodeSelector: { z: '3' } });
+    t.same(patchPod(spec, { nodeSelector: { $patch: 'delete' } }), { ...spec, nodeSelector: {} });
+    t.same(patchPod(spec, { nodeSelector: null }), { containers: spec.containers });
+    t.throws(() => patchPod(spec, { nodeSelector: { $patch: 'merge' } }), {
+      message: 'Unknown patch type found: "merge"',
+      code: 400,
+    });
+    t.throws(() => patchPod(spec, { containers: [{ image: 'x' }] }), {
+      message: /does not contain declared merge key: name/u,
+      code: 400,
+    });
+    t.end();
+  },
+);
 
-void t.test('a directive for what is not there leaves nothing behind', (t) => {
-  t.same(patchPod({}, { containers: [{ name: 'a', $patch: 'delete' }] }), { containers: [] });
-  t.same(patchPod({}, { containers: [{ name: 'a', image: null, env: [{ name: 'X', value: null }] }] }), {
-    containers: [{ name: 'a', env: [{ name: 'X' }] }],
-  });
-  t.same(patchPod({}, { securityContext: { runAsUser: 1, runAsGroup: null } }), { securityContext: { runAsUser: 1 } });
-  t.end();
-});
+void t.test(
+  'strategic merge patch leaves no directives or nulls in the result when the patched field does not exist yet',
+  (t) => {
+    t.same(patchPod({}, { containers: [{ name: 'a', $patch: 'delete' }] }), { containers: [] });
+    t.same(patchPod({}, { containers: [{ name: 'a', image: null, env: [{ name: 'X', value: null }] }] }), {
+      containers: [{ name: 'a', env: [{ name: 'X' }] }],
+    });
+    t.same(patchPod({}, { securityContext: { runAsUser: 1, runAsGroup: null } }), {
+      securityContext: { runAsUser: 1 },
+    });
+    t.end();
+  },
+);
 
-void t.test('$retainKeys drops what the new variant does not have', (t) => {
+void t.test('$retainKeys in a strategic merge patch drops the keys that it does not list', (t) => {
   const spec = { strategy: { type: 'RollingUpdate', rollingUpdate: { maxSurge: 1 } } };
   const patched = applyStrategicMergePatch(
     deployments.model,
@@ -113,7 +122,7 @@ void t.test('$retainKeys drops what the new variant does not have', (t) => {
   t.end();
 });
 
-void t.test('$setElementOrder orders what it names and leaves others where they stood', (t) => {
+void t.test('$setElementOrder reorders the listed items, and unlisted items keep their relative position', (t) => {
   const items = (...names: readonly string[]): readonly Json[] => names.map((name) => ({ name }));
   const order = (...names: readonly string[]): Json => ({ '$setElementOrder/containers': items(...names) });
   t.same(patchPod({ containers: items('a', 'b', 'c') }, order('c', 'a', 'b')), { containers: items('c', 'a', 'b') });
@@ -132,7 +141,7 @@ void t.test('$setElementOrder orders what it names and leaves others where they 
   t.end();
 });
 
-void t.test('lists of scalars that merge are sets', (t) => {
+void t.test('strategic merge patch merges scalar lists such as finalizers as sets', (t) => {
   const metadata = { finalizers: ['a/x', 'b/x'] };
   const patch = (change: Json): unknown =>
     applyStrategicMergePatch(serviceAccounts.model, { metadata }, { metadata: change })['metadata'];
@@ -148,7 +157,7 @@ const plain = fc.dictionary(
   fc.oneof(scalar, fc.dictionary(fc.constantFrom('d', 'e'), scalar)),
 );
 
-/** JSON merge patch, word by word as its RFC has it. */
+/** A simple reference implementation of JSON merge patch that follows RFC 7386 literally. */
 function obviously(target: unknown, patch: unknown): unknown {
   if (typeof patch !== 'object' || patch === null) return patch;
   const result: Record<string, unknown> = typeof target === 'object' && target !== null ? { ...target } : {};
@@ -159,37 +168,43 @@ function obviously(target: unknown, patch: unknown): unknown {
   return result;
 }
 
-void t.test('without lists and directives both merge patches do what RFC 7386 says', (t) => {
-  fc.assert(
-    fc.property(plain, plain, (target, patch) => {
-      const wanted = obviously(target, patch);
-      return (
-        deepEqual(applyMergePatch(target, patch), wanted) &&
-        deepEqual(applyStrategicMergePatch(pods.model, target, patch), wanted)
-      );
-    }),
-  );
-  t.end();
-});
+void t.test(
+  'JSON merge patch and strategic merge patch both follow RFC 7386 if there are no lists or directives',
+  (t) => {
+    fc.assert(
+      fc.property(plain, plain, (target, patch) => {
+        const wanted = obviously(target, patch);
+        return (
+          deepEqual(applyMergePatch(target, patch), wanted) &&
+          deepEqual(applyStrategicMergePatch(pods.model, target, patch), wanted)
+        );
+      }),
+    );
+    t.end();
+  },
+);
 
 const container = fc.record({ name: fc.constantFrom('a', 'b', 'c', 'd'), image: fc.constantFrom('1', '2') });
 const containerList = fc.uniqueArray(container, { selector: ({ name }) => name, maxLength: 4 });
 
-void t.test('merging lists by key is merging maps, and items stand in the order of the patch', (t) => {
-  const names = (items: readonly { readonly name: string }[]): readonly string[] => items.map(({ name }) => name);
-  fc.assert(
-    fc.property(containerList, containerList, (target, patch) => {
-      const byName = new Map([...target, ...patch].map((item) => [item.name, item]));
-      const { containers } = patchPod({ containers: target }, { containers: patch }) as { containers: typeof target };
-      const patched = containers.filter(({ name }) => names(patch).includes(name));
-      const isMerged = containers.every((item) => deepEqual(item, byName.get(item.name)));
-      return isMerged && containers.length === byName.size && deepEqual(names(patched), names(patch));
-    }),
-  );
-  t.end();
-});
+void t.test(
+  'strategic merge patch merges keyed lists like maps, and keeps the patched items in the order of the patch',
+  (t) => {
+    const names = (items: readonly { readonly name: string }[]): readonly string[] => items.map(({ name }) => name);
+    fc.assert(
+      fc.property(containerList, containerList, (target, patch) => {
+        const byName = new Map([...target, ...patch].map((item) => [item.name, item]));
+        const { containers } = patchPod({ containers: target }, { containers: patch }) as { containers: typeof target };
+        const patched = containers.filter(({ name }) => names(patch).includes(name));
+        const isMerged = containers.every((item) => deepEqual(item, byName.get(item.name)));
+        return isMerged && containers.length === byName.size && deepEqual(names(patched), names(patch));
+      }),
+    );
+    t.end();
+  },
+);
 
-void t.test('items can be deleted from a list of scalars that does not merge', (t) => {
+void t.test('$deleteFromPrimitiveList removes items from a scalar list that has no merge strategy', (t) => {
   const spec = { containers: [{ name: 'a', args: ['x', 'y', 'z'] }] };
   t.strictSame(patchPod(spec, { containers: [{ name: 'a', '$deleteFromPrimitiveList/args': ['y'] }] }), {
     containers: [{ name: 'a', args: ['x', 'z'] }],
@@ -197,7 +212,7 @@ void t.test('items can be deleted from a list of scalars that does not merge', (
   t.end();
 });
 
-void t.test('an order that contradicts the patch is rejected', (t) => {
+void t.test("strategic merge patch rejects a $setElementOrder that contradicts the order of the patch's items", (t) => {
   const containers = [{ name: 'a' }, { name: 'b' }];
   t.throws(() => patchPod({ containers }, { containers, '$setElementOrder/containers': containers.toReversed() }), {
     message: /doesn't match \$setElementOrder list/u,

@@ -1,4 +1,6 @@
-/** Creations with the same body share work, and must be as if they did not. */
+/**
+ * Create requests with the same body share cached work. These tests check that the sharing does not change the result.
+ */
 import { createManualClock, seededRandomness } from '@flotilla/base';
 import t from 'tap';
 import { type KubeObject, type WriteRequest, deepEqual, objectWrite, pods } from '@flotilla/api';
@@ -28,27 +30,33 @@ function create(changes: Partial<WriteRequest> = {}): { object: KubeObject; warn
   return { object: rules.settle(undefined, rules.propose(undefined)).object, warnings };
 }
 
-t.test('pods of one template share their managers, and each has its own identity and warnings', async (t) => {
-  const [a, b] = [create(), create()];
-  const [one, other] = [a, b].map(({ object }) => object.metadata.managedFields?.[0]?.fieldsV1);
-  t.ok(one !== undefined && one === other);
-  t.not(a.object.metadata.name, b.object.metadata.name);
-  t.not(a.object.metadata.uid, b.object.metadata.uid);
-  t.strictSame([a.warnings, b.warnings], [['unknown field "spec.typo"'], ['unknown field "spec.typo"']]);
-});
+t.test(
+  'pods created from the same body share their managedFields, but each gets its own name, UID and warnings',
+  async (t) => {
+    const [a, b] = [create(), create()];
+    const [one, other] = [a, b].map(({ object }) => object.metadata.managedFields?.[0]?.fieldsV1);
+    t.ok(one !== undefined && one === other);
+    t.not(a.object.metadata.name, b.object.metadata.name);
+    t.not(a.object.metadata.uid, b.object.metadata.uid);
+    t.strictSame([a.warnings, b.warnings], [['unknown field "spec.typo"'], ['unknown field "spec.typo"']]);
+  },
+);
 
-t.test('the same body is written anew for another manager, namespace, validation or second', async (t) => {
-  const after = (changes: Partial<WriteRequest>) => create() && create(changes).object.metadata;
-  t.match(after({ fieldManager: 'second' }).managedFields, [{ manager: 'second' }]);
-  t.equal(after({ target: { kind: pods, namespace: 'other', name: '' } }).namespace, 'other');
-  t.throws(() => after({ fieldValidation: 'Strict' }), /unknown field "spec.typo"/);
-  create();
-  await clock.advance(1000);
-  const { managedFields, creationTimestamp } = create().object.metadata;
-  t.match(managedFields, [{ time: creationTimestamp }]);
-});
+t.test(
+  'the create cache gives no stale result for a different field manager, namespace, fieldValidation or time',
+  async (t) => {
+    const after = (changes: Partial<WriteRequest>) => create() && create(changes).object.metadata;
+    t.match(after({ fieldManager: 'second' }).managedFields, [{ manager: 'second' }]);
+    t.equal(after({ target: { kind: pods, namespace: 'other', name: '' } }).namespace, 'other');
+    t.throws(() => after({ fieldValidation: 'Strict' }), /unknown field "spec.typo"/);
+    create();
+    await clock.advance(1000);
+    const { managedFields, creationTimestamp } = create().object.metadata;
+    t.match(managedFields, [{ time: creationTimestamp }]);
+  },
+);
 
-t.test('a key that objects inherit is a difference like any other', async (t) => {
+t.test('deepEqual treats a key such as constructor like any other key, and an undefined field as absent', async (t) => {
   t.notOk(deepEqual({}, { constructor: 'a' }));
   t.notOk(deepEqual({ constructor: 'a' }, {}));
   t.ok(deepEqual({ a: undefined }, { b: undefined }));

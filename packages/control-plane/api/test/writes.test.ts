@@ -1,4 +1,7 @@
-/** Writes that `make differential` found to differ. The expected values are the answers of kube-apiserver 1.34. */
+/**
+ * Regression tests for writes where `make differential` found that Flotilla differed from Kubernetes. The expected
+ * values are the responses of kube-apiserver 1.34.
+ */
 import { createManualClock, seededRandomness } from '@flotilla/base';
 import t from 'tap';
 import {
@@ -105,7 +108,10 @@ const statusPatch = (body: object): Write => ({ verb: 'merge', subresource: 'sta
 const health = (allocated: object): Write =>
   statusPatch({ status: { containerStatuses: [{ name: 'c', allocatedResourcesStatus: [allocated] }] } });
 
-/** The outcome is a pattern for the rejection, or a path of the written object with its value. */
+/**
+ * A test case: its title, the object to create, the write to apply, and the expected outcome. The outcome is either a
+ * pattern for the error, or a path in the written object with its expected value.
+ */
 type Row = readonly [string, ReturnType<typeof objectOf>, Write, RegExp | readonly [path: string, value: unknown]];
 
 const daemonSet = objectOf('apps/v1 DaemonSet', { spec: { selector: { matchLabels: labels }, template } });
@@ -121,13 +127,13 @@ const claim = (metadata: object) => ({
 
 const rows: readonly Row[] = [
   [
-    'a status write does not take the name label of a namespace from its owner',
+    'a status patch that clears the labels of a Namespace does not take the name label from its field manager',
     objectOf('v1 Namespace', {}),
     statusPatch({ metadata: { labels: null } }),
     ['metadata.managedFields.0.manager', 'create'],
   ],
   [
-    'the template of an ephemeral claim has no list, not even an empty one',
+    'the claim template of an ephemeral volume may not have finalizers, even as an empty list',
     objectOf('v1 PodTemplate', { template }),
     {
       verb: 'merge',
@@ -138,66 +144,81 @@ const rows: readonly Row[] = [
     /finalizers: Forbidden/u,
   ],
   [
-    'an empty list of managers does not change the claims of a StatefulSet',
+    'an empty managedFields list in a volume claim template does not count as a change of a StatefulSet',
     objectOf('apps/v1 StatefulSet', {
       spec: { selector: { matchLabels: labels }, template, volumeClaimTemplates: [claim({ name: 'v' })] },
     }),
     { verb: 'merge', body: { spec: { volumeClaimTemplates: [claim({ name: 'v', managedFields: [] })] } } },
     ['metadata.generation', 1],
   ],
-  ['a uid in a patch is immutable', pod, metadataPatch({ uid: 'other' }), /metadata.uid: .* field is immutable/u],
-  ['some kinds check a new generateName', pod, metadataPatch({ generateName: '!' }), /generateName: Invalid/u],
-  ['and others do not', daemonSet, metadataPatch({ generateName: '!' }), ['metadata.generateName', '!']],
   [
-    'a template generation is a number',
+    'a patch that changes metadata.uid is rejected because the field is immutable',
+    pod,
+    metadataPatch({ uid: 'other' }),
+    /metadata.uid: .* field is immutable/u,
+  ],
+  [
+    'a patch of a pod is rejected if it sets an invalid generateName',
+    pod,
+    metadataPatch({ generateName: '!' }),
+    /generateName: Invalid/u,
+  ],
+  [
+    'a patch of a DaemonSet may set an invalid generateName',
+    daemonSet,
+    metadataPatch({ generateName: '!' }),
+    ['metadata.generateName', '!'],
+  ],
+  [
+    'the template generation annotation of a DaemonSet must be a number',
     daemonSet,
     metadataPatch({ annotations: { 'deprecated.daemonset.template.generation': 'x' } }),
     /invalid syntax/u,
   ],
   [
-    'a quantity in another notation is no change',
+    'a patch that only changes the notation of a quantity does not increment the generation of a pod',
     objectOf('v1 Pod', memory('1Ki')),
     { verb: 'strategic', body: memory('1024') },
     ['metadata.generation', 1],
   ],
   [
-    'a new finalizer takes the place of a repeated one',
+    'a finalizer added by a strategic merge patch takes the position of a duplicate finalizer',
     objectOf('v1 Secret', { metadata: { name: 'a', finalizers: ['a/a', 'a/a', 'a/b'] } }),
     metadataPatch({ finalizers: ['a/z'] }),
     ['metadata.finalizers', ['a/a', 'a/z', 'a/b']],
   ],
   [
-    'a pod with pod-level resources is not resized',
+    'the resize subresource rejects a pod with pod-level resources',
     objectOf('v1 Pod', { spec: { containers, resources: { requests: { cpu: '2' } } } }),
     { verb: 'merge', subresource: 'resize', body: {} },
     /pods with pod-level resources cannot be resized/u,
   ],
   [
-    'the writer of a part of a pod owns what it has sent',
+    'a patch of the ephemeralcontainers subresource makes the writer the field manager of any field that it sends',
     pod,
     { verb: 'merge', subresource: 'ephemeralcontainers', body: { spec: { hostname: 'h' } } },
     ['metadata.managedFields.1.fieldsV1', { 'f:spec': { 'f:hostname': {} } }],
   ],
   [
-    'a resize does not set a grace period',
+    'a patch of the resize subresource may not set deletionGracePeriodSeconds',
     pod,
     { verb: 'merge', subresource: 'resize', body: { metadata: { deletionGracePeriodSeconds: 1 } } },
     /field is immutable/u,
   ],
   [
-    'a wrong deadline is reported before other changes',
+    'a pod update with an invalid activeDeadlineSeconds reports only that error',
     pod,
     { verb: 'merge', body: { spec: { activeDeadlineSeconds: -1, hostname: 'h' } } },
     /^(?!.*may not change).*must be between 0 and/u,
   ],
   [
-    'a lifecycle goes with its stop signal',
+    'a container lifecycle that has only a stopSignal is dropped entirely',
     pod,
     { verb: 'strategic', body: { spec: { containers: [{ name: 'c', lifecycle: { stopSignal: 'SIGHUP' } }] } } },
     ['spec.containers.0.lifecycle', undefined],
   ],
   [
-    'a variable is checked though a later one hides it',
+    'a variable of a ValidatingAdmissionPolicy is validated even if a later variable has the same name',
     objectOf('admissionregistration.k8s.io/v1 ValidatingAdmissionPolicy', {
       spec: {
         matchConstraints: {
@@ -210,80 +231,105 @@ const rows: readonly Row[] = [
     /undeclared reference/u,
   ],
   [
-    'bytes may be a list of numbers',
+    'a merge patch may give Secret data as a list of byte values',
     objectOf('v1 Secret', {}),
     { verb: 'merge', body: { data: { a: [97] } } },
     ['data.a', 'YQ=='],
   ],
   [
-    'a Service may lose a port together with its type',
+    'a patch that changes a NodePort Service to ClusterIP and deletes a port clears the remaining node port',
     objectOf('v1 Service', {
       spec: { type: 'NodePort', ports: [1, 2].map((port) => ({ name: `p${port}`, port, nodePort: 30_000 + port })) },
     }),
     { verb: 'strategic', body: { spec: { type: 'ClusterIP', ports: [{ port: 2, $patch: 'delete' }] } } },
     ['spec.ports.0.nodePort', undefined],
   ],
-  ['health is reported for requested resources', pod, health({ name: 'a.b/gpu' }), /container's resource requests/u],
-  ['health is reported for own claims', pod, health({ name: 'claim:a' }), /container's resource claims/u],
-  ['health has three values', pod, health({ name: 'cpu', resources: [{ resourceID: 'a' }] }), /health: Unsupported/u],
   [
-    'a status write does not begin a deletion',
+    'a pod status may report device health only for resources that the container requests',
+    pod,
+    health({ name: 'a.b/gpu' }),
+    /container's resource requests/u,
+  ],
+  [
+    'a pod status may report device health only for claims that the container uses',
+    pod,
+    health({ name: 'claim:a' }),
+    /container's resource claims/u,
+  ],
+  [
+    'a pod status is rejected if a device health is not Healthy, Unhealthy or Unknown',
+    pod,
+    health({ name: 'cpu', resources: [{ resourceID: 'a' }] }),
+    /health: Unsupported/u,
+  ],
+  [
+    'a status patch may not set deletionTimestamp',
     controller,
     statusPatch({ metadata: { deletionTimestamp: '2021-01-01T00:00:00Z' } }),
     /deletionTimestamp: .* field is immutable/u,
   ],
-  ['a new status has its required fields', controller, { verb: 'merge', body: {} }, ['status', { replicas: 0 }]],
   [
-    'a status write gets the default labels',
+    'the initial status of a ReplicationController has its required replicas field',
+    controller,
+    { verb: 'merge', body: {} },
+    ['status', { replicas: 0 }],
+  ],
+  [
+    'a status patch that clears the labels of a ReplicationController restores them from the pod template',
     controller,
     statusPatch({ metadata: { labels: null } }),
     ['metadata.labels', labels],
   ],
   [
-    'the status of an APIService has no say in finalizers',
+    'a status patch of an APIService cannot change its finalizers',
     apiService,
     statusPatch({ metadata: { finalizers: ['a.b/c'] } }),
     ['metadata.finalizers', undefined],
   ],
   [
-    'an applied empty resourceVersion is a missing one',
+    'server-side apply treats an empty resourceVersion as missing, which an APIService does not allow',
     apiService,
     { verb: 'apply', body: { ...apiService, metadata: { ...apiService.metadata, resourceVersion: '' } } },
     /must be specified for an update/u,
   ],
   [
-    'a malformed cluster IP is not reported as a change',
+    'a Service update with a malformed cluster IP is reported as invalid, not as a change of an immutable field',
     objectOf('v1 Service', { spec: { clusterIP: '10.0.0.1', ports: [{ port: 1 }] } }),
     { verb: 'merge', body: { spec: { clusterIP: 'x' } } },
     /^(?!.*may not change).*must be a valid IP address/u,
   ],
   [
-    'a volume may move from a beta label to its successor',
+    'the node affinity of a PersistentVolume may change from a beta label to its GA equivalent',
     volume,
     { verb: 'merge', body: { spec: affinity('kubernetes.io/os') } },
     ['spec.nodeAffinity', affinity('kubernetes.io/os').nodeAffinity],
   ],
-  ['but to no other label', volume, { verb: 'merge', body: { spec: affinity('kubernetes.io/arch') } }, /immutable/u],
   [
-    'a strategic patch replaces the selector of a budget literally',
+    'the node affinity of a PersistentVolume may not change from a beta label to an unrelated label',
+    volume,
+    { verb: 'merge', body: { spec: affinity('kubernetes.io/arch') } },
+    /immutable/u,
+  ],
+  [
+    'a strategic merge patch replaces the selector of a PodDisruptionBudget verbatim, so a null label becomes empty',
     objectOf('policy/v1 PodDisruptionBudget', { spec: { selector: { matchLabels: labels } } }),
     { verb: 'strategic', body: { spec: { selector: { matchLabels: { a: null } } } } },
     ['spec.selector.matchLabels', { a: '' }],
   ],
   [
-    'a patch that repeats an owner takes it over',
+    'a patch that duplicates an owner reference becomes a field manager, although the duplicate is dropped',
     objectOf('v1 ConfigMap', { metadata: { name: 'a', ownerReferences: [owner] } }),
     { verb: 'merge', body: { metadata: { ownerReferences: [owner, owner] } } },
     ['metadata.managedFields.1.manager', 'merge'],
   ],
   [
-    'a repeated owner is stored once',
+    'a duplicate owner reference is stored only once',
     objectOf('v1 ConfigMap', { metadata: { name: 'a', ownerReferences: [owner, owner] } }),
     { verb: 'merge', body: {} },
     ['metadata.ownerReferences', [owner]],
   ],
   [
-    'an empty list is no schema of items',
+    'an empty items list in the schema of a CustomResourceDefinition is dropped',
     definition,
     {
       verb: 'merge',
@@ -297,15 +343,20 @@ const rows: readonly Row[] = [
     },
     ['spec.versions.0.schema.openAPIV3Schema.items', undefined],
   ],
-  ['a merge patch drops nulls within lists', widget, { verb: 'merge', body: { spec: [{ a: null }] } }, ['spec', [{}]]],
   [
-    'the applied metadata of a custom resource is decoded',
+    'a merge patch of a custom resource drops null fields inside list items',
+    widget,
+    { verb: 'merge', body: { spec: [{ a: null }] } },
+    ['spec', [{}]],
+  ],
+  [
+    'server-side apply decodes and validates the metadata of a custom resource',
     widget,
     { verb: 'apply', body: { ...widget, metadata: { name: 'a', ownerReferences: [{}] } } },
     /ownerReferences.apiVersion: Invalid value: ""/u,
   ],
   [
-    'an apply names no managers, not even none',
+    'server-side apply rejects a configuration with managedFields, even as an empty list',
     widget,
     { verb: 'apply', body: { ...widget, metadata: { name: 'a', managedFields: [] } } },
     /managedFields must be nil/u,
@@ -327,7 +378,7 @@ for (const [title, object, change, outcome] of rows) {
   });
 }
 
-t.test('a patch for a replaced object counts as a conflict', async (t) => {
+t.test('isConflict is true for the error that a patch with an outdated UID gets', async (t) => {
   t.ok(
     isConflict(
       t.throws(() => write(kindOf(pod), created(pod), statusPatch({ metadata: { uid: 'other' } })), /immutable/u),
@@ -335,30 +386,30 @@ t.test('a patch for a replaced object counts as a conflict', async (t) => {
   );
 });
 
-t.test('a collision count of 0 is not dropped', async (t) => {
+t.test('a status patch may not remove the collisionCount of a DaemonSet, even if it is 0', async (t) => {
   const counted = (stored: KubeObject, collisionCount: number | null): KubeObject =>
     write(kindOf(daemonSet), stored, statusPatch({ status: { collisionCount } }));
   t.throws(() => counted(counted(created(daemonSet), 0), null), /cannot be decremented/u);
 });
 
-t.test('the name of a certificate request is a path segment', async (t) => {
+t.test('the name of a CertificateSigningRequest may not contain a slash', async (t) => {
   const request = objectOf('certificates.k8s.io/v1 CertificateSigningRequest', { metadata: { name: 'a/b' } });
   t.throws(() => created(request), /metadata.name: .* may not contain '\/'/u);
 });
 
-t.test('a pod that is deleted at once is returned as marked', async (t) => {
+t.test('decideDeletion returns an immediately deleted pod with its deletionTimestamp set', async (t) => {
   t.match(decideDeletion(kindOf(pod).resource, created(pod), {}, 0), {
     type: 'delete',
     object: { metadata: { deletionTimestamp: '1970-01-01T00:00:00Z', deletionGracePeriodSeconds: 0, generation: 2 } },
   });
 });
 
-t.test('an apply must give bytes as a string', async (t) => {
+t.test('server-side apply rejects Secret data that is a list instead of a string', async (t) => {
   const body = objectOf('v1 Secret', { data: { a: [] } });
   t.throws(() => write(secrets, created(objectOf('v1 Secret', {})), { verb: 'apply', body }), /expected string/u);
 });
 
-t.test('many invalid labels are rejected before anything else is done with them', async (t) => {
+t.test('an object with over 1,000 labels is rejected for an invalid label before any other processing', async (t) => {
   const many = Object.fromEntries(Array.from({ length: 1001 }, (_, index) => [`k${index}`, index === 0 ? '!' : '']));
   const body = objectOf('v1 Pod', { metadata: { name: 'a', labels: many } });
   t.throws(() => created(body), /^(?!.*containers).*metadata.labels: Invalid value: "!"/u);
@@ -370,7 +421,7 @@ t.test('many invalid labels are rejected before anything else is done with them'
   t.throws(() => write(configMaps, stored, { verb: 'strategic', body: patch }), /metadata.labels: Invalid value/u);
 });
 
-t.test('a certificate request may be signed with RSA-PSS', async (t) => {
+t.test('a CertificateSigningRequest signed with RSA-PSS is accepted', async (t) => {
   const request = Buffer.from(`-----BEGIN CERTIFICATE REQUEST-----
 MIIBfzCBtQIBADAMMQowCAYDVQQDDAFhMIGfMA0GCSqGSIb3DQEBAQUAA4GNADCB
 iQKBgQC/+VKP3Kp8XHCaHiKwWmQCCKHMWUgpjO7qpE2rCR3+6WYedPkiFLuXRwmD
@@ -386,12 +437,15 @@ nnvS
   t.ok(created(objectOf('certificates.k8s.io/v1 CertificateSigningRequest', { spec })));
 });
 
-t.test('an apply works where a manager owns a part of an atomic field, as in objects from old clusters', async (t) => {
-  const fieldsV1 = { 'f:spec': { 'f:selector': { 'f:app': {} } } };
-  const entry = { manager: 'apply', operation: 'Apply', apiVersion: 'v1', fieldsType: 'FieldsV1', fieldsV1 };
-  const body = objectOf('v1 Service', { spec: { clusterIP: 'None', selector: { app: 'a' } } });
-  const managedFields = [entry, { ...entry, manager: 'other' }];
-  const object = created(body);
-  const stored = { ...object, metadata: { ...object.metadata, managedFields } } as KubeObject;
-  t.has(write(kindOf(body), stored, { verb: 'apply', body: objectOf('v1 Service', {}) }), body);
-});
+t.test(
+  'server-side apply succeeds if a field manager owns part of an atomic field, as in objects from older clusters',
+  async (t) => {
+    const fieldsV1 = { 'f:spec': { 'f:selector': { 'f:app': {} } } };
+    const entry = { manager: 'apply', operation: 'Apply', apiVersion: 'v1', fieldsType: 'FieldsV1', fieldsV1 };
+    const body = objectOf('v1 Service', { spec: { clusterIP: 'None', selector: { app: 'a' } } });
+    const managedFields = [entry, { ...entry, manager: 'other' }];
+    const object = created(body);
+    const stored = { ...object, metadata: { ...object.metadata, managedFields } } as KubeObject;
+    t.has(write(kindOf(body), stored, { verb: 'apply', body: objectOf('v1 Service', {}) }), body);
+  },
+);

@@ -1,6 +1,7 @@
 /**
- * The differences between two versions of an object, as sets of fields. An object, map or list that is new or gone belongs to the set
- * itself, beside what is in it; one that changed does not.
+ * Computes the differences between two versions of an object, as sets of added, modified and removed fields. A struct,
+ * map or list that was added or removed is itself a member of the set, together with its contents. If only its contents
+ * changed, it is not a member itself.
  */
 import { isRecord } from '@flotilla/base';
 import { deepEqual, getOwnEntry } from '../object-rules.ts';
@@ -33,15 +34,21 @@ export function isSame({ added, modified, removed }: Comparison): boolean {
 }
 
 /**
- * `applied` is `before` with a configuration merged into it, not yet decoded. Kubernetes compares the atomic values that it has from the
- * configuration literally with Go's form of the old ones: a condition without `lastProbeTime: null` is a change.
+ * The form of the `after` value in a comparison. `applied` means that `after` is `before` with an apply configuration
+ * merged into it, and has not been decoded yet. In that case Kubernetes compares atomic values from the configuration
+ * literally with the old values as Go serializes them. For example, a condition that omits `lastProbeTime: null` is
+ * then a change.
  */
 type Form = 'decoded' | 'applied';
 
-/** Undefined stands for absent. */
+/**
+ * Returns the fields that were added, modified and removed between `before` and `after`. Either value may be undefined,
+ * which means that it is absent.
+ */
 export function compareFieldByField(place: Place, before: unknown, after: unknown, form: Form = 'decoded'): Comparison {
-  // Most of an object is unchanged, and checking that is faster than comparing it part by part.
-  // Values without a schema may nest deeply, and each level would check all levels below it again.
+  // Most of an object is unchanged, and a deep equality check is faster than a comparison field by field. Schemaless
+  // values are only checked for identity, because they may nest deeply and each level would repeat the deep check of
+  // all levels below it.
   if (form === 'applied' || place.schema === anything ? before === after : deepEqual(before, after)) return nothing;
   const shape = resolveShape(place);
   if (shape.type === 'leaf') return compareLeaves(place, before, after, form);
@@ -51,7 +58,7 @@ export function compareFieldByField(place: Place, before: unknown, after: unknow
   if (parts.count === 0) return compareLeaves(place, before, after, form);
   return {
     added: setWith(before === undefined, parts.added),
-    // A value without a schema may change from a map to a scalar, or back.
+    // A schemaless value that changes from a map to a scalar, or the reverse, is itself modified.
     modified: setWith(before !== undefined && after !== undefined && parts.isOneSided, parts.modified),
     removed: setWith(after === undefined, parts.removed),
   };
@@ -67,7 +74,10 @@ function setWith(member: boolean, children: Children): FieldSet {
 const fieldElements = new Map<string, string>();
 const fieldElementsMax = 4096;
 
-/** Each item of a long list has the same fields, and V8 builds objects much faster from strings that it has seen before. */
+/**
+ * Returns the path element `f:KEY` for a field, from a cache. Every item of a long list has the same fields, and V8
+ * builds objects much faster from key strings that it has seen before.
+ */
 function fieldElement(key: string): string {
   const known = fieldElements.get(key);
   if (known !== undefined) return known;
@@ -79,11 +89,14 @@ function fieldElement(key: string): string {
 
 const noFields: JsonRecord = {};
 
-/** The differences between the parts of two values. Every write passes here, so it allocates only for parts that differ. */
+/**
+ * Collects the differences between the fields or list items of two values. This code runs on every write, so it
+ * allocates memory only for the parts that differ.
+ */
 class Parts {
-  /** The number of parts that either value has. */
+  /** The number of fields or list items that were found in either value. */
   count = 0;
-  /** Whether one of the values is a leaf. */
+  /** True if only one of the two values has fields or items to compare, and the other is a scalar or absent. */
   isOneSided = false;
   added: Children;
   modified: Children;
@@ -95,7 +108,8 @@ class Parts {
     this.isOneSided = hasOld !== hasNew;
     const old = isRecord(before) ? before : noFields;
     const now = isRecord(after) ? after : noFields;
-    // A struct that only the configuration has was never in Go's form.
+    // A struct that exists only in the apply configuration was never serialized by Go, so its absent fields are not
+    // replaced with Go's zero values.
     const isLiteral = form === 'applied' && old === noFields;
     const visit = (key: string, one: unknown, other: unknown): void => {
       this.count++;
@@ -130,12 +144,18 @@ class Parts {
   }
 }
 
-/** Within an object that is there, some fields are never absent. */
+/**
+ * Returns `value`, or `unset` if the field is absent but its parent object (`around`) exists. Go always serializes some
+ * fields of an existing struct, so those fields are never really absent.
+ */
 function orUnset(value: unknown, unset: unknown, around: unknown): unknown {
   return value === undefined && around !== undefined && around !== null ? unset : value;
 }
 
-/** The items of a list that have the same key are one atomic value, which is another one than a single item with that key. */
+/**
+ * Compares the old and the new list item that have one key. Several items with the same key are treated as a single
+ * atomic value, which is distinct from one item with that key.
+ */
 function compareItem(one: Inner | undefined, other: Inner | undefined, form: Form): Comparison {
   const place = (one ?? other)?.place;
   if (!place) return nothing;

@@ -1,10 +1,11 @@
 /**
- * Sets of fields of an object, as `managedFields` records who wrote what (sigs.k8s.io/structured-merge-diff `fieldpath`). A set is
- * a tree: an element leads to what is inside it, and may itself belong to the set.
+ * Sets of an object's fields, which `managedFields` uses to record the fields that each manager owns (`fieldpath` in
+ * sigs.k8s.io/structured-merge-diff). A set is a tree of path elements. Each node can have children, and can itself be
+ * a member of the set.
  *
  *     {"f:metadata":{"f:labels":{".":{},"f:app":{}}}}      the labels, and the label `app`
  *
- * The text of an element is its key in that JSON, without the escapes that only Go writes:
+ * A path element is stored as its key in that JSON, without the escapes that only Go writes:
  *
  *     f:NAME    a field of an object            k:{"name":"web"}   an item of a list of objects, by its keys
  *     v:"x"     a value in a list that is a set  i:3                an item by its index
@@ -13,9 +14,11 @@ import { isRecord } from '@flotilla/base';
 import { withGoEscapes, withoutGoEscapes } from '../protobuf/go-json.ts';
 
 export interface FieldSet {
-  /** Whether the place itself belongs to the set, not only places inside it. */
+  /** True if the path of this node is itself in the set, regardless of the paths below it. */
   readonly member: boolean;
-  /** May be a getter, which a spread does not copy. */
+  /**
+   * The subsets below this node, by path element. This property may be a getter, so an object spread does not copy it.
+   */
   readonly children: ReadonlyMap<string, FieldSet>;
 }
 
@@ -27,7 +30,7 @@ export function isEmptySet(set: FieldSet): boolean {
   return !set.member && !(set instanceof JsonSet) && set.children.size === 0;
 }
 
-/** A set of places inside one; children that are empty are left out. */
+/** Builds a set from its children, and omits the children that are empty. */
 export function buildFieldSet(member: boolean, children: Iterable<readonly [string, FieldSet]>): FieldSet {
   const kept = new Map<string, FieldSet>();
   for (const [element, child] of children) if (!isEmptySet(child)) kept.set(element, child);
@@ -62,10 +65,11 @@ export function unionOfAll(sets: readonly FieldSet[]): FieldSet {
   );
 }
 
-/** Returns the paths in `a` that are not in `b`. Places inside a member of `b` stay. */
+/** Returns the paths in `a` that are not in `b`. A path is kept if only one of its ancestors is a member of `b`. */
 export function subtractFieldSet(a: FieldSet, b: FieldSet): FieldSet {
   let children: Map<string, FieldSet> | undefined;
-  // An object may have many managers with few fields each, and one large change.
+  // Iterate over the smaller of the two sets, because an object may have many managers with few fields each, and one
+  // large change is subtracted from all of them.
   const fewer = b.children.size > 0 && a.children.size < b.children.size ? a : b;
   for (const element of fewer.children.keys()) {
     const [child, taken] = [a.children.get(element), b.children.get(element)];
@@ -75,7 +79,7 @@ export function subtractFieldSet(a: FieldSet, b: FieldSet): FieldSet {
   return children || (a.member && b.member) ? buildFieldSet(a.member && !b.member, children ?? a.children) : a;
 }
 
-/** Returns the paths in `a` that are neither in `b` nor inside a member of `b`. */
+/** Returns the paths in `a` that are not in `b` and have no ancestor that is a member of `b`. */
 export function fieldsOutside(a: FieldSet, b: FieldSet): FieldSet {
   if (b.member) return emptySet;
   let children: Map<string, FieldSet> | undefined;
@@ -95,14 +99,17 @@ export function intersectFieldSets(a: FieldSet, b: FieldSet): FieldSet {
   return buildFieldSet(a.member && b.member, children);
 }
 
-/** The number of paths that `fieldSetMembers` yields. */
+/** Returns the number of paths in the set, which is the number that `fieldSetMembers` yields. */
 export function countMembers({ children }: FieldSet): number {
   let count = 0;
   for (const child of children.values()) count += Number(child.member) + countMembers(child);
   return count;
 }
 
-/** The members, each as the elements that lead to it; those of one place come before those inside its parts. */
+/**
+ * Yields each member of the set as a list of path elements. At each level, the direct members come first, in sorted
+ * order, and then the members nested below them.
+ */
 export function* fieldSetMembers({ children }: FieldSet, path: readonly string[] = []): Generator<readonly string[]> {
   const inOrder = [...children].toSorted(([a], [b]) => (a < b ? -1 : 1));
   for (const [element, { member }] of inOrder) if (member) yield [...path, element];
@@ -111,13 +118,19 @@ export function* fieldSetMembers({ children }: FieldSet, path: readonly string[]
 
 type FieldsV1 = { readonly [element: string]: FieldsV1 };
 
-/** A set in canonical JSON. Most writes look at a small part of it, so the rest is neither read nor written anew. */
+/**
+ * A FieldSet that is backed by its canonical FieldsV1 JSON and parsed lazily. Most writes touch only a small part of a
+ * set, so the rest is never parsed or serialized again.
+ */
 class JsonSet implements FieldSet {
   readonly member: boolean;
   readonly json: FieldsV1;
   #children: Map<string, FieldSet> | undefined;
 
-  /** @param json has at least one element */
+  /**
+   * Wraps canonical FieldsV1 JSON.
+   * @param json must contain at least one path element
+   */
   constructor(json: FieldsV1) {
     this.member = json['.'] !== undefined;
     this.json = json;
@@ -144,7 +157,7 @@ function hasKeys(value: object): boolean {
   return false;
 }
 
-/** True if `toFieldsV1` would write the value like this. */
+/** Returns true if the value is FieldsV1 JSON in exactly the form that `toFieldsV1` produces. */
 function isCanonical(value: unknown): value is FieldsV1 {
   if (!isRecord(value)) return false;
   let previous = '';
@@ -157,7 +170,7 @@ function isCanonical(value: unknown): value is FieldsV1 {
   return previous !== '.';
 }
 
-/** The JSON of a set, its elements in order, so that equal sets have equal texts. */
+/** Converts a set to FieldsV1 JSON. The path elements are sorted, so that equal sets serialize to the same text. */
 export function toFieldsV1(set: FieldSet): FieldsV1 {
   if (set instanceof JsonSet) return set.json;
   const { member, children } = set;
@@ -165,12 +178,15 @@ export function toFieldsV1(set: FieldSet): FieldsV1 {
   const fields: Record<string, FieldsV1> = {};
   if (member) fields['.'] = noFields;
   const elements = [...children.keys()];
-  // Every element has a prefix, so none is `__proto__`.
+  // Assigning these keys is safe: every path element has a prefix such as `f:`, so no key can be `__proto__`.
   for (const element of elements.sort()) fields[keyOf(element)] = toFieldsV1(children.get(element) ?? emptySet);
   return fields;
 }
 
-/** @returns undefined for JSON of any other form. */
+/**
+ * Parses FieldsV1 JSON as a set.
+ * @returns undefined if the value is not valid FieldsV1
+ */
 export function setOfFieldsV1(value: unknown): FieldSet | undefined {
   if (isCanonical(value) && hasKeys(value) && value['.'] === undefined) return new JsonSet(value);
   return isRecord(value) ? placesIn(value, { isRoot: true }) : undefined;
@@ -191,7 +207,7 @@ function placesIn(
   return buildFieldSet(!isRoot && (entries.length === 0 || Object.hasOwn(value, '.')), children);
 }
 
-/** For people: `.spec.containers[name="web"].image`. */
+/** Formats a field path for messages, such as `.spec.containers[name="web"].image`. */
 export function pathText(path: readonly string[]): string {
   return path.map(elementText).join('');
 }

@@ -1,4 +1,7 @@
-/** The fields that an apply removes: its manager applied them last time, and no manager names them now, in whichever version. */
+/**
+ * Computes the fields that a server-side apply removes. These are the fields that the manager set in its previous
+ * apply, and that no manager owns any longer in any API version.
+ */
 import type { Kind } from '../kind.ts';
 import type { KubeObject } from '../object.ts';
 import type { Steps } from '../steps.ts';
@@ -20,11 +23,11 @@ import { rootPlace } from './shape.ts';
 type Owned = Pick<Manager, 'apiVersion' | 'set'>;
 
 export interface Ownership {
-  /** The live object with the new configuration laid over it. */
+  /** The live object with the new apply configuration merged into it. */
   readonly all: KubeObject;
-  /** The fields of the manager's last apply. */
+  /** The fields that the applying manager set in its previous apply. */
   readonly last: Owned;
-  /** The fields of the new configuration, and those of all other managers. */
+  /** The fields that are owned after this apply: those in the new configuration, and those of all other managers. */
   readonly owners: readonly Owned[];
 }
 
@@ -35,7 +38,8 @@ export function* givenUp(kind: Kind, { all, last, owners }: Ownership): Steps<Fi
   const present = withNamedFields(place, fields);
   yield;
   const here = (owned: Owned): FieldSet => withNamedFields(place, translated(kind, owned, { all, present }));
-  // The kind's own version comes first: mostly nothing is left after it, and no webhook has to convert.
+  // The request's own API version is processed first. Usually no unowned field remains after that, so no conversion
+  // webhook has to be called.
   const byVersion = new Map<string, FieldSet[]>([[kind.apiVersion, []]]);
   for (const { apiVersion, set } of owners) {
     const sets = byVersion.get(apiVersion) ?? [];
@@ -52,8 +56,9 @@ export function* givenUp(kind: Kind, { all, last, owners }: Ownership): Steps<Fi
 }
 
 /**
- * Returns owned fields in the paths of the kind's version. A path that both versions have is taken for the same field. The other paths
- * stand for the fields that change when the object loses those paths in the owner's version.
+ * Translates a manager's fields from the API version in which they were recorded to the version of `kind`. A path that
+ * exists in both versions is assumed to be the same field. Any other path is translated by removing it from the object
+ * in the manager's version, converting the object back, and taking the fields that changed.
  */
 function translated(
   kind: Kind,

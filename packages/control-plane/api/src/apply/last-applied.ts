@@ -1,7 +1,8 @@
 /**
- * The migration from client-side apply. `kubectl apply` used to keep what it had applied in an annotation. When kubectl
- * applies server-side, the fields that are still as that annotation says are its own, even if another manager is
- * recorded for them. The annotation is kept up to date for clients that still read it.
+ * Supports the migration from client-side apply to server-side apply. Client-side `kubectl apply` stores the applied
+ * configuration in an annotation. When kubectl later applies server-side, it may take over the fields that still match
+ * the annotation without a conflict, even if another manager is recorded for them. The annotation is kept up to date
+ * for clients that still read it.
  */
 import { isRecord } from '@flotilla/base';
 import type { Kind } from '../kind.ts';
@@ -14,19 +15,19 @@ import { setOfValue } from './set-of-value.ts';
 import { rootPlace } from './shape.ts';
 
 const annotation = 'kubectl.kubernetes.io/last-applied-configuration';
-/** The only manager that takes over the fields of client-side apply. */
+/** The name of kubectl's field manager, which is the only manager that takes over the fields of client-side apply. */
 export const kubectl = 'kubectl';
 
 function parsed(text: string): unknown {
   try {
     return JSON.parse(text);
   } catch {
-    // Any client may write annotations. Invalid JSON names no fields.
+    // Any client can write anything into an annotation, so invalid JSON is treated as if there were no annotation.
     return undefined;
   }
 }
 
-/** The fields that client-side apply has set last and nobody has changed since. */
+/** Returns the fields that the last client-side apply set and that have not been changed since. */
 export function lastAppliedFields(kind: Kind, live: KubeObject): FieldSet {
   const text = live.metadata.annotations?.[annotation];
   const applied = text === undefined ? undefined : parsed(text);
@@ -36,7 +37,10 @@ export function lastAppliedFields(kind: Kind, live: KubeObject): FieldSet {
   return [added, modified, removed].reduce(subtractFieldSet, setOfValue(place, applied));
 }
 
-/** The object with the annotation renewed, where it has one. */
+/**
+ * Returns the object with its last-applied-configuration annotation set to the applied `fields`. An object without that
+ * annotation is returned unchanged.
+ */
 export function withLastApplied(object: KubeObject, fields: unknown): KubeObject {
   const { annotations } = object.metadata;
   if (annotations?.[annotation] === undefined || !isRecord(fields)) return object;

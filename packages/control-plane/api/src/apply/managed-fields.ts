@@ -1,11 +1,13 @@
 /**
- * Server-side apply: each field of an object records the manager that set it. An update takes the fields that it
- * changes. An apply states all fields that its manager wants: it takes them, unless others have set them to something
- * else, and gives up those that it named before and names no more. (apimachinery `managedfields`,
- * sigs.k8s.io/structured-merge-diff `merge`)
+ * Implements server-side apply and field ownership (apimachinery `managedfields`, sigs.k8s.io/structured-merge-diff
+ * `merge`). `managedFields` records which manager has set each field of an object.
  *
- * Objects are those of one served version. The fields of a manager that wrote in another version are compared in that
- * version.
+ * An update takes ownership of the fields that it changes. An apply lists all fields that its manager wants to own. The
+ * manager takes ownership of those fields, unless another manager has set them to different values. It releases the
+ * fields that it applied before and now omits.
+ *
+ * All objects here are in one served API version. The fields of a manager that wrote in another version are compared in
+ * that other version.
  */
 import { toldLengthMax } from '../field-error.ts';
 import type { Kind } from '../kind.ts';
@@ -37,14 +39,14 @@ import { rootPlace } from './shape.ts';
 
 export interface TrackedWrite {
   readonly kind: Kind;
-  /** The stored object, in the request's version; undefined on create. */
+  /** The stored object, converted to the request's API version. It is undefined on create. */
   readonly live: KubeObject | undefined;
   readonly writer: Writer;
   /** Fields that this endpoint does not change, such as `['status']`. */
   readonly resetFields: readonly (readonly string[])[];
 }
 
-/** Fields that the server sets, so no manager owns them. */
+/** The fields that the server sets. No manager ever owns them. */
 const unmanaged = setOfPaths([
   ['apiVersion'],
   ['kind'],
@@ -73,12 +75,18 @@ function bare(object: KubeObject): KubeObject {
   return { ...object, metadata };
 }
 
-/** For comparisons, to which an undefined field is absent. It is cheaper than `bare`. */
+/**
+ * Returns the object with `managedFields` set to undefined, which a comparison treats as absent. This is cheaper than
+ * removing the key, as `bare` does.
+ */
 function unmanagedPart(object: KubeObject): KubeObject {
   return object.metadata.managedFields ? withMetadata(object, { managedFields: undefined }) : object;
 }
 
-/** Returns the differences, as the managers of each version see them. */
+/**
+ * Returns a function that compares the live object with the new object in a given API version, and caches the result.
+ * Each manager's fields are checked against the differences in that manager's version.
+ */
 function comparisons(
   { kind, live, writer, resetFields }: TrackedWrite,
   object: KubeObject,
@@ -98,7 +106,7 @@ function comparisons(
         unmanagedPart(shown(object)),
         form,
       );
-    // For a custom resource, Kubernetes knows the reset fields in the request's version only.
+    // For a custom resource, Kubernetes ignores the reset fields only when it compares in the request's API version.
     const ignored = kind.conversion && version !== kind ? emptySet : setOfPaths(resetFields);
     const left = all && {
       added: fieldsOutside(all.added, ignored),
@@ -110,7 +118,10 @@ function comparisons(
   };
 }
 
-/** The managers under the current schemas. Only those of custom resources change. */
+/**
+ * Adapts the managers' field sets to the current schema, in which a field may have become atomic. This only affects
+ * custom resources, because built-in schemas never change.
+ */
 function reconciled({ conversion, resource }: Kind, managers: readonly Manager[]): readonly Manager[] {
   if (!conversion) return managers;
   return managers.map((manager) => {
@@ -148,16 +159,22 @@ export function* trackInSteps(
   return withManagers(object, capManagers([...others.filter((manager) => manager !== before), after]));
 }
 
-/** Records the writer of an object that is answered and never stored, such as a review. */
+/**
+ * Adds a `managedFields` entry for the creator of an object that is only returned and never stored, such as a
+ * TokenReview.
+ */
 export function withCreator(kind: Kind, object: KubeObject, creator: Pick<Writer, 'name' | 'time'>): KubeObject {
   const writer: Writer = { ...creator, operation: 'Update', apiVersion: kind.apiVersion, subresource: '' };
   return trackUpdate({ kind, live: undefined, writer, resetFields: [] }, object, managersOfWrite(undefined, object));
 }
 
-/** The `managedFields` to start from: those in the request, if any, or else the stored ones. */
+/**
+ * Returns the managers that a write starts from: those in the request's `managedFields` if it has any, and otherwise
+ * those of the stored object.
+ */
 export function managersOfWrite(live: KubeObject | undefined, sent: KubeObject | undefined): readonly Manager[] {
   const managedFields = sent?.metadata.managedFields;
-  // A client clears them with an empty list, or one with an empty entry.
+  // A client clears `managedFields` by sending an empty list, or a list with a single empty entry.
   if (managedFields && managedFields.length <= 1 && Object.keys(managedFields[0] ?? {}).length === 0) return [];
   const given = (sent && parseManagedFields(sent)) ?? [];
   return given.length > 0 ? given : ((live && parseManagedFields(live)) ?? []);
@@ -170,12 +187,14 @@ export interface Configuration {
   readonly force: boolean;
 }
 
-/** The manager name for fields that existed before the first apply. */
+/** The name of the manager that owns the fields of an object that had no `managedFields` before its first apply. */
 const beforeFirstApply = 'before-first-apply';
 
 /**
- * Server-side apply: merges the configuration into the live object, and updates its `managedFields`.
- * @throws ApiError Conflict, which lists each manager and field.
+ * Performs a server-side apply: merges the configuration into the live object, and updates the object's
+ * `managedFields`.
+ * @throws ApiError Conflict if, without `force`, the apply would change fields of other managers. The error lists the
+ *   managers and fields.
  */
 export function applyConfiguration(write: TrackedWrite, configuration: Configuration): KubeObject {
   return atOnce(applyInSteps(write, configuration));
@@ -216,7 +235,8 @@ export function* applyInSteps(write: TrackedWrite, { fields, force }: Configurat
     live && writer.name === kubectl ? conflictsOutside(conflicts, lastAppliedFields(kind, bare(live))) : conflicts;
   if (foreign.length > 0 && !force) throw conflictOf(foreign);
   yield;
-  // The time is that of the manager's last change to the object: one that only shares fields has none.
+  // An entry's time is when its manager last changed the object. An apply that changes no value keeps the previous
+  // time, or has no time if it is the manager's first apply.
   const isUnchanged = live !== undefined && isSame(compareFieldByField(place, bare(live), bare(result), 'applied'));
   const after: Manager = { ...writer, time: isUnchanged ? (last?.time ?? '') : writer.time, set: wanted };
   yield;
@@ -230,7 +250,10 @@ function conflictsOutside(conflicts: readonly Manager[], allowed: FieldSet): rea
     .filter(({ set }) => !isEmptySet(set));
 }
 
-/** If the object has no managers, its existing fields go to the manager `before-first-apply`. */
+/**
+ * Returns the managers of the live object before an apply. If the object has no managers, all its fields are assigned
+ * to the manager `before-first-apply`.
+ */
 function managersBefore({ kind, live, writer: applier, resetFields }: TrackedWrite): readonly Manager[] {
   if (!live) return [];
   const managers = parseManagedFields(live) ?? [];
@@ -239,7 +262,10 @@ function managersBefore({ kind, live, writer: applier, resetFields }: TrackedWri
   return parseManagedFields(trackUpdate({ kind, live: undefined, writer, resetFields }, live, [])) ?? [];
 }
 
-/** Each listed conflict repeats its manager and its whole path, so the list ends when it has become long. */
+/**
+ * Builds the Conflict error of an apply. The list of conflicts is truncated at `toldLengthMax` characters, because each
+ * entry repeats its manager and its full path.
+ */
 function conflictOf(conflicts: readonly Manager[]): Error {
   const listed: { readonly manager: string; readonly field: string }[] = [];
   let length = 0;

@@ -1,16 +1,16 @@
-/** Reads and writes `metadata.managedFields`: which manager has set which fields. */
+/** Parses and serializes `metadata.managedFields`, which records which manager owns which fields. */
 import { deepEqual, inOrder, withMetadata } from '../object-rules.ts';
 import type { KubeObject, ManagedFieldsEntry } from '../object.ts';
 import { type FieldSet, toFieldsV1, isEmptySet, setOfFieldsV1, unionOfAll } from './field-set.ts';
 
-/** One `managedFields` entry. A manager has one per API version, subresource and operation. */
+/** One parsed `managedFields` entry. A manager has a separate entry for each API version, subresource and operation. */
 export interface Manager {
   readonly name: string;
   readonly operation: 'Apply' | 'Update';
   readonly apiVersion: string;
-  /** Empty for the object itself. */
+  /** The subresource that the manager wrote to, or the empty string for the main resource. */
   readonly subresource: string;
-  /** RFC 3339; empty if the entry has no time. */
+  /** The time of the manager's last change, in RFC 3339 format, or the empty string if the entry has no time. */
   readonly time: string;
   readonly set: FieldSet;
 }
@@ -18,12 +18,16 @@ export interface Manager {
 export type Writer = Omit<Manager, 'set'>;
 
 export function isSameWriter(a: Writer, b: Writer): boolean {
-  // An applier stays the same when it moves to another version: it must not conflict with its own earlier apply.
+  // The API version is ignored for Apply entries, so that a manager that switches versions does not conflict with its
+  // own earlier apply.
   const isSameVersion = a.operation === 'Apply' || a.apiVersion === b.apiVersion;
   return a.name === b.name && a.operation === b.operation && isSameVersion && a.subresource === b.subresource;
 }
 
-/** @returns undefined when an entry can't be read. */
+/**
+ * Parses an object's `managedFields`.
+ * @returns undefined if any entry is invalid
+ */
 export function parseManagedFields({ metadata }: KubeObject): readonly Manager[] | undefined {
   const managers = (metadata.managedFields ?? []).map(managerOf);
   return managers.every((manager) => manager !== undefined) ? managers : undefined;
@@ -36,7 +40,7 @@ function managerOf(entry: ManagedFieldsEntry): Manager | undefined {
   return { name, operation, apiVersion, subresource, time, set };
 }
 
-/** The object with these managers, those without fields left out. */
+/** Returns the object with `managedFields` built from the given managers. Managers that own no fields are omitted. */
 export function withManagers<T extends KubeObject>(object: T, managers: readonly Manager[]): T {
   const { managedFields: _, ...metadata } = object.metadata;
   const entries = managers
@@ -58,7 +62,10 @@ function entryOf({ name, operation, apiVersion, subresource, time, set }: Manage
   };
 }
 
-/** Appliers first, then by age; the rest makes the order the same on every server. */
+/**
+ * Orders `managedFields` entries: Apply before Update, and then oldest first. The remaining keys break ties, so that
+ * every server produces the same order.
+ */
 function byOrder(a: Manager, b: Manager): number {
   const keys = ['operation', 'time', 'name', 'apiVersion', 'subresource'] as const;
   for (const key of keys) if (a[key] !== b[key]) return a[key] < b[key] ? -1 : 1;
@@ -66,10 +73,12 @@ function byOrder(a: Manager, b: Manager): number {
 }
 
 /**
- * Returns `stored` if `object` differs from it only in the times of its managers, and in the order that follows from them.
+ * Returns `stored` if `object` differs from it only in the timestamps of `managedFields` and in the resulting order of
+ * the entries. Otherwise returns `object`.
  *
- * A manager's time is set when its configuration is merged. Whether anything changes is known only after decoding, defaults, admission
- * and allocation: `cpu: 0.5` is the stored `500m`, `stringData` the stored `data`, `clusterIP: ""` the allocated address.
+ * A manager's timestamp is set when its configuration is merged. But whether the object really changes is known only
+ * after decoding, defaulting, admission and allocation. For example, `cpu: 0.5` equals the stored `500m`, `stringData`
+ * may equal the stored `data`, and `clusterIP: ""` becomes the address that is already allocated.
  */
 export function storedIfUnchanged(object: KubeObject, stored: KubeObject | undefined): KubeObject {
   if (!stored || !deepEqual(withMetadata(object, { managedFields: stored.metadata.managedFields }), stored))
@@ -81,11 +90,17 @@ function timelessEntries({ metadata: { managedFields = [] } }: KubeObject): read
   return managedFields.map((entry) => JSON.stringify(inOrder({ ...entry, time: undefined }))).sort();
 }
 
-/** The most update entries that are kept separately. Older ones are merged into one for each version. */
+/**
+ * The maximum number of Update entries in `managedFields`. Beyond that, the oldest entries are merged into one entry
+ * per API version.
+ */
 const updatersMax = 10;
 const ancientName = 'ancient-changes';
 
-/** Limits the number of entries of an object, however many writers it has. */
+/**
+ * Merges the oldest Update entries, so that `managedFields` stays bounded no matter how many managers update the
+ * object.
+ */
 export function capManagers(managers: readonly Manager[]): readonly Manager[] {
   const updaters = managers.filter(({ operation }) => operation === 'Update').toSorted(byOrder);
   let excess = updaters.length - updatersMax;
@@ -103,7 +118,9 @@ export function capManagers(managers: readonly Manager[]): readonly Manager[] {
   return [...managers.filter((manager) => !merged.has(manager)), ...[...oldest.values()].flatMap(asOneManager)];
 }
 
-/** Merges the entries of one version into one, which has the time of the last. */
+/**
+ * Merges the entries of one API version into a single `ancient-changes` entry, which gets the time of the newest entry.
+ */
 function asOneManager(managers: readonly Manager[]): readonly Manager[] {
   const last = managers.at(-1);
   if (!last || managers.length === 1) return managers;

@@ -1,10 +1,13 @@
-/** Merges an applied configuration into an object, and removes the fields that it no longer names. */
+/** Merges an apply configuration into an object, and removes the fields that the manager no longer applies. */
 import { isRecord } from '@flotilla/base';
 import type { FieldSet } from './field-set.ts';
 import { type Place, itemElement, splitIntoParts, resolveShape } from './shape.ts';
 import { innerPlace } from './set-of-value.ts';
 
-/** The object with what the configuration says; lists and maps with owners of their own are merged, all else is replaced. */
+/**
+ * Returns the live value with the configuration merged into it. Granular structs, maps and lists are merged part by
+ * part. Scalars and atomic values are replaced.
+ */
 export function mergeConfiguration(place: Place, live: unknown, configuration: unknown): unknown {
   if (configuration === undefined) return live;
   const shape = resolveShape(place);
@@ -27,8 +30,9 @@ export function mergeConfiguration(place: Place, live: unknown, configuration: u
 }
 
 /**
- * Items that both lists have stand in the order of the configuration; those of one list alone keep their place beside their
- * neighbours. Returns the elements of the configuration's items, and the indexes of the others, which may be duplicates.
+ * Computes the order of a merged list. Items that are in both lists follow the order of the configuration. Items that
+ * are in only one list stay next to their neighbors. The result has a path element for each item of the configuration,
+ * and an index into `live` for each other item, because those may have duplicate keys.
  *
  *     live a b c d, given c x a   ->   b c x a d
  */
@@ -54,7 +58,7 @@ function mergedOrder(live: readonly string[], given: readonly string[]): readonl
     } else if (old !== undefined && !inGiven.has(old)) {
       order.add(l++);
     } else if (old !== undefined && own !== undefined && nextShared < shared.length && shared[nextShared] !== old) {
-      // Skip a shared item: it is placed in the configuration's order, earlier or later.
+      // Skip a live item that is also in the configuration, because the configuration determines its position.
       l++;
     } else {
       if (old !== undefined && order.has(old)) l++;
@@ -64,7 +68,7 @@ function mergedOrder(live: readonly string[], given: readonly string[]): readonl
   return [...order];
 }
 
-/** The value without the members of the set and all that is in them; null when that was everything. */
+/** Returns the value without the fields in `set` and everything below them. Returns null if nothing remains. */
 export function removeFields(place: Place, value: unknown, set: FieldSet): unknown {
   if (set.children.size === 0) return value;
   const shape = resolveShape(place);

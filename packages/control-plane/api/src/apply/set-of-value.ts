@@ -1,11 +1,14 @@
-/** The fields that a value names. An applied configuration takes ownership of them. */
+/**
+ * Computes the set of fields that a value specifies. For an apply configuration, these are the fields that its manager
+ * takes ownership of.
+ */
 import { isRecord } from '@flotilla/base';
 import { type FieldSet, memberAlone, buildFieldSet } from './field-set.ts';
 import { type Place, type Shape, splitIntoParts, fieldPlace, resolveShape } from './shape.ts';
 
 /**
- * Leaves, items of lists and entries of maps belong to the set; a non-empty object or map does not, because it exists
- * only for its content.
+ * Returns the set of fields that a value specifies. Leaves, list items and map entries are members of the set. A struct
+ * field that holds a non-empty struct or map is not a member itself, because it only serves as a container.
  */
 export function setOfValue(place: Place, value: unknown): FieldSet {
   const shape = resolveShape(place);
@@ -20,13 +23,19 @@ export function setOfValue(place: Place, value: unknown): FieldSet {
   );
 }
 
-/** Whether a part is owned by itself. All parts are, except non-empty fields of a struct. */
+/**
+ * Returns true if a field, map entry or list item is itself a member of the field set. All are, except the declared
+ * fields of a struct that are neither null nor an empty object.
+ */
 function isNamed(shape: Shape, element: string, value: unknown): boolean {
   if (shape.type !== 'struct') return true;
   return value === null || (isRecord(value) && Object.keys(value).length === 0) || !shape.field(element.slice(2));
 }
 
-/** The set with the fields of structs that lead to its members: the owner of a part also owns the path to it. */
+/**
+ * Returns the set extended with every struct field on the path to one of its members. A manager that owns a nested
+ * field thereby also owns the enclosing fields.
+ */
 export function withNamedFields(place: Place, set: FieldSet): FieldSet {
   const shape = resolveShape(place);
   if (shape.type === 'leaf' || set.children.size === 0) return set;
@@ -39,7 +48,10 @@ export function withNamedFields(place: Place, set: FieldSet): FieldSet {
   return buildFieldSet(set.member, children);
 }
 
-/** The set under a schema that may have changed: the owner of a part of what is now atomic owns all of it. */
+/**
+ * Adapts a field set to a schema that may have changed. If a value has become atomic, a manager that owned any part of
+ * the value now owns the whole value.
+ */
 export function withAtomicValues(place: Place, set: FieldSet): FieldSet {
   if (set.children.size === 0) return set;
   const shape = resolveShape(place);

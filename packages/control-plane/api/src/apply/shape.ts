@@ -1,31 +1,34 @@
 /**
- * Splits a value into the parts that can have their own owners: the fields of an object, the entries of a map, the
- * items of a list. Leaves and atomic values have no parts.
+ * Splits a value into the parts that server-side apply can assign to different managers: the fields of a struct, the
+ * entries of a map, and the items of a list. Scalars and atomic values have no parts.
  */
 import { isRecord } from '@flotilla/base';
 import type { Field, Merging, Schema } from '../schema/schema.ts';
 
 export type JsonRecord = Readonly<Record<string, unknown>>;
 
-/** A schema and how it merges at its place. */
+/**
+ * A position in an object: the schema of the value there, and the markers (such as `listType`) that control how the
+ * value is merged.
+ */
 export interface Place {
   readonly schema: Schema;
   readonly merging: Merging;
 }
 
 export type Shape =
-  /** One owner for all of it. */
+  /** A scalar or atomic value, which is owned as a whole. */
   | { readonly type: 'leaf' }
   | {
       readonly type: 'struct';
       field(name: string): Field | undefined;
       readonly fields: Readonly<Record<string, Field>>;
-      /** The place of fields that the schema does not name. */
+      /** The schema and merge markers for fields that are not declared in `fields`. */
       readonly others: Place;
     }
   | { readonly type: 'map'; readonly values: Place }
   | { readonly type: 'set' }
-  /** A list of objects that are identified by the values of some of their fields. */
+  /** A list of objects in which each item is identified by the values of its key fields. */
   | {
       readonly type: 'items';
       readonly keys: readonly string[];
@@ -53,7 +56,8 @@ function newShape({ schema, merging }: Place): Shape {
   switch (schema.type) {
     case 'model': {
       const { atomic, fields, others } = schema;
-      // A field overrides its struct: `claimRef` is a granular ObjectReference.
+      // The `mapType` of a field overrides that of its struct. For example, ObjectReference is atomic, but `claimRef`
+      // is a granular ObjectReference.
       if (atomic && merging.mapType !== 'granular') return leaf;
       return {
         type: 'struct',
@@ -71,7 +75,10 @@ function newShape({ schema, merging }: Place): Shape {
   }
 }
 
-/** Lists are atomic by default. Without a `listType`, the merge key of strategic merge patches decides. */
+/**
+ * Returns the shape that determines how a list is merged. Lists are atomic by default. If a list has no `listType`, its
+ * strategic merge patch markers (`patchStrategy`, `patchMergeKey`) are used instead.
+ */
 function listShape(item: Place, { listType, mapKeys, patchStrategy, patchMergeKey }: Merging): Shape {
   if (listType === 'map' && mapKeys) return { type: 'items', keys: mapKeys, sortedKeys: mapKeys.toSorted(), item };
   if (listType === 'set') return { type: 'set' };
@@ -81,20 +88,20 @@ function listShape(item: Place, { listType, mapKeys, patchStrategy, patchMergeKe
     : { type: 'items', keys: [patchMergeKey], sortedKeys: [patchMergeKey], item };
 }
 
-/** One part of a value: the element that leads to it in a field set, its place, and what is there. */
+/** One field, map entry or list item of a value, together with its schema and merge markers. */
 export interface Inner {
   readonly place: Place;
-  /** Null for duplicates. */
+  /** The value of this part, or null if several list items have the same key (see `duplicates`). */
   readonly value: unknown;
-  /** The items of a list that have this key, if there are several, such as two variables of one name. */
+  /** All list items with this key, if there is more than one, such as two environment variables with the same name. */
   readonly duplicates?: unknown[];
 }
 
 const none: ReadonlyMap<string, Inner> = new Map();
 
 /**
- * The parts of a value, by element; null has none. A list with items that lack their keys counts as a leaf.
- * @returns undefined for a leaf.
+ * Splits a value into its fields, map entries or list items, keyed by path element. Null has no parts.
+ * @returns undefined if the value is a leaf. A list in which an item lacks its keys is treated as a leaf.
  */
 export function splitIntoParts(shape: Shape, value: unknown): ReadonlyMap<string, Inner> | undefined {
   if (value === null && shape.type !== 'leaf') return none;
@@ -120,7 +127,10 @@ function fieldsOf(shape: Extract<Shape, { type: 'struct' | 'map' }>, value: Json
   return parts;
 }
 
-/** Fields that the schema does not know are leaves, unless it says what they are. */
+/**
+ * Returns the schema and merge markers of one struct field or map entry. An undeclared field is a leaf, unless the
+ * struct has a schema for additional fields.
+ */
 export function fieldPlace(shape: Extract<Shape, { type: 'struct' | 'map' }>, key: string): Place {
   return shape.type === 'map' ? shape.values : (shape.field(key) ?? shape.others);
 }
@@ -143,12 +153,15 @@ function itemsOf(
   return parts;
 }
 
-/** The element that leads to an item of a list. */
+/** Returns the path element that identifies a list item in a field set, such as `k:{"name":"web"}` or `v:"x"`. */
 export function itemElement(shape: Shape, item: unknown): string | undefined {
   return shape.type === 'items' ? keyElement(shape, item) : `v:${JSON.stringify(item)}`;
 }
 
-/** Keys that an item leaves out have their default, such as the protocol TCP of a port, or else the zero value that Go writes. */
+/**
+ * Returns the `k:{…}` path element of a list item. A key field that the item omits takes its default, such as TCP for
+ * the protocol of a port, or else the zero value that Go would serialize.
+ */
 export function keyElement(
   { sortedKeys, item }: Extract<Shape, { type: 'items' }>,
   value: unknown,
@@ -157,7 +170,7 @@ export function keyElement(
   if (!isRecord(value) || schema.type !== 'model') return undefined;
   let pairs = '';
   for (const key of sortedKeys) {
-    // A null key still counts as a key. Validation then reports the wrong type.
+    // A key field that is null is still used as a key. Validation reports its wrong type later.
     const given = value[key] === undefined ? (schema.fields[key]?.initial ?? schema.fields[key]?.unset) : value[key];
     if (given !== undefined) pairs += `${pairs === '' ? '' : ','}${JSON.stringify(key)}:${JSON.stringify(given)}`;
   }
@@ -166,7 +179,7 @@ export function keyElement(
 
 const roots = new WeakMap<Schema, Place>();
 
-/** The place of a whole object. */
+/** Returns the `Place` (schema and merge markers) of the root of an object. */
 export function rootPlace({ model }: { readonly model: Schema }): Place {
   const place = roots.get(model) ?? { schema: model, merging: {} };
   roots.set(model, place);

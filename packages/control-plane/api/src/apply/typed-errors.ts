@@ -1,6 +1,7 @@
 /**
- * The errors of a value that keep server-side apply from giving its fields to owners: fields that the schema does not know, values of
- * another type, and list items that can't be told apart (sigs.k8s.io/structured-merge-diff `typed`).
+ * Finds the errors that prevent server-side apply from assigning a value's fields to managers: fields that are not in
+ * the schema, values of the wrong type, and list items with missing or duplicate keys
+ * (sigs.k8s.io/structured-merge-diff `typed`).
  */
 import { isRecord } from '@flotilla/base';
 import { collectErrors, errorsToTell } from '../field-error.ts';
@@ -9,17 +10,21 @@ import { pathText } from './field-set.ts';
 import { type Place, type Shape, keyElement, resolveShape } from './shape.ts';
 
 interface TypedError {
-  /** The path of the error, such as `.spec.ports[port=1]`. */
+  /** The path of the field that has the error, such as `.spec.ports[port=1]`. */
   readonly field: string;
   readonly message: string;
 }
 
 export interface TypedOptions {
-  /** Whether lists may hold an item twice, as those of an object that is already stored may. */
+  /**
+   * Whether a list may contain several items with the same key. This is allowed in an object that is already stored.
+   */
   readonly allowDuplicates: boolean;
 }
 
-/** All errors as one text for a message; undefined when there are none. */
+/**
+ * Checks a value against its schema, and returns all errors as one message. Returns undefined if there are no errors.
+ */
 export function typedProblem(place: Place, value: unknown, options: TypedOptions): string | undefined {
   const { told, remark } = errorsToTell(errorsOf(place, value, options));
   const texts = [...told.map(({ field, message }) => (field === '' ? message : `${field}: ${message}`)), ...remark];
@@ -65,7 +70,7 @@ function fieldErrors(
   });
 }
 
-/** The errors end with the first item that has no place in the list. */
+/** Returns the errors in the items of a list. Checking stops at the first item for which no key can be determined. */
 function itemErrors(place: Place, items: readonly unknown[], options: TypedOptions): readonly TypedError[] {
   const shape = resolveShape({ ...place, merging: { ...place.merging, mapType: 'granular' } });
   const { schema } = place;
@@ -109,7 +114,7 @@ function elementOf(
   return key === undefined ? { problem } : { key };
 }
 
-/** The text of a value as Go prints it with `%v`. */
+/** Formats a value as Go prints it with `%v`. */
 function plainText(value: unknown): string {
   if (Array.isArray(value)) return `[${value.map(plainText).join(' ')}]`;
   if (!isRecord(value)) return value === null ? '<nil>' : typeof value === 'string' ? value : JSON.stringify(value);
@@ -117,7 +122,7 @@ function plainText(value: unknown): string {
   return `map[${entries.map(([key, inner]) => `${key}:${plainText(inner)}`).join(' ')}]`;
 }
 
-/** The text of a value as Go prints it with `%#v`. */
+/** Formats a value as Go prints it with `%#v`. */
 function sourceText(value: unknown): string {
   if (Array.isArray(value)) return `[]interface {}{${value.map(sourceText).join(', ')}}`;
   if (!isRecord(value)) return value === null ? 'interface {}(nil)' : JSON.stringify(value);

@@ -1,11 +1,16 @@
-/** Merges a configuration into an object without recording owners, as admission policies do. */
+/**
+ * Merges an apply configuration into an object without recording field ownership, as mutating admission policies do.
+ */
 import { isRecord } from '@flotilla/base';
 import type { KubeObject } from '../object.ts';
 import { mergeConfiguration } from './merge-configuration.ts';
 import { innerPlace } from './set-of-value.ts';
 import { type Place, fieldPlace, rootPlace, resolveShape } from './shape.ts';
 
-/** Paths of what can only be replaced as a whole: a configuration that names a part of it would drop the rest. */
+/**
+ * Returns the paths of the atomic lists, maps and structs that a configuration sets. Such a value can only be replaced
+ * as a whole, so setting a part of it would drop the rest.
+ */
 function wholesIn(place: Place, value: unknown, path: string): readonly string[] {
   const isList = Array.isArray(value);
   if (!isList && !isRecord(value)) return [];
@@ -21,7 +26,10 @@ function wholesIn(place: Place, value: unknown, path: string): readonly string[]
   );
 }
 
-/** @throws Error if the configuration refers to part of an atomic value. */
+/**
+ * Returns the object with the configuration `fields` merged into it.
+ * @throws Error if the configuration sets an atomic list, map or struct
+ */
 export function withFields(kind: { readonly model: Place['schema'] }, object: object, fields: object): KubeObject {
   const place = rootPlace(kind);
   const wholes = wholesIn(place, fields, '');

@@ -1,20 +1,23 @@
-/** JSON values of custom resources, of which nothing is known but what their schema says. */
+/** Helpers for the untyped JSON values of custom resources, whose structure is described only by the CRD's schema. */
 import type { JsonObject } from '@flotilla/base';
 
-/** The value at a key that the object itself has: `constructor` is no field of every object. */
+/**
+ * Returns the object's own property `key`. Inherited properties are ignored, so that `constructor` does not appear to
+ * be a field of every object.
+ */
 export function ownValue(object: JsonObject, key: string): unknown {
   return Object.hasOwn(object, key) ? object[key] : undefined;
 }
 
-/** `spec.versions`; the empty path stands for the whole value. */
+/** Appends a field name to a dotted path, giving for example `spec.versions`. The empty path denotes the root value. */
 export function childPath(path: string, name: string): string {
   return path === '' ? name : `${path}.${name}`;
 }
 
-/** The field that Kubernetes names in an error about the whole value. */
+/** The field path that Kubernetes reports for an error about the root value. */
 export const wholeValue = '<nil>';
 
-/** A text, number or truth value as a text; anything else is empty. */
+/** Converts a string, number or boolean to a string. Returns the empty string for any other value. */
 export function scalarText(value: unknown): string {
   return typeof value === 'string' || typeof value === 'number' || typeof value === 'boolean' ? String(value) : '';
 }

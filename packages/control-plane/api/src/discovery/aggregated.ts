@@ -1,4 +1,7 @@
-/** Aggregated discovery: all groups, versions and resources in one document (`apidiscovery.k8s.io/v2`). */
+/**
+ * Builds the aggregated discovery documents (`apidiscovery.k8s.io/v2`), which list all groups, versions and resources
+ * in one response.
+ */
 import type { GroupVersionKind, Kind } from '../kind.ts';
 import type { Subresource } from '../resource.ts';
 import { servedSubresources } from '../served-version.ts';
@@ -62,7 +65,7 @@ function versionOf({ version, kinds }: GroupVersion): VersionDiscovery {
   return { version, resources: kinds.map(resourceOf), freshness: 'Current' };
 }
 
-/** The aggregated discovery document of GET /api (`core`) or GET /apis (`named`). */
+/** Returns the aggregated discovery document for GET /api (`core`) or GET /apis (`named`). */
 export function groupDiscoveryList(kinds: readonly Kind[], which: 'core' | 'named'): GroupDiscoveryList {
   const served = groupVersions(kinds).filter(({ group }) => (group === '') === (which === 'core'));
   const names = [...new Set(served.map(({ group }) => group))];

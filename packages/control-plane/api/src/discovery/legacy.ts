@@ -1,5 +1,6 @@
 /**
- * Legacy discovery, with one document for each level (`APIVersions`, `APIGroupList`, `APIGroup`, `APIResourceList`).
+ * Builds the legacy discovery documents, of which there is one for each level (`APIVersions`, `APIGroupList`,
+ * `APIGroup`, `APIResourceList`).
  */
 import { apiVersionOf } from '../registration/kind-registry.ts';
 import type { Kind } from '../kind.ts';
@@ -28,7 +29,10 @@ export interface ApiResource {
   readonly name: string;
   readonly singularName: string;
   readonly namespaced: boolean;
-  /** Set only if different from the list's. */
+  /**
+   * The API group of a subresource's kind. `group` and `version` are set only if they differ from those of the
+   * enclosing APIResourceList.
+   */
   readonly group?: string;
   readonly version?: string;
   readonly kind: string;
@@ -37,7 +41,7 @@ export interface ApiResource {
   readonly categories?: readonly string[];
 }
 
-/** GET /api. `serverAddress` is host and port. */
+/** Returns the response to GET /api. `serverAddress` has the form `host:port`. */
 export function apiVersions(serverAddress: string): ApiVersions {
   return {
     kind: 'APIVersions',
@@ -54,7 +58,7 @@ function groupEntries(groups: readonly GroupDiscovery[]): readonly ApiGroup[] {
   });
 }
 
-/** GET /apis, from the groups of aggregated discovery. */
+/** Returns the response to GET /apis, built from the groups of aggregated discovery. */
 export function apiGroupList(groups: readonly GroupDiscovery[]): {
   readonly kind: 'APIGroupList';
   readonly apiVersion: 'v1';
@@ -63,7 +67,7 @@ export function apiGroupList(groups: readonly GroupDiscovery[]): {
   return { kind: 'APIGroupList', apiVersion: 'v1', groups: groupEntries(groups) };
 }
 
-/** GET /apis/GROUP; undefined for a group that is not served. */
+/** Returns the response to GET /apis/GROUP, or undefined if the group is not served. */
 export function apiGroup(
   groups: readonly GroupDiscovery[],
   group: string,
@@ -99,7 +103,7 @@ function subresourceEntry(kind: Kind, { name, responseKind, verbs }: Subresource
   };
 }
 
-/** GET /api/v1 or /apis/GROUP/VERSION; undefined for a version that is not served. */
+/** Returns the response to GET /api/v1 or GET /apis/GROUP/VERSION, or undefined if that version is not served. */
 export function apiResourceList(
   kinds: readonly Kind[],
   apiVersion: string,

@@ -1,4 +1,7 @@
-/** Reads the `APIResourceList` of another server: each resource with its subresources, as aggregated discovery has them. */
+/**
+ * Converts the legacy `APIResourceList` of another API server to the format of aggregated discovery, in which
+ * subresources are nested under their resource.
+ */
 import { isRecord } from '@flotilla/base';
 import { ownValue, scalarText } from '../custom/json.ts';
 import type { GroupVersionKind } from '../kind.ts';
@@ -19,7 +22,10 @@ interface Version {
   readonly version?: string | undefined;
 }
 
-/** @throws Error for a document of another kind. */
+/**
+ * Returns the resources in an APIResourceList, each with its subresources.
+ * @throws Error if the document is not an APIResourceList
+ */
 export function discoveredResources(list: unknown, version: Version): readonly ResourceDiscovery[] {
   if (!isRecord(list) || list['kind'] !== 'APIResourceList') throw new Error('the response is not an APIResourceList');
   const resources = ownValue(list, 'resources');

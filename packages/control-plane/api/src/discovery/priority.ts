@@ -1,4 +1,7 @@
-/** The order of groups and of their versions in discovery: clients prefer what comes first. APIServices decide it. */
+/**
+ * Orders the API groups and their versions in discovery, according to the priorities in their APIServices. Clients
+ * prefer the entries that come first.
+ */
 import { byVersion } from '../served-version.ts';
 import type { GroupDiscovery, VersionDiscovery } from './aggregated.ts';
 

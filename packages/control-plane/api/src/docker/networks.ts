@@ -1,22 +1,29 @@
 /**
- * Docker's networks that span namespaces. Services and pods name a network by a name of their own namespace. A label of the Namespace
- * says which network of the cluster that is. Tenants can't label their namespace, so they can't join a network.
+ * Models Docker networks that span several namespaces. Services and pods refer to a network by a name that is local to
+ * their namespace. A label on the Namespace maps that local name to a cluster-wide network name. Tenants can't label
+ * their own Namespace, so they can't join a network on their own.
  *
  *     Namespace shop    network.flotilla.dev/default: shop-default
- *     Namespace proxy   network.flotilla.dev/backend: shop-default     its `backend` is the `default` of shop
+ *     Namespace proxy   network.flotilla.dev/backend: shop-default     `backend` in proxy is `default` in shop
  */
 import type { Namespace } from '../object.ts';
 
 export const dockerNetworkLabels = {
-  /** Followed by the namespace's own name of a network. The value is the network's name in the cluster. */
+  /**
+   * The prefix of the Namespace label that joins a network. The rest of the key is the network's name within the
+   * namespace, and the value is its cluster-wide name.
+   */
   memberPrefix: 'network.flotilla.dev/',
-  /** Followed by the namespace's own name of a network that it defines as internal. The value is `true`. */
+  /**
+   * The prefix of the Namespace label that marks a network as internal. The rest of the key is the network's name
+   * within the namespace, and the value is `true`.
+   */
   internalPrefix: 'internal.network.flotilla.dev/',
 } as const;
 
 export interface NetworkMember {
   readonly namespace: string;
-  /** That namespace's own name of the network. */
+  /** The local name that the member namespace uses for the network. */
   readonly network: string;
   readonly isInternal: boolean;
 }
@@ -28,14 +35,18 @@ function membershipsOf({ metadata: { labels = {} } }: Namespace): readonly (read
     .map(([key, shared]) => [key.slice(memberPrefix.length), shared]);
 }
 
-/** Returns the cluster-wide names of a namespace's networks. Index namespaces by them. */
+/**
+ * Returns the cluster-wide names of the networks that a namespace has joined. Use this as an index function for
+ * Namespaces.
+ */
 export function listDockerNetworks(namespace: Namespace): readonly string[] {
   return membershipsOf(namespace).map(([, shared]) => shared);
 }
 
 /**
- * Returns the other members of one network of a namespace, sorted by namespace.
- * @param withNetwork finds the namespaces for which `listDockerNetworks` returns a name
+ * Returns the other members of one of a namespace's networks, sorted by namespace.
+ * @param withNetwork returns the Namespaces that have joined the network with the given cluster-wide name (see
+ *   `listDockerNetworks`)
  */
 export function findNetworkMembers(
   namespace: Namespace | undefined,

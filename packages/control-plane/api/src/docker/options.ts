@@ -1,28 +1,29 @@
 /**
- * The settings of a Docker container that a pod's spec can't express. They stand in the annotation `dockerAnnotations.options`, which
- * anybody may write, so none of them gives a pod more than its Pod Security level allows.
+ * Defines the Docker container settings that a pod spec can't express. They are stored in the pod annotation
+ * `dockerAnnotations.options`. Anyone who can create a pod can set that annotation, so no option grants more privileges
+ * than the pod's Pod Security level allows.
  */
 import { isIP } from 'node:net';
 import { OperatingError, isRecord, memoizedWeakly } from '@flotilla/base';
 import type { Pod, StringMap } from '../object.ts';
 import { dockerAnnotations } from '../pod/docker-annotations.ts';
 
-/** Docker's names of the resource limits, in the order of their numbers in Linux. */
+/** Docker's names for the resource limits (ulimits), ordered by their `RLIMIT_*` numbers in Linux. */
 export const ulimitNames: readonly string[] =
   'cpu fsize data stack core rss nproc nofile memlock as locks sigpending msgqueue nice rtprio rttime'.split(' ');
 
-/** In place of an address: that of the machine which runs the container. */
+/** A placeholder address in a host entry, which resolves to the address of the machine that runs the container. */
 export const hostGateway = 'host-gateway';
 
-/** -1 means unlimited. */
+/** The soft and hard value of one resource limit. A value of -1 means unlimited. */
 export interface Ulimit {
-  /** One of `ulimitNames`. */
+  /** The name of the limit, which must be one of `ulimitNames`. */
   readonly name: string;
   readonly soft: number;
   readonly hard: number;
 }
 
-/** The flags that can be added to a mount. Each only takes a right away. */
+/** The flags that can be added to a mount. Each flag only restricts what the container may do. */
 export const mountFlagNames = ['noexec', 'nosuid'] as const;
 export type MountFlag = (typeof mountFlagNames)[number];
 
@@ -32,48 +33,67 @@ export interface HostEntry {
   readonly address: string;
 }
 
-/** Linux never has more processes than this (PID_MAX_LIMIT). */
+/** The maximum number of processes that Linux supports (PID_MAX_LIMIT). */
 export const kernelMaxPids = 2 ** 22;
 
 export interface DockerOptions {
-  /** The first container's program runs below an init process, which reaps orphans. */
+  /** Runs the first container's command as a child of an init process, which reaps orphaned processes. */
   readonly init?: boolean | undefined;
-  /** For the first container: a name such as `SIGINT`, or a number. Default: the image's. */
+  /**
+   * The signal that stops the first container, as a name such as `SIGINT` or as a number. Default: the image's stop
+   * signal.
+   */
   readonly stopSignal?: string | undefined;
-  /** For the first container. A limit that the node can't or may not grant is lowered, with an event. */
+  /**
+   * The resource limits of the first container. If the node can't or may not grant a limit, it lowers the limit and
+   * records an Event.
+   */
   readonly ulimits?: readonly Ulimit[] | undefined;
-  /** The most processes and threads of the first container. The node's limit for a pod holds too. */
+  /** The maximum number of processes and threads in the first container. The node's per-pod limit also applies. */
   readonly maxPids?: number | undefined;
-  /** A mount path of the first container → further flags of that mount. */
+  /** Additional mount flags for the first container, by mount path. */
   readonly mountFlags?: Readonly<Record<string, readonly MountFlag[]>> | undefined;
-  /** The mount paths of the first container's hostPath volumes that are devices, which it may open. */
+  /**
+   * The mount paths of those hostPath volumes of the first container that are devices. The container is allowed to open
+   * these devices.
+   */
   readonly devices?: readonly string[] | undefined;
-  /** The node sets any namespaced sysctl of the pod's spec. The Pod Security level `baseline` still admits only the safe ones. */
+  /**
+   * Lets the node set any namespaced sysctl in the pod's spec, not only the safe ones. The Pod Security level
+   * `baseline` still admits only safe sysctls.
+   */
   readonly anySysctl?: boolean | undefined;
-  /** A hostname that is not a DNS label, such as `mail.example.com`. */
+  /**
+   * The pod's hostname, for a name that `spec.hostname` does not allow because it is not a DNS label, such as
+   * `mail.example.com`.
+   */
   readonly hostname?: string | undefined;
-  /** Makes `HOSTNAME.DOMAIN` the pod's first name in /etc/hosts. */
+  /** The pod's domain name. `HOSTNAME.DOMAIN` becomes the first name of the pod's address in /etc/hosts. */
   readonly domainName?: string | undefined;
-  /** Further names of the pod's own address in /etc/hosts. */
+  /** Additional names for the pod's own address in /etc/hosts. */
   readonly ownNames?: readonly string[] | undefined;
-  /** Entries of /etc/hosts that `hostAliases` does not allow. */
+  /** Additional /etc/hosts entries that cannot be expressed in `spec.hostAliases`. */
   readonly hosts?: readonly HostEntry[] | undefined;
-  /** A Service of the pod's namespace whose `dockerAnnotations.hosts` the node keeps in the pod's /etc/hosts. */
+  /**
+   * The name of a Service in the pod's namespace. The node copies the entries in that Service's
+   * `dockerAnnotations.hosts` annotation to the pod's /etc/hosts, and keeps them up to date.
+   */
   readonly hostsFrom?: string | undefined;
   /**
-   * The containers do not use the pod's network. With `loopback` each has only a loopback interface. With labels, they have the network
-   * and the name resolution of a running pod of this namespace and node that has these labels, and wait until there is one. A pod with
-   * `hostNetwork` or `hostUsers: false` does not count.
+   * Replaces the pod's network for its containers. With `loopback`, each container has only a loopback interface. With
+   * a map of labels, the containers share the network and the name resolution of another running pod that has these
+   * labels, in the same namespace and on the same node. They wait until such a pod exists. A pod with `hostNetwork` or
+   * `hostUsers: false` is never chosen.
    */
   readonly network?: 'loopback' | StringMap | undefined;
 }
 
-/** Whether a name can stand in /etc/hosts. */
+/** Returns true if the name is valid in /etc/hosts. */
 export function isHostsName(name: unknown): boolean {
   return typeof name === 'string' && /^[-\w.*]{1,253}$/.test(name);
 }
 
-/** Whether the kernel accepts the name as a hostname, and it can stand in /etc/hosts. */
+/** Returns true if the kernel accepts the name as a hostname and the name is also valid in /etc/hosts. */
 export function isKernelHostname(name: unknown): boolean {
   return typeof name === 'string' && /^\w[-\w.]{0,63}$/.test(name);
 }
@@ -117,7 +137,10 @@ const rules: Readonly<Record<keyof DockerOptions, (value: unknown) => boolean>> 
     value === 'loopback' || (isRecord(value) && Object.keys(value).length > 0 && Object.values(value).every(isText)),
 };
 
-/** Returns the options, or what is wrong with them. An unknown option is wrong, because it may be a restriction. */
+/**
+ * Parses a pod's Docker options annotation. Returns the options, or an error message if they are invalid. An unknown
+ * option is an error, because ignoring it might drop a security restriction.
+ */
 export const parseDockerOptions = memoizedWeakly(({ metadata }: Pod): DockerOptions | string => {
   const problem = `the annotation ${dockerAnnotations.options}`;
   let value: unknown;
@@ -132,7 +155,10 @@ export const parseDockerOptions = memoizedWeakly(({ metadata }: Pod): DockerOpti
   return wrong === undefined ? value : `${problem} has an unknown or invalid option "${wrong.slice(0, 40)}"`;
 });
 
-/** @throws OperatingError `CONTAINER_CONFIG` */
+/**
+ * Returns the Docker options in a pod's annotation.
+ * @throws OperatingError `CONTAINER_CONFIG` if the annotation is invalid
+ */
 export function readDockerOptions(pod: Pod): DockerOptions {
   const options = parseDockerOptions(pod);
   if (typeof options === 'string') throw new OperatingError('CONTAINER_CONFIG', options);

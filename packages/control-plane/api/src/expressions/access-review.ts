@@ -1,4 +1,6 @@
-/** The CEL variable `request` of authorization match conditions: a SubjectAccessReviewSpec. */
+/**
+ * Declares the CEL variable `request`, a SubjectAccessReviewSpec, for the match conditions of authorization webhooks.
+ */
 import { type SchemaKeywords, type Scope, declaredSchema, schemaReader, types } from '@flotilla/cel';
 import { scopeWith } from './environment.ts';
 
@@ -32,10 +34,10 @@ const schema = object({
 
 const name = 'kubernetes.SubjectAccessReviewSpec';
 
-/** The scope of an authorization webhook's match conditions. */
+/** The CEL scope (variables and functions) of an authorization webhook's match conditions. */
 export const accessReviewScope: Scope = scopeWith(
   new Map([['request', declaredSchema(schema, { name, isObjectOfItsOwn: false })?.type ?? types.dyn]]),
 );
 
-/** Converts the value of `request`. */
+/** Converts a SubjectAccessReviewSpec to the CEL value of the variable `request`. */
 export const readAccessReview = schemaReader(schema);

@@ -82,7 +82,7 @@ function typeOf(schema: SchemaKeywords, name: string, more: ReadonlyMap<string, 
 const requestType = typeOf(requestSchema, 'kubernetes.AdmissionRequest', new Map([['options', types.dyn]]));
 const namespaceType = typeOf(namespaceSchema, 'kubernetes.Namespace');
 
-/** Converts a Namespace for `namespaceObject`. */
+/** Converts a Namespace to the CEL value of the variable `namespaceObject`. */
 export const readNamespace = schemaReader(namespaceSchema);
 
 const withoutAuthorizer: readonly (readonly [string, CelType])[] = [
@@ -98,18 +98,21 @@ const common: typeof withoutAuthorizer = [
 ];
 const params = [['params', types.dyn]] as const;
 
-/** The scope of match conditions. */
+/** The CEL scope (variables and functions) of admission match conditions. */
 export const conditionScope: Scope = scopeWith(new Map(common));
 export const conditionScopeWithParams: Scope = scopeWith(new Map([...common, ...params]));
 
 export interface PolicyScope {
-  /** The scope of validations and mutations. */
+  /** The CEL scope of the policy's validations and mutations. */
   readonly scope: Scope;
-  /** The scope of message expressions, which can't use the authorizer. */
+  /** The CEL scope of the policy's message expressions, which can't use `authorizer`. */
   readonly texts: Scope;
-  /** `variables.name` → the compiled variable, which may refer to earlier variables. */
+  /** The policy's compiled variables, keyed by `variables.NAME`. A variable may refer to earlier variables. */
   readonly variables: ReadonlyMap<string, Compiled>;
-  /** The compiled variables by their index, also those that a later one of the same name hides. */
+  /**
+   * The compiled variables in declaration order, including those that are shadowed by a later variable with the same
+   * name.
+   */
   readonly declared: readonly Compiled[];
 }
 
@@ -122,8 +125,9 @@ type ObjectTypes = Readonly<Record<'object' | 'params', CelType>>;
 const untyped: ObjectTypes = { object: types.dyn, params: types.dyn };
 
 /**
- * The scopes of one policy's expressions.
- * @param typed is used only for the type-checking warnings in a policy's status.
+ * Compiles an admission policy's variables, and returns the CEL scopes for the policy's expressions.
+ * @param typed the types of `object` and `params`. They are given only to compute the type-checking warnings in a
+ *   policy's status.
  */
 export function policyScope({ paramKind, variables = [] }: PolicySpec, typed = untyped): PolicyScope {
   const known = new Map<string, CelType>();

@@ -14,12 +14,12 @@ const userSchema: SchemaKeywords = {
   },
 };
 
-/** The scope of claim validation rules and claim mappings. */
+/** The CEL scope of claim validation rules and claim mappings. */
 export const claimsScope: Scope = scopeWith(new Map([['claims', types.map(types.string, types.dyn)]]));
 
 const user = declaredSchema(userSchema, { name: 'kubernetes.UserInfo', isObjectOfItsOwn: false })?.type ?? types.dyn;
-/** The scope of user validation rules. */
+/** The CEL scope of user validation rules. */
 export const userScope: Scope = scopeWith(new Map([['user', user]]));
 
-/** Converts the value of `user`. */
+/** Converts a UserInfo to the CEL value of the variable `user`. */
 export const readUser = schemaReader(userSchema);

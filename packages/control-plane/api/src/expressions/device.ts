@@ -1,9 +1,9 @@
-/** The CEL variable `device` of device selectors. */
+/** Declares the CEL variable `device` for the device selectors of dynamic resource allocation (DRA). */
 import { type CelType, type DeclaredSize, type Scope, types } from '@flotilla/cel';
 import { scopeWith } from './environment.ts';
 import { quantityType } from './library/quantities.ts';
 
-/** Domain → name → value. */
+/** Returns the CEL type of a two-level map, keyed first by domain and then by name. */
 const byDomain = (value: CelType): CelType => types.map(types.string, types.map(types.string, value));
 
 const device = types.object(
@@ -19,7 +19,10 @@ const device = types.object(
 export const deviceScope: Scope = { ...scopeWith(new Map([['device', device]])), hasBindings: true };
 
 const driverSize = { max: 63 };
-/** The values of a map may be selected like fields too. */
+/**
+ * Returns the size bounds of a map, for cost estimation. It also sets `fields`, because CEL can select a map's values
+ * with field syntax.
+ */
 const mapSize = (keys: DeclaredSize, items: DeclaredSize): DeclaredSize => ({
   max: 32,
   keys,
@@ -28,7 +31,7 @@ const mapSize = (keys: DeclaredSize, items: DeclaredSize): DeclaredSize => ({
 });
 const byDomainSize = mapSize(driverSize, mapSize({ max: 32 }, { max: 64 }));
 
-/** The limits that the validation of a ResourceSlice sets. */
+/** The size bounds of `device` for cost estimation. They are the limits that ResourceSlice validation enforces. */
 export const deviceSize: DeclaredSize = {
   max: 0,
   fields: new Map([

@@ -1,4 +1,7 @@
-/** Kubernetes' CEL environment: the libraries of `@flotilla/cel`, and those for the API's own types. */
+/**
+ * Defines Kubernetes' CEL environment, which has the libraries of `@flotilla/cel` plus those for API types such as
+ * quantities, IP addresses and URLs.
+ */
 import { createEnvironment, types } from '@flotilla/cel';
 import { addressFunctions } from './library/addresses.ts';
 import { authorizerFunctions } from './library/authorizer.ts';
@@ -7,7 +10,7 @@ import { quantityFunctions } from './library/quantities.ts';
 import { urlFunctions } from './library/urls.ts';
 import { versionFunctions } from './library/versions.ts';
 
-/** Returns the scope of an expression that has these variables. */
+/** Returns the CEL scope for an expression that can use the given variables. */
 export const scopeWith = createEnvironment({
   libraries: [
     quantityFunctions,

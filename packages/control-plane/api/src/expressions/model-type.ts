@@ -1,4 +1,7 @@
-/** The CEL type of a kind's objects. Fields are resolved lazily, because a model may be recursive. */
+/**
+ * Derives the CEL type of a kind's objects from the kind's model. Fields are resolved lazily, because a model may be
+ * recursive.
+ */
 import { type CelType, types, unescapeName } from '@flotilla/cel';
 import { type ScalarType, type Schema, anything } from '../schema/schema.ts';
 
@@ -17,7 +20,10 @@ const scalarTypes: Readonly<Record<ScalarType, CelType>> = {
   raw: types.dyn,
 };
 
-/** @param place the path of the value, which also names an anonymous model. */
+/**
+ * Returns the CEL type of the values that a schema describes.
+ * @param place the path of the value, which is used as the type name if the model has no name
+ */
 export function typeOfSchema(schema: Schema, place: string): CelType {
   if (schema === anything) return types.dyn;
   switch (schema.type) {

@@ -1,4 +1,7 @@
-/** The CEL types of mutations: `JSONPatch{op: 'add', …}`, and `Object.spec{…}` for apply configurations. */
+/**
+ * The CEL types that mutating admission policies use: `JSONPatch{op: 'add', …}`, and `Object.spec{…}` for apply
+ * configurations.
+ */
 import {
   type CelType,
   type Functions,
@@ -34,7 +37,7 @@ export function patchType(name: string): CelType | undefined {
   return name === 'Object' || name.startsWith('Object.') ? types.object(name, anyField) : undefined;
 }
 
-/** Escapes a key for a JSON Pointer. */
+/** The CEL function `jsonpatch.escapeKey`, which escapes a key for use in a JSON Pointer. */
 export const patchFunctions: Functions = new Map([
   [
     'jsonpatch.escapeKey',
@@ -63,7 +66,10 @@ function jsonOfMade({ typeName, fields }: Made, isPatch: boolean): unknown {
   );
 }
 
-/** Converts a CEL value to JSON. @throws Error if it has no JSON form. */
+/**
+ * Converts a CEL value to JSON.
+ * @throws Error if the value cannot be represented in JSON
+ */
 export function celValueToJson(value: Value): unknown {
   if (typeof value === 'bigint') return Number(value);
   if (typeof value !== 'object' || value === null) return value;

@@ -1,5 +1,6 @@
 /**
- * The list of all built-in kinds. To add one, add a file beside this one and a line here; everything else is derived.
+ * The list of all built-in kinds. To add a kind, define it in a file under this directory and add it to the list below.
+ * Everything else is derived from the list.
  */
 import { type KindRegistry, kindRegistry } from '../registration/kind-registry.ts';
 import type { Kind } from '../kind.ts';

@@ -1,4 +1,7 @@
-/** Descriptions of models and fields: half a megabyte that is loaded for a request of OpenAPI, and not kept. */
+/**
+ * The documentation strings of API models and their fields. They take half a megabyte, so they are loaded for each
+ * OpenAPI request and are not cached.
+ */
 import { brotliDecompressSync } from 'node:zlib';
 import type { Field, Model, Schema } from '../schema/schema.ts';
 
@@ -23,7 +26,10 @@ export async function loadDescriptions(): Promise<Descriptions> {
   ) as Descriptions;
 }
 
-/** The model with all descriptions. A field without one has that of the model that it refers to. */
+/**
+ * Returns the model with descriptions attached to it and to its fields. A field that has no description uses the
+ * description of its type.
+ */
 export function describedModel(model: Model, descriptions: Descriptions): DescribedModel {
   const known = descriptions[model.name];
   const findDescription = (schema: Schema): string => {
@@ -38,7 +44,7 @@ export function describedModel(model: Model, descriptions: Descriptions): Descri
   return { type, name, atomic, description: findDescription(model), fields: Object.fromEntries(fields) };
 }
 
-/** The `description` of a published schema; nothing where there is none to tell. */
+/** Returns `{ description }` to spread into an OpenAPI schema, or an empty object if the description is empty. */
 export function descriptionField({ description }: { readonly description: string }): { readonly description?: string } {
   return description === '' ? {} : { description };
 }

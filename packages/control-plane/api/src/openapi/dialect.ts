@@ -1,4 +1,7 @@
-/** Writes the paths of a kind as far as OpenAPI v2 and v3 agree. A dialect writes the rest. */
+/**
+ * Builds the parts of a kind's OpenAPI paths that are the same in v2 and v3. A `Dialect` supplies the version-specific
+ * parts.
+ */
 import type { Kind } from '../kind.ts';
 import { type Operation, type Parameter, type PathItem, buildPathItems } from './operations.ts';
 

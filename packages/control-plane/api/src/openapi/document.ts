@@ -1,4 +1,4 @@
-/** OpenAPI v3: one document for each group and version. */
+/** Builds the OpenAPI v3 documents. There is one document for each API group version. */
 import { createHash } from 'node:crypto';
 import type { Kind } from '../kind.ts';
 import type { Descriptions } from './descriptions.ts';
@@ -14,7 +14,10 @@ export interface OpenApiDocument {
   readonly components: { readonly schemas: Readonly<Record<string, OpenApiSchema>> };
 }
 
-/** The document of `apiVersion` (`v1`, `apps/v1`); undefined for one that is not served. */
+/**
+ * Builds the OpenAPI v3 document for an `apiVersion` such as `v1` or `apps/v1`. Returns undefined if that version is
+ * not served.
+ */
 export function openApiDocument(
   kinds: readonly Kind[],
   apiVersion: string,
@@ -33,12 +36,15 @@ export function openApiDocument(
   };
 }
 
-/** `api/v1`, `apis/apps/v1`: the name of a document in the index and in its URL. */
+/**
+ * Returns the name of an OpenAPI document as it appears in the index and in its URL, for example `api/v1` or
+ * `apis/apps/v1`.
+ */
 export function openApiPath(apiVersion: string): string {
   return groupVersionRoot(apiVersion).slice(1);
 }
 
-/** The content hash in a document's URL. */
+/** Returns the hash of an OpenAPI document's content, which is part of the document's URL. */
 export function openApiHash(document: OpenApiDocument): string {
   return createHash('sha256').update(JSON.stringify(document)).digest('hex').toUpperCase();
 }

@@ -1,4 +1,7 @@
-/** The `x-kubernetes-` words beside a schema, from which kubectl computes its patches: the same in every version of OpenAPI. */
+/**
+ * Builds the `x-kubernetes-*` schema extensions, which kubectl uses to compute patches. They are the same in OpenAPI v2
+ * and v3.
+ */
 import type { GroupVersionKind } from '../kind.ts';
 import type { Merging, Model } from '../schema/schema.ts';
 
@@ -14,7 +17,10 @@ export function fieldExtensions({ patchStrategy, patchMergeKey, listType, mapKey
   };
 }
 
-/** @param gvks the kinds that the model is the whole object of. */
+/**
+ * Returns the `x-kubernetes-*` extensions of a model.
+ * @param gvks the kinds that have this model as their top-level type.
+ */
 export function modelExtensions({ atomic }: Model, gvks: readonly GroupVersionKind[]): Extensions {
   return {
     ...(gvks.length > 0 && { 'x-kubernetes-group-version-kind': gvks }),

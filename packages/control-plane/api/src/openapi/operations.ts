@@ -1,7 +1,7 @@
 /**
- * The paths of a kind and what may be done on each, independent of the OpenAPI version: one item for each URL, one
- * operation for each verb, with the parameters that kubectl looks for. `paths.ts` says it in OpenAPI v3, `v2/paths.ts`
- * in v2.
+ * Describes the URL paths and operations of a kind, independent of the OpenAPI version. There is one path item for each
+ * URL and one operation for each verb, with the parameters that kubectl looks for. `paths.ts` renders the result as
+ * OpenAPI v3, and `v2/paths.ts` as v2.
  */
 import type { GroupVersionKind, Kind } from '../kind.ts';
 import type { Strategy, Subresource, Verb } from '../resource.ts';
@@ -24,7 +24,7 @@ export interface Parameter {
 
 export interface Body {
   readonly contentTypes: readonly string[];
-  /** The name of its model. */
+  /** The name of the request body's model. */
   readonly model: string;
   readonly required: boolean;
 }
@@ -38,13 +38,13 @@ export interface Operation {
   readonly description: string;
   readonly parameters: readonly Parameter[];
   readonly body: Body | undefined;
-  /** The name of the model that is answered; undefined where that is plain text, as for logs. */
+  /** The name of the response body's model. Undefined if the response is plain text, as for logs. */
   readonly answer: string | undefined;
 }
 
 export interface PathItem {
   readonly operations: readonly Operation[];
-  /** Parameters of every operation. */
+  /** The parameters shared by all operations on this path. */
   readonly parameters: readonly Parameter[];
 }
 
@@ -55,30 +55,42 @@ function query(name: string, type: Parameter['type'], description: string): Para
   return { name, in: 'query', type, description };
 }
 
-const pretty = query('pretty', 'string', 'Print for human eyes.');
-const dryRun = query('dryRun', 'string', 'With All, do everything but store the result.');
-const fieldManager = query('fieldManager', 'string', 'Who writes, as recorded with the fields.');
+const pretty = query('pretty', 'string', 'If true, the output is pretty-printed.');
+const dryRun = query('dryRun', 'string', 'If All, the request is processed but the result is not stored.');
+const fieldManager = query(
+  'fieldManager',
+  'string',
+  'The name of the client that makes the change, as recorded in managedFields.',
+);
 const fieldValidation = query(
   'fieldValidation',
   'string',
-  'How unknown and duplicate fields are met: Ignore, Warn or Strict.',
+  'How unknown and duplicate fields are handled: Ignore, Warn or Strict.',
 );
 const force = query('force', 'boolean', 'Take over fields that another manager owns; for apply only.');
 const deleteParameters = [
   dryRun,
-  query('gracePeriodSeconds', 'integer', 'How long the object may take to end; 0 is now.'),
-  query('propagationPolicy', 'string', 'What becomes of dependents: Orphan, Background or Foreground.'),
+  query(
+    'gracePeriodSeconds',
+    'integer',
+    'Seconds that the object has to terminate gracefully. 0 deletes it immediately.',
+  ),
+  query('propagationPolicy', 'string', 'How dependents are garbage collected: Orphan, Background or Foreground.'),
 ];
 const listParameters = [
-  query('allowWatchBookmarks', 'boolean', 'Let a watch send events that only advance the version.'),
-  query('continue', 'string', 'The token of the page before.'),
+  query(
+    'allowWatchBookmarks',
+    'boolean',
+    'Allow a watch to send BOOKMARK events, which only advance the resourceVersion.',
+  ),
+  query('continue', 'string', 'The continue token from the previous page of results.'),
   query('fieldSelector', 'string', 'Only objects whose fields match.'),
   query('labelSelector', 'string', 'Only objects whose labels match.'),
-  query('limit', 'integer', 'How many objects a page may hold.'),
-  query('resourceVersion', 'string', 'Which version to list, or after which to watch.'),
-  query('resourceVersionMatch', 'string', 'How resourceVersion is meant: Exact or NotOlderThan.'),
-  query('sendInitialEvents', 'boolean', 'Begin a watch with the present objects.'),
-  query('timeoutSeconds', 'integer', 'End the watch after this time.'),
+  query('limit', 'integer', 'The maximum number of objects in one page of results.'),
+  query('resourceVersion', 'string', 'The resourceVersion to list at, or after which to start the watch.'),
+  query('resourceVersionMatch', 'string', 'How resourceVersion is interpreted: Exact or NotOlderThan.'),
+  query('sendInitialEvents', 'boolean', 'Begin a watch with events for all existing objects.'),
+  query('timeoutSeconds', 'integer', 'End the watch after this many seconds.'),
   query('watch', 'boolean', 'Stream changes instead of listing.'),
 ];
 const parametersOf: Readonly<Record<Action, readonly Parameter[]>> = {
@@ -95,10 +107,10 @@ interface OperationTarget {
   readonly gvk: GroupVersionKind;
   readonly tag: string;
   readonly id: string;
-  /** The model of the body; undefined where it is plain text, as for logs. */
+  /** The model of the request or response body. Undefined if the body is plain text, as for logs. */
   readonly model: Model | undefined;
   readonly patchTypes: readonly string[];
-  /** Absent for a subresource. */
+  /** Whether a delete returns the deleted object or a Status. Absent for a subresource. */
   readonly deleteAnswer?: Strategy['deleteAnswer'];
 }
 
@@ -171,7 +183,7 @@ const namespaceParameter: Parameter = {
   description: 'Namespace of the object.',
 };
 
-/** `/api/v1`, `/apis/apps/v1`. */
+/** Returns the URL prefix of a group version, for example `/api/v1` or `/apis/apps/v1`. */
 export function groupVersionRoot(apiVersion: string): string {
   return apiVersion.includes('/') ? `/apis/${apiVersion}` : `/api/${apiVersion}`;
 }
@@ -183,7 +195,7 @@ function subresourceItem(kind: Kind, { name, responseKind, verbs, model }: Subre
   return pathItem(actions, () => target, kind.namespaced ? [nameParameter, namespaceParameter] : [nameParameter]);
 }
 
-/** All paths of a kind. */
+/** Returns the path items of a kind and its subresources, keyed by URL path. */
 export function buildPathItems(row: Kind): Readonly<Record<string, PathItem>> {
   const { group, version, kind, apiVersion, plural, namespaced, model } = row;
   const root = groupVersionRoot(apiVersion);

@@ -1,4 +1,4 @@
-/** The paths of a kind in OpenAPI v3. */
+/** Renders the paths of a kind in OpenAPI v3 format. */
 import type { Kind } from '../kind.ts';
 import { pathsIn } from './dialect.ts';
 import { type Body, type Operation, type Parameter, jsonType, textType } from './operations.ts';
@@ -28,7 +28,7 @@ function answerOf({ answer }: Operation): OpenApiSchema {
   return { content: { [jsonType]: { schema: schemaReference(answer) } } };
 }
 
-/** All paths of a kind. */
+/** Returns the OpenAPI v3 path items of a kind, keyed by URL path. */
 export function buildOpenApiV3Paths(kind: Kind): Readonly<Record<string, OpenApiSchema>> {
   return pathsIn({ parameter: parameterOf, request: requestOf, answer: answerOf }, kind);
 }

@@ -1,4 +1,7 @@
-/** Which models are published, and of which kinds each is the whole object: the same in every version of OpenAPI. */
+/**
+ * Determines which models appear in the OpenAPI documents, and which kinds have each model as their top-level type.
+ * This is the same for OpenAPI v2 and v3.
+ */
 import type { GroupVersionKind, Kind } from '../kind.ts';
 import { gitVersion } from '../kubernetes-version.ts';
 import { listModel } from '../object.ts';
@@ -7,11 +10,14 @@ import type { Model, PublishedSchema, Schema } from '../schema/schema.ts';
 import { type DescribedModel, type Descriptions, describedModel } from './descriptions.ts';
 import { servedSubresources, servesVerb } from '../served-version.ts';
 
-/** Shapes of the protocol that no model of ours decodes. */
+/**
+ * The model names of Patch and WatchEvent. No generated model describes these two protocol types, so their schemas are
+ * written by hand below.
+ */
 export const patchModelName = 'io.k8s.apimachinery.pkg.apis.meta.v1.Patch';
 const watchEventModelName = 'io.k8s.apimachinery.pkg.apis.meta.v1.WatchEvent';
 export const protocolModels = {
-  [patchModelName]: { description: 'A patch; its content type says of which form.', type: 'object' },
+  [patchModelName]: { description: 'A patch. The Content-Type header determines its format.', type: 'object' },
   [watchEventModelName]: {
     description: 'One change that a watch reports.',
     type: 'object',
@@ -25,11 +31,11 @@ export const publishedInfo = { title: 'Flotilla', version: gitVersion } as const
 export interface PublishedModel {
   readonly model: DescribedModel;
   readonly gvks: readonly GroupVersionKind[];
-  /** Instead of what follows from the fields. */
+  /** A ready-made schema to publish instead of the schema derived from the model's fields. */
   readonly own: PublishedSchema | undefined;
 }
 
-/** The models of `kinds` and all that these refer to. */
+/** Returns the models of `kinds`, and all models that they reference directly or indirectly. */
 export function publishedModels(kinds: readonly Kind[], descriptions: Descriptions): readonly PublishedModel[] {
   const gvks = modelKinds(kinds);
   return reachableModels(rootModels(kinds)).map((model) => ({
@@ -64,7 +70,7 @@ function rootModels(kinds: readonly Kind[]): readonly Model[] {
   return [...ofKinds, loadModel('meta/v1', 'DeleteOptions'), loadModel('meta/v1', 'Status')];
 }
 
-/** The models themselves and all that their fields refer to. */
+/** Returns the root models and every model that is reachable through their fields. */
 function reachableModels(roots: readonly Model[]): readonly Model[] {
   const found = new Map<string, Model>();
   const visit = (schema: Schema): void => {
@@ -72,7 +78,8 @@ function reachableModels(roots: readonly Model[]): readonly Model[] {
     if (schema.type === 'map') return visit(schema.values);
     if (schema.type !== 'model' || found.has(schema.name)) return;
     found.set(schema.name, schema);
-    // A model with its own published schema refers to no model but `ObjectMeta`.
+    // The fields are not followed if the model has a ready-made schema, because such a schema references no model other
+    // than `ObjectMeta`.
     if (schema.published) return visit(loadModel('meta/v1', 'ObjectMeta'));
     for (const field of Object.values(schema.fields)) visit(field.schema);
   };

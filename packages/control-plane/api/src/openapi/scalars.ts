@@ -1,4 +1,7 @@
-/** How leaves are published: most in place, those of `namedScalars` under a name, which ours share with Kubernetes' documents. */
+/**
+ * The OpenAPI schemas of scalar types. Most scalars are published inline. The types in `namedScalars` are published as
+ * named definitions, under the same names as in Kubernetes.
+ */
 import type { ScalarType } from '../schema/schema.ts';
 
 type NamedScalar = 'quantity' | 'intOrString' | 'time' | 'microTime';
@@ -17,7 +20,7 @@ export const plainScalars = {
 export interface ScalarDefinition {
   readonly name: string;
   readonly description: string;
-  /** The types of JSON that the wire takes. */
+  /** The JSON types that are accepted for this scalar. */
   readonly types: readonly ('string' | 'number' | 'integer')[];
   readonly format?: string;
 }
@@ -30,19 +33,19 @@ export const namedScalars: Readonly<Record<NamedScalar, ScalarDefinition>> = {
   },
   intOrString: {
     name: 'io.k8s.apimachinery.pkg.util.intstr.IntOrString',
-    description: 'A number, or a text such as a percentage or the name of a port.',
+    description: 'An integer, or a string such as a percentage or the name of a port.',
     types: ['integer', 'string'],
     format: 'int-or-string',
   },
   time: {
     name: 'io.k8s.apimachinery.pkg.apis.meta.v1.Time',
-    description: 'A moment, as in RFC 3339, to the second.',
+    description: 'An RFC 3339 timestamp with second precision.',
     types: ['string'],
     format: 'date-time',
   },
   microTime: {
     name: 'io.k8s.apimachinery.pkg.apis.meta.v1.MicroTime',
-    description: 'A moment, as in RFC 3339, to the microsecond.',
+    description: 'An RFC 3339 timestamp with microsecond precision.',
     types: ['string'],
     format: 'date-time',
   },

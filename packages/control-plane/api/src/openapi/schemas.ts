@@ -1,4 +1,4 @@
-/** From our schema to the component schemas of OpenAPI v3. */
+/** Converts Flotilla's internal schemas to OpenAPI v3 component schemas. */
 import type { Schema } from '../schema/schema.ts';
 import { type DescribedModel, descriptionField } from './descriptions.ts';
 import { fieldExtensions, modelExtensions } from './extensions.ts';
@@ -7,7 +7,7 @@ import { type ScalarDefinition, isNamedScalar, namedScalars, plainScalars } from
 
 export type OpenApiSchema = Readonly<Record<string, unknown>>;
 
-/** The components that leaves refer to. */
+/** The component schemas of the named scalar types, such as Quantity and Time. */
 export const scalarComponents: Readonly<Record<string, OpenApiSchema>> = Object.fromEntries(
   Object.values(namedScalars).map((definition) => [definition.name, scalarComponent(definition)]),
 );
@@ -22,7 +22,10 @@ export function schemaReference(name: string): OpenApiSchema {
   return { $ref: `#/components/schemas/${name}` };
 }
 
-/** Returns the default that Kubernetes' documents state for an absent item or required field. */
+/**
+ * Returns the zero-value `default` that the OpenAPI documents of Kubernetes declare for list items, map values and
+ * required fields.
+ */
 function zeroOf(schema: Schema): OpenApiSchema {
   if (schema.type === 'model') return { default: {} };
   if (schema.type === 'string') return { default: '' };
@@ -45,7 +48,10 @@ function schemaOf(schema: Schema): OpenApiSchema {
   }
 }
 
-/** A reference may stand beside other words only inside `allOf`. */
+/**
+ * Returns the schema of a list item or map value. A reference to a model is wrapped in `allOf`, because OpenAPI v3
+ * allows no other keywords next to `$ref`.
+ */
 function itemOf(schema: Schema): OpenApiSchema {
   const inner = schemaOf(schema);
   return '$ref' in inner && schema.type === 'model'

@@ -1,21 +1,25 @@
 /**
- * A JSON value that a JSON patch changes in place: places are named by JSON pointers (RFC 6901), changes are those of
- * RFC 6902. Each change returns false, and changes nothing, when its place is not there.
+ * A mutable JSON document to which the operations of a JSON patch (RFC 6902) are applied. Locations are JSON pointers
+ * (RFC 6901). An operation returns false if its location does not exist. A failed operation changes nothing, except
+ * that `move` may already have removed its source.
  *
- * Kubernetes allows three things more than the RFC, and its users rely on them: `replace` of an absent key adds the
- * key, `test` takes an absent key for null, and a negative index counts from the end of its list.
+ * Kubernetes allows three things that the RFC does not, and users rely on them: `replace` of a missing key adds the
+ * key, `test` treats a missing key as null, and a negative index counts from the end of the list.
  *
- * The cost of a change is bounded by its size, with two exceptions, which have limits of their own: copies can double
- * the document each time, and an item that is put into a long list moves all behind it.
+ * The cost of an operation is bounded by its size, with two exceptions that have separate limits: each `copy` can
+ * double the size of the document, and an insertion into a long list shifts all later items.
  */
 import { isRecord } from '@flotilla/base';
 import { deepEqual } from '../object-rules.ts';
 import { jsonMaxDepth } from '../schema/parse-json.ts';
 import { unprocessable } from '../status.ts';
 
-/** The most bytes that all copies of a patch may add together, as in Kubernetes. */
+/** Maximum total number of bytes that the `copy` operations of one patch may add, as in Kubernetes. */
 export const copiedMaxBytes = 3 * 1024 * 1024;
-/** List items that all operations of a patch may move together: 10,000 operations on a list of 5,000 items stay below. */
+/**
+ * Maximum total number of list items that the insertions and removals of one patch may shift. The limit allows 10,000
+ * operations on a list of 5,000 items.
+ */
 export const movedMaxItems = 50_000_000;
 
 interface Place {
@@ -23,7 +27,10 @@ interface Place {
   readonly key: string;
 }
 
-/** Returns the index that a key names among so many places; -1 if it names none. */
+/**
+ * Parses a JSON pointer token as an index into a list of `count` items. Returns -1 if the token is not an index or is
+ * out of range.
+ */
 function indexAmong(count: number, key: string): number {
   if (!/^(?:0|-?[1-9][0-9]*)$/u.test(key)) return -1;
   const index = key.startsWith('-') ? count + Number(key) : Number(key);
@@ -35,7 +42,10 @@ function valueAt({ parent, key }: Place): unknown {
   return isRecord(parent) && Object.hasOwn(parent, key) ? parent[key] : undefined;
 }
 
-/** Also for the key `__proto__`, which a plain assignment would take for something else. */
+/**
+ * Sets an own property. Unlike plain assignment, this is safe for the key `__proto__`, which would otherwise change the
+ * prototype.
+ */
 function setKey(object: object, key: string, value: unknown): void {
   Object.defineProperty(object, key, { value, writable: true, enumerable: true, configurable: true });
 }
@@ -45,7 +55,10 @@ function isWithinDepth(value: unknown, depth: number): boolean {
   return depth > 0 && Object.values(value).every((inner) => isWithinDepth(inner, depth - 1));
 }
 
-/** @throws ApiError when moves have nested the values too deeply. */
+/**
+ * Checks the nesting depth of a value, which `move` operations can increase.
+ * @throws ApiError if the value is nested too deeply.
+ */
 function checkDepth(value: unknown): void {
   if (!isWithinDepth(value, jsonMaxDepth)) throw unprocessable('exceeded max depth');
 }
@@ -55,12 +68,15 @@ export class JsonDocument {
   #copiedBytes = 0;
   #movedItems = 0;
 
-  /** `value` stays as it is. */
+  /** Clones `value`, so the caller's value is never modified. */
   constructor(value: unknown) {
     this.#holder = { root: structuredClone(value) };
   }
 
-  /** The present value. @throws ApiError when it is nested too deep. */
+  /**
+   * The current value of the document.
+   * @throws ApiError if the value is nested too deeply.
+   */
   get value(): unknown {
     checkDepth(this.#holder.root);
     return this.#holder.root;
@@ -88,13 +104,19 @@ export class JsonDocument {
     return true;
   }
 
-  /** A value can't be moved into itself: once it is removed, that place is gone. */
+  /**
+   * Moves the value at `from` to `path`. Moving a value into one of its own children fails, because the target no
+   * longer exists once the source is removed.
+   */
   move(from: string, path: string): boolean {
     const value = valueAt(this.#placeOf(from));
     return this.remove(from) && this.#insert(this.#placeOf(path), value);
   }
 
-  /** @throws ApiError when all copies together are too large. */
+  /**
+   * Copies the value at `from` to `path`.
+   * @throws ApiError if the total size of all copies exceeds `copiedMaxBytes`.
+   */
   copy(from: string, path: string): boolean {
     const value = valueAt(this.#placeOf(from));
     if (value === undefined) return false;
@@ -134,7 +156,10 @@ export class JsonDocument {
     return true;
   }
 
-  /** @throws ApiError when all operations together move too many items. */
+  /**
+   * Inserts or removes a list item, and counts the items that are shifted.
+   * @throws ApiError if the patch has shifted more than `movedMaxItems` items in total.
+   */
   #splice(list: unknown[], index: number, removed: 0 | 1, ...added: readonly unknown[]): void {
     this.#movedItems += list.length - index;
     if (this.#movedItems > movedMaxItems) {

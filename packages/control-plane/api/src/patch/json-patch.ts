@@ -1,12 +1,12 @@
 /**
- * JSON patch (RFC 6902): checks the operations, bounds their number, applies them in order, and builds the error
- * messages.
+ * Implements JSON patch (RFC 6902): validates the operations, limits their number, applies them in order, and builds
+ * the error messages.
  */
 import { isRecord } from '@flotilla/base';
 import { ApiError, badRequest, requestEntityTooLarge, unprocessable } from '../status.ts';
 import { JsonDocument } from './json-document.ts';
 
-/** Kubernetes' own limit. */
+/** Maximum number of operations in a JSON patch, as in Kubernetes. */
 export const jsonPatchMaxOperations = 10_000;
 
 type Operation =
@@ -45,7 +45,10 @@ function operationsOf(patch: unknown): Operation[] {
 /** Thrown when a `test` operation fails. */
 export class FailedTest extends ApiError {}
 
-/** Returns the patched value without mutating `target`. A failed `test` or a missing path is 422. */
+/**
+ * Applies a JSON patch and returns the result without mutating `target`.
+ * @throws ApiError with status 422 if a `test` operation fails or a path does not exist.
+ */
 export function applyJsonPatch(target: unknown, patch: unknown): unknown {
   const document = new JsonDocument(target);
   for (const operation of operationsOf(patch)) {

@@ -1,4 +1,7 @@
-/** JSON merge patch (RFC 7386): objects merge key by key, null removes, everything else replaces. */
+/**
+ * Implements JSON merge patch (RFC 7386): objects are merged key by key, null removes a key, and any other value
+ * replaces the old value.
+ */
 import { isRecord } from '@flotilla/base';
 
 /** Returns the patched value without mutating `target`. As in Kubernetes, null fields are also dropped from the items of lists. */

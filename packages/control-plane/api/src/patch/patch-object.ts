@@ -1,4 +1,7 @@
-/** A PATCH request: content type and body in, the new object out, with the Status that a client gets when it can't be. */
+/**
+ * Applies the body of a PATCH request to an object, according to the content type. If the patch cannot be applied, the
+ * error carries the Status that the client receives.
+ */
 import type { KubeObject } from '../object.ts';
 import { isRecord, errorMessageOf } from '@flotilla/base';
 import { decodeObject, strictDecodingText, type BodyType, type FieldValidation } from '../decode-body.ts';
@@ -13,7 +16,10 @@ import { applyJsonPatch } from './json-patch.ts';
 import { applyMergePatch } from './merge-patch.ts';
 import { strategicMergeInSteps } from './strategic-merge-patch.ts';
 
-/** Server-side apply. The body is JSON here; the API server has already converted YAML. */
+/**
+ * The content type of server-side apply. Despite the name, the body is JSON at this point, because the API server has
+ * already converted the YAML.
+ */
 export const applyPatchType = 'application/apply-patch+yaml';
 
 const strategicMergeType = 'application/strategic-merge-patch+json';
@@ -22,7 +28,7 @@ export const patchTypes = [...mergeTypes, applyPatchType] as const;
 export type PatchType = (typeof patchTypes)[number];
 type MergeType = (typeof mergeTypes)[number];
 
-/** The forms of patches that objects of a type take. */
+/** Returns the patch content types that a type accepts. Only built-in types support strategic merge patch. */
 export function supportedPatchTypes({ codec }: Pick<BodyType<unknown>, 'codec'>): readonly PatchType[] {
   return codec.isCompiled ? patchTypes : patchTypes.filter((type) => type !== strategicMergeType);
 }
@@ -34,7 +40,7 @@ export interface PatchRequest<T> {
   readonly contentType: string;
   readonly body: string;
   readonly fieldValidation: FieldValidation;
-  /** May reject the parsed patch before it is applied. */
+  /** An optional check of the parsed patch before it is applied. It throws to reject the patch. */
   readonly screen?: ((patch: unknown) => void) | undefined;
 }
 
@@ -55,7 +61,8 @@ function* patched<T extends KubeObject>(
   patchType: MergeType,
   patch: unknown,
 ): Steps<unknown> {
-  // Its paths may lead through the empty structs that kube-apiserver has, as in `add /spec/containers/0/resources/limits`.
+  // Built-in objects are first converted to the form that Go serializes, because a JSON patch may refer to empty
+  // structs that exist in kube-apiserver, as in `add /spec/containers/0/resources/limits`.
   if (patchType === 'application/json-patch+json')
     return applyJsonPatch(type.codec.isCompiled ? inGoForm(type.model, current) : current, patch);
   if (!isRecord(patch)) throw badRequest('error decoding patch: json: cannot unmarshal the patch into an object');
@@ -63,9 +70,12 @@ function* patched<T extends KubeObject>(
   return yield* strategicMergeInSteps(type.model, current, patch);
 }
 
-/** A patch that can't be applied is answered as an invalid field named `patch`, as kube-apiserver does. */
+/**
+ * Returns the error for a patch whose result cannot be decoded. As in kube-apiserver, it is reported as an invalid
+ * field named `patch`.
+ */
 function invalidPatch<T>({ type, body }: PatchRequest<T>, detail: string): ApiError {
-  // The message goes into the audit log.
+  // A patch of a Secret is redacted because the error message is written to the audit log.
   const shown = type.kind === 'Secret' ? '<secret contents redacted>' : body;
   return invalidObject({ group: '', kind: '' }, '', [invalidField('patch', shown, detail)]);
 }

@@ -1,21 +1,30 @@
-/** How strategic merge patch merges lists: of objects, told apart by a key, and of scalars, as sets. */
+/**
+ * List merging for strategic merge patch. Lists of objects are merged by a merge key, and lists of scalars are merged
+ * as sets.
+ */
 import { type JsonObject, isRecord } from '@flotilla/base';
 import { badRequest } from '../status.ts';
 import type { Steps } from '../steps.ts';
 
-/** Items of one list in a patch that may have the same key. Two are usual: a port number for TCP and for UDP. */
+/**
+ * Maximum number of items with the same merge key in one list of a patch. Two are common, for example the same port
+ * number for TCP and for UDP.
+ */
 const repeatsMax = 100;
 
 interface ObjectListPatch {
   readonly items: readonly unknown[];
   readonly mergeKey: string;
-  /** The wished order, as objects that hold the merge key. */
+  /** The requested order of the items, as objects that contain the merge key. */
   readonly order: readonly unknown[];
   merge(old: JsonObject, change: JsonObject): Steps<JsonObject>;
   fresh(item: JsonObject): unknown;
 }
 
-/** Whether an object has a `$patch` directive. In a list, the directive applies to the item with the same key. */
+/**
+ * Returns true if a value is an object with a `$patch` directive. In a list, the directive applies to the item with the
+ * same merge key.
+ */
 export function isMarked(value: unknown): boolean {
   return isRecord(value) && value['$patch'] !== undefined;
 }
@@ -32,8 +41,9 @@ function says(item: unknown, directive: string): boolean {
 }
 
 /**
- * Each item of a patch costs as much as the live item that it changes, so one live item may not be changed without end.
- * @throws ApiError BadRequest.
+ * Limits how often a patch may change the same list item, because each change takes time proportional to the size of
+ * the existing item.
+ * @throws ApiError BadRequest if a merge key appears more than `repeatsMax` times.
  */
 function checkRepeats(items: readonly unknown[], mergeKey: string): void {
   const counts = new Map<unknown, number>();
@@ -49,7 +59,10 @@ function checkRepeats(items: readonly unknown[], mergeKey: string): void {
   }
 }
 
-/** @throws ApiError BadRequest unless the order names the patch's items, in the same sequence. */
+/**
+ * Checks the items of a patch list against its `$setElementOrder` directive.
+ * @throws ApiError BadRequest unless `order` is empty or contains all `keys` in the same relative order.
+ */
 function checkOrder(keys: readonly unknown[], order: readonly unknown[]): void {
   const matched = order.reduce<number>((count, key) => (key === keys[count] ? count + 1 : count), 0);
   if (order.length === 0 || matched >= keys.length) return;
@@ -57,10 +70,13 @@ function checkOrder(keys: readonly unknown[], order: readonly unknown[]): void {
   throw badRequest(`The order in patch list: ${patched} doesn't match $setElementOrder list: ${wanted}`);
 }
 
-/** Marks the place of an item that the patch deletes, until the merge is done. */
+/** Placeholder for a list item that the patch deletes. It keeps the indexes stable until the merge is finished. */
 const deletedItem = Symbol('deleted');
 
-/** Deletions come first, wherever they stand. `{$patch: replace}` makes the other items the whole list. */
+/**
+ * Merges a patch into a list of objects by merge key. Deletions are applied first, wherever they appear in the patch.
+ * If the patch contains `{$patch: replace}`, its other items replace the whole list.
+ */
 export function* mergeObjectLists(target: readonly unknown[], patch: ObjectListPatch): Steps<readonly unknown[]> {
   const { items, mergeKey } = patch;
   const changes = items.filter((item) => !isMarked(item)) as JsonObject[];
@@ -81,7 +97,7 @@ export function* mergeObjectLists(target: readonly unknown[], patch: ObjectListP
     if (at === undefined) places.set(key, [merged.push(patch.fresh(item)) - 1]);
     else merged[at] = yield* patch.merge(merged[at] as JsonObject, item);
   }
-  // A patch may merge into the same long list many times.
+  // Yield here so that other work can run, because a patch may merge into the same long list many times.
   yield;
   const left = merged.filter((item) => item !== deletedItem);
   const order = patch.order.map((item) => keyOf(item, mergeKey));
@@ -89,7 +105,10 @@ export function* mergeObjectLists(target: readonly unknown[], patch: ObjectListP
   return ordered(left, { live: target, order, keyOf: mergeKeyOf });
 }
 
-/** Returns the positions of the objects with each key. Keys are scalars: an object as a key equals no other, and does not decode later. */
+/**
+ * Maps each merge key to the indexes of the list items that have it. Keys are assumed to be scalars: a key that is an
+ * object matches no other key, and fails later in decoding.
+ */
 function placesByKey(list: readonly unknown[], keyOfItem: (item: unknown) => unknown): Map<unknown, number[]> {
   const places = new Map<unknown, number[]>();
   for (const [index, item] of list.entries()) {
@@ -120,8 +139,9 @@ export function mergeScalarLists(
 }
 
 /**
- * Kubernetes merges within the live list's memory if that has room, which is up to the next power of two. New items then take the places
- * of repeated ones: `a a b` and `z` give `a z b`, but `a b` and `z` give `z a b`.
+ * Reproduces an ordering quirk of Kubernetes, which merges inside the Go slice of the live list if its capacity (the
+ * next power of two) is large enough. New items then take the positions of duplicates: merging `z` into `a a b` gives
+ * `a z b`, but merging `z` into `a b` gives `z a b`.
  */
 function inPlaceOfRepeats(live: readonly unknown[], items: readonly unknown[]): readonly unknown[] {
   if (live.length + items.length > 2 ** Math.ceil(Math.log2(live.length))) return live;
@@ -136,8 +156,9 @@ interface Ordering {
 }
 
 /**
- * Items that the order names stand in that order. Items it does not know (someone else added them) keep their place relative to
- * the named items that stood before and after them in the live list: each goes before the first named item that followed it there.
+ * Sorts a merged list. Items named in `order` appear in that order. An item that is not named, typically one added by
+ * another client, keeps its relative position: it is placed before the first named item that followed it in the live
+ * list.
  */
 function ordered(items: readonly unknown[], { live, order, keyOf }: Ordering): readonly unknown[] {
   const ranks = firstPlaces(order);
@@ -145,7 +166,8 @@ function ordered(items: readonly unknown[], { live, order, keyOf }: Ordering): r
   const named = items.filter((item) => rank(item) >= 0).sort((a, b) => rank(a) - rank(b));
   const livePlaces = firstPlaces(live.map(keyOf));
   const livePlace = (item: unknown): number => livePlaces.get(keyOf(item)) ?? -1;
-  // Items with the same key move to the first of them.
+  // The items that `order` does not name are sorted by their position in the live list. Items with the same key are
+  // grouped at the position of the first one.
   const others = items.filter((item) => rank(item) < 0).sort((a, b) => livePlace(a) - livePlace(b));
   return merge(named, others, livePlace);
 }
@@ -156,7 +178,10 @@ function firstPlaces(keys: readonly unknown[]): ReadonlyMap<unknown, number> {
   return places;
 }
 
-/** Merges two lists; one of `others` goes first only if it stood before the next of `named` in the live list. */
+/**
+ * Interleaves two lists. An item of `others` is placed before the next item of `named` only if it preceded that item in
+ * the live list.
+ */
 function merge(
   named: readonly unknown[],
   others: readonly unknown[],

@@ -1,10 +1,10 @@
 /**
- * Strategic merge patch: a merge patch that knows, from the schema, which lists merge item by item and by which key
- * (apimachinery `util/strategicpatch`; the behavior of kubectl apply rests on it). Where the schema has no more to say (unknown
- * fields), it works as a merge patch.
+ * Implements strategic merge patch (`util/strategicpatch` in apimachinery), on which `kubectl apply` relies. It is a
+ * merge patch that uses the schema to decide which lists are merged item by item, and by which key. Fields that are not
+ * in the schema are handled as in a JSON merge patch.
  *
- * Directives in a patch: `$patch: replace|delete` in an object or list item, `$retainKeys: […]`, `$setElementOrder/<list>`,
- * `$deleteFromPrimitiveList/<list>`.
+ * A patch may contain these directives: `$patch: replace|delete` in an object or list item, `$retainKeys: […]`,
+ * `$setElementOrder/<list>` and `$deleteFromPrimitiveList/<list>`.
  *
  *     containers: [{name: a, image: 1}, {name: b}]   patched with
  *     containers: [{name: a, image: 2}, {name: b, $patch: delete}, {name: c}]   gives
@@ -17,14 +17,17 @@ import { type Steps, atOnce } from '../steps.ts';
 import type { Field, Model, Schema } from '../schema/schema.ts';
 import { isMarked, mergeObjectLists, mergeScalarLists } from './strategic-lists.ts';
 
-/** A map with more keys is a step of its own: a patch may merge into it many times. */
+/**
+ * The merge yields after each map with more keys than this, because a patch may merge into the same large map many
+ * times.
+ */
 const manyKeys = 1_000;
 const patchDirective = '$patch';
 const retainKeysDirective = '$retainKeys';
 const setOrderPrefix = '$setElementOrder/';
 const deleteItemsPrefix = '$deleteFromPrimitiveList/';
 
-/** The fields of the schema at this place, or none where the schema says nothing. */
+/** Returns the fields of a model schema, or no fields if the schema is unknown or is not a model. */
 function fieldsOf(schema: Schema | undefined): Readonly<Record<string, Field>> {
   return schema?.type === 'model' ? schema.fields : {};
 }
@@ -42,7 +45,10 @@ function listDirective(patch: JsonObject, key: string): readonly unknown[] | und
   return value as readonly unknown[];
 }
 
-/** A value that the target lacks is taken as it is, except for nulls and merge directives. */
+/**
+ * Recursively removes null fields and merge directives from a patch value, so that the value can be added to the target
+ * as it is.
+ */
 function withoutDirectives(value: unknown): unknown {
   if (Array.isArray(value)) return value.map(withoutDirectives);
   if (!isRecord(value)) return value;
@@ -53,7 +59,10 @@ function withoutDirectives(value: unknown): unknown {
   );
 }
 
-/** Objects that are to replace, or to delete, what is not there are left out, at any depth. */
+/**
+ * Recursively removes all objects that have a `$patch` directive. This is for patch values without a counterpart in the
+ * target, where there is nothing to replace or delete.
+ */
 function withoutMarked(value: unknown): unknown {
   if (Array.isArray(value)) return value.filter((item) => !isMarked(item)).map(withoutMarked);
   if (!isRecord(value)) return value;
@@ -70,7 +79,10 @@ function isDirective(key: string): boolean {
   );
 }
 
-/** Keys of the target that survive `$retainKeys`; the patch may only set keys that it retains. */
+/**
+ * Returns the target with only the keys that the patch lists in `$retainKeys`, if it has that directive.
+ * @throws ApiError BadRequest if the patch sets a key that `$retainKeys` does not list.
+ */
 function retained(target: JsonObject, patch: JsonObject): JsonObject {
   const keys = listDirective(patch, retainKeysDirective);
   if (keys === undefined) return target;
@@ -109,7 +121,10 @@ function* mergeList(
   });
 }
 
-/** Keys of lists that the patch speaks of in any way. */
+/**
+ * Returns the keys that a patch affects, either directly or through a `$setElementOrder` or `$deleteFromPrimitiveList`
+ * directive.
+ */
 function patchedKeys(patch: JsonObject): Set<string> {
   const keys = Object.keys(patch).flatMap((key) => {
     if (key.startsWith(setOrderPrefix)) return [key.slice(setOrderPrefix.length)];

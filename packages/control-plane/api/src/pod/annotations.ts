@@ -1,4 +1,4 @@
-/** The annotations of a pod that Kubernetes reads itself. */
+/** Validation of the pod annotations that Kubernetes itself interprets. */
 import { type FieldError, forbidden, invalidField } from '../field-error.ts';
 import type { Pod, PodTemplateSpec } from '../object.ts';
 import { appArmorPrefix, profileAnnotationErrors } from './profile-annotations.ts';
@@ -15,7 +15,10 @@ function isInt32(text: string): boolean {
   return /^(?:0|-?[1-9]\d{0,9})$/u.test(text) && Number(text) >= -(2 ** 31) && Number(text) < 2 ** 31;
 }
 
-/** @param path of the annotations. */
+/**
+ * Validates the mirror pod, deletion cost, seccomp and AppArmor annotations of a pod or pod template.
+ * @param path the field path of the annotations.
+ */
 export function validatePodAnnotations(pod: PodTemplateSpec, path: string): readonly FieldError[] {
   const { annotations } = pod.metadata ?? {};
   if (!annotations) return [];
@@ -35,7 +38,10 @@ export function validatePodAnnotations(pod: PodTemplateSpec, path: string): read
   ];
 }
 
-/** A running pod that became a mirror would go on running, and nobody would see it. */
+/**
+ * Rejects changes to the mirror pod annotation and the AppArmor annotations. If a running pod could be turned into a
+ * mirror pod, it would keep running unnoticed.
+ */
 export function fixedAnnotationErrors(pod: Pod, old: Pod): readonly FieldError[] {
   const [next, before] = [pod.metadata.annotations ?? {}, old.metadata.annotations ?? {}];
   return Object.keys({ ...before, ...next })

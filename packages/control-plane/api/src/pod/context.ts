@@ -1,22 +1,28 @@
-/** The facts about a pod that the rules of its containers need. */
+/** Defines `PodContext`, the information about a pod that is needed to validate its containers. */
 import type { Container, ObjectMeta, PodSpec, Volume } from '../object.ts';
 
 export interface PodContext {
   readonly spec: PodSpec;
-  /** The metadata of a pod; undefined for a template, whose metadata don't count. */
+  /**
+   * The metadata of the pod. Undefined when a pod template is validated, because the rules that use this metadata apply
+   * only to pods.
+   */
   readonly metadata: ObjectMeta | undefined;
-  /** Volumes without errors, by name: only those can be mounted. */
+  /** The volumes that passed validation, by name. A container may mount only these volumes. */
   readonly volumes: ReadonlyMap<string, Volume>;
   /** Names of the pod's resource claims. */
   readonly claimNames: ReadonlySet<string>;
 }
 
-/** Whether the pod's users are those of the machine. */
+/** Returns true if the pod runs in the host's user namespace. */
 export function hasHostUsers({ hostUsers }: PodSpec): boolean {
   return hostUsers !== false;
 }
 
-/** Init, main and ephemeral containers, each with its path. `path` is that of the spec. */
+/**
+ * Returns the init, regular and ephemeral containers of a pod, each with its field path. `path` is the field path of
+ * the spec.
+ */
 export function allContainers(spec: PodSpec, path: string): readonly (readonly [container: Container, path: string])[] {
   return (['initContainers', 'containers', 'ephemeralContainers'] as const).flatMap((list) =>
     (spec[list] ?? []).map((container, index) => [container, `${path}.${list}[${index}]`] as const),

@@ -1,57 +1,97 @@
 /**
- * Annotations that ask for what Docker does and the spec of a pod or Service can't say. The add-on `compose` writes them; the
- * kubelet, the proxy and the cluster DNS read them.
+ * Annotations that request Docker behavior which the spec of a pod or Service cannot express. The `compose` add-on
+ * writes them, and the kubelet, the proxy and the cluster DNS read them.
  */
 import type { Container, Pod } from '../object.ts';
 
 export const dockerAnnotations = {
-  /** On a pod: `USER[:GROUP]` with names from the image, for the containers without `runAsUser`. */
+  /** Pod annotation: the `USER[:GROUP]` for containers that set no `runAsUser`. Names are looked up in the image. */
   user: 'flotilla.dev/user',
-  /** On a pod: a `HealthcheckRequest` as JSON. Containers without probes get those of their image's HEALTHCHECK. */
+  /**
+   * Pod annotation: a `HealthcheckRequest` as JSON. Containers without probes get probes derived from the HEALTHCHECK
+   * of their image.
+   */
   healthcheck: 'flotilla.dev/healthcheck',
-  /** On a pod: names of claim and emptyDir volumes, with commas. An empty one is filled with what the image has at its mount path. */
+  /**
+   * Pod annotation: comma-separated names of PersistentVolumeClaim and emptyDir volumes. If such a volume is empty, it
+   * is populated with the image's files at the mount path.
+   */
   fillVolumes: 'flotilla.dev/fill-volumes',
   /**
-   * On a pod: a JSON list of the mount paths that it has only for its image's VOLUME directories. Those that the image does not declare
-   * are not mounted. A container whose image declares a directory that it does not mount is not started: see `missingImageVolumes`.
+   * Pod annotation: a JSON list of the mount paths that exist only to back VOLUME directories of the image. A listed
+   * path that the image does not declare is not mounted. If the image declares a VOLUME that the container does not
+   * mount, the container is not started (see `missingImageVolumes`).
    */
   imageVolumes: 'flotilla.dev/image-volumes',
-  /** On a pod: `SERVICE/KEY`. Its first container continues with the writable layer of an earlier one of this namespace, node and value. */
+  /**
+   * Pod annotation: `SERVICE/KEY`. The pod's first container reuses the writable layer of an earlier container with the
+   * same annotation value, namespace and node.
+   */
   keptLayer: 'flotilla.dev/kept-layer',
   /**
-   * On a pod with `keptLayer`, with the value `true`: it only visits the files of an earlier container. It gets that layer on top of any
-   * image, and waits while another pod has it.
+   * Pod annotation, set to `true` together with `keptLayer`, for a pod that only accesses the files of an earlier
+   * container. The pod gets the kept layer even if its image differs, and waits while another pod is using the layer.
    */
   visitsLayer: 'flotilla.dev/visits-layer',
-  /** On a pod, with the value `true`: the program of its first container, which needs `stdin`, waits for `kubeletCommands.start`. */
+  /**
+   * Pod annotation: if `true`, the process of the first container does not start until a client runs
+   * `kubeletCommands.start`. The container must have `stdin` enabled.
+   */
   startGate: 'flotilla.dev/start-gate',
-  /** On a pod: the seconds that replace its grace period if it is deleted without one. With 0 it is killed without a stop signal. */
+  /**
+   * Pod annotation: the grace period in seconds for a delete request that specifies none, overriding
+   * `terminationGracePeriodSeconds`. With 0, the containers are killed without a stop signal.
+   */
   stopTimeout: 'flotilla.dev/stop-timeout',
-  /** On a pod, with the value `true`: on an ordinary user's node, its containers keep that user's ids, as with Podman's `keep-id`. */
+  /**
+   * Pod annotation: if `true`, and the node runs as an unprivileged user, the containers keep that user's UID and GID,
+   * like Podman's `keep-id`.
+   */
   keepId: 'flotilla.dev/keep-id',
-  /** On a pod: names of claims, with commas. If it keeps the user's ids, the node leaves the owners of their files as they are. */
+  /**
+   * Pod annotation: comma-separated names of PersistentVolumeClaims. If the pod keeps the user's UID and GID (see
+   * `keepId`), the node does not change the ownership of the files in these volumes.
+   */
   protectedClaims: 'flotilla.dev/protected-claims',
-  /** On a Service: `KEY=COUNT`, with commas. Each node keeps up to COUNT writable layers of `SERVICE/KEY` while no pod uses them. */
+  /**
+   * Service annotation: comma-separated `KEY=COUNT` pairs. Each node retains up to COUNT unused writable layers for
+   * `SERVICE/KEY` (see `keptLayer`).
+   */
   keptLayers: 'flotilla.dev/kept-layers',
-  /** On a pod: `DockerOptions` as JSON. */
+  /** Pod annotation: `DockerOptions` as JSON. */
   options: 'flotilla.dev/docker-options',
-  /** On a pod with the restart policy `Never`: how often its first container is started again, whatever its exit code. */
+  /**
+   * Pod annotation, used with `restartPolicy: Never`: how many times the first container is restarted, regardless of
+   * its exit code.
+   */
   maxRestarts: 'flotilla.dev/max-restarts',
-  /** On a Service: lines of /etc/hosts, for the pods that name it in `DockerOptions.hostsFrom`. */
+  /** Service annotation: /etc/hosts lines for the pods that name this Service in `DockerOptions.hostsFrom`. */
   hosts: 'flotilla.dev/hosts',
-  /** On a pod: names of networks, with commas. The pod resolves an alias on the first of them that has it. */
+  /**
+   * Pod annotation: comma-separated network names. A DNS alias is resolved on the first of these networks that defines
+   * the alias.
+   */
   networks: 'flotilla.dev/networks',
-  /** On a Service: `ALIAS.NETWORK`, with commas. An alias `NAME-#` stands for `NAME-1`, `NAME-2` and so on, one for each endpoint. */
+  /**
+   * Service annotation: comma-separated DNS aliases in the form `ALIAS.NETWORK`. The alias `NAME-#` expands to
+   * `NAME-1`, `NAME-2` and so on, one for each endpoint.
+   */
   aliases: 'flotilla.dev/aliases',
-  /** On a Service, with the value `true`: its cluster IP forwards every port and protocol to the endpoints of its first port. */
+  /**
+   * Service annotation: if `true`, the cluster IP forwards all ports and protocols to the endpoints of the Service's
+   * first port.
+   */
   allPorts: 'flotilla.dev/all-ports',
 } as const;
 
-/** Commands for `pods/exec` that the kubelet carries out itself. They need no program in the container. */
+/** Special `pods/exec` commands that the kubelet executes itself, so they need no executable in the container. */
 export const kubeletCommands = {
-  /** Attaches to a container with `dockerAnnotations.startGate`, and lets its program start. The client gets all of the output. */
+  /**
+   * Attaches to a container that is held by `dockerAnnotations.startGate` and then starts its process, so that the
+   * client misses no output.
+   */
   start: 'flotilla.dev/start',
-  /** Sends its argument, such as `SIGHUP` or `1`, to the container's main process. */
+  /** Sends the signal given as its argument, such as `SIGHUP` or `1`, to the container's main process. */
   signal: 'flotilla.dev/signal',
 } as const;
 
@@ -64,15 +104,18 @@ export function stopTimeoutSeconds({ metadata }: Pod): number | undefined {
 const missingVolumesReason = 'ImageVolumesMissing';
 const missingVolumesPrefix = "waiting for volumes for the image's VOLUME directories:";
 
-/** The waiting state by which a kubelet reports the VOLUME directories that a pod with `dockerAnnotations.imageVolumes` lacks. */
+/**
+ * Writes and reads the container waiting state with which the kubelet reports VOLUME directories of the image that have
+ * no mount. It applies to pods with `dockerAnnotations.imageVolumes`.
+ */
 export const missingImageVolumes = {
   reason: missingVolumesReason,
-  /** Returns the state for these absolute paths. */
+  /** Returns the waiting state that reports the given absolute paths as missing. */
   describe: (paths: readonly string[]) => ({
     reason: missingVolumesReason,
     message: [missingVolumesPrefix, ...paths.map((path) => encodeURI(path))].join(' '),
   }),
-  /** Returns the paths that the pod's first container waits for. */
+  /** Returns the VOLUME paths that the status of the pod's first container reports as missing. */
   read: ({ status }: Pod): readonly string[] => {
     const { reason, message = '' } = status?.containerStatuses?.[0]?.state?.waiting ?? {};
     if (reason !== missingVolumesReason) return [];
@@ -80,31 +123,37 @@ export const missingImageVolumes = {
   },
 };
 
-/** A field that is absent or 0 has Docker's default. */
+/** The settings of a Docker health check. A field that is absent or 0 takes Docker's default. */
 export interface DockerHealthcheck {
-  /** `['CMD', …]`, `['CMD-SHELL', script]` or `['NONE']`. */
+  /** The health check command: `['CMD', …]`, `['CMD-SHELL', script]`, or `['NONE']` to disable the check. */
   readonly test?: readonly string[] | undefined;
-  /** Default: 30. */
+  /** Seconds between health checks. Default: 30. */
   readonly intervalSeconds?: number | undefined;
-  /** Default: 30. */
+  /** Seconds after which a health check times out. Default: 30. */
   readonly timeoutSeconds?: number | undefined;
-  /** Default: 3. */
+  /** Number of consecutive failed checks after which the container is unhealthy. Default: 3. */
   readonly retries?: number | undefined;
-  /** Default: 0. */
+  /** Seconds after the container starts during which failed checks are not counted. Default: 0. */
   readonly startPeriodSeconds?: number | undefined;
-  /** The interval until the first check has succeeded. Default: 5 with `restarts`, and otherwise `intervalSeconds`. */
+  /**
+   * Seconds between health checks until the first check succeeds. Default: at most 5 if `restarts` is set, otherwise
+   * `intervalSeconds`.
+   */
   readonly startIntervalSeconds?: number | undefined;
 }
 
 export interface HealthcheckRequest extends DockerHealthcheck {
-  /** Whether an unhealthy container is restarted. Default: it is only not ready. */
+  /** Whether an unhealthy container is restarted. By default it is only marked as not ready. */
   readonly restarts?: boolean | undefined;
 }
 
 export type Probes = Pick<Container, 'startupProbe' | 'livenessProbe' | 'readinessProbe'>;
 
 const defaultStartIntervalSeconds = 5;
-/** A startup probe with this threshold never restarts its container. */
+/**
+ * The largest possible `failureThreshold`. A startup probe with this threshold effectively never restarts its
+ * container.
+ */
 const endlessThreshold = 2 ** 31 - 1;
 
 export function healthcheckProbes(check: HealthcheckRequest): Probes {
@@ -126,7 +175,9 @@ export function healthcheckProbes(check: HealthcheckRequest): Probes {
   return { startupProbe: { ...probe, periodSeconds, failureThreshold }, livenessProbe: probe };
 }
 
-/** The time after its start at which a container whose checks all fail is unhealthy. */
+/**
+ * Returns how many seconds a container has, from its start, to pass a health check before it is considered unhealthy.
+ */
 export function secondsToBecomeHealthy({
   startPeriodSeconds = 0,
   retries,

@@ -1,17 +1,23 @@
 /**
- * `matchLabelKeys` lets a pod select the other pods of its revision without naming that revision in the template. When
- * a pod is created, its own values of those labels are added to the selector, so readers of the selector need not know
- * the keys.
+ * Merges `matchLabelKeys` and `mismatchLabelKeys` into the label selectors of a new pod. These fields let a pod select
+ * the other pods of its revision without naming the revision in the template. The pod's own values for those labels are
+ * added to the selector at creation, so code that reads the selector can ignore the two fields.
  */
 import type { LabelSelectorRequirement, Pod, PodAffinity, PodAffinityTerm, StringMap } from '../object.ts';
 import { getOwnEntry } from '../object-rules.ts';
 
 type WithKeys = Pick<PodAffinityTerm, 'labelSelector' | 'matchLabelKeys' | 'mismatchLabelKeys'>;
 
-/** A longer value is no valid label, so its pod is rejected anyway. A copy for each key could make that pod huge. */
+/**
+ * Maximum length of a label value that is copied into a selector. A longer value is invalid, so the pod is rejected
+ * anyway, and copying the value for every key could make the pod huge.
+ */
 const copiedMaxLength = 253;
 
-/** This runs twice for a new pod, before and after admission, so existing values are not added again. */
+/**
+ * Adds the pod's values for `matchLabelKeys` and `mismatchLabelKeys` to the term's label selector. Existing
+ * requirements are not added again, because this runs twice for a new pod: before and after admission.
+ */
 function withOwnValues<T extends WithKeys>(term: T, labels: StringMap): T {
   const { labelSelector, matchLabelKeys = [], mismatchLabelKeys = [] } = term;
   if (!labelSelector || matchLabelKeys.length + mismatchLabelKeys.length === 0) return term;

@@ -1,15 +1,17 @@
-/** When a pod is finished, and when its containers restart. */
+/** Functions that decide whether a pod has finished, and whether an exited container is restarted. */
 import type { Container, Pod } from '../object.ts';
 import { dockerAnnotations } from './docker-annotations.ts';
 
-/** Whether the pod has finished. It will never run again. */
+/** Returns true if the pod is in a terminal phase, from which it will never run again. */
 export function isFinished({ status }: Pick<Pod, 'status'>): boolean {
   return status?.phase === 'Succeeded' || status?.phase === 'Failed';
 }
 
 /**
- * Whether an exited container is restarted. Precedence: its restart rules, its restart policy, the pod's policy.
- * @param restartCount its restarts so far, which count against `dockerAnnotations.maxRestarts`. Default: none is left.
+ * Returns true if an exited container should be restarted. The container's restart rules take precedence, then the
+ * container's restart policy, then the pod's.
+ * @param restartCount the number of restarts so far, which is compared with `dockerAnnotations.maxRestarts`. If
+ *   omitted, that annotation grants no further restart.
  */
 export function restartsAfter(pod: Pod, container: Container, exitCode: number, restartCount = Infinity): boolean {
   const { metadata, spec } = pod;

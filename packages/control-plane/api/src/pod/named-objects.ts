@@ -1,4 +1,7 @@
-/** The objects in its namespace that a pod names: its kubelet reads these, and no others. */
+/**
+ * Finds the Secrets, ConfigMaps, PersistentVolumeClaims and ResourceClaims that a pod references in its namespace. The
+ * pod's kubelet reads only these objects.
+ */
 import type { Container, EphemeralContainer, Pod } from '../object.ts';
 import { isMirrorPod } from './annotations.ts';
 
@@ -20,7 +23,10 @@ const nothing: NamedObjects = {
 
 const known = new WeakMap<Pod, NamedObjects>();
 
-/** @param pod must not be mutated: the result is cached. */
+/**
+ * Returns the names of the objects that a pod references.
+ * @param pod must not be mutated afterwards, because the result is cached.
+ */
 export function namedObjects(pod: Pod): NamedObjects {
   const names = known.get(pod) ?? gather(pod);
   known.set(pod, names);
@@ -28,7 +34,8 @@ export function namedObjects(pod: Pod): NamedObjects {
 }
 
 function gather({ metadata, spec, status }: Pod): NamedObjects {
-  // A kubelet creates mirror pods itself, so they must not give it access to anything.
+  // References in mirror pods are ignored. A kubelet creates mirror pods itself, and could otherwise grant itself
+  // access to any object.
   if (isMirrorPod({ metadata })) return nothing;
   const { volumes = [], imagePullSecrets = [], resourceClaims = [] } = spec;
   const containers = [...spec.containers, ...(spec.initContainers ?? []), ...(spec.ephemeralContainers ?? [])];
@@ -75,7 +82,7 @@ function sourcesOfVariables({ env = [], envFrom = [] }: Container | EphemeralCon
   ];
 }
 
-/** Network disks may take their password from a secret. */
+/** Returns the names of the Secrets that a volume references, including the credentials of network storage. */
 function secretsOfVolume(volume: Volume): readonly (string | undefined)[] {
   const { secret, azureFile, csi, cephfs, cinder, flexVolume, iscsi, rbd, scaleIO, storageos } = volume;
   const disks = [cephfs, cinder, flexVolume, iscsi, rbd, scaleIO, storageos];

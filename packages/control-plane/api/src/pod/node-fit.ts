@@ -1,4 +1,7 @@
-/** Node admission: whether a pod fits beside the pods on a node. Kubelets and simulated nodes share it. */
+/**
+ * The node admission check that decides whether a pod fits on a node together with the pods already there. Both
+ * kubelets and simulated nodes use it.
+ */
 import type { Pod, PodSpec, ResourceList } from '../object.ts';
 import { parseQuantity } from '../units/quantity.ts';
 import { clashingHostPort } from '../scheduling/host-ports.ts';
@@ -8,7 +11,7 @@ export interface FitCheck {
   readonly pod: Pod;
   /** All other pods that use resources on the node. */
   readonly others: readonly Pod[];
-  /** Resources that are not listed here are not checked. */
+  /** The allocatable resources of the node. Resources that are not listed here are not checked. */
   readonly allocatable: ResourceList;
 }
 
@@ -20,11 +23,11 @@ export interface FitRejection {
 
 interface Shortage {
   readonly rejection: FitRejection;
-  /** Whether the pod would be too large for the empty node too. */
+  /** True if the pod would not fit even if the node had no other pods. */
   readonly isTooLarge: boolean;
 }
 
-/** Why the pod does not fit on the node; undefined if it fits. */
+/** Returns the reason why the pod does not fit on the node, or undefined if it fits. */
 export function fitRejection(check: FitCheck): FitRejection | undefined {
   const { pod, others, allocatable } = check;
   if (others.some(({ spec }) => clashingHostPort(pod.spec, spec) !== undefined)) {
@@ -41,7 +44,10 @@ export function fitRejection(check: FitCheck): FitRejection | undefined {
   return undefined;
 }
 
-/** @returns undefined when the node has enough of the resource for the pod and the others */
+/**
+ * Checks one resource of the node. Returns the shortage, or undefined if there is enough for both the pod and the other
+ * pods.
+ */
 export function findResourceShortage(resource: string, { pod, others, allocatable }: FitCheck): Shortage | undefined {
   const quantity = allocatable[resource];
   if (quantity === undefined) return undefined;
@@ -53,7 +59,10 @@ export function findResourceShortage(resource: string, { pod, others, allocatabl
   return { rejection: { reason: `OutOf${resource}`, message }, isTooLarge: requested > capacity };
 }
 
-/** Each pod of a node is read again for each new pod, so the quantities are parsed only once. */
+/**
+ * Cache of the parsed resource requests of each pod spec. Admitting a pod sums the requests of all pods on the node,
+ * which would otherwise be parsed every time.
+ */
 const knownRequests = new WeakMap<PodSpec, ReadonlyMap<string, bigint>>();
 
 function requestOf({ spec }: Pod, resource: string): bigint {
@@ -66,7 +75,9 @@ function requestOf({ spec }: Pod, resource: string): bigint {
 const requestsIn = (spec: PodSpec): ReadonlyMap<string, bigint> =>
   new Map(Object.entries(podResources(spec, 'requests')).map(([name, quantity]) => [name, amountOf(name, quantity)]));
 
-/** Millicores or whole units, rounded up, as Kubernetes counts and prints them. */
+/**
+ * Converts a quantity to millicores (for CPU) or to whole units (for other resources), rounding up as Kubernetes does.
+ */
 function amountOf(resource: string, quantity: string): bigint {
   const unitNanos = resource === 'cpu' ? 1_000_000n : 1_000_000_000n;
   return (parseQuantity(quantity).nanos + unitNanos - 1n) / unitNanos;

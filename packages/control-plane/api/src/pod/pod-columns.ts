@@ -1,11 +1,14 @@
-/** The columns of pods, and those in which other kinds show the containers of their template. */
+/**
+ * The `kubectl get` table columns of pods, and the columns in which workload kinds show the containers of their pod
+ * template.
+ */
 import type { KubeObject, LabelSelector, Pod, PodTemplateSpec } from '../object.ts';
 import { ageColumn, joinOrNone, nameColumn, none, textColumn, wideOnlyColumn } from '../columns.ts';
 import type { Column } from '../kind.ts';
 import { labelSelectorText, compileLabelSelector } from '../selector/label-selector.ts';
 import { podSummary, restartsText } from './pod-summary.ts';
 
-/** How many of the pod's readiness gates are open. */
+/** Formats the number of satisfied readiness gates and the total number, for example `1/2`. */
 function gatesText({ spec, status }: Pod): string {
   const gates = spec.readinessGates ?? [];
   if (gates.length === 0) return none;
@@ -15,13 +18,16 @@ function gatesText({ spec, status }: Pod): string {
 
 export const podColumns: readonly Column<Pod>[] = [
   nameColumn,
-  textColumn({ name: 'Ready', description: 'Containers that are ready, of all.' }, (pod) => {
+  textColumn({ name: 'Ready', description: 'The number of ready containers, out of the total.' }, (pod) => {
     const { ready, total } = podSummary(pod);
     return `${ready}/${total}`;
   }),
-  textColumn({ name: 'Status', description: 'The phase, or what tells more.' }, (pod) => podSummary(pod).status),
   textColumn(
-    { name: 'Restarts', description: 'How often containers were restarted, and when last.' },
+    { name: 'Status', description: 'The phase of the pod, or a more specific reason.' },
+    (pod) => podSummary(pod).status,
+  ),
+  textColumn(
+    { name: 'Restarts', description: 'The number of container restarts, and the time since the last one.' },
     (pod, { nowMs }) => restartsText(podSummary(pod), nowMs),
   ),
   ageColumn,
@@ -36,12 +42,15 @@ export const podColumns: readonly Column<Pod>[] = [
   ),
   wideOnlyColumn(
     textColumn(
-      { name: 'Nominated Node', description: 'Node on which room is being made for the pod.' },
+      { name: 'Nominated Node', description: 'Node on which other pods are being preempted for this pod.' },
       ({ status }) => status?.nominatedNodeName || none,
     ),
   ),
   wideOnlyColumn(
-    textColumn({ name: 'Readiness Gates', description: 'Readiness gates that are open, of all.' }, gatesText),
+    textColumn(
+      { name: 'Readiness Gates', description: 'The number of satisfied readiness gates, out of the total.' },
+      gatesText,
+    ),
   ),
 ];
 
@@ -54,7 +63,7 @@ type WithTemplate = KubeObject & {
   readonly spec: { readonly template: PodTemplateSpec; readonly selector: LabelSelector };
 };
 
-/** Containers, Images and Selector, as workloads show them with `-o wide`. */
+/** Returns the Containers, Images and Selector columns that workload kinds show with `-o wide`. */
 export function templateColumns<T extends WithTemplate>(): readonly Column<T>[] {
   return [
     wideOnlyColumn(
@@ -68,8 +77,9 @@ export function templateColumns<T extends WithTemplate>(): readonly Column<T>[] 
       ),
     ),
     wideOnlyColumn(
-      textColumn({ name: 'Selector', description: 'Which pods count as its own.' }, ({ spec }) =>
-        selectorText(spec.selector),
+      textColumn(
+        { name: 'Selector', description: 'The label selector for the pods that the workload manages.' },
+        ({ spec }) => selectorText(spec.selector),
       ),
     ),
   ];

@@ -1,4 +1,4 @@
-/** Defaults of a pod spec (`pkg/apis/core/v1/defaults.go`). */
+/** Defaulting of pod specs, following `pkg/apis/core/v1/defaults.go` in Kubernetes. */
 import type {
   Container,
   DownwardAPIVolumeFile,
@@ -21,13 +21,13 @@ import { isHugePages } from '../validation/resource-names.ts';
 import { defaultClaimSpec, defaultSources } from '../volume/defaults.ts';
 import { totalLimits, totalRequests } from './total-requests.ts';
 
-/** 0644: readable by all, writable by the owner. */
+/** Default mode of the files in a volume: 0644, which is readable by everyone and writable by the owner. */
 const fileMode = 420;
 const tokenSeconds = 3600;
 
 type Present<T> = { [K in keyof T]?: NonNullable<T[K]> };
 
-/** `defaults` under what is given; `undefined` counts as not given, so that the result has all of both. */
+/** Returns `given` with its missing or `undefined` fields filled in from `defaults`. The input is not mutated. */
 export function withDefaults<T extends object, D extends Present<T>>(defaults: D, given: T): T & D {
   let completed: object = given;
   for (const key in defaults) {
@@ -35,7 +35,8 @@ export function withDefaults<T extends object, D extends Present<T>>(defaults: D
     if (completed === given) completed = { ...given };
     Reflect.set(completed, key, defaults[key]);
   }
-  // Every key of D is set, by `given` or by `defaults`, and every key of T is as given.
+  // The cast is safe because every key of D is now set, from `given` or from `defaults`, and the values in `given` are
+  // unchanged.
   return completed as T & D;
 }
 
@@ -52,7 +53,10 @@ function isImageName(name: string): boolean {
   return (!hasHost || registryHost.test(first)) && path.every((component) => pathComponent.test(component));
 }
 
-/** An image without a tag, or with the tag `latest`, may change under its name. A malformed reference has no tag at all. */
+/**
+ * Returns the default pull policy of an image: `Always` if the tag is `latest`, or if there is neither a tag nor a
+ * digest, because such an image can change. All other references, including malformed ones, get `IfNotPresent`.
+ */
 function pullPolicy(image: string): 'Always' | 'IfNotPresent' {
   const [tagged = '', digest] = image.split('@');
   const name = tagged.replace(/:latest$/u, '');
@@ -72,7 +76,10 @@ function defaultProbe(probe: Probe): Probe {
   };
 }
 
-/** In a probe, zero means "not set", except for `terminationGracePeriodSeconds`. */
+/**
+ * Removes the zero-valued fields of a probe, because zero means "not set" for every field except
+ * `terminationGracePeriodSeconds`.
+ */
 function nonZero(probe: Probe): Probe {
   const isSet = ([key, value]: readonly [string, unknown]): boolean =>
     value !== 0 || key === 'terminationGracePeriodSeconds';
@@ -98,7 +105,10 @@ function defaultVariable(variable: EnvVar): EnvVar {
   };
 }
 
-/** The stop signal is dropped, as in Kubernetes while its gate `ContainerStopSignals` is off. */
+/**
+ * Applies defaults to lifecycle hooks. `stopSignal` is dropped, as in Kubernetes when the `ContainerStopSignals`
+ * feature gate is disabled.
+ */
 function defaultLifecycle({ postStart, preStop, stopSignal }: Lifecycle): Lifecycle | undefined {
   if (stopSignal !== undefined && !postStart && !preStop) return undefined;
   return {
@@ -148,7 +158,7 @@ function defaultProjection(source: VolumeProjection): VolumeProjection {
   };
 }
 
-/** A volume without a source is an empty directory. */
+/** Applies defaults to a volume. A volume without a source becomes an `emptyDir`. */
 function defaultVolume(volume: Volume): Volume {
   const { name, ...sources } = volume;
   const { configMap, secret, downwardAPI, projected, image, ephemeral } = sources;
@@ -179,7 +189,7 @@ function defaultVolume(volume: Volume): Volume {
   };
 }
 
-/** The old name and the new name of one field. */
+/** Sets `serviceAccountName` and its deprecated alias `serviceAccount` to the same value. */
 function defaultAccount(spec: PodSpec): Pick<PodSpec, 'serviceAccount' | 'serviceAccountName'> {
   const account = spec.serviceAccountName ?? spec.serviceAccount;
   return account === undefined ? {} : { serviceAccount: account, serviceAccountName: account };
@@ -212,13 +222,13 @@ export function defaultPodTemplate(template: PodTemplateSpec): PodTemplateSpec {
   return { ...template, spec: defaultPodSpec(template.spec) };
 }
 
-/** A resource with a limit and no request gets a request of the same size. */
+/** Defaults each missing resource request to the limit of the same resource. */
 function requestsFromLimits(resources: ResourceRequirements | undefined): ResourceRequirements {
   if (!resources?.limits) return resources ?? {};
   return { ...resources, requests: { ...resources.limits, ...resources.requests } };
 }
 
-/** On the host's network, each container port is also a host port. */
+/** Defaults each `hostPort` to its `containerPort`, for a container that uses the host network. */
 function withHostPorts({ ports, ...container }: Container): Container {
   return {
     ...container,
@@ -228,7 +238,10 @@ function withHostPorts({ ports, ...container }: Container): Container {
 
 const sharedByPod: readonly string[] = ['cpu', 'memory'];
 
-/** Huge pages cannot be overcommitted, so a pod with pod-level resources is limited to those of its containers. */
+/**
+ * Defaults the pod-level huge page limits to the total limits of the containers, because huge pages cannot be
+ * overcommitted. This applies only if the pod sets pod-level resources.
+ */
 function withPodHugePages(spec: PodSpec): PodSpec {
   const { limits, requests } = spec.resources ?? {};
   if (!limits && !requests) return spec;
@@ -237,7 +250,10 @@ function withPodHugePages(spec: PodSpec): PodSpec {
   return { ...spec, resources: { ...spec.resources, limits: { ...Object.fromEntries(pages), ...limits } } };
 }
 
-/** A pod with pod-level limits requests the sum of its containers' requests, or else its whole limit. */
+/**
+ * Defaults the pod-level requests of a pod with pod-level limits: to the total requests of the containers, or to the
+ * pod-level limit if no container requests the resource.
+ */
 function withPodRequests(spec: PodSpec): PodSpec {
   const { limits } = spec.resources ?? {};
   if (!limits || Object.keys(limits).length === 0) return spec;
@@ -247,7 +263,10 @@ function withPodRequests(spec: PodSpec): PodSpec {
   return { ...spec, resources: { ...spec.resources, requests } };
 }
 
-/** These defaults are for pods only: in a template, they would look as if the user had set them. */
+/**
+ * Applies the defaults that pods get but pod templates do not. In a template, these values would look as if the user
+ * had set them.
+ */
 export function defaultPodOnly(spec: PodSpec): PodSpec {
   const defaulted = (container: Container): Container => {
     const resources = requestsFromLimits(container.resources);
@@ -263,7 +282,10 @@ export function defaultPodOnly(spec: PodSpec): PodSpec {
   return withPodRequests(withPodHugePages(completed));
 }
 
-/** `podIP` and the first of `podIPs` are the same. If they differ, the writer knows only `podIP`, so that wins. */
+/**
+ * Keeps `status.podIP` and the first entry of `status.podIPs` in sync. If they conflict, `podIP` wins, because the
+ * writer is assumed to be an older client that knows only that field.
+ */
 export function defaultPodStatus(pod: Pod): Pod {
   const { podIP = '', podIPs = [] } = pod.status ?? {};
   const first = podIPs[0]?.ip ?? '';
@@ -271,7 +293,10 @@ export function defaultPodStatus(pod: Pod): Pod {
   return { ...pod, status: { ...pod.status, ...(podIP === '' ? { podIP: first } : { podIPs: [{ ip: podIP }] }) } };
 }
 
-/** A Job or a ReplicationController without labels gets those of its template, also in a write to its status. */
+/**
+ * Copies the labels of the pod template to a Job or ReplicationController that has no labels. This also applies to
+ * status updates.
+ */
 export function withTemplateLabels<T extends Job | ReplicationController>(object: T): T {
   const { metadata, spec } = object;
   const labels = spec.template?.metadata?.labels;

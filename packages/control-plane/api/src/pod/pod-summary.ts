@@ -1,7 +1,7 @@
 /**
- * The summary of a pod in `kubectl get pods`: the Ready, Status and Restarts columns (kubectl's printers). Status is the
- * phase, unless something tells more: a reason, the progress of init containers, why a container waits or ended, that the pod is
- * going away.
+ * Computes the Ready, Status and Restarts columns of `kubectl get pods`, as the printers of Kubernetes do. Status is
+ * the pod's phase unless there is something more specific: `status.reason`, the progress of the init containers, the
+ * reason why a container is waiting or has terminated, or that the pod is being deleted.
  */
 import { findCondition, isReady } from '../conditions.ts';
 import { isFinished } from './lifecycle.ts';
@@ -13,7 +13,7 @@ export interface PodSummary {
   readonly ready: number;
   readonly total: number;
   readonly restarts: number;
-  /** When a container last terminated, among those whose restarts are counted. */
+  /** The most recent termination time of any container that contributes to `restarts`. */
   readonly lastRestart: string | undefined;
 }
 
@@ -41,7 +41,7 @@ function hasCondition(pod: Pod, type: string): boolean {
 }
 
 interface InitProgress {
-  /** `Init:…` while a container has yet to end; undefined when all are through. */
+  /** The `Init:…` status text while an init container has not completed. Undefined once initialization is complete. */
   readonly text: string | undefined;
   readonly readySidecars: number;
 }
@@ -65,7 +65,7 @@ function initProgress(pod: Pod): InitProgress {
 }
 
 interface MainState {
-  /** The reason of the first container that is not well. */
+  /** The reason of the first container that is waiting or has terminated. */
   readonly reason: string | undefined;
   readonly ready: number;
 }
@@ -81,12 +81,12 @@ function mainState(statuses: readonly ContainerStatus[]): MainState {
   return { reason: troubles[0], ready: ready.length };
 }
 
-/** One container completed while another runs: the pod is not done. */
+/** Returns the status to show instead of `Completed` when one container has completed but another is still running. */
 function completedText(pod: Pod): string {
   return isReady(pod) ? 'Running' : 'NotReady';
 }
 
-/** The phase, or what the status gives as reason, or that the pod is gated. */
+/** Returns `SchedulingGated` for a gated pod, and otherwise `status.reason` or, if that is empty, the phase. */
 function plainStatus({ status }: Pod): string {
   const gated =
     status?.conditions?.some(({ type, reason }) => type === 'PodScheduled' && reason === 'SchedulingGated') === true;
@@ -94,7 +94,10 @@ function plainStatus({ status }: Pod): string {
   return status?.reason || (status?.phase ?? '');
 }
 
-/** A deletion overrides every other status, except that of a pod that has already finished. */
+/**
+ * Returns the status to show for a pod that is being deleted, which overrides any other status. Returns undefined if
+ * the pod is not being deleted or has already finished.
+ */
 function deletionStatus({ metadata, status }: Pod): string | undefined {
   if (metadata.deletionTimestamp === undefined) return undefined;
   if (status?.reason === 'NodeLost') return 'Unknown';
@@ -131,7 +134,7 @@ export function podSummary(pod: Pod): PodSummary {
   };
 }
 
-/** `3 (5m ago)`. */
+/** Formats the Restarts column, for example `3 (5m ago)`. */
 export function restartsText({ restarts, lastRestart }: PodSummary, nowMs: number): string {
   return restarts === 0 || lastRestart === undefined
     ? String(restarts)

@@ -1,4 +1,7 @@
-/** The deprecated annotations that name seccomp and AppArmor profiles. They must agree with the fields that replaced them. */
+/**
+ * Handles the deprecated annotations that select seccomp and AppArmor profiles. The annotations must agree with the
+ * fields that replaced them.
+ */
 import { type FieldError, collectErrors, forbidden, invalidField, quoteLikeGo } from '../field-error.ts';
 import type { AppArmorProfile, Container, Pod, PodTemplateSpec, StringMap } from '../object.ts';
 import { deepEqual } from '../object-rules.ts';
@@ -11,17 +14,23 @@ const seccompOfPod = 'seccomp.security.alpha.kubernetes.io/pod';
 const localPrefix = 'localhost/';
 const useAppArmor = 'deprecated since v1.30; use the "appArmorProfile" field instead';
 
-/** Both kinds of profile have this shape. */
+/** A seccomp or AppArmor profile. Both have the same fields. */
 type Profile = AppArmorProfile;
 
-/** Few pods have such an annotation, and the others need no lookup for each of their containers. */
+/**
+ * Returns true if there is any seccomp or AppArmor annotation. Few pods have one, so this lets callers skip the
+ * per-container lookups.
+ */
 function namesProfiles(annotations: StringMap | undefined): annotations is StringMap {
   return Object.keys(annotations ?? {}).some(
     (key) => key === seccompOfPod || key.startsWith(seccompPrefix) || key.startsWith(appArmorPrefix),
   );
 }
 
-/** The field that says the same as an AppArmor annotation; undefined if there is none. */
+/**
+ * Converts the value of an AppArmor annotation to the equivalent profile field. Returns undefined if the value is not
+ * recognized.
+ */
 function appArmorProfileOf(text: string): Profile | undefined {
   if (text === 'unconfined') return { type: 'Unconfined' };
   if (text === 'runtime/default') return { type: 'RuntimeDefault' };
@@ -33,7 +42,10 @@ function seccompProfileOf(text: string): Profile | undefined {
   return appArmorProfileOf(text === 'docker/default' ? 'runtime/default' : text);
 }
 
-/** @param path of the annotations. */
+/**
+ * Validates the values of the seccomp and AppArmor annotations.
+ * @param path the field path of the annotations.
+ */
 export function profileAnnotationErrors({ metadata, spec }: PodTemplateSpec, path: string): readonly FieldError[] {
   if (!namesProfiles(metadata?.annotations)) return [];
   const names = new Set(allContainers(spec, '').map(([{ name }]) => name));
@@ -53,7 +65,10 @@ export function profileAnnotationErrors({ metadata, spec }: PodTemplateSpec, pat
   });
 }
 
-/** Errors of fields that contradict an annotation. @param path of the spec. */
+/**
+ * Returns an error for each seccomp or AppArmor profile field that contradicts the corresponding annotation.
+ * @param path the field path of the spec.
+ */
 export function profileMismatchErrors({ metadata, spec }: PodTemplateSpec, path: string): readonly FieldError[] {
   const { annotations } = metadata ?? {};
   if (!namesProfiles(annotations)) return [];
@@ -79,7 +94,10 @@ export function profileMismatchErrors({ metadata, spec }: PodTemplateSpec, path:
   ];
 }
 
-/** Gives each container of a new pod the AppArmor profile that its annotation names: kubelets read only the field. */
+/**
+ * Copies the AppArmor annotations of a new pod to the `appArmorProfile` fields of its containers, because kubelets read
+ * only the field.
+ */
 export function withAppArmorFields(pod: Pod): Pod {
   const { metadata, spec } = pod;
   const { annotations } = metadata;
@@ -100,7 +118,10 @@ export function withAppArmorFields(pod: Pod): Pod {
   };
 }
 
-/** Warns of each annotation that `withAppArmorFields` copies to a field. Afterwards, nothing shows that the field was missing. */
+/**
+ * Returns a deprecation warning for each annotation that `withAppArmorFields` would copy to a field. Call it before the
+ * copy, because afterwards the pod no longer shows that the field was missing.
+ */
 export function copiedAppArmorWarnings(pod: Pod): readonly string[] {
   const prepared = withAppArmorFields(pod);
   if (prepared === pod) return [];
@@ -110,7 +131,10 @@ export function copiedAppArmorWarnings(pod: Pod): readonly string[] {
     .map(([{ name }]) => `metadata.annotations[${appArmorPrefix}${name}]: ${useAppArmor}`);
 }
 
-/** @param path of the annotations. */
+/**
+ * Returns a deprecation warning for each seccomp or AppArmor annotation whose replacement field is not set.
+ * @param path the field path of the annotations.
+ */
 export function profileAnnotationWarnings({ metadata, spec }: PodTemplateSpec, path: string): readonly string[] {
   const { annotations } = metadata ?? {};
   if (!namesProfiles(annotations)) return [];

@@ -1,4 +1,7 @@
-/** The quality-of-service class of a pod: it decides which pods are evicted first when a node runs short. */
+/**
+ * Computes the quality of service (QoS) class of a pod, which determines the eviction order when a node is low on
+ * resources.
+ */
 import type { Pod, PodSpec, ResourceList } from '../object.ts';
 import { compareQuantities, parseQuantity } from '../units/quantity.ts';
 
@@ -6,16 +9,19 @@ export type QosClass = 'Guaranteed' | 'Burstable' | 'BestEffort';
 
 const counted = ['cpu', 'memory'];
 
-/** The amounts of CPU and memory that are not zero. */
+/** Returns the CPU and memory entries of a resource list that are greater than zero. */
 function amounts(list: ResourceList | undefined): ReadonlyMap<string, string> {
   return new Map(
     Object.entries(list ?? {}).filter(([name, amount]) => counted.includes(name) && parseQuantity(amount).nanos > 0n),
   );
 }
 
-/** Guaranteed: every container has CPU and memory limits equal to its requests. BestEffort: no requests or limits. */
+/**
+ * Returns the QoS class of a pod: Guaranteed if every container has CPU and memory limits equal to its requests,
+ * BestEffort if there are no CPU or memory requests or limits, and otherwise Burstable.
+ */
 export function qosClassOf({ containers, initContainers = [], resources: ofPod }: PodSpec): QosClass {
-  // If the pod has resources of its own, they count instead of those of its containers.
+  // Pod-level resources, if set, are used instead of the resources of the containers.
   const all = (ofPod ? [{ resources: ofPod }] : [...containers, ...initContainers]).map(({ resources }) => ({
     requests: amounts(resources?.requests),
     limits: amounts(resources?.limits),
@@ -33,19 +39,22 @@ export function qosClassOf({ containers, initContainers = [], resources: ofPod }
 }
 
 /**
- * Koordinator's resources for batch pods: what the other pods of a node do not use. The add-on `capacity` offers them. `batch-cpu`
- * counts millicores, so `500` is half a core.
+ * The names of Koordinator's resources for batch pods, which represent capacity that the other pods on a node leave
+ * unused. The `capacity` add-on advertises them. `batch-cpu` is measured in millicores, so `500` is half a core.
  */
 export const batchResources = { cpu: 'kubernetes.io/batch-cpu', memory: 'kubernetes.io/batch-memory' } as const;
 
-/** The start of Koordinator's production band. */
+/** The lowest pod priority in Koordinator's production priority band. */
 export const productionPriority = 9000;
 
 export function isBatchResource(name: string): boolean {
   return name === batchResources.cpu || name === batchResources.memory;
 }
 
-/** True if the pod lives on batch resources alone, and so gives way to all others. A production pod never does. */
+/**
+ * Returns true for a batch pod, which yields to all other pods. A batch pod requests batch resources but no regular CPU
+ * or memory, and has a priority below the production band.
+ */
 export function isBatchPod({ spec }: Pod): boolean {
   const requestsThem = spec.containers.some(({ resources }) =>
     Object.keys(resources?.requests ?? {}).some(isBatchResource),

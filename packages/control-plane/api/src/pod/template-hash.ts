@@ -1,6 +1,7 @@
 /**
- * The `pod-template-hash` label of a Deployment's ReplicaSets. Equal templates have equal hashes regardless of key
- * order. The value differs from Kubernetes', which hashes Go's in-memory form; nothing depends on it.
+ * Computes the `pod-template-hash` label of a Deployment's ReplicaSets. Equal templates have equal hashes regardless of
+ * key order. The hash differs from the one Kubernetes computes from the Go structs, but nothing depends on the exact
+ * value.
  */
 import { isRecord } from '@flotilla/base';
 import type { PodTemplateSpec } from '../object.ts';
@@ -15,7 +16,7 @@ function fnv1a(text: string): number {
   return hash >>> 0;
 }
 
-/** JSON with sorted keys; what is undefined is left out. */
+/** Serializes a value as JSON with sorted keys. Undefined fields are omitted. */
 export function stableJson(value: unknown): string {
   return JSON.stringify(value, (_key, inner: unknown) => {
     if (!isRecord(inner)) return inner;
@@ -23,7 +24,11 @@ export function stableJson(value: unknown): string {
   });
 }
 
-/** `collisionCount` is the Deployment's, which is incremented on a hash collision. */
+/**
+ * Returns the hash of a pod template.
+ * @param collisionCount the Deployment's `status.collisionCount`, which is incremented after a hash collision to get a
+ *   different hash.
+ */
 export function podTemplateHash(template: PodTemplateSpec, collisionCount = 0): string {
   return safeEncoded(String(fnv1a(`${stableJson(template)}#${collisionCount}`)));
 }

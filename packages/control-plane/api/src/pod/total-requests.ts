@@ -1,15 +1,19 @@
-/** The resources that the containers of a pod request together, or are limited to. */
+/** Computes the total resource requests and limits of a pod from its containers. */
 import { type Amounts, parseAmounts, combineAmounts, maxQuantity, toResourceList, addAmounts } from '../amounts.ts';
 import { type Quantity, addQuantities, parseQuantity } from '../units/quantity.ts';
 import type { Container, PodSpec, ResourceList } from '../object.ts';
 
 type Side = 'requests' | 'limits';
 
-/** Containers run side by side, so their amounts add up. An init container runs beside the sidecars that were started before it. */
+/**
+ * Returns the peak requests or limits of a pod's containers. Regular containers and sidecars run concurrently, so their
+ * amounts are summed. Each init container is summed only with the sidecars that start before it.
+ */
 function ofContainers({ containers, initContainers = [] }: PodSpec, side: Side): Amounts {
   const running = new Map<string, Quantity>();
   const peak = new Map<string, Quantity>();
-  // A container changes only the sums of its own resources. The others are not visited, because each container may name another one.
+  // Returns the new totals of only the resources that this container names. Visiting all totals would take quadratic
+  // time if every container named a different resource.
   const sumsWith = ({ resources }: Container): readonly (readonly [string, Quantity])[] =>
     Object.entries(resources?.[side] ?? {}).map(([name, text]) => {
       const [before, amount] = [running.get(name), parseQuantity(text)];
@@ -34,8 +38,8 @@ export function totalLimits(spec: PodSpec): ResourceList {
 }
 
 /**
- * The effective requests or limits of a pod: pod-level resources replace the sum over its containers, and the
- * RuntimeClass overhead is added. Overhead is added only to limits that are set.
+ * Returns the effective requests or limits of a pod. Pod-level resources replace the sum over the containers, and the
+ * RuntimeClass overhead is added. For limits, overhead is added only to resources that have a limit.
  */
 export function podResources(spec: PodSpec, side: Side): ResourceList {
   const own = combineAmounts(ofContainers(spec, side), parseAmounts(spec.resources?.[side]), (_, ofPod) => ofPod);

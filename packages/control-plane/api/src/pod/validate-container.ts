@@ -1,4 +1,4 @@
-/** Validation of containers: main, init and ephemeral ones. */
+/** Validation of regular, init and ephemeral containers. */
 import type { Container, ContainerPort, EphemeralContainer, PodSpec } from '../object.ts';
 import {
   type FieldError,
@@ -48,7 +48,7 @@ function validatePorts(ports: Container['ports'], path: string): readonly FieldE
   ]);
 }
 
-/** A host port may be used by only one container. */
+/** Reports host ports that are used more than once among the given containers. */
 function hostPortErrors(containers: readonly Container[], path: string): readonly FieldError[] {
   const taken = new Set<string>();
   return checkEach(containers, path, ({ ports }, at) =>
@@ -62,7 +62,9 @@ function hostPortErrors(containers: readonly Container[], path: string): readonl
   );
 }
 
-/** The resize policy says what happens to a running container when its limits change. */
+/**
+ * Validates `resizePolicy`, which determines whether a running container is restarted when its resources are resized.
+ */
 function resizeErrors(
   { resizePolicy = [] }: Container,
   path: string,
@@ -79,7 +81,10 @@ function resizeErrors(
   ]);
 }
 
-/** A template's image may have spaces around it; the pods that are made of it are refused. */
+/**
+ * Validates the image of a container. Leading or trailing whitespace is rejected in a pod, but allowed in a pod
+ * template.
+ */
 function imageErrors(image: string | undefined, field: string, context: PodContext): readonly FieldError[] {
   if (image === undefined || image === '') return [requiredField(field)];
   return context.metadata && image.trim() !== image
@@ -103,7 +108,7 @@ function validateContainer(container: Container, path: string, context: PodConte
   ];
 }
 
-/** Hooks and probes run along with the pod. */
+/** Validates lifecycle hooks and probes, which only regular containers and sidecars may have. */
 function validateRunning(container: Container, path: string, { spec }: PodContext): readonly FieldError[] {
   return [
     ...validateLifecycle(container, path, spec),
@@ -113,7 +118,10 @@ function validateRunning(container: Container, path: string, { spec }: PodContex
 
 const onlyOfRunning = ['lifecycle', 'livenessProbe', 'readinessProbe', 'startupProbe'] as const;
 
-/** An init container ends before the next begins, so nothing may probe it, unless it is a sidecar (`restartPolicy: Always`). */
+/**
+ * Validates the rules specific to init containers. An init container runs to completion, so it may not have probes or
+ * lifecycle hooks unless it is a sidecar (`restartPolicy: Always`).
+ */
 function validateInitRules(container: Container, path: string, context: PodContext): readonly FieldError[] {
   if (container.restartPolicy === 'Always') return validateRunning(container, path, context);
   return [
@@ -160,7 +168,10 @@ export function validateContainers(path: string, context: PodContext): readonly 
   const all: readonly { readonly name: string }[] = [...containers, ...initContainers, ...ephemeralContainers];
   const again = findRepeatedIndexes(all, ({ name }) => name);
   const others = new Set([...containers, ...initContainers].map(({ name }) => name));
-  /** `from` is where the list begins among all containers, which share one namespace of names. */
+  /**
+   * Reports a duplicate container name. Names must be unique across all three container lists, and `from` is the
+   * container's index in the combined list.
+   */
   const twice = (from: number, name: string, at: string): readonly FieldError[] =>
     again.has(from) ? [duplicateField(`${at}.name`, name)] : [];
   return [

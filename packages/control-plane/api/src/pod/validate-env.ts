@@ -1,4 +1,4 @@
-/** Validation of a container's environment, and of references to fields of the pod, which volumes have too. */
+/** Validation of the environment variables of a container, and of downward API references, which volumes also use. */
 import type {
   Container,
   EnvFromSource,
@@ -33,7 +33,10 @@ export const envFieldPaths: readonly string[] = [
   'status.podIP',
   'status.podIPs',
 ];
-/** Fields that a file may hold. A whole map may be a file. */
+/**
+ * The pod fields that a downward API volume can expose as files. Unlike an environment variable, a file can hold all
+ * labels or all annotations.
+ */
 export const fileFieldPaths: readonly string[] = [
   'metadata.annotations',
   'metadata.labels',
@@ -51,7 +54,10 @@ const allFieldPaths = new Set([
 
 const subscript = /^(metadata\.(?:labels|annotations))\['(.*)'\]$/su;
 
-/** `metadata.labels['key']`: the map and the key; undefined for other paths. */
+/**
+ * Splits a field path such as `metadata.labels['key']` into the map and the key. Returns undefined for a path without a
+ * subscript.
+ */
 export function fieldPathSubscript(path: string): { readonly map: string; readonly key: string } | undefined {
   const [, map, key] = subscript.exec(path) ?? [];
   return map === undefined || key === undefined ? undefined : { map, key };
@@ -98,7 +104,10 @@ interface Divisors {
   readonly text: string;
 }
 
-/** The divisors that are allowed for an amount; undefined for a field that is not an amount. */
+/**
+ * Returns the divisors allowed for a resource field such as `limits.cpu`, or undefined if the field is not a supported
+ * resource.
+ */
 function divisorsOf(field: string): Divisors | undefined {
   const bytes = (what: string): Divisors => ({
     allowed: byteDivisors,
@@ -113,7 +122,10 @@ function divisorsOf(field: string): Divisors | undefined {
   return name.startsWith('hugepages-') ? bytes('hugepages') : undefined;
 }
 
-/** The container must be named in a volume, which belongs to none. */
+/**
+ * Validates a `resourceFieldRef`. In a volume, `containerName` is required, because a volume does not belong to any one
+ * container.
+ */
 export function validateResourceRef(
   { containerName = '', resource, divisor = '0' }: ResourceFieldSelector,
   path: string,
@@ -180,7 +192,10 @@ function validateVariable({ name, value = '', valueFrom }: EnvVar, path: string)
   ];
 }
 
-/** An error in the whole source names the list, not the item. */
+/**
+ * Validates one `envFrom` entry. If the entry has no source or more than one, the error points at the list instead of
+ * the entry.
+ */
 function validateFrom(
   { prefix, configMapRef, secretRef }: EnvFromSource,
   path: string,

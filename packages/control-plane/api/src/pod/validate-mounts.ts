@@ -1,6 +1,6 @@
 /**
- * Validation of how a container has its volumes: mounted, or as devices. Some errors name the list instead of its item, as those of
- * Kubernetes do.
+ * Validation of the `volumeMounts` and `volumeDevices` of a container. As in Kubernetes, some errors point at the list
+ * instead of the offending item.
  */
 import type { Container, Volume, VolumeDevice, VolumeMount } from '../object.ts';
 import { forbidden, invalidField, requiredField, notFound, type FieldError } from '../field-error.ts';
@@ -61,7 +61,10 @@ function validateMounts(container: Container, path: string, { volumes }: PodCont
   });
 }
 
-/** Only a claim gives a device. */
+/**
+ * Checks that a volume used as a block device exists and is backed by a PersistentVolumeClaim, directly or as an
+ * ephemeral volume.
+ */
 function sourceErrors(name: string, volume: Volume | undefined, field: string): readonly FieldError[] {
   if (!volume) return [notFound(field, name)];
   const detail = 'can only use volume source type of PersistentVolumeClaim or Ephemeral for block mode';

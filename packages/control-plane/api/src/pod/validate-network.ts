@@ -8,7 +8,7 @@ import { dnsLabelProblems, dnsSubdomainProblems, searchDomainProblems } from '..
 
 const dnsPolicies = ['ClusterFirstWithHostNet', 'ClusterFirst', 'Default', 'None'];
 
-/** A resolver has these limits. */
+/** Limits of the DNS resolver on the nameservers and search domains in resolv.conf. */
 const maxNameservers = 3;
 const maxSearches = 32;
 const maxSearchCharacters = 2048;
@@ -42,7 +42,7 @@ function dnsConfigErrors({ dnsConfig, dnsPolicy }: PodSpec, path: string): reado
   ];
 }
 
-/** As long as a host name may be on Linux. */
+/** Maximum length of a host name on Linux. */
 const hostnameMaxLength = 64;
 
 function hostnameErrors({ hostnameOverride, setHostnameAsFQDN, hostNetwork }: PodSpec, path: string) {
@@ -57,8 +57,8 @@ function hostnameErrors({ hostnameOverride, setHostnameAsFQDN, hostNetwork }: Po
 }
 
 /**
- * On the host's network, the host port must equal the container port. A template may leave out the host port; pods get
- * it as a default.
+ * Checks that each `hostPort` equals its `containerPort` if the pod uses the host network. A template may omit
+ * `hostPort`, because the field is defaulted only in pods.
  */
 export function validateHostPorts(
   { hostNetwork, containers }: PodSpec,

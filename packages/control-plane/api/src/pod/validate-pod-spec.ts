@@ -1,4 +1,7 @@
-/** Validation of pod specs and templates, with the paths and texts of Kubernetes (`pkg/apis/core/validation`). */
+/**
+ * Validation of pod specs and pod templates, with the same field paths and messages as `pkg/apis/core/validation` in
+ * Kubernetes.
+ */
 import type { ObjectMeta, PodResourceClaim, PodSpec, PodTemplateSpec } from '../object.ts';
 import { duplicateField, forbidden, invalidField, notFound, type FieldError } from '../field-error.ts';
 import {
@@ -54,7 +57,10 @@ function claimErrors(claims: readonly PodResourceClaim[] | undefined, path: stri
   });
 }
 
-/** A variable may be read from a file that an earlier container wrote into a shared directory. */
+/**
+ * Checks that the `fileKeyRef` of each environment variable refers to an emptyDir volume. Such a variable is read from
+ * a file that an earlier container wrote.
+ */
 function variableFileErrors(spec: PodSpec, path: string): readonly FieldError[] {
   const volumes = new Map((spec.volumes ?? []).map((volume) => [volume.name, volume]));
   return (['initContainers', 'containers'] as const).flatMap((list) =>
@@ -71,7 +77,11 @@ function variableFileErrors(spec: PodSpec, path: string): readonly FieldError[] 
   );
 }
 
-/** `path` is that of the spec: `spec` of a pod, whose metadata is given, and `spec.template.spec` of a deployment. */
+/**
+ * Validates the spec of a pod or pod template.
+ * @param path the field path of the spec, such as `spec` for a pod or `spec.template.spec` for a Deployment.
+ * @param metadata the metadata of the pod. Omit it for a template.
+ */
 export function validatePodSpec(spec: PodSpec, path: string, metadata?: ObjectMeta): readonly FieldError[] {
   const volumes = checkVolumes(spec.volumes, `${path}.volumes`, metadata);
   const claimNames = new Set(spec.resourceClaims?.map(({ name }) => name));

@@ -1,4 +1,4 @@
-/** Rules for the new status of a pod, given its old status. */
+/** Validation of pod status updates. */
 import type { Container, Pod, PodStatus, ResourceStatus } from '../object.ts';
 import {
   duplicateField,
@@ -28,7 +28,10 @@ function conditionErrors({ conditions }: PodStatus, path: string): readonly Fiel
   ]);
 }
 
-/** A container that ended for good stays ended. Ephemeral containers never start again. */
+/**
+ * Rejects a status in which a terminated container is no longer terminated, unless the container may be restarted.
+ * Ephemeral containers are never restarted.
+ */
 function revivedErrors(status: PodStatus, old: Pod): readonly FieldError[] {
   const lists = [
     ['containerStatuses', old.spec.containers],
@@ -78,7 +81,10 @@ function userErrors(status: PodStatus, { spec }: Pod): readonly FieldError[] {
   );
 }
 
-/** The health of devices is reported for the resources and claims that the container has. */
+/**
+ * Validates `allocatedResourcesStatus`, which may report device health only for the resources and claims that the
+ * container requests.
+ */
 function healthErrors(status: PodStatus, { spec }: Pod): readonly FieldError[] {
   const listErrors = (list: 'containerStatuses' | 'initContainerStatuses', containers: readonly Container[] = []) => {
     const byName = new Map(containers.map((one) => [one.name, reportableResources(one)]));
@@ -99,13 +105,17 @@ function healthErrors(status: PodStatus, { spec }: Pod): readonly FieldError[] {
   ];
 }
 
-/** The names under which the health of a container's resources and claims may be reported. */
+/** Returns the resource and claim names that may appear in a container's `allocatedResourcesStatus`. */
 function reportableResources({ resources }: Container): ReadonlySet<string> {
   const claims = (resources?.claims ?? []).map(({ name, request }) => `claim:${name}${request ? `/${request}` : ''}`);
   return new Set([...Object.keys(resources?.requests ?? {}), ...claims]);
 }
 
-/** @param reportable undefined for the status of an unknown container. */
+/**
+ * Validates one entry of `allocatedResourcesStatus`.
+ * @param reportable the allowed resource names. Undefined if the container is not in the pod spec, in which case the
+ *   name is not checked.
+ */
 function allocatedErrors(
   { name, resources }: ResourceStatus,
   path: string,
@@ -127,7 +137,10 @@ function allocatedErrors(
   ];
 }
 
-/** A status names each of the pod's claims at most once. It grants the node access to the claims that it names. */
+/**
+ * Validates `status.resourceClaimStatuses`: each entry must name a claim from the pod spec, at most once. The node is
+ * granted access to the ResourceClaims listed there.
+ */
 function claimErrors({ resourceClaimStatuses: statuses }: PodStatus, { spec }: Pod): readonly FieldError[] {
   const known = new Set(spec.resourceClaims?.map(({ name }) => name));
   const again = findRepeatedIndexes(statuses, ({ name }) => name);
@@ -140,7 +153,10 @@ function claimErrors({ resourceClaimStatuses: statuses }: PodStatus, { spec }: P
   ]);
 }
 
-/** The claim that the scheduler made for extended resources maps its requests to those of containers. */
+/**
+ * Validates `status.extendedResourceClaimStatus`, which maps the containers' extended resource requests to the requests
+ * of a ResourceClaim that the scheduler created.
+ */
 function extendedClaimErrors({ extendedResourceClaimStatus: claim }: PodStatus, { spec }: Pod): readonly FieldError[] {
   if (!claim) return [];
   const path = 'status.extendedResourceClaimStatus';
@@ -168,7 +184,10 @@ function extendedClaimErrors({ extendedResourceClaimStatus: claim }: PodStatus, 
   ];
 }
 
-/** Checks a status write. For example, it cannot nominate a node for a bound pod, nor undo the end of a container. */
+/**
+ * Validates a pod status update. For example, the update may not nominate a node for a bound pod, or revive a container
+ * that has terminated permanently.
+ */
 export function validatePodStatusUpdate({ status = {} }: Pod, oldPod: Pod): readonly FieldError[] {
   const { spec, status: old = {} } = oldPod;
   const { nominatedNodeName: nominated = '', observedGeneration = 0, hostIP = '', hostIPs = [] } = status;

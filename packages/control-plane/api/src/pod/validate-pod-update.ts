@@ -1,4 +1,7 @@
-/** The changes that an existing pod allows: images, deadlines, added tolerations; before it is ungated, also its placement. */
+/**
+ * Validation of pod updates. An update may change images and deadlines and add tolerations. While the pod has
+ * scheduling gates, it may also narrow the choice of nodes.
+ */
 import type { Affinity, NodeSelectorTerm, Pod, PodSpec, Toleration } from '../object.ts';
 import { forbidden, invalidField, type FieldError } from '../field-error.ts';
 import { deepEqual } from '../object-rules.ts';
@@ -13,14 +16,17 @@ const changeable = [
 ];
 const mayChange = `pod updates may not change fields other than ${changeable.join(',')}`;
 
-/** The old affinity with the new one's choice of nodes. */
+/** Returns the old affinity with its `nodeAffinity` replaced by the new one. */
 function withNodeAffinity(old: Affinity | undefined, next: Affinity | undefined): Affinity | undefined {
   const { podAffinity, podAntiAffinity } = old ?? {};
   const merged = { podAffinity, podAntiAffinity, nodeAffinity: next?.nodeAffinity };
   return next === undefined && Object.values(merged).every((part) => part === undefined) ? undefined : merged;
 }
 
-/** The old spec with what may change taken from the new one; equal to the new one if nothing else changed. */
+/**
+ * Returns the old spec with all mutable fields copied from the new spec. The result equals the new spec only if no
+ * immutable field changed.
+ */
 function withAllowedChanges(old: PodSpec, spec: PodSpec): PodSpec {
   const imagesOf = (containers: PodSpec['containers'], source: PodSpec['containers']): PodSpec['containers'] =>
     containers.map((container, index) => ({ ...container, image: source[index]?.image }));
@@ -39,7 +45,7 @@ function withAllowedChanges(old: PodSpec, spec: PodSpec): PodSpec {
   };
 }
 
-/** Identifies a toleration without its duration. */
+/** Returns a key that identifies a toleration, ignoring its `tolerationSeconds`. */
 function tolerationText({ key, operator, value, effect }: Toleration): string {
   return JSON.stringify([key, operator, value, effect]);
 }
@@ -64,7 +70,7 @@ function gateErrors(spec: PodSpec, old: PodSpec): readonly FieldError[] {
 
 const deadlineMaxSeconds = 2 ** 31 - 1;
 
-/** A deadline may be shortened, but never extended or removed. */
+/** Validates a change of `activeDeadlineSeconds`, which may be shortened but never extended or removed. */
 function deadlineErrors(spec: PodSpec, old: PodSpec): readonly FieldError[] {
   const field = 'spec.activeDeadlineSeconds';
   const { activeDeadlineSeconds: before } = old;
@@ -86,7 +92,7 @@ function narrows(term: NodeSelectorTerm | undefined, old: NodeSelectorTerm): boo
   );
 }
 
-/** A gated pod's choice of nodes may only become smaller. */
+/** Checks that an update of a pod with scheduling gates only narrows its `nodeSelector` and required node affinity. */
 function narrowingErrors(spec: PodSpec, old: PodSpec): readonly FieldError[] {
   if (!old.schedulingGates?.length) return [];
   const before = old.affinity?.nodeAffinity?.[terms]?.nodeSelectorTerms ?? [];
@@ -113,7 +119,7 @@ export function validatePodUpdate({ spec }: Pod, { spec: old }: Pod): readonly F
     }
   }
   const deadline = deadlineErrors(spec, old);
-  // As in Kubernetes, a wrong deadline is the only error.
+  // As in Kubernetes, an invalid `activeDeadlineSeconds` value is reported alone, and the remaining checks are skipped.
   if (deadline.length > 0 && spec.activeDeadlineSeconds !== undefined) return deadline;
   return [
     ...deadline,

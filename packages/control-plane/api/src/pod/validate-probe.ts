@@ -16,7 +16,10 @@ function validateHttpGet({ path, port, scheme, httpHeaders = [] }: HTTPGetAction
   ];
 }
 
-/** The order in which a second handler is noticed. */
+/**
+ * The handler types in the order in which they are checked. If several are set, the first is validated and the others
+ * are reported as forbidden.
+ */
 const handlerKeys = ['exec', 'httpGet', 'tcpSocket', 'grpc', 'sleep'] as const;
 type HandlerKey = (typeof handlerKeys)[number];
 
@@ -40,7 +43,7 @@ function handlerErrors(handler: Handler, key: HandlerKey, path: string, graceSec
   }
 }
 
-/** Errors of the first handler, and of there being others. */
+/** Validates the handler of a probe or lifecycle hook. Exactly one handler type must be set. */
 function validateHandler(handler: Handler, path: string, graceSeconds: number): readonly FieldError[] {
   const [first, ...others] = handlerKeys.filter((key) => handler[key] !== undefined);
   if (first === undefined) return [requiredField(path, 'must specify a handler type')];

@@ -1,4 +1,7 @@
-/** Validation of what containers ask for, and pods as a whole: known resources, and no request above its limit. */
+/**
+ * Validation of container and pod-level resources. For example, resource names must be valid, and a request may not
+ * exceed its limit.
+ */
 import { getOwnEntry } from '../object-rules.ts';
 import type { PodSpec, ResourceClaim, ResourceRequirements } from '../object.ts';
 import {
@@ -29,7 +32,7 @@ function compare(a: string, b: string): -1 | 0 | 1 {
   return compareQuantities(parseQuantity(a), parseQuantity(b));
 }
 
-/** Pages are given out whole: `hugepages-2Mi` come in multiples of 2Mi. */
+/** Checks that an amount of huge pages is a multiple of the page size, such as 2Mi for `hugepages-2Mi`. */
 function pageErrors(name: string, amount: string, path: string): readonly FieldError[] {
   if (!isHugePages(name)) return [];
   const sizeText = name.slice('hugepages-'.length);
@@ -57,7 +60,10 @@ function requestErrors(
     : [];
 }
 
-/** A claim is named once: with a request in it, or as a whole. */
+/**
+ * Validates `resources.claims`. Each entry must name a claim of the pod. A claim may be listed either once as a whole
+ * or once for each of its requests, but not both.
+ */
 function claimErrors(
   claims: readonly ResourceClaim[] | undefined,
   path: string,
@@ -124,7 +130,10 @@ function podResourceErrors(field: string, name: string): readonly FieldError[] {
   return errors.length > 0 || isKnown ? errors : [notSupported(field, name, ['cpu', 'hugepages-', 'memory'])];
 }
 
-/** A pod's own requests cover those of its containers together. No container may have a higher limit than the pod. */
+/**
+ * Validates pod-level resources. The pod's requests must cover the total requests of its containers, and no container
+ * limit may exceed the pod's limit.
+ */
 export function validatePodResources(
   spec: PodSpec,
   specPath: string,
@@ -165,7 +174,7 @@ export function validatePodResources(
   ];
 }
 
-/** The overhead of a pod is what the runtime needs for itself. */
+/** Validates the overhead of a pod, which is the resources that the container runtime itself consumes for the pod. */
 export function validateOverhead(overhead: PodSpec['overhead'], path: string): readonly FieldError[] {
   return overhead ? requirementErrors({ limits: overhead }, path, containerResourceErrors) : [];
 }

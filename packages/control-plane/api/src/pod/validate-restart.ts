@@ -1,4 +1,7 @@
-/** Validation of how a container restarts by itself, whatever its pod's policy says. */
+/**
+ * Validation of the `restartPolicy` and `restartPolicyRules` of a container, which override the restart policy of the
+ * pod.
+ */
 import type { Container } from '../object.ts';
 import { forbidden, requiredField, tooMany, type FieldError } from '../field-error.ts';
 import { checkEach, knownValue } from '../validation/checks.ts';

@@ -1,4 +1,7 @@
-/** Validation of what decides where a pod may run: tolerations, affinity, spreading. */
+/**
+ * Validation of the scheduling fields of a pod: tolerations, affinity, topology spread constraints and scheduling
+ * gates.
+ */
 import type {
   Affinity,
   LabelSelector,
@@ -102,7 +105,7 @@ function fieldValues({ key, operator, values = [] }: NodeSelectorRequirement, pa
   ];
 }
 
-/** Terms that only prefer a node may hold values that no label has. */
+/** Validates a node selector term. Values must be valid label values only in required terms, not in preferred terms. */
 function validateNodeTerm(
   { matchExpressions, matchFields }: NodeSelectorTerm,
   path: string,
@@ -127,7 +130,7 @@ function weightErrors(weight: number, path: string): readonly FieldError[] {
 const requiredTerms = 'requiredDuringSchedulingIgnoredDuringExecution';
 const preferredTerms = 'preferredDuringSchedulingIgnoredDuringExecution';
 
-/** A selector of nodes needs a term: without one it would fit none. */
+/** Validates a node selector. It must have at least one term, because a selector without terms matches no node. */
 export function nodeSelectorErrors(selector: NodeSelector | undefined, path: string): readonly FieldError[] {
   const terms = `${path}.nodeSelectorTerms`;
   return selector?.nodeSelectorTerms.length === 0
@@ -152,8 +155,8 @@ interface LabelKeys {
 }
 
 /**
- * Keys whose values are the pod's own: what they stand for is added to the selector when a pod is made, so a key that the selector has
- * twice was there before.
+ * Validates `matchLabelKeys` and `mismatchLabelKeys`. When a pod is created, each key is merged into the label selector
+ * once. So if a key appears twice in the selector, the user must have put it in both places, which is an error.
  */
 function labelKeyErrors(
   { matchLabelKeys = [], mismatchLabelKeys = [], labelSelector }: LabelKeys,
@@ -234,7 +237,10 @@ function validateSpread(constraint: TopologySpreadConstraint, path: string): rea
   ];
 }
 
-/** A pair of key and action counts once; the error names the earlier of two. */
+/**
+ * Validates topology spread constraints. Each pair of `topologyKey` and `whenUnsatisfiable` must be unique, and the
+ * duplicate error points at the earlier constraint.
+ */
 function validateSpreads(spreads: readonly TopologySpreadConstraint[] | undefined, path: string) {
   const pairOf = ({ topologyKey, whenUnsatisfiable }: TopologySpreadConstraint): string =>
     `{${topologyKey}, ${whenUnsatisfiable}}`;

@@ -1,4 +1,4 @@
-/** Validation of security contexts: what pods and containers may do on the machine. */
+/** Validation of the security contexts of pods and containers. */
 import type {
   AppArmorProfile,
   PodSecurityContext,
@@ -12,7 +12,7 @@ import { checkEach, knownValue, findRepeatedIndexes, checkRange } from '../valid
 import { hasHostUsers } from './context.ts';
 import { relativePathErrors } from '../validation/paths.ts';
 
-/** The ids of users and groups lie in this range. */
+/** The range of valid user and group IDs. */
 export const userIds = { min: 0, max: 2 ** 31 - 1 };
 const profileTypes = ['Localhost', 'RuntimeDefault', 'Unconfined'];
 
@@ -33,7 +33,7 @@ function seccompErrors(profile: SeccompProfile | undefined, path: string): reado
   ];
 }
 
-/** The longest path that Linux takes. */
+/** Maximum length of a path on Linux, in bytes. */
 const pathMaxBytes = 4095;
 
 function appArmorErrors(profile: AppArmorProfile | undefined, path: string): readonly FieldError[] {
@@ -89,7 +89,10 @@ const sysctlSegment = '[a-z0-9]([-_a-z0-9]*[a-z0-9])?';
 const sysctlPattern = `^(${sysctlSegment}[\\./])*${sysctlSegment}$`;
 const sysctlMaxLength = 253;
 
-/** A sysctl of a namespace that the pod shares with the host would change the host. */
+/**
+ * Returns `hostNetwork` or `hostIPC` if the sysctl belongs to a namespace that the pod shares with the host through
+ * that field. Setting such a sysctl would affect the host.
+ */
 function sharedSysctl(name: string, { hostNetwork, hostIPC }: PodSpec): string | undefined {
   const plain = name.replaceAll('/', '.');
   if (hostNetwork === true && plain.startsWith('net.')) return 'hostNetwork';

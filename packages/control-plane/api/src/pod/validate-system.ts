@@ -1,4 +1,4 @@
-/** Validation of what a pod shares with its machine, and of what only some operating systems have. */
+/** Validation of the host namespace settings of a pod, and of the fields that are specific to Linux or Windows. */
 import type { PodSpec, WindowsSecurityContextOptions } from '../object.ts';
 import {
   collectErrors,
@@ -12,7 +12,7 @@ import { givenFormatted } from '../validation/checks.ts';
 import { dnsSubdomainProblems } from '../validation/names.ts';
 import { allContainers, hasHostUsers } from './context.ts';
 
-/** A pod with users of its own shares no namespace of the machine. */
+/** Checks that a pod with its own user namespace (`hostUsers: false`) uses no host namespaces and no block devices. */
 export function validateHostUsers(spec: PodSpec, path: string): readonly FieldError[] {
   if (hasHostUsers(spec)) return [];
   const detail = 'when `hostUsers` is false';
@@ -55,7 +55,7 @@ const neverOnWindows = {
   ],
 } as const;
 
-/** Each of `names` that is set in `object` is an error. */
+/** Returns a Forbidden error for each field in `names` that is set in `object`. */
 function forbiddenFields(
   object: object,
   path: string,
@@ -67,7 +67,7 @@ function forbiddenFields(
     .map((name) => forbidden(`${path}.${name}`, detail));
 }
 
-/** A pod that names its system sets nothing that only another one has. */
+/** Checks that a pod with `spec.os` sets no field that is specific to the other operating system. */
 export function validateSystem(spec: PodSpec, path: string): readonly FieldError[] {
   const { os, securityContext: ofPod = {} } = spec;
   if (!os) return [];
@@ -98,7 +98,7 @@ function credentialProblems(credentials: string): readonly string[] {
   return Buffer.byteLength(credentials) > credentialsMaxBytes ? ['gmsaCredentialSpec size must be under 64 KiB'] : [];
 }
 
-/** `USER` or `DOMAIN\USER`. */
+/** Validates a Windows `runAsUserName`, which has the form `USER` or `DOMAIN\USER`. */
 function userNameProblems(name: string): readonly string[] {
   if (name === '') return ['runAsUserName cannot be an empty string'];
   if (/\p{Cc}/u.test(name)) return ['runAsUserName cannot contain control characters'];
@@ -127,7 +127,10 @@ function optionErrors(options: WindowsSecurityContextOptions | undefined, holder
   ];
 }
 
-/** Either all containers of a pod are host processes, on the host's network, or none is. */
+/**
+ * Checks that either all containers of a Windows pod are HostProcess containers or none are. A pod with HostProcess
+ * containers must use the host network.
+ */
 function hostProcessErrors(spec: PodSpec, path: string): readonly FieldError[] {
   const ofPod = spec.securityContext?.windowsOptions?.hostProcess;
   const containers = allContainers(spec, path).map(([{ securityContext }, at]) => ({

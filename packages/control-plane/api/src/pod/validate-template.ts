@@ -1,4 +1,4 @@
-/** Checks that the selector and the template of a workload fit each other. */
+/** Validation of the selector and the pod template of a workload, which must match each other. */
 import type { LabelSelector, PodTemplateSpec } from '../object.ts';
 import { forbidden, invalidField, notSupported, requiredField, type FieldError } from '../field-error.ts';
 import { matchesLabels, compileLabelSelector } from '../selector/label-selector.ts';
@@ -6,12 +6,15 @@ import { isEmptySelector, validateLabelSelector } from '../validation/label-sele
 import { validatePodTemplate } from './validate-pod-spec.ts';
 
 interface Workload {
-  /** Absent in an object that has not been validated. */
+  /** The pod selector of the workload. It may be absent, because the object has not been validated yet. */
   readonly selector?: LabelSelector | undefined;
   readonly template: PodTemplateSpec;
 }
 
-/** Errors speak of a deployment as the replica set that it makes, and of a replica set's selector as a deployment's. */
+/**
+ * The workload kind that error messages name. A Deployment is validated as a ReplicaSet, but the empty-selector error
+ * says "deployment" for both kinds.
+ */
 type Owner = 'DaemonSet' | 'ReplicaSet' | 'StatefulSet';
 
 function selectorErrors(selector: LabelSelector | undefined, path: string, owner: Owner): readonly FieldError[] {
@@ -20,14 +23,17 @@ function selectorErrors(selector: LabelSelector | undefined, path: string, owner
   return isEmptySelector(selector) ? [invalidField(path, selector, `empty selector is invalid for ${named}`)] : [];
 }
 
-/** A missing selector selects nothing. */
+/** Checks that the selector matches the labels of the template. A missing selector matches nothing. */
 function matchErrors({ selector, template }: Workload, path: string): readonly FieldError[] {
   const labels = template.metadata?.labels;
   if (selector && matchesLabels(compileLabelSelector(selector), labels ?? {})) return [];
   return [invalidField(`${path}.metadata.labels`, labels, '`selector` does not match template `labels`')];
 }
 
-/** For workloads that keep pods running. */
+/**
+ * Validates the selector and pod template of a workload with long-running pods, which must have `restartPolicy: Always`
+ * and no deadline.
+ */
 export function validateWorkloadTemplate(workload: Workload, path: string, owner: Owner): readonly FieldError[] {
   const { selector, template } = workload;
   const at = `${path}.template`;

@@ -1,4 +1,4 @@
-/** Validation of a pod's volumes: a name, and exactly one source. */
+/** Validation of the volumes of a pod. Each volume needs a name and exactly one source. */
 import type {
   DownwardAPIVolumeFile,
   DownwardAPIVolumeSource,
@@ -51,7 +51,7 @@ interface KeyedSource {
   readonly defaultMode?: number | undefined;
 }
 
-/** The items of a config map or a secret say which keys become which files. */
+/** Validates the file modes and the key-to-path `items` of a ConfigMap or Secret volume source. */
 function itemErrors({ items, defaultMode }: KeyedSource, path: string): readonly FieldError[] {
   return [
     ...modeErrors(`${path}.defaultMode`, defaultMode),
@@ -64,7 +64,9 @@ function itemErrors({ items, defaultMode }: KeyedSource, path: string): readonly
   ];
 }
 
-/** The errors name the volume and not the file, as those of Kubernetes do. */
+/**
+ * Validates one file of a downward API volume. As in Kubernetes, the errors point at the volume instead of the file.
+ */
 function fieldFileErrors(
   { path: file, fieldRef, resourceFieldRef, mode }: DownwardAPIVolumeFile,
   path: string,
@@ -118,7 +120,10 @@ function projectionErrors(projection: VolumeProjection, path: string, volumePath
   ];
 }
 
-/** The files that a source names, each with what is shown when another one has its path. */
+/**
+ * Returns the file paths of a projected volume source, each paired with the value that the error shows if the path is a
+ * duplicate.
+ */
 function filesOf({ secret, configMap, downwardAPI }: VolumeProjection): readonly (readonly [string, string])[] {
   return [
     ...(secret?.items ?? []).map(({ path }) => [path, secret?.name ?? ''] as const),
@@ -153,7 +158,7 @@ function ephemeralErrors({ volumeClaimTemplate }: EphemeralVolumeSource, path: s
   ];
 }
 
-/** The image of a template may be filled in later. */
+/** Validates an image volume. `reference` is required only in a pod, because a template may have it filled in later. */
 function imageErrors({ reference, pullPolicy }: ImageVolumeSource, path: string, isPod: boolean) {
   return [
     ...(isPod ? notEmpty(`${path}.reference`, reference) : []),
@@ -195,7 +200,7 @@ function sourceChecks(isPod: boolean): SourceChecks<VolumeSource> {
 const checksOfPods = sourceChecks(true);
 const checksOfTemplates = sourceChecks(false);
 
-/** The claim that a pod gets for a volume of its own is called `POD-VOLUME`. */
+/** Checks that the name of the PersistentVolumeClaim for an ephemeral volume, `POD-VOLUME`, would be valid. */
 function ownClaimErrors({ name, ephemeral }: Volume, path: string, pod: ObjectMeta | undefined): readonly FieldError[] {
   const podName = pod?.name ?? '';
   if (!ephemeral || podName === '' || name === '') return [];
@@ -207,11 +212,14 @@ function ownClaimErrors({ name, ephemeral }: Volume, path: string, pod: ObjectMe
 
 interface CheckedVolumes {
   readonly errors: readonly FieldError[];
-  /** Those without errors, by name. */
+  /** The volumes that passed validation, by name. */
   readonly usable: ReadonlyMap<string, Volume>;
 }
 
-/** `pod` is the metadata of a pod; templates have none. */
+/**
+ * Validates a list of volumes, and returns both the errors and the valid volumes.
+ * @param pod the metadata of the pod. Undefined for a pod template.
+ */
 export function checkVolumes(
   volumes: readonly Volume[] | undefined,
   path: string,

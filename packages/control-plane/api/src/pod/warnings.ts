@@ -1,4 +1,4 @@
-/** Warnings for the writer of a pod or of a template of pods. */
+/** The API warnings that a client receives when it writes a pod or a pod template. */
 import type { Container, KubeObject, PodSpec, PodTemplateSpec } from '../object.ts';
 import { getOwnEntry } from '../object-rules.ts';
 import { ipWarnings } from '../validation/addresses.ts';
@@ -24,7 +24,10 @@ const deadAnnotations: Readonly<Record<string, string>> = {
   'security.alpha.kubernetes.io/unsafe-sysctls': 'non-functional in v1.11+; use the "sysctls" field instead',
 };
 
-/** @param prefix the path of the template with a dot behind it; empty for a pod. */
+/**
+ * Returns the warnings for a pod or pod template.
+ * @param prefix the field path of the template with a trailing dot, or the empty string for a pod.
+ */
 export function podWarnings({ metadata, spec }: PodTemplateSpec, prefix: string): readonly string[] {
   if (!spec) return [];
   const path = `${prefix}spec`;
@@ -59,8 +62,9 @@ export function podWarnings({ metadata, spec }: PodTemplateSpec, prefix: string)
 }
 
 /**
- * The `warnings` of a kind that makes pods. They are given when the object is new, or its spec has changed.
- * @param path of the template.
+ * Builds the `warnings` function of a workload kind. Warnings are returned only when the object is created or its spec
+ * changes.
+ * @param path the field path of the pod template.
  */
 export function workloadWarnings<T extends KubeObject>(
   path: string,
@@ -111,7 +115,7 @@ function placementWarnings(
   ];
 }
 
-/** Fields for which Flotilla's scheduler leaves a pod pending. */
+/** Returns warnings for fields that Flotilla's scheduler does not support and that would leave the pod Pending. */
 function unschedulableWarnings(spec: PodSpec, path: string): readonly string[] {
   const { nodeName = '', schedulerName = 'default-scheduler', resourceClaims = [], schedulingGroup } = spec;
   if (nodeName !== '' || schedulerName !== 'default-scheduler') return [];
@@ -153,7 +157,7 @@ function containerWarnings({ resources, env }: Container, path: string): readonl
     ...fractionalByteWarnings(`${path}.resources.limits`, resources?.limits),
     ...fractionalByteWarnings(`${path}.resources.requests`, resources?.requests),
     ...checkEach(env, `${path}.env`, ({ name, value = '' }, at, index) => {
-      // `PATH=$(PATH):/opt` builds on the earlier definition.
+      // A duplicate that extends the earlier definition, such as `PATH=$(PATH):/opt`, gets no warning.
       const reference = `$(${name})`;
       if (!repeatedNames.has(index) || (value !== reference && value.includes(reference))) return [];
       return [`${at}: hides previous definition of ${JSON.stringify(name)}, which may be dropped when using apply`];
@@ -163,7 +167,7 @@ function containerWarnings({ resources, env }: Container, path: string): readonl
 
 type Port = NonNullable<Container['ports']>[number];
 
-/** Pairs each port with the first one that has the same key. A port with an empty key has no pair. */
+/** Pairs each duplicate port with the first port that has the same key. Ports with an empty key are ignored. */
 function withFirstOfKey(
   ports: readonly Placed<Port>[],
   keyOf: (port: Port) => string,

@@ -1,9 +1,9 @@
 /**
- * Kubernetes' protobuf as JSON. Typed Go clients write the built-in kinds in it. The result is then handled like any
- * JSON body, so nothing is checked but the wire format.
+ * Decodes the protobuf encoding of Kubernetes, which typed Go clients use for built-in kinds, into JSON values. The
+ * result is then handled like any JSON body, so only the wire format is checked here.
  *
- * A body is the magic `k8s\0` and a message `Unknown` that names the type of the message inside. The work and the
- * memory grow with the size of the body, up to `protobufMaxFields`.
+ * A body consists of the magic bytes `k8s\0` and an `Unknown` message, which wraps the object and names its type. Time
+ * and memory grow with the size of the body, and are capped by `protobufMaxFields`.
  */
 import { scalarZeros } from '../schema/scalar.ts';
 import { type FieldType, type Message, type MessageField, messageLayout, objectMessage } from './message.ts';
@@ -14,7 +14,10 @@ type Json = Record<string, unknown>;
 
 export const magic = Buffer.from('k8s\0');
 
-/** No message of Kubernetes but a JSON schema comes near it. */
+/**
+ * Maximum nesting depth of protobuf messages. Only the JSON schema of a CustomResourceDefinition can come close to this
+ * limit.
+ */
 const maxDepth = 100;
 
 interface Envelope {
@@ -24,8 +27,10 @@ interface Envelope {
 }
 
 /**
- * @param readAs maps the envelope's API version to one with the same messages. Default: itself.
- * @throws WireFormatError for a malformed message, or a type without a protobuf encoding.
+ * Decodes a protobuf request body into a JSON object.
+ * @param readAs maps the API version in the envelope to another version with the same messages. By default, the
+ *   envelope's version is used.
+ * @throws WireFormatError if the message is malformed or its type has no protobuf encoding.
  */
 export function decodeProtobuf(body: Uint8Array, readAs?: (apiVersion: string, kind: string) => string): Json {
   const { apiVersion: written, kind, raw } = readEnvelope(body);
@@ -64,14 +69,16 @@ interface Place {
   readonly depth: number;
 }
 
-/** Fields that come again are merged, as Go does it. */
+/**
+ * Decodes the fields of a message into `json`. If a field occurs more than once, the occurrences are merged, as in Go.
+ */
 function readMessage(message: Message, end: number, { reader, depth }: Place, json: Json): void {
   if (depth > maxDepth) throw new WireFormatError('exceeded max depth');
   const inner = { reader, depth: depth + 1 };
   const { byNumber } = messageLayout(message);
   for (let number = reader.next(end); number !== 0; number = reader.next(end)) {
     const field = byNumber.get(number);
-    // It may belong to a later version than that of the facts.
+    // An unknown field is skipped, because it may come from a newer Kubernetes version than Flotilla's field tables.
     if (field) readField(field, inner, json);
     else reader.skip();
   }
@@ -87,7 +94,8 @@ function readField(field: MessageField, place: Place, json: Json): void {
     return;
   }
   const value = readLeaf(type, place.reader);
-  // Go writes the zero values of plain fields, too; its JSON leaves them out, and so do we.
+  // Go writes non-pointer fields to protobuf even if they are zero, but omits them from JSON. They are dropped here to
+  // match the JSON.
   if (isPointer || type === 'intOrString' || (value !== '' && value !== 0 && value !== false)) json[name] = value;
 }
 
@@ -96,7 +104,7 @@ function readInner(message: Message, place: Place, json: Json): void {
   readMessage(message, place.reader.end(), place, json);
 }
 
-/** The JSON value of one message. */
+/** Decodes one embedded message and returns its JSON value. */
 function readWhole(message: Message, place: Place): unknown {
   const json: Json = {};
   readInner(message, place, json);
@@ -109,7 +117,7 @@ function readLeaf(type: LeafType, reader: WireReader): unknown {
   return leaf.read(reader);
 }
 
-/** One item, or a packed list of numbers. */
+/** Decodes one item of a repeated field, or a packed list of numbers, and appends the result to `items`. */
 function readItems(type: FieldType, place: Place, items: unknown[]): void {
   const { reader } = place;
   if (typeof type !== 'string') items.push(readWhole(type, place));
@@ -130,12 +138,15 @@ function readEntry(type: FieldType, place: Place, map: Json): void {
     else if (number === 2) readItems(type, place, values);
     else reader.skip();
   }
-  // A plain assignment would take the key `__proto__` for something else.
+  // `defineProperty` is used below because a plain assignment to the key `__proto__` would change the prototype.
   const value = values.at(-1) ?? (typeof type === 'string' ? zeroOf(type) : {});
   Object.defineProperty(map, key, { value, writable: true, enumerable: true, configurable: true });
 }
 
-/** Go's writer leaves out no value of an entry; others may. */
+/**
+ * Returns the zero value for a map entry that has no value field. Go always writes the value, but other encoders may
+ * omit it.
+ */
 function zeroOf(type: LeafType): unknown {
   if (type === 'strings') return [];
   return type === 'time' || type === 'microTime' ? null : scalarZeros[type];

@@ -1,6 +1,6 @@
 /**
- * Objects in Kubernetes' protobuf, byte for byte as its Go code writes them: fields by number, maps by key, and the zero values of all that is
- * no pointer.
+ * Encodes objects in the protobuf format of Kubernetes, byte for byte as the Go code does: fields are ordered by
+ * number, map entries are sorted by key, and non-pointer fields are written even if they are zero.
  */
 import { magic } from './decode.ts';
 import { leaves } from './leaves.ts';
@@ -31,7 +31,8 @@ function writeEnvelope(writer: WireWriter, object: TypedObject): void {
   const { apiVersion = '', kind = '' } = object;
   const message = objectMessage(apiVersion, kind);
   if (!message) throw new Error(`${apiVersion} ${kind} has no protobuf message`);
-  // The encoding and the type of the content: none and protobuf.
+  // Envelope fields 4 (`contentType`) and 3 (`contentEncoding`) are written as empty strings, which means protobuf
+  // without further encoding.
   for (const number of [4, 3]) writer.message(number, () => undefined);
   writer.message(2, () => writeMessage(writer, message, { ...object }));
   writer.message(1, () => {

@@ -1,18 +1,25 @@
 /**
- * JSON with the bytes that Go's encoder gives it. Go clients compare embedded JSON as bytes: the DaemonSet controller creates
- * revisions for ever if the `data` of a ControllerRevision comes back with `&&` for the `\u0026\u0026` that it sent.
+ * Serializes JSON with exactly the bytes that Go's encoder produces. This matters because Go clients compare embedded
+ * JSON byte by byte. For example, the DaemonSet controller creates revisions endlessly if it sends `\u0026\u0026` in
+ * the `data` of a ControllerRevision and gets `&&` back.
  */
 import { isRecord } from '@flotilla/base';
 
 const escaped = /[<>&\u2028\u2029]/gu;
 const integerKey = /[{,]"\d+":/u;
 
-/** The JSON of an API object. Only ControllerRevisions need Go's bytes; the other kinds are spared the cost. */
+/**
+ * Serializes an API object as JSON. Only ControllerRevisions need Go's exact bytes, so other kinds use the faster
+ * `JSON.stringify`.
+ */
 export function objectJson(object: { readonly kind?: string | undefined }): string {
   return object.kind === 'ControllerRevision' ? goJson(object) : JSON.stringify(object);
 }
 
-/** Keys keep their order. */
+/**
+ * Serializes a value as JSON with Go's escapes. Key order is preserved, except that the keys of an object with integer
+ * keys are sorted.
+ */
 export function goJson(value: unknown): string {
   const text = JSON.stringify(value);
   return withGoEscapes(integerKey.test(text) ? inGoOrder(value) : text);
@@ -22,14 +29,20 @@ export function withGoEscapes(json: string): string {
   return json.replace(escaped, (character) => `\\u${character.charCodeAt(0).toString(16).padStart(4, '0')}`);
 }
 
-/** The inverse of `withGoEscapes`. An escaped backslash is matched too, so that it begins no escape. */
+/**
+ * Reverses `withGoEscapes`. The pattern also matches escaped backslashes, so that their second backslash is not
+ * mistaken for the start of an escape.
+ */
 export function withoutGoEscapes(json: string): string {
   return json.replace(/\\\\|\\u(003[ce]|0026|202[89])/gu, (text, code?: string) =>
     code === undefined ? text : String.fromCharCode(Number.parseInt(code, 16)),
   );
 }
 
-/** JavaScript moves integer keys to the front. In Go only maps have such keys, and maps are written sorted. */
+/**
+ * Serializes a value with Go's key order. JavaScript moves integer keys to the front of an object. In Go, only maps can
+ * have such keys, and their keys are written in sorted order.
+ */
 function inGoOrder(value: unknown): string {
   if (Array.isArray(value)) return `[${value.map((item: unknown) => inGoOrder(item ?? null)).join(',')}]`;
   if (!isRecord(value)) return JSON.stringify(value);

@@ -1,4 +1,7 @@
-/** Leaves of objects in protobuf: how each type is read, and how it is written. Some that are one value in JSON are small messages here. */
+/**
+ * Protobuf readers and writers for leaf values, such as strings, numbers, times and quantities. Some types that are a
+ * single value in JSON are small messages in protobuf.
+ */
 import { durationMs, errorMessageOf as textOf } from '@flotilla/base';
 import { parseJson } from '../schema/parse-json.ts';
 import type { ScalarType } from '../schema/schema.ts';
@@ -6,14 +9,17 @@ import { goJson } from './go-json.ts';
 import { WireFormatError, type WireReader, wireTypes } from './wire-reader.ts';
 import type { WireWriter } from './wire-writer.ts';
 
-/** `strings` is a message with one field, number 1, which is a list of texts. To JSON it is the list itself. */
+/**
+ * The type of a leaf value. `strings` is a protobuf message whose only field (number 1) is a repeated string. In JSON
+ * it is a plain list.
+ */
 export type LeafType = ScalarType | 'strings';
 
 export interface Leaf {
   readonly wireType: number;
-  /** The JSON value at the reader's place. */
+  /** Reads a value at the reader's position and returns its JSON form. */
   read(reader: WireReader): unknown;
-  /** An absent value is written as Go writes its zero. */
+  /** Writes a JSON value. An absent value is written as Go's zero value. */
   write(writer: WireWriter, value: unknown): void;
 }
 
@@ -23,14 +29,19 @@ function writeNumber(writer: WireWriter, value: unknown): void {
   writer.varint(typeof value === 'number' ? value : 0);
 }
 
-/** A leaf that is a message: `fields` reads each of its fields by number. */
+/**
+ * Reads a leaf that is encoded as a message. `fields` maps each field number to the function that reads the field.
+ * Other fields are skipped.
+ */
 function smallMessage(reader: WireReader, fields: Readonly<Record<number, () => void>>): void {
   const end = reader.end();
   for (let number = reader.next(end); number !== 0; number = reader.next(end))
     (fields[number] ?? (() => reader.skip()))();
 }
 
-/** Go writes the zero time as an empty message, and as null in JSON. */
+/**
+ * Reads a timestamp as an RFC 3339 string. Returns null for an empty message, which is how Go encodes the zero time.
+ */
 function readTime(reader: WireReader, { fractionDigits }: { readonly fractionDigits: 0 | 6 }): string | null {
   let seconds: number | undefined;
   let nanos = 0;
@@ -54,7 +65,10 @@ function writeTime(writer: WireWriter, value: unknown): void {
   });
 }
 
-/** Nanoseconds here, and text such as `1m30s` in JSON, where seconds are enough. */
+/**
+ * Reads a duration. Protobuf stores nanoseconds, and JSON uses a string such as `1m30s`. The result is always in
+ * seconds, such as `90s`.
+ */
 function readDuration(reader: WireReader): string {
   let nanos = 0;
   smallMessage(reader, { 1: () => (nanos = reader.varint()) });

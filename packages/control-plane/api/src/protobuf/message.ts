@@ -1,33 +1,33 @@
-/** The protobuf messages of Kubernetes' structs, made from the facts when they are first used. */
+/** Builds the protobuf message layouts of Kubernetes structs from the field tables in `facts/`, on first use. */
 import { hasStruct, sections, structFacts, splitStructName } from '../schema/facts.ts';
 import type { LeafType } from './leaves.ts';
 import { type Union, type WrittenField, schemaType, unionsOfSchema } from './unions.ts';
 
 export interface MessageField {
-  /** In JSON. Empty for an inline struct, whose fields stand in the parent's JSON. */
+  /** The JSON name of the field. Empty for an inline struct, whose fields appear directly in the parent's JSON. */
   readonly name: string;
   readonly number: number;
   readonly shape: 'one' | 'list' | 'map';
   readonly type: FieldType;
   /**
-   * Whether the field is a pointer in Go, so that its zero value differs from its absence. Any other field is always
-   * written.
+   * Whether the field is a pointer in Go, so that an absent value differs from the zero value. Non-pointer fields are
+   * always written.
    */
   readonly isPointer: boolean;
 }
 
 export type FieldType = LeafType | Message;
 
-/** Its fields are made when `messageLayout` is first asked for them. */
+/** A protobuf message type. Its `layout` is built on the first call of `messageLayout`. */
 export interface Message {
   readonly type: string;
-  /** For a message that is one of several values in JSON. */
+  /** Set if the message encodes a JSON value that can have one of several types. */
   readonly union?: Union;
   layout: Layout | undefined;
 }
 
 interface Layout {
-  /** In the order of their numbers. */
+  /** The fields of the message, sorted by field number. */
   readonly fields: readonly MessageField[];
   readonly byNumber: ReadonlyMap<number, MessageField>;
 }
@@ -68,13 +68,16 @@ function messageField({ name, number, type, isPointer }: WrittenField): MessageF
   return { name, number, shape: shape ?? 'one', type: fieldType(inner), isPointer };
 }
 
-/** Types other than structs are named by words of the table of facts. */
+/**
+ * Converts a type name from the field tables to a `FieldType`. A name with a dot is a struct, and any other name is a
+ * leaf type.
+ */
 function fieldType(type: string): FieldType {
   if (type === '<>string') return 'strings';
   return type.includes('.') ? messageOf(type) : (type as LeafType);
 }
 
-/** Groups that the API calls otherwise than `GROUP.k8s.io`. */
+/** The full names of the API groups that do not follow the pattern `GROUP.k8s.io`. */
 const apiGroups: Readonly<Record<string, string>> = {
   apps: 'apps',
   autoscaling: 'autoscaling',
@@ -92,8 +95,9 @@ function apiVersionOf(section: string): string {
 const sectionsByVersion = new Map(sections.map((section) => [apiVersionOf(section), section]));
 
 /**
- * The message of an object with this type; undefined for one that has none here, such as a custom resource or a Table. DeleteOptions go by the
- * version of the resource that they are sent to.
+ * Returns the protobuf message for an `apiVersion` and `kind`, or undefined if there is none, as for a custom resource
+ * or a Table. DeleteOptions is accepted under any `apiVersion`, because clients send it with the version of the target
+ * resource.
  */
 export function objectMessage(apiVersion: string, kind: string): Message | undefined {
   const own = sectionsByVersion.get(apiVersion);

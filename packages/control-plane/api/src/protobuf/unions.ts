@@ -1,6 +1,7 @@
 /**
- * Keywords of a definition's schema that take a schema or something else. JSON has the one or the other, and protobuf has a message with a
- * field for each.
+ * Protobuf encoding of the CustomResourceDefinition schema keywords that accept either a schema or another type, such
+ * as a list or a boolean. JSON holds one of the alternatives directly, while protobuf uses a message with a field for
+ * each alternative.
  */
 import { isRecord } from '@flotilla/base';
 import type { FieldFacts } from '../schema/facts.ts';
@@ -11,12 +12,12 @@ export interface Union {
   /** The name of the message. */
   readonly type: string;
   readonly fields: readonly WrittenField[];
-  /** The JSON value of a message's fields. */
+  /** Converts the decoded fields of the message to the JSON value. */
   jsonOf(fields: Json): unknown;
   fieldsOf(value: unknown): Json;
 }
 
-/** The facts of a field that protobuf needs. */
+/** The properties of a struct field that the protobuf codec needs. */
 export type WrittenField = Pick<FieldFacts, 'name' | 'number' | 'type' | 'isPointer'>;
 
 export const schemaType = 'apiextensions/v1.JSONSchemaProps';
@@ -39,7 +40,7 @@ const schemaOrFlag: Union = {
   fieldsOf: (value) => (isRecord(value) ? { allows: true, schema: value } : { allows: value }),
 };
 
-/** The keys are keywords. */
+/** The union type of each JSON schema keyword that has one, by keyword. */
 export const unionsOfSchema: ReadonlyMap<string, Union> = new Map([
   ['items', schemaOrList('JSONSchemaPropsOrArray', schemaType)],
   ['additionalProperties', schemaOrFlag],

@@ -1,6 +1,7 @@
 /**
- * Reads the protobuf wire format: numbers, texts and the bounds of messages, nothing about what they mean. It reads each byte once, in
- * place, and counts the fields, each of which may cost many times its bytes once it is decoded.
+ * A low-level reader of the protobuf wire format. It reads numbers, strings and message boundaries, and knows nothing
+ * about schemas. Each byte is read once, without copying. The reader also limits the number of fields, because a
+ * decoded field can take far more memory than its encoding.
  */
 
 /** Thrown for malformed or oversized messages. */
@@ -17,7 +18,7 @@ export const protobufMaxFields = 250_000;
 export const wireTypes = { varint: 0, fixed64: 1, bytes: 2, fixed32: 5 } as const;
 
 export class WireReader {
-  /** How the value of the field that `next` found is written. */
+  /** The wire type of the field that `next` returned last. */
   wireType = 0;
   readonly #buffer: Buffer;
   #at = 0;
@@ -31,7 +32,7 @@ export class WireReader {
     return this.#buffer.length;
   }
 
-  /** Reads `bytes`, if they come next. */
+  /** Consumes `bytes` and returns true if they come next in the input. Otherwise returns false. */
   startsWith(bytes: Uint8Array): boolean {
     const end = this.#at + bytes.length;
     if (!this.#buffer.subarray(this.#at, end).equals(bytes)) return false;
@@ -39,7 +40,10 @@ export class WireReader {
     return true;
   }
 
-  /** The number of the next field before `end`; 0 when there is none. The caller then reads or skips its value. */
+  /**
+   * Reads the next tag and returns its field number, or 0 if the position has reached `end`. The caller must then read
+   * or skip the value.
+   */
   next(end: number): number {
     if (this.#at === end) return 0;
     this.#count();
@@ -50,7 +54,7 @@ export class WireReader {
     throw new WireFormatError(`invalid tag at byte ${this.#at}`);
   }
 
-  /** Whether a packed list has another number before `end`. */
+  /** Returns true if a packed list has another number before the offset `end`. */
   nextPacked(end: number): boolean {
     if (this.#at >= end) return false;
     this.#count();
@@ -65,7 +69,10 @@ export class WireReader {
     if (this.wireType !== wireType) throw new WireFormatError(`wire type ${this.wireType} at byte ${this.#at}`);
   }
 
-  /** A signed 64-bit number; beyond 2^53 it is refused. */
+  /**
+   * Reads a varint as a signed 64-bit integer.
+   * @throws WireFormatError if the varint is malformed or its magnitude is 2^53 or more.
+   */
   varint(): number {
     let low = 0;
     let high = 0;
@@ -79,7 +86,10 @@ export class WireReader {
     throw new WireFormatError(`invalid varint at byte ${this.#at}`);
   }
 
-  /** @param high what is above the lowest 28 bits. */
+  /**
+   * Combines the two parts of a varint into a signed integer.
+   * @param high the bits above the lowest 28, which are in `low`.
+   */
   #signed(low: number, high: number): number {
     const upper = high % 2 ** 36;
     const value = (upper < 2 ** 35 ? upper : upper - 2 ** 36) * 2 ** 28 + low;
@@ -93,7 +103,7 @@ export class WireReader {
     return this.#buffer.readDoubleLE(start);
   }
 
-  /** Returns the end of the message, text or packed list that begins here. */
+  /** Reads a length prefix and returns the end offset of the message, string or packed list that follows. */
   end(): number {
     const length = this.varint();
     const end = this.#at + length;
@@ -115,7 +125,10 @@ export class WireReader {
     return bytes;
   }
 
-  /** Passes over a value of any type: that of a field of a later version. */
+  /**
+   * Skips the value of the current field, whatever its wire type. This is used for unknown fields, such as those of a
+   * newer API version.
+   */
   skip(): void {
     switch (this.wireType) {
       case wireTypes.varint:

@@ -1,7 +1,7 @@
 /**
- * Writes the protobuf wire format from the end to the beginning: the length of a message is known once its content is
- * there, and nothing is measured or copied first. So the caller begins with the last field, and writes a value before
- * its tag.
+ * A low-level writer of the protobuf wire format that fills its buffer backwards. A message's length prefix can then be
+ * written after its content, with no separate pass to measure or copy it. Callers must therefore write the last field
+ * first, and each value before its tag.
  */
 import { wireTypes } from './wire-reader.ts';
 
@@ -16,7 +16,10 @@ export class WireWriter {
     return this.#buffer.length - this.#start;
   }
 
-  /** Makes room in front, and tells where it begins. The buffer may be another one afterwards. */
+  /**
+   * Reserves `size` bytes in front of the written data and returns their offset. This may replace `#buffer` with a
+   * larger one.
+   */
   #reserve(size: number): number {
     if (size > this.#start) {
       const larger = Buffer.allocUnsafe(2 * (this.#buffer.length + size));
@@ -33,7 +36,7 @@ export class WireWriter {
     this.varint(number * 8 + wireType);
   }
 
-  /** A whole number; a negative one takes ten bytes, as Go writes it. */
+  /** Writes an integer as a varint. A negative integer takes ten bytes, as in Go. */
   varint(value: number): void {
     if (value < 0) return this.#negative(value);
     let at = this.#reserve(varintSize(value));
@@ -61,19 +64,19 @@ export class WireWriter {
     this.varint(size);
   }
 
-  /** Bytes as they are. */
+  /** Writes bytes without a length prefix or a tag. */
   raw(value: Uint8Array): void {
     const at = this.#reserve(value.length);
     this.#buffer.set(value, at);
   }
 
-  /** A field that is a message: `content` writes it. */
+  /** Writes a message field with its tag and length. The callback `content` writes the fields of the message. */
   message(number: number, content: () => void): void {
     this.embedded(content);
     this.tag(number, wireTypes.bytes);
   }
 
-  /** A message with its length, but without a tag. */
+  /** Writes a message with its length prefix but without a tag. */
   embedded(content: () => void): void {
     const before = this.length;
     content();

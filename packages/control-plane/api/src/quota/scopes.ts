@@ -1,4 +1,4 @@
-/** Which objects a quota is about, and what it asks of them. */
+/** Decides which objects a ResourceQuota applies to, and which requests and limits it requires pods to specify. */
 import type {
   PersistentVolumeClaim,
   KubeObject,
@@ -12,12 +12,15 @@ import type { Resource } from '../resource.ts';
 
 type Named = Pick<Resource, 'group' | 'plural'>;
 
-/** Quotas count the stored objects of a namespace. Unlike in Kubernetes these include Events, with which a tenant could fill the store. */
+/**
+ * Returns true if quotas can count objects of this resource, which holds for every stored, namespaced resource. Unlike
+ * in Kubernetes this includes Events, because a tenant could fill the store with them.
+ */
 export function isCounted({ verbs, namespaced }: Resource): boolean {
   return namespaced && verbs.includes('list');
 }
 
-/** Whether an object matches all scopes of a quota. Only pods and PersistentVolumeClaims have scopes. */
+/** Returns true if an object matches all scopes of a quota. Only pods and PersistentVolumeClaims can match a scope. */
 export function isInScope({ spec }: Pick<ResourceQuota, 'spec'>, resource: Named, object: KubeObject): boolean {
   const asked = [
     ...(spec.scopes ?? []).map((scopeName) => ({ scopeName, operator: 'Exists' })),
@@ -58,7 +61,10 @@ function claimHas(claim: PersistentVolumeClaim, requirement: ScopedResourceSelec
   return requirement.scopeName === 'VolumeAttributesClass' && isAmong(requirement, attributesClassNamesOf(claim));
 }
 
-/** The requested, current and target VolumeAttributesClass of a claim. */
+/**
+ * Returns the names of the requested, current and target VolumeAttributesClass of a PersistentVolumeClaim, as far as
+ * they are set.
+ */
 export function attributesClassNamesOf({ spec, status }: PersistentVolumeClaim): readonly string[] {
   const { currentVolumeAttributesClassName: present, modifyVolumeStatus: change } = status ?? {};
   const names = [spec.volumeAttributesClassName, present, change?.targetVolumeAttributesClassName];
@@ -78,7 +84,7 @@ function isAmong({ operator, values = [] }: ScopedResourceSelectorRequirement, n
   }
 }
 
-/** Whether a pod wants to be near pods of other namespaces, or far from them. */
+/** Returns true if a pod has an affinity or anti-affinity term that can select pods in other namespaces. */
 function looksElsewhere(affinity: Pod['spec']['affinity']): boolean {
   const termsOf = (rules: NonNullable<typeof affinity>['podAffinity']): readonly PodAffinityTerm[] => [
     ...(rules?.requiredDuringSchedulingIgnoredDuringExecution ?? []),
@@ -95,8 +101,9 @@ const mustBeSaid = ['cpu', 'limits.cpu', 'limits.memory', 'memory', 'requests.cp
 const batchResourceFor = (name: string): string => batchResources[name.endsWith('cpu') ? 'cpu' : 'memory'];
 
 /**
- * The requests and limits that a quota requires and a pod lacks: `must specify cpu for: main; memory for: main`.
- * Undefined if none. A batch resource stands in for cpu or memory, but only under a quota that limits it too.
+ * Returns an error message that lists the requests and limits that a quota requires and a pod lacks, such as
+ * `must specify cpu for: main; memory for: main`. Returns undefined if nothing is missing. A batch resource can
+ * substitute for CPU or memory, but only if the quota also limits that batch resource.
  */
 export function missingForQuota(limited: readonly string[], resource: Named, object: KubeObject): string | undefined {
   if (resource.group !== '' || resource.plural !== 'pods') return undefined;

@@ -1,6 +1,7 @@
 /**
- * The usage that quotas count for an object. Each object counts as one, `count/deployments.apps`, and some under older names too. For pods,
- * services and claims, quotas also count the amounts that they request.
+ * Computes how much quota an object uses. Every object counts as 1 under a name such as `count/deployments.apps`, and
+ * some core objects also count under a legacy name such as `pods`. Pods, Services and PersistentVolumeClaims also use
+ * the resources that they request.
  */
 import { type Amounts, parseAmounts, combineAmounts, maxQuantity, toResourceList } from '../amounts.ts';
 import type { Container, KubeObject, PersistentVolumeClaim, Pod, PodSpec, ResourceList, Service } from '../object.ts';
@@ -13,7 +14,7 @@ import { isExtended, isHugePages } from '../validation/resource-names.ts';
 
 type Named = Pick<Resource, 'group' | 'plural'>;
 
-/** Core resources that are counted by their plain names too. */
+/** The core resources that a quota can also count by their plain name, without the `count/` prefix. */
 const plainlyCounted = new Set([
   'configmaps',
   'persistentvolumeclaims',
@@ -33,14 +34,17 @@ function times(count: number): Quantity {
   return { nanos: BigInt(count) * one.nanos, notation: 'decimal' };
 }
 
-/** The two groups that serve Events share their objects, and so they share one count. */
+/**
+ * Returns the `count/…` quota name of a resource. Core Events and `events.k8s.io` Events are the same objects, so they
+ * share one name.
+ */
 function countName({ group, plural }: Named): string {
   return group === '' || (group === 'events.k8s.io' && plural === 'events')
     ? `count/${plural}`
     : `count/${plural}.${group}`;
 }
 
-/** Whether objects of a resource count towards the quota with this resource name. */
+/** Returns true if objects of `resource` count toward the quota entry `name`, such as `requests.cpu`. */
 export function countsTowards(resource: Named, name: string): boolean {
   if (name === countName(resource)) return true;
   const { group, plural } = resource;
@@ -60,7 +64,11 @@ export function countsTowards(resource: Named, name: string): boolean {
   }
 }
 
-/** @param nowMs a pod whose grace period has ended by then is not counted, since its node may be lost. */
+/**
+ * Returns the amounts that an object consumes, by quota resource name.
+ * @param nowMs the current time. A terminating pod whose grace period has expired no longer uses compute quota, because
+ *   its node may be lost.
+ */
 export function quotaUsage(resource: Named, object: KubeObject, nowMs: number): Amounts {
   const usage = new Map([[countName(resource), one]]);
   const { group, plural } = resource;
@@ -78,14 +86,17 @@ function ofPod(pod: Pod, nowMs: number): Iterable<readonly [string, Quantity]> {
   const spec = specInUse(pod);
   const requested = [...parseAmounts(podResources(spec, 'requests'))].flatMap(([name, amount]) => {
     const full = [`requests.${name}`, amount] as const;
-    // Devices have the long name alone.
+    // Extended resources are counted only under the name with the `requests.` prefix.
     return isExtended(name) ? [full] : [[name, amount] as const, full];
   });
   const limits = [...parseAmounts(podResources(spec, 'limits'))].filter(([name]) => computed.includes(name));
   return [['pods', one], ...requested, ...limits.map(([name, amount]) => [`limits.${name}`, amount] as const)];
 }
 
-/** A container that is told to shrink keeps what it has until its kubelet reports less. */
+/**
+ * Returns the pod spec with each container's resources set to the larger of its spec and its status. A container that
+ * is being resized down uses the old amount until the kubelet reports the new one.
+ */
 function specInUse({ spec, status }: Pod): PodSpec {
   const reports = [...(status?.containerStatuses ?? []), ...(status?.initContainerStatuses ?? [])];
   const reported = new Map(reports.map(({ name, resources }) => [name, resources]));
@@ -99,7 +110,10 @@ function specInUse({ spec, status }: Pod): PodSpec {
   return { ...spec, containers: spec.containers.map(inUse), initContainers: (spec.initContainers ?? []).map(inUse) };
 }
 
-/** Node ports are allocated after this check, so count the ports that will be allocated. */
+/**
+ * Returns the load balancers and node ports that a Service uses. Node ports are allocated after the quota check, so
+ * this counts the ports that will get one.
+ */
 function ofService({ spec }: Service): Iterable<readonly [string, Quantity]> {
   const { type, ports = [], allocateLoadBalancerNodePorts = true } = spec;
   const isBalanced = type === 'LoadBalancer';

@@ -21,18 +21,21 @@ import {
 } from '../validation/metadata.ts';
 import { pathSegmentProblems } from '../validation/names.ts';
 
-/** An additional version of a resource. Group, kind and plural default to those of the storage version. */
+/**
+ * An additional served version of a resource. The kind and plural are those of the storage version, and so is the group
+ * by default.
+ */
 export interface VersionDefinition<T extends KubeObject, Stored extends KubeObject> {
   readonly group?: string;
   readonly version: string;
   readonly model: Model<T>;
-  /** Default: the codec of a built-in type. */
+  /** The codec that decodes objects of this version. Default: the built-in codec for `model`. */
   readonly codec?: Codec<T>;
-  /** As in `Kind`. */
+  /** Maps this version's field selector labels to those of the storage version. See `Kind`. */
   readonly fieldLabels?: Kind['fieldLabels'];
   toStored(object: T): Stored;
   fromStored(object: Stored): T;
-  /** As in `Kind`. */
+  /** Extra validation for writes through this version. See `Kind`. */
   validateVersion?(object: Stored, old: Stored | undefined): readonly FieldError[];
 }
 
@@ -45,45 +48,56 @@ export interface KindDefinition<T extends KubeObject> {
   readonly categories?: readonly string[];
   readonly namespaced: boolean;
   readonly model: Model<T>;
-  /** Default: the codec of a built-in type. */
+  /** The codec that decodes objects of the storage version. Default: the built-in codec for `model`. */
   readonly codec?: Codec<T>;
-  /** Default: `/registry/` and the plural. Set it where Kubernetes uses another prefix. */
+  /**
+   * The key prefix of the objects in the store. Default: `/registry/PLURAL/`. Set it if Kubernetes uses a different
+   * prefix.
+   */
   readonly storagePrefix?: string;
   readonly nameRule: NameRule;
-  /** Whether an update may set a `generateName` that breaks `nameRule`, as a write to the status may. */
+  /**
+   * If true, `nameRule` is checked only on create, so an update may set a `generateName` that violates the rule. Status
+   * updates never check it.
+   */
   readonly checksNameOnCreateOnly?: boolean;
-  /** The rules of metadata in a write to the status, where they differ from the usual ones. */
+  /** Overrides of the metadata validation rules that apply to status updates. */
   readonly statusMetadata?: Partial<MetadataRules>;
-  /** Whether finalizers without a domain are accepted, with a warning. */
+  /** Whether finalizer names without a domain prefix are accepted. The client then gets a warning. */
   readonly takesPlainFinalizers?: boolean;
-  /** A warning on create, for example that no controller acts on the object yet. */
+  /** A warning that is returned on every create, for example that no controller acts on this kind yet. */
   readonly notice?: string;
-  /** As in `Kind`. */
+  /** The deprecation warning for clients that use this version. See `Kind`. */
   readonly deprecation?: string;
-  /** Default: all eight verbs. */
+  /** The API verbs that the resource supports. Default: all eight verbs. */
   readonly verbs?: readonly Verb[];
-  /** The subresources besides `status`, which is served when the model has one. */
+  /** The subresources other than `status`, which is added automatically if the model has a status field. */
   readonly subresources?: readonly Subresource[];
-  /** The field selectors besides metadata.name and metadata.namespace. */
+  /** The supported field selectors, in addition to `metadata.name` and `metadata.namespace`. */
   readonly fieldSelectors?: FieldLabels<T>;
   /** The kind's table columns. Default: `Name` and `Age`. */
   readonly columns?: readonly Column<T>[];
   readonly otherVersions?: readonly VersionDefinition<KubeObject, T>[];
   defaults?(object: T): T;
-  /** The defaults of status and metadata, which every write gets. */
+  /**
+   * Applies defaults to the status and metadata. Unlike `defaults`, it runs on every write, including status updates.
+   */
   statusDefaults?(object: T): T;
-  /** Validates everything but metadata. */
+  /** Validates a new object, except for its metadata, which is validated the same way for all kinds. */
   validate?(object: T): readonly FieldError[];
   /** Validates everything but metadata on update. Default: `validate`. */
   validateUpdate?(object: T, old: T): readonly FieldError[];
   validateStatusUpdate?(object: T, old: T): readonly FieldError[];
-  /** The same as `warnings` of `Resource`. */
+  /** Returns the warnings for the client that writes the object. `old` is undefined on create. */
   warnings?(object: T, old: T | undefined): readonly string[];
   /** Whether an update increments `metadata.generation`. A kind without this function has no generation. */
   raisesGeneration?(object: T, old: T): boolean;
   /** Whether status is kept on create, as when a kubelet registers its node. */
   readonly isCreatedWithStatus?: boolean;
-  /** `prepareFor…` run after the common handling of metadata and status. */
+  /**
+   * Overrides of the default strategy. The `prepareFor…` hooks run after the metadata and status handling that all
+   * kinds share.
+   */
   readonly strategy?: Partial<Strategy<T>>;
 }
 
@@ -91,33 +105,49 @@ const allVerbs: readonly Verb[] = ['create', 'delete', 'deletecollection', 'get'
 
 type WithStatus = KubeObject & { readonly status?: unknown };
 
-/** Status is written through its own endpoint only: create starts with an empty one, update keeps the old one. */
+/**
+ * Returns `object` with the status of the second argument. An update of the main resource uses this to keep the old
+ * status, which only the status subresource may change.
+ */
 function withStatusOf<T extends KubeObject>(object: T, { status }: WithStatus): T {
   return { ...object, status };
 }
 
-/** A status update keeps the old object, except for status and metadata. Validation rejects a change of how it is being deleted. */
+/**
+ * Returns the old object with the status and metadata of a status update. Changes to the deletion fields are not
+ * discarded here, because validation rejects them.
+ */
 function onlyStatusOf<T extends KubeObject>(object: T, old: T): T {
   return metadataFromOld({ ...withStatusOf(old, object), metadata: object.metadata }, old);
 }
 
-/** The status of a new object has the fields that Go always writes, such as `replicas: 0`. */
+/**
+ * Returns the initial status of a new object, which has only the fields that Go always serializes, such as
+ * `replicas: 0`.
+ */
 function emptyStatusOf({ fields: { status } }: Model): object {
   return status?.schema.type === 'model' ? (decode(status.schema, {}).object as object) : {};
 }
 
-/** The status subresource serves the whole object in the requested version; `prepareForStatusUpdate` does the rest. */
+/**
+ * The status subresource reads and writes the whole object in the requested version. `prepareForStatusUpdate` then
+ * discards changes outside the status and metadata.
+ */
 const statusPart: Part = { view: (stored) => stored, merged: (sent) => sent, rules: 'status' };
 
 function statusSubresource<T extends KubeObject>(definition: KindDefinition<T>): Subresource[] {
   const { group, version, kind, model, verbs = allVerbs } = definition;
-  // An object that is never stored, such as a review, has its status in the response.
+  // A kind that cannot be updated, such as a TokenReview, gets no status subresource. Its status appears only in the
+  // response.
   if (!('status' in model.fields) || !verbs.includes('update')) return [];
   const responseKind = { group, version, kind };
   return [{ name: 'status', responseKind, verbs: ['get', 'patch', 'update'], model, part: statusPart }];
 }
 
-/** Builds the strategy of a kind: first the steps that all kinds share, then its own. */
+/**
+ * Builds the strategy of a kind. Each `prepareFor…` hook runs the steps shared by all kinds first, and then the kind's
+ * own hook.
+ */
 function strategyOf<T extends KubeObject>(definition: KindDefinition<T>): Strategy<T> {
   const { model, strategy = {}, raisesGeneration, isCreatedWithStatus = false } = definition;
   const hasStatus = 'status' in model.fields;
@@ -168,7 +198,8 @@ function resourceOf<T extends KubeObject>(definition: KindDefinition<T>, version
     subresources: [...statusSubresource(definition), ...(definition.subresources ?? [])],
     fieldSelectors: {
       'metadata.name': ({ metadata }) => metadata.name,
-      // In Kubernetes, a kind without its own field selectors supports these two even if it is cluster-scoped.
+      // As in Kubernetes, a kind without custom field selectors supports `metadata.namespace` even if it is
+      // cluster-scoped.
       ...((namespaced || !definition.fieldSelectors) && {
         'metadata.namespace': ({ metadata }: T) => metadata.namespace ?? '',
       }),
@@ -195,7 +226,10 @@ function resourceOf<T extends KubeObject>(definition: KindDefinition<T>, version
   };
 }
 
-/** The kind of the storage version; the others are in `resource.versions`. */
+/**
+ * Builds a resource from a definition and returns the `Kind` of its storage version. The other versions are in
+ * `resource.versions`.
+ */
 export function defineKind<T extends KubeObject>(definition: KindDefinition<T>): Kind<T> {
   const { group, version, kind, plural, namespaced, model, deprecation, otherVersions = [] } = definition;
   const versions: Kind[] = [];

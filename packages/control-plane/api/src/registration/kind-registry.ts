@@ -1,6 +1,6 @@
 /**
- * Looks up kinds by URL or by type. `KindRegistry` is an immutable value; `LiveKinds` holds the current one, and
- * replaces it when a CustomResourceDefinition changes. Derived values are recomputed then.
+ * Looks up kinds by resource or by type. A `KindRegistry` is immutable. `LiveKinds` holds the current registry, which
+ * is replaced when a CustomResourceDefinition changes. Values derived from the registry are then recomputed.
  */
 import type { GroupVersionKind, GroupVersionResource, Kind } from '../kind.ts';
 
@@ -13,7 +13,10 @@ export interface KindRegistry {
   byType(type: { readonly apiVersion: string; readonly kind: string }): Kind | undefined;
 }
 
-/** Throws on two kinds that would share a URL or a type. */
+/**
+ * Builds a registry from a list of kinds.
+ * @throws Error if two kinds in one API version have the same plural or the same kind name.
+ */
 export function kindRegistry(rows: readonly Kind[]): KindRegistry {
   const byResource = new Map<string, Kind>();
   const byType = new Map<string, Kind>();
@@ -34,23 +37,23 @@ function put(map: Map<string, Kind>, key: string, row: Kind): void {
   map.set(key, row);
 }
 
-/** `apps/v1`, or `v1` for the core group. */
+/** Joins a group and a version into an `apiVersion`, such as `apps/v1`, or `v1` for the core group. */
 export function apiVersionOf({ group, version }: { readonly group: string; readonly version: string }): string {
   return group === '' ? version : `${group}/${version}`;
 }
 
-/** The inverse of `apiVersionOf`. */
+/** Splits an `apiVersion` into its group and version. */
 export function parseApiVersion(apiVersion: string): { readonly group: string; readonly version: string } {
   const slash = apiVersion.indexOf('/');
   if (slash < 0) return { group: '', version: apiVersion };
   return { group: apiVersion.slice(0, slash), version: apiVersion.slice(slash + 1) };
 }
 
-/** Holds the current registry. */
+/** Holds the current `KindRegistry`, which is replaced when the set of served kinds changes. */
 export interface LiveKinds {
   readonly current: KindRegistry;
   replace(registry: KindRegistry): void;
-  /** Calls the listener after each change. */
+  /** Registers a listener that is called each time the registry is replaced. */
   onReplace(listener: () => void): void;
 }
 
@@ -71,7 +74,10 @@ export function liveKinds(first: KindRegistry): LiveKinds {
   };
 }
 
-/** A value that is computed lazily from the kinds, and again after they change. */
+/**
+ * Returns a getter for a value derived from the kind registry. The value is computed on first use, and again after the
+ * registry is replaced.
+ */
 export function derivedFromKinds<T>(kinds: LiveKinds, derive: (registry: KindRegistry) => T): () => T {
   let derived: { readonly from: KindRegistry; readonly value: T } | undefined;
   return () => {

@@ -1,14 +1,18 @@
-/** The ports of its node that a pod holds. A port on `0.0.0.0` clashes with that port on every address. */
+/**
+ * Finds the host ports that a pod uses, and conflicts between pods. A port on `0.0.0.0` conflicts with the same port on
+ * any address.
+ */
 import { memoizedWeakly } from '@flotilla/base';
 import type { PodSpec } from '../object.ts';
 
-/** A port such as `8080/TCP` → the addresses at which it is held. */
+/** Maps each host port, such as `8080/TCP`, to the host IP addresses on which it is bound. */
 export type HostPorts = ReadonlyMap<string, ReadonlySet<string>>;
 
 const everyAddress = '0.0.0.0';
 
 export const hostPortsOf = memoizedWeakly(({ containers, initContainers = [] }: PodSpec): HostPorts => {
-  // Sidecars run beside the containers; other init containers have ended by then.
+  // Sidecars are included because they keep running. Other init containers have exited before the regular containers
+  // start.
   const sidecars = initContainers.filter(({ restartPolicy }) => restartPolicy === 'Always');
   const held = new Map<string, Set<string>>();
   for (const { ports = [] } of [...sidecars, ...containers]) {
@@ -21,7 +25,7 @@ export const hostPortsOf = memoizedWeakly(({ containers, initContainers = [] }: 
   return held;
 });
 
-/** Returns a host port that both pods need, such as `8080/TCP`; undefined if they can share a node. */
+/** Returns a host port that both pods need, such as `8080/TCP`, or undefined if their host ports do not conflict. */
 export function clashingHostPort(one: PodSpec, other: PodSpec): string | undefined {
   const [fewer, more] = smallerFirst(hostPortsOf(one), hostPortsOf(other));
   for (const [port, addresses] of fewer) {

@@ -1,4 +1,7 @@
-/** Node selectors: terms are alternatives, and a term's expressions must all hold. A term without any selects nothing. */
+/**
+ * Matches nodes against node selectors. A node must match at least one term, and all requirements within that term. An
+ * empty term matches no node.
+ */
 import type { Node, NodeSelector, NodeSelectorTerm, PodSpec } from '../object.ts';
 import {
   type LabelRequirements,
@@ -7,10 +10,10 @@ import {
   requirementsOfMap,
 } from '../selector/label-selector.ts';
 
-/** One term, compiled. */
+/** A compiled node selector term. */
 interface Term {
   readonly labels: LabelRequirements;
-  /** On `metadata.name`, the only field there is. */
+  /** The requirements from `matchFields`. The only supported field is `metadata.name`. */
   readonly fields: LabelRequirements;
 }
 
@@ -32,7 +35,10 @@ export function selectorMatcher({ nodeSelectorTerms }: NodeSelector): NodeMatche
   return (node) => terms.some((matches) => matches(node));
 }
 
-/** `nodeSelector` and required node affinity together; undefined when the pod has neither. */
+/**
+ * Returns a predicate that checks a node against both the pod's `nodeSelector` and its required node affinity. Returns
+ * undefined if the pod has neither.
+ */
 export function requiredNodeMatcher(spec: PodSpec | undefined): NodeMatcher | undefined {
   const required = requiredSelector(spec);
   const plain = requirementsOfMap(spec?.nodeSelector);
@@ -46,7 +52,8 @@ function requiredSelector(spec: PodSpec | undefined): NodeSelector | undefined {
 }
 
 /**
- * The only nodes that can match, if every term selects nodes by name. DaemonSet pods are thus scheduled without a scan.
+ * Returns the names of the only nodes that can match, if every required affinity term selects nodes by name, and
+ * otherwise undefined. This lets the scheduler place DaemonSet pods without scanning all nodes.
  */
 export function namedNodes(spec: PodSpec | undefined): ReadonlySet<string> | undefined {
   const terms = requiredSelector(spec)?.nodeSelectorTerms;

@@ -1,9 +1,9 @@
-/** When a toleration covers a taint: the rules of core/v1. */
+/** Matches tolerations against taints, following the rules of core/v1. */
 import type { Taint, Toleration } from '../object.ts';
 
 /**
- * Whether any toleration covers the taint. An empty effect covers all effects; an empty key with `Exists` covers all keys; the
- * default operator is `Equal`.
+ * Returns true if any of the tolerations matches the taint. An empty effect matches all effects, and an empty key with
+ * the operator `Exists` matches all keys. The default operator is `Equal`.
  */
 export function tolerates(tolerations: readonly Toleration[], taint: Pick<Taint, 'key' | 'effect' | 'value'>): boolean {
   return tolerations.some(({ key = '', operator = 'Equal', value = '', effect = '' }) => {

@@ -1,14 +1,20 @@
 /**
- * Decodes the objects of a served version. Callers always use the codec of the current kind, and never ask whether it
- * is built in: a custom resource has its own codec.
+ * Defines `Codec`, which decodes the objects of one served version. Built-in kinds and custom resources both have a
+ * codec, so callers use the kind's codec and do not need to distinguish the two.
  */
 import { type Decoded, decode } from './decode.ts';
 import type { Model } from './schema.ts';
 
 export interface Codec<T = unknown> {
-  /** Decodes parsed JSON, and applies the version's defaults. @throws OperatingError on a type mismatch. */
+  /**
+   * Decodes parsed JSON and applies the version's defaults.
+   * @throws OperatingError if a value has the wrong type.
+   */
   decode(value: unknown): Decoded<T>;
-  /** Completes an already typed object, where that is cheaper than decoding it again. */
+  /**
+   * Applies the version's defaults to an object that is already typed. A codec provides this if it is cheaper than
+   * decoding the object again.
+   */
   complete?(object: T): T;
   /**
    * Whether the type is built into Kubernetes, and so has a protobuf message and strategic merge patches. Other types

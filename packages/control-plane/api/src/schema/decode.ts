@@ -1,11 +1,12 @@
 /**
- * Decoding: unknown JSON in, a typed object out. It does what Kubernetes' decoder does: wrong types are an error,
- * unknown fields are dropped and reported (strict mode refuses them), nulls and empty optional lists and maps count as
- * absent, required fields get their zero value, quantities and times their canonical text. Value rules are validation,
- * not decoding.
+ * Decodes untyped JSON into typed objects, as the Kubernetes decoder does. A value of the wrong type is an error.
+ * Unknown fields are dropped and reported, so that strict mode can reject them. Nulls and empty optional lists and maps
+ * are treated as absent, missing required fields get their zero value, and quantities and times are canonicalized.
+ * Rules about values are checked later, by validation.
  *
- * Every write passes here, so the walk visits what is given, not all that could be, and builds a path only for an error
- * message. It copies only what it changes: the result shares all other parts with the input.
+ * Every write is decoded here, so speed matters. The decoder visits only the fields that are present, and builds a
+ * field path only for an error message. It copies only the parts that it changes, and the result shares all other parts
+ * with the input.
  */
 import { type OperatingError, isRecord } from '@flotilla/base';
 import { shownPath, strictProblemsMax } from './duplicate-keys.ts';
@@ -14,20 +15,29 @@ import type { Field, Model, Schema } from './schema.ts';
 
 export interface Decoded<T> {
   readonly object: T;
-  /** `unknown field "spec.foo"`, `duplicate field "spec.foo"`: errors with `Strict`, warnings with `Warn`. */
+  /**
+   * Messages such as `unknown field "spec.foo"` or `duplicate field "spec.foo"`. They are errors with
+   * `fieldValidation=Strict`, and warnings with `Warn`.
+   */
   readonly strictProblems: readonly string[];
 }
 
-/** The position of the walk. Steps are pushed on the way down and popped on the way up; an error ends the walk, so it may leave them. */
+/**
+ * The decoder's current position in the object. Steps are pushed when it descends and popped when it returns. An error
+ * ends decoding, so the steps are not popped in that case.
+ */
 interface Walk {
-  /** Keys, and indexes as numbers. */
+  /** The path to the current value: object keys as strings, and list indexes as numbers. */
   readonly steps: (string | number)[];
-  /** The models around the place, the innermost last. */
+  /** The models that enclose the current value, with the innermost last. */
   readonly models: Model[];
   readonly problems: string[];
 }
 
-/** `spec.containers[0].name`; without indexes as Go's decoder tells it. */
+/**
+ * Formats a field path, such as `spec.containers[0].name`. With `indexes: false`, list indexes are omitted, as in the
+ * errors of Go's decoder.
+ */
 function pathText(steps: readonly (string | number)[], { indexes }: { readonly indexes: boolean }): string {
   const parts = steps.map((step) => {
     if (typeof step === 'number') return indexes ? `[${step}]` : '';
@@ -80,7 +90,8 @@ function decodeValue(schema: Schema, value: unknown, walk: Walk): unknown {
 }
 
 function decodeList(schema: Schema, list: readonly unknown[], walk: Walk): unknown {
-  // Empty structs are the shortest items, so a body can have the most of them. They share one result.
+  // All empty structs in a list share one decoded result. This saves memory, because `{}` is the shortest item and a
+  // request body can contain a huge number of them.
   let empty: unknown;
   const items = list.map((item, index) => {
     if (schema.type !== 'model' || !isEmptyStruct(item)) return decodeItem(schema, item, { step: index, walk });
@@ -113,7 +124,7 @@ function decodeItem(
   return decoded;
 }
 
-/** Returns what Go's decoder makes of null where a value must stand. */
+/** Returns the zero value of a schema, which Go's decoder uses for a null in a non-nullable position. */
 export function emptyValue(schema: Schema): unknown {
   if (schema.type === 'list') return [];
   if (schema.type === 'map' || schema.type === 'model') return {};
@@ -122,7 +133,7 @@ export function emptyValue(schema: Schema): unknown {
 
 interface FieldTable {
   readonly byName: ReadonlyMap<string, Field>;
-  /** The fields that a decoded object has even if nothing was given. */
+  /** The fields that a decoded object always has, even if the input omits them. */
   readonly present: readonly (readonly [string, Field])[];
 }
 
@@ -141,7 +152,10 @@ function decodeModel(model: Model, value: unknown, walk: Walk): unknown {
   if (!isRecord(value)) throw wrongType(model, value, walk);
   const { steps, models } = walk;
   const { byName, present } = tableOf(model);
-  /** Has known keys only, so none of them can be `__proto__`. */
+  /**
+   * A copy of the input, created at the first change. Only known field names are assigned to it, so `__proto__` cannot
+   * be set.
+   */
   let copy: Record<string, unknown> | undefined;
   models.push(model);
   for (const key in value) {
@@ -173,7 +187,10 @@ function fieldsBefore(value: Readonly<Record<string, unknown>>, end: string): Re
   return fields;
 }
 
-/** Returns undefined for a value that counts as absent. */
+/**
+ * Decodes the value of a struct field. Returns undefined if the value is treated as absent, such as null or an empty
+ * optional list.
+ */
 function decodeField({ schema, required, isLeftOutEmpty, keepsEmpty }: Field, value: unknown, walk: Walk): unknown {
   if (value === null || value === undefined) return undefined;
   const decoded = decodeValue(schema, value, walk);
@@ -200,17 +217,21 @@ function reportUnknown({ steps, problems }: Walk): void {
   problems.push(`unknown field ${JSON.stringify(shownPath(pathText(steps, { indexes: true })))}`);
 }
 
-/** Throws `API_UNDECODABLE` or `API_BAD_QUANTITY` on values that don't have the schema's types. */
+/**
+ * Decodes parsed JSON into an object of the model's type.
+ * @throws OperatingError `API_UNDECODABLE` or `API_BAD_QUANTITY` if a value does not have the type that the schema
+ *   requires.
+ */
 export function decode<T>(model: Model<T>, value: unknown): Decoded<T> {
   const walk: Walk = { steps: [], models: [], problems: [] };
   const object = decodeModel(model, value, walk);
-  // The walk has just checked the object against the schema that T is derived from.
+  // The cast is safe because `decodeModel` has just checked the object against the schema from which T is derived.
   return { object: object as T, strictProblems: walk.problems };
 }
 
 /**
- * Replaces the nulls that Go writes for nil slices and maps with the empty values that `decode` gives such fields. Unlike `decode` it
- * keeps unknown fields, and works in place: the value must be freshly parsed.
+ * Replaces the nulls that Go writes for nil slices and maps with empty lists and maps, as `decode` would. Unlike
+ * `decode`, it keeps unknown fields and mutates `value`, so pass only a freshly parsed value.
  */
 export function fillNullLists(schema: Schema, value: unknown): void {
   if (schema.type === 'list' && Array.isArray(value)) for (const item of value) fillNullLists(schema.items, item);

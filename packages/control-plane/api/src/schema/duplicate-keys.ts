@@ -1,22 +1,26 @@
 /**
- * Finds keys that a JSON text gives twice: JSON.parse keeps the last one and says nothing, strict decoding must refuse them.
- * A scan over the tokens of a text that JSON.parse has accepted; no recursion, so depth costs no stack.
+ * Finds duplicate keys in JSON text. `JSON.parse` silently keeps the last value, but strict decoding must reject
+ * duplicates. The scanner assumes that `JSON.parse` has accepted the text. It does not recurse, so deep nesting cannot
+ * overflow the stack.
  */
 import { closingQuote } from './parse-json.ts';
 
-/** Kubernetes reports no more problems of one kind than this. */
+/** Maximum number of unknown fields, and of duplicate fields, reported for one object, as in Kubernetes. */
 export const strictProblemsMax = 100;
-/** Longer paths are cut: each problem below a long key would repeat it. */
+/**
+ * Maximum length of a field path in a message. Longer paths are truncated, because every problem nested under a long
+ * key would repeat that key.
+ */
 const shownPathMaxLength = 1_000;
 
-/** A path as messages show it. */
+/** Truncates a field path for use in a message. */
 export function shownPath(path: string): string {
   return path.length > shownPathMaxLength ? `${path.slice(0, shownPathMaxLength)}…` : path;
 }
 
 interface Frame {
   readonly path: string;
-  /** Undefined in an array. */
+  /** The keys seen so far in this object. Undefined if the frame is an array. */
   readonly keys: Set<string> | undefined;
   index: number;
   key: string;
@@ -28,7 +32,10 @@ function pathOf(frame: Frame | undefined): string {
   return shownPath(frame.path === '' ? frame.key : `${frame.path}.${frame.key}`);
 }
 
-/** The paths of the first duplicates, such as `spec.replicas`, each once, in the order of the text. */
+/**
+ * Returns the paths of duplicate keys, such as `spec.replicas`, in order of appearance. Each path is listed once, and
+ * at most `strictProblemsMax` are returned.
+ */
 export function duplicateKeys(json: string): readonly string[] {
   const found = new Set<string>();
   const frames: Frame[] = [];
@@ -39,7 +46,7 @@ export function duplicateKeys(json: string): readonly string[] {
     switch (text) {
       case '{':
       case '[':
-        // An empty object has no keys, and a body can have a million of them.
+        // An empty object is skipped without allocating a frame, because a request body can contain a million of them.
         if (json[at + 1] === '}') {
           at++;
           break;

@@ -1,33 +1,43 @@
 /**
- * The facts about Kubernetes' structs, from `facts/fields.tsv`: JSON names, types, protobuf numbers, how values merge.
- * They are parsed on first use. `scripts/write-fields.js` writes them and describes their format.
+ * Provides the "facts" about Kubernetes structs from `facts/fields.tsv`: the JSON name, type, protobuf number and merge
+ * strategy of each field. They are parsed on first use. `scripts/write-fields.js` generates the data and documents its
+ * format.
  */
 import { fields as texts, publishedNames } from '../../gen/fields.js';
 import type { Merging } from './schema.ts';
 
-/** The name of a struct and of its Go package, such as `rbac/v1`. */
+/** Identifies a Go struct by its name and its package (`section`), such as `rbac/v1`. */
 export interface StructName {
   readonly section: string;
   readonly name: string;
 }
 
 export interface FieldFacts {
-  /** Empty for an inline struct: its fields stand in the parent's JSON, but have a message of their own in protobuf. */
+  /**
+   * The JSON name of the field. Empty for an inline struct, whose fields appear directly in the parent's JSON but form
+   * a separate message in protobuf.
+   */
   readonly name: string;
-  /** Such as `string`, `[]core/v1.Container`. */
+  /** The type of the field, such as `string` or `[]core/v1.Container`. */
   readonly type: string;
-  /** In protobuf; 0 if it is not there. */
+  /** The protobuf field number, or 0 if the field is not encoded in protobuf. */
   readonly number: number;
   readonly required: boolean;
   readonly filled: boolean;
-  /** Whether Go can tell the field's absence from its zero value. */
+  /** Whether the field is a pointer in Go, so that an absent value differs from the zero value. */
   readonly isPointer: boolean;
-  /** Go's encoder leaves it out when it is empty. */
+  /** Whether Go's JSON encoder omits the field when it is empty (`omitempty`). */
   readonly isOmittable: boolean;
-  /** Whether Go's encoder leaves out even an empty struct, which it otherwise never does. */
+  /**
+   * Whether Go's JSON encoder also omits the field when it is an empty struct (`omitzero`), which `omitempty` alone
+   * does not do.
+   */
   readonly isOmittableStruct: boolean;
   readonly merging: Merging;
-  /** The default that the type itself declares, if it is no constant of Go. */
+  /**
+   * The default value from the field's `+default` marker. Undefined if there is no marker, or if the marker refers to a
+   * Go constant.
+   */
   readonly initial: unknown;
 }
 
@@ -36,18 +46,18 @@ export interface StructFacts {
   readonly fields: readonly FieldFacts[];
 }
 
-/** In OpenAPI documents, such as `io.k8s.api.core.v1.Pod`. */
+/** Returns the name of a struct in OpenAPI documents, such as `io.k8s.api.core.v1.Pod`. */
 export function publishedName({ section, name }: StructName): string {
   return `${publishedNames[section]}${name}`;
 }
 
-/** `core/v1.Pod` in two parts. */
+/** Splits a qualified struct name such as `core/v1.Pod` into its section and name. */
 export function splitStructName(type: string): StructName {
   const dot = type.indexOf('.');
   return { section: type.slice(0, dot), name: type.slice(dot + 1) };
 }
 
-/** All of them, in the order of the facts. */
+/** The names of all sections (Go packages, such as `core/v1`), in the order of the field table. */
 export const sections: readonly string[] = Object.keys(texts);
 
 export function hasStruct({ section, name }: StructName): boolean {
@@ -55,7 +65,10 @@ export function hasStruct({ section, name }: StructName): boolean {
   return structs !== undefined && Object.hasOwn(structs, name);
 }
 
-/** Throws for a struct that the facts don't have. */
+/**
+ * Returns the parsed field table of a struct.
+ * @throws Error if the struct is unknown.
+ */
 export function structFacts({ section, name }: StructName): StructFacts {
   const text = texts[section]?.[name];
   if (text === undefined) throw new Error(`the facts have no ${section} ${name}`);
@@ -81,7 +94,8 @@ function fieldFacts(section: string, line: string): FieldFacts {
 
 function mergingOf(markers: readonly string[]): Merging {
   const mapKeys = valuesOf(markers, '+listMapKey');
-  // Each is undefined or one of the words that the type allows: a test checks that for all facts.
+  // The marker values are not validated here. A test checks that every marker in the field table has a value that
+  // `Merging` allows.
   return Object.fromEntries(
     Object.entries({
       patchStrategy: valuesOf(markers, 'patchStrategy')[0],

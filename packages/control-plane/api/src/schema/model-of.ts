@@ -1,6 +1,6 @@
 /**
- * The models of Kubernetes' structs, made from the facts. A model is made when something first refers to it, its fields when they are first
- * read: a process pays for what it uses.
+ * Builds the models of Kubernetes structs from the field tables in `facts/`. To save time and memory, a model is
+ * created when it is first referenced, and its fields when they are first read.
  */
 import type { Sections } from '../../gen/types/index.d.ts';
 import { type FieldFacts, type StructName, publishedName, structFacts, splitStructName } from './facts.ts';
@@ -12,7 +12,9 @@ type Fields = Readonly<Record<string, Field>>;
 const claimTemplates = new Set(['PersistentVolumeClaimTemplate', 'ResourceClaimTemplateSpec']);
 const models = new Map<string, Model>();
 
-/** The model of a struct in `facts/`, e.g. `loadModel('apps/v1', 'Deployment')`. Memoized. */
+/**
+ * Returns the model of a struct in `facts/`, for example `loadModel('apps/v1', 'Deployment')`. The result is memoized.
+ */
 export function loadModel<S extends keyof Sections, N extends keyof Sections[S] & string>(
   section: S,
   name: N,
@@ -36,7 +38,7 @@ function structModel(struct: StructName): Model {
 
 export type Content = Pick<Model, 'atomic' | 'fields' | 'others'>;
 
-/** A model that is made when something first looks at its fields. */
+/** Returns a model whose content is computed by `read` on first access. */
 export function lazyModel(name: string, read: () => Content, published?: PublishedSchema): Model<never> {
   let content: Content | undefined;
   const of = (): Content => (content ??= read());
@@ -56,7 +58,7 @@ export function lazyModel(name: string, read: () => Content, published?: Publish
   };
 }
 
-/** Those of inline structs stand among the others. */
+/** Builds the fields of a model. The fields of inline structs are flattened into the result. */
 function modelFields(facts: readonly FieldFacts[]): Fields {
   const isObject = facts.some(({ name, type }) => name === '' && type === 'meta/v1.TypeMeta');
   return Object.assign({}, ...facts.map((one) => fieldOf(one, { isObject }))) as Fields;
@@ -74,7 +76,8 @@ function fieldOf(facts: FieldFacts, { isObject }: { readonly isObject: boolean }
   const zero = isPointer ? null : (emptyValue(schema) ?? null);
   const unset = isWritten ? zero : undefined;
   const isLeftOutEmpty = !isPointer && isOmittable;
-  // An autoscaler gets default policies only if the list is absent; an empty one is invalid.
+  // A HorizontalPodAutoscaler gets default scaling policies only if the list is absent. An empty list must be kept so
+  // that validation can reject it.
   const keepsEmpty = type === '[]autoscaling/v2.HPAScalingPolicy';
   return { [name]: { schema, required, filled, unset, isLeftOutEmpty, keepsEmpty, merging, initial } };
 }
@@ -83,25 +86,31 @@ function schemaOf(type: string): Schema {
   const inner = type.slice(2);
   if (type.startsWith('[]') || type.startsWith('<>')) return { type: 'list', items: schemaOf(inner) };
   if (type.startsWith('{}')) return { type: 'map', values: schemaOf(inner) };
-  // Types other than structs are named by words of the table of facts.
+  // In the field tables, a type name with a dot is a struct, and any other name is a scalar type.
   return type.includes('.') ? structModel(splitStructName(type)) : { type: type as ScalarType };
 }
 
 const objectMeta = loadModel('meta/v1', 'ObjectMeta');
 
-/** Like the metadata of a template, but it always has a name, which may be empty. */
+/**
+ * The ObjectMeta model of top-level objects. Unlike the metadata of a template, it always has a `name` after decoding,
+ * which may be empty.
+ */
 const namedMeta = lazyModel(objectMeta.name, () => {
   const { name, managedFields, ...others } = objectMeta.fields;
   const fields = {
     ...others,
-    // A client clears the managers with an empty list.
+    // An empty `managedFields` list is kept, because clients send it to clear the field managers.
     ...(managedFields && { managedFields: { ...managedFields, keepsEmpty: true } }),
     ...(name && { name: { ...name, filled: true } }),
   };
   return { atomic: false, fields };
 });
 
-/** The template of a claim may have labels and annotations only: even an empty list is rejected. */
+/**
+ * The ObjectMeta model of claim templates, which may have only labels and annotations. Empty lists are kept so that
+ * validation can reject them too.
+ */
 const claimTemplateMeta = lazyModel(objectMeta.name, () => {
   const fields = Object.entries(objectMeta.fields).map(
     ([name, field]) => [name, { ...field, keepsEmpty: field.schema.type === 'list' }] as const,

@@ -1,9 +1,9 @@
-/** Parses untrusted JSON. Its depth is limited, because later code walks it recursively. */
+/** Parses untrusted JSON with a limit on the nesting depth, because later code traverses the result recursively. */
 
 /** Maximum nesting depth. Kubernetes allows 10,000; no object of any kind comes near either limit. */
 export const jsonMaxDepth = 1000;
 
-/** The index of the quote that closes the string beginning at `opening`. The text must be valid JSON. */
+/** Returns the index of the quote that closes the string starting at index `opening`. The text must be valid JSON. */
 export function closingQuote(json: string, opening: number): number {
   for (let at = json.indexOf('"', opening + 1); at >= 0; at = json.indexOf('"', at + 1)) {
     let backslashes = 0;
@@ -13,7 +13,7 @@ export function closingQuote(json: string, opening: number): number {
   return json.length;
 }
 
-/** The maximum nesting depth of arrays and objects. */
+/** Returns the deepest nesting level of arrays and objects in JSON text. */
 function depthOf(text: string): number {
   let depth = 0;
   let deepest = 0;
@@ -26,10 +26,13 @@ function depthOf(text: string): number {
   return deepest;
 }
 
-/** Throws `SyntaxError` on invalid or too deeply nested JSON. */
+/**
+ * Parses JSON text.
+ * @throws SyntaxError if the text is invalid or nested more deeply than `jsonMaxDepth`.
+ */
 export function parseJson(text: string): unknown {
   const value: unknown = JSON.parse(text);
-  // Each level takes two characters.
+  // Short text is not scanned: each nesting level takes at least two characters, so it cannot exceed the limit.
   if (text.length > 2 * jsonMaxDepth && depthOf(text) > jsonMaxDepth) throw new SyntaxError('exceeded max depth');
   return value;
 }

@@ -1,17 +1,20 @@
 /**
- * Decoding of leaves: checks the JSON type and gives the text that Kubernetes would store (its decoders normalize quantities and
- * times). Texts are those of Go's decoder, which clients print.
+ * Decodes scalar values: checks the JSON type, and normalizes quantities and times to the form that Kubernetes would
+ * store. Error messages match those of Go's decoder, because clients print them.
  */
 import { OperatingError, durationMs } from '@flotilla/base';
 import { canonicalQuantity } from '../units/quantity.ts';
 import type { ScalarType } from './schema.ts';
 
-/** Returns the error for a value that can't be decoded. The text names the path where the walk knows it. */
+/** Returns the `API_UNDECODABLE` error for a value that cannot be decoded. */
 export function undecodableError(text: string): OperatingError {
   return new OperatingError('API_UNDECODABLE', text);
 }
 
-/** Go's name of the JSON type it met. A number that is only of the wrong size or has a fraction is told. */
+/**
+ * Returns the name that Go's decoding errors use for the JSON type of `value`. If an integer was expected, the number
+ * itself is included, because it must be out of range or fractional.
+ */
 export function goJsonTypeName(value: unknown, wanted: string): string {
   if (Array.isArray(value)) return 'array';
   if (typeof value === 'number') return wanted.startsWith('int') ? `number ${value}` : 'number';
@@ -19,7 +22,7 @@ export function goJsonTypeName(value: unknown, wanted: string): string {
   return value === null ? 'null' : typeof value;
 }
 
-/** Go's name of the type it wanted. */
+/** The Go name of each scalar type, as it appears in decoding errors. */
 export const goTypes: Readonly<Record<ScalarType, string>> = {
   string: 'string',
   bytes: '[]uint8',
@@ -35,7 +38,10 @@ export const goTypes: Readonly<Record<ScalarType, string>> = {
   raw: 'json.RawMessage',
 };
 
-/** `undefined` stands for a wrong type: the caller knows the path to name. */
+/**
+ * Decodes one scalar value. Returns undefined if the value has the wrong type, so that the caller, which knows the
+ * field path, can report the error.
+ */
 export type ScalarDecoder = (value: unknown) => unknown;
 
 function isInt32(value: unknown): value is number {
@@ -46,7 +52,7 @@ const base64 = /^(?:[A-Za-z0-9+/]{4})*(?:[A-Za-z0-9+/]{2}==|[A-Za-z0-9+/]{3}=)?$
 
 const isByte = (value: unknown): boolean => typeof value === 'number' && value === (value & 0xff);
 
-/** Go also takes a list of numbers. */
+/** Decodes a byte string to base64. Like Go's decoder, it accepts a list of numbers as well as a base64 string. */
 function decodeBytes(value: unknown): string | undefined {
   if (Array.isArray(value) && value.every(isByte)) return Buffer.from(value as number[]).toString('base64');
   if (typeof value !== 'string') return undefined;
@@ -63,7 +69,7 @@ function decodeQuantity(value: unknown): string | undefined {
 
 const rfc3339 = /^(\d{4}-\d{2}-\d{2}T\d{2}:\d{2}:\d{2})(\.\d+)?(?:Z|[+-]\d{2}:\d{2})$/u;
 
-/** Whole seconds in UTC, and the digits after them. */
+/** Parses an RFC 3339 timestamp into its whole seconds in UTC and its fractional digits. */
 function parseTime(value: string, layout: string): { readonly seconds: string; readonly micros: string } {
   const match = rfc3339.exec(value);
   const instant = Date.parse(value);
@@ -75,9 +81,12 @@ function parseTime(value: string, layout: string): { readonly seconds: string; r
   return { seconds, micros: (match[2] ?? '.').slice(1) };
 }
 
-/** The 29th of February and each 31st are left to the calendar. */
+/**
+ * Pattern for a date and time that is certainly valid. It excludes February 29 and the 31st of every month, which go
+ * through full date parsing instead.
+ */
 const canonicalSeconds = String.raw`\d{4}-(?!02-(?:29|30))(?:0[1-9]|1[0-2])-(?:0[1-9]|[12]\d|30)T(?:[01]\d|2[0-3]):[0-5]\d:[0-5]\d`;
-/** Nearly every time is written so already. */
+/** Matches a timestamp that is already canonical. Nearly all timestamps are, so they skip parsing. */
 const canonicalTime = new RegExp(`^${canonicalSeconds}Z$`, 'u');
 const canonicalMicroTime = new RegExp(String.raw`^${canonicalSeconds}\.\d{6}Z$`, 'u');
 
@@ -120,7 +129,7 @@ export const scalarDecoders: Readonly<Record<ScalarType, ScalarDecoder>> = {
   raw: (value) => value,
 };
 
-/** The values to which absent required leaves are decoded. */
+/** The zero value of each scalar type, which a missing required field is decoded to. */
 export const scalarZeros: Readonly<Record<ScalarType, unknown>> = {
   string: '',
   boolean: false,

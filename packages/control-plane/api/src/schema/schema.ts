@@ -1,19 +1,22 @@
 /**
- * The schema of the objects: plain data that decoding (with its strict mode), OpenAPI, and strategic merge patches interpret. Those of
- * built-in kinds are made from the facts (`model-of.ts`).
+ * Types for the schemas of API objects. A schema is plain data that is used by decoding (including strict mode),
+ * OpenAPI generation and strategic merge patch. The schemas of built-in kinds are built in `model-of.ts`.
  *
- * A *model* is a named object with fields; a *field* is a schema with what the position adds (required, patch strategy). Deliberately not
- * here: value rules such as ranges or name formats; those are validation, because their messages and order are part of the wire.
+ * A *model* is a named object type with fields. A *field* is a schema plus properties of its use in the model, such as
+ * whether it is required and its patch strategy. Rules about values, such as ranges or name formats, are deliberately
+ * left to validation, because clients depend on the wording and order of those errors.
  */
 
 declare const decoded: unique symbol;
 
-/** Carries the TypeScript type of decoded values; exists in types only. */
+/** Attaches the TypeScript type of the decoded values to a schema. The property does not exist at run time. */
 interface Decodes<T> {
   readonly [decoded]?: T;
 }
 
-/** Leaves. `quantity` and `intOrString` accept a string or a number on the wire; `raw` accepts any JSON. */
+/**
+ * The types of leaf values. `quantity` and `intOrString` accept a string or a number, and `raw` accepts any JSON value.
+ */
 export type ScalarType =
   | 'string'
   | 'bytes'
@@ -34,72 +37,86 @@ export interface ScalarSchema<T> extends Decodes<T> {
 export interface ListSchema<T> extends Decodes<T> {
   readonly type: 'list';
   readonly items: Schema;
-  /** How items merge that are lists or maps themselves. */
+  /** The merge strategy of the items, if they are lists or maps themselves. */
   readonly merging?: Merging;
 }
 export interface MapSchema<T> extends Decodes<T> {
   readonly type: 'map';
   readonly values: Schema;
-  /** How values merge that are lists or maps themselves. */
+  /** The merge strategy of the values, if they are lists or maps themselves. */
   readonly merging?: Merging;
 }
 type Words = Readonly<Record<string, unknown>>;
 
-/** A schema in the words of both versions of OpenAPI, made when it is asked for. */
+/** A schema that can be rendered on demand in OpenAPI v2 or v3 format. */
 export interface PublishedSchema {
   v2(): Words;
   v3(): Words;
 }
 
-/** A named object. `name` is the OpenAPI model name, e.g. `io.k8s.api.core.v1.Pod`. */
+/** The schema of a named object type. `name` is the OpenAPI model name, such as `io.k8s.api.core.v1.Pod`. */
 export interface Model<T = unknown> extends Decodes<T> {
   readonly type: 'model';
   readonly name: string;
-  /** Absent if the description is loaded lazily, for OpenAPI only. */
+  /** The documentation of the model. Absent if it is loaded separately, when an OpenAPI document is built. */
   readonly description?: string;
   readonly fields: Readonly<Record<string, Field>>;
-  /** The whole object has one owner in server-side apply (`x-kubernetes-map-type: atomic`). */
+  /**
+   * Whether server-side apply treats the whole object as one value with one owner (`x-kubernetes-map-type: atomic`).
+   */
   readonly atomic: boolean;
-  /** The schema of fields that `fields` does not name. Only custom resources have it. */
+  /** The schema of additional fields that are not listed in `fields`. Only custom resources set this. */
   readonly others?: Schema | undefined;
-  /** The OpenAPI schema, if it has more detail than `fields`. Only custom resources have it. */
+  /** The schema to publish in OpenAPI, if it is more detailed than `fields`. Only custom resources set this. */
   readonly published?: PublishedSchema;
 }
 export type Schema<T = unknown> = ScalarSchema<T> | ListSchema<T> | MapSchema<T> | Model<T>;
 
-/** How lists and structs merge: in strategic merge patch (`patch…`) and in server-side apply (`listType`, `mapKeys`). */
+/**
+ * The merge strategy of a list, map or struct. Strategic merge patch uses the `patch…` properties, and server-side
+ * apply uses the others.
+ */
 export interface Merging {
   readonly patchStrategy?: 'merge' | 'replace' | 'retainKeys' | 'merge,retainKeys';
   readonly patchMergeKey?: string;
   readonly listType?: 'atomic' | 'set' | 'map';
   readonly mapKeys?: readonly string[];
-  /** For maps and structs: an atomic one is replaced as a whole by server-side apply. */
+  /** Whether server-side apply replaces a map or struct as a whole (`atomic`) or merges it key by key (`granular`). */
   readonly mapType?: 'atomic' | 'granular';
 }
 
 export interface Field {
   readonly schema: Schema;
-  /** Same as a model's `description`. */
+  /** The documentation of the field. Absent if it is loaded separately, when an OpenAPI document is built. */
   readonly description?: string;
-  /** Required in OpenAPI. A required scalar, list or map that is absent decodes to its zero value, as in Kubernetes' own decoder. */
+  /**
+   * Whether OpenAPI marks the field as required. As in Kubernetes, a missing required scalar, list or map decodes to
+   * its zero value.
+   */
   readonly required: boolean;
-  /** Decodes to its zero value when absent, an object to `{}` (Kubernetes' embedded structs), though OpenAPI does not require it. */
+  /**
+   * Whether a missing field decodes to its zero value even if OpenAPI does not require it. For example, a non-pointer
+   * Go struct decodes to `{}`.
+   */
   readonly filled: boolean;
   /** The value that Go's encoder writes for an unset field; undefined if it omits the field. */
   readonly unset?: unknown;
-  /** Whether the field's zero value means the same as its absence: both are decoded as absent. */
+  /** Whether the field's zero value is equivalent to its absence. If so, the decoder drops a zero value. */
   readonly isLeftOutEmpty?: boolean;
-  /** Whether an empty list is kept, because it means something else than an absent one. */
+  /** Whether the decoder keeps an empty list, because it has a different meaning from an absent list. */
   readonly keepsEmpty?: boolean;
   readonly merging: Merging;
-  /** The default of a list's key field. */
+  /** The default value of the field. It is used when the field is a key of a list item and is omitted. */
   readonly initial?: unknown;
 }
 
 /** The TypeScript type of a schema's decoded values. */
 export type TypeOf<S> = S extends Schema<infer T> ? T : never;
 
-/** The schema of untyped values. Objects are granular at any depth; every other value is atomic. */
+/**
+ * The schema of untyped values. When such values are merged, objects are merged key by key at any depth, and all other
+ * values are replaced as a whole.
+ */
 export const anything: Schema = {
   type: 'map',
   get values() {

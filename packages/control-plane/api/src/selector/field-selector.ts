@@ -1,4 +1,7 @@
-/** Field selectors: `spec.nodeName=a,status.phase!=Failed`. Only labels that the kind lists may be asked for. */
+/**
+ * Parses and evaluates field selectors, such as `spec.nodeName=a,status.phase!=Failed`. A selector may use only the
+ * fields that the kind supports.
+ */
 import type { Kind } from '../kind.ts';
 import type { Resource } from '../resource.ts';
 import type { KubeObject } from '../object.ts';
@@ -11,12 +14,15 @@ export interface FieldRequirement {
 }
 export type FieldRequirements = readonly FieldRequirement[];
 
-/** Splits at commas that no backslash escapes. */
+/** Splits a field selector into terms at each comma that is not escaped with a backslash. */
 function termsOf(text: string): string[] {
   return text.match(/(?:\\.|[^,\\])+/gsu) ?? [];
 }
 
-/** `\\`, `\,` and `\=` stand for the character itself; other escapes, and a bare `=` in a value, are refused. */
+/**
+ * Unescapes `\\`, `\,` and `\=` in the value of a field selector.
+ * @throws ApiError BadRequest for any other escape sequence, or an unescaped `=`.
+ */
 function unescaped(value: string): string {
   return value.replace(/\\(.?)|=/gsu, (whole, char: string | undefined) => {
     if (char !== undefined && ['\\', ',', '='].includes(char)) return char;
@@ -37,8 +43,9 @@ function parseTerm(term: string, whole: string): FieldRequirement {
 }
 
 /**
- * Returns the requirements under the labels of the kind's resource.
- * @throws ApiError BadRequest on bad syntax and on labels that the kind does not know, with Kubernetes' text.
+ * Parses a field selector. Field names specific to the kind's version are translated to those of the storage version.
+ * @throws ApiError BadRequest, with the message of Kubernetes, if the syntax is invalid or the kind does not support a
+ *   field.
  */
 export function parseFieldSelector(text: string, { resource, fieldLabels }: Kind): FieldRequirements {
   const known = fieldLabels ?? resource.fieldSelectors;
@@ -49,7 +56,10 @@ export function parseFieldSelector(text: string, { resource, fieldLabels }: Kind
   });
 }
 
-/** Kinds that have nothing but name and namespace answer differently. */
+/**
+ * Returns the error for an unsupported field. As in Kubernetes, the message differs for kinds that support only
+ * `metadata.name` and `metadata.namespace`.
+ */
 function unknownLabel(label: string, known: object): Error {
   const own = Object.keys(known).some((name) => name !== 'metadata.name' && name !== 'metadata.namespace');
   if (own) return badRequest(`field label not supported: ${label}`);

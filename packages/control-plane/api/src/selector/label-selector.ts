@@ -1,6 +1,7 @@
 /**
- * Label selectors. A selector is compiled once, from a query string or from a LabelSelector object, to a list of requirements that
- * must all hold. The empty list selects everything. The grammar and the texts are those of apimachinery `labels`.
+ * Evaluates label selectors. A query string or LabelSelector object is compiled once into a list of requirements, all
+ * of which must match. The empty list selects everything. The grammar and the messages follow the `labels` package of
+ * apimachinery.
  */
 import type { LabelSelector, StringMap } from '../object.ts';
 import { getOwnEntry } from '../object-rules.ts';
@@ -16,7 +17,7 @@ export type LabelRequirements = readonly LabelRequirement[];
 
 /** Selects every object. */
 export const everything: LabelRequirements = [];
-/** Selects no object: nothing is in an empty set of values. */
+/** A selector that matches no object, because its only requirement is `in` with an empty set of values. */
 export const nothing: LabelRequirements = [{ key: '', operator: 'in', values: new Set() }];
 
 function holds({ key, operator, values }: LabelRequirement, labels: StringMap): boolean {
@@ -36,7 +37,7 @@ function holds({ key, operator, values }: LabelRequirement, labels: StringMap): 
   }
 }
 
-/** Whether the text is a whole number of 64 bits, as Kubernetes compares them. */
+/** Returns true if the string is a signed 64-bit integer, as the `Gt` and `Lt` operators require. */
 export function isInt64(text: string): boolean {
   return /^[+-]?[0-9]{1,19}$/u.test(text) && BigInt.asIntN(64, BigInt(text)) === BigInt(text);
 }
@@ -60,12 +61,15 @@ const objectOperators: Readonly<Record<string, LabelOperator>> = {
   Lt: 'less',
 };
 
-/** Compiles `matchLabels`-like plain equality, as a Service's selector. */
+/** Compiles a map of labels, such as `matchLabels` or a Service's selector, into equality requirements. */
 export function requirementsOfMap(labels: StringMap | undefined): LabelRequirements {
   return Object.entries(labels ?? {}).map(([key, value]) => ({ key, operator: 'in', values: new Set([value]) }));
 }
 
-/** One expression of a LabelSelector or of a node selector term. An invalid operator selects nothing. */
+/**
+ * Compiles one expression of a LabelSelector or of a node selector term. An expression with an invalid operator matches
+ * nothing.
+ */
 export function compileRequirement(expression: {
   readonly key: string;
   readonly operator: string;
@@ -76,7 +80,7 @@ export function compileRequirement(expression: {
   return { key: expression.key, operator, values: new Set(expression.values) };
 }
 
-/** Compiles a LabelSelector: an absent one selects nothing, an empty one everything. */
+/** Compiles a LabelSelector. An absent selector matches nothing, and an empty selector matches everything. */
 export function compileLabelSelector(selector: LabelSelector | undefined): LabelRequirements {
   if (selector === undefined) return nothing;
   return [...requirementsOfMap(selector.matchLabels), ...(selector.matchExpressions ?? []).map(compileRequirement)];
@@ -100,7 +104,7 @@ function requirementText({ key, operator, values }: LabelRequirement): string {
   }
 }
 
-/** Formats a selector for `parseLabelSelector`, with sorted keys. */
+/** Formats a selector as a query string that `parseLabelSelector` accepts, with the requirements sorted by key. */
 export function labelSelectorText(requirements: LabelRequirements): string {
   return [...requirements]
     .sort((a, b) => (a.key < b.key ? -1 : a.key > b.key ? 1 : 0))

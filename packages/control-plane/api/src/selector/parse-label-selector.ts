@@ -1,4 +1,7 @@
-/** The query-string form of label selectors: `app=web,tier in (a,b),env!=dev,x notin (y),partition,!legacy,size>3`. */
+/**
+ * Parses the query string form of label selectors, such as `app=web,tier in (a,b),env!=dev,x notin
+ * (y),partition,!legacy,size>3`.
+ */
 import { getOwnEntry } from '../object-rules.ts';
 import { labelValueProblems, qualifiedNameProblems } from '../validation/names.ts';
 import { badRequest } from '../status.ts';
@@ -15,7 +18,7 @@ const binaryOperators: Readonly<Record<string, LabelOperator>> = {
   '>': 'greater',
   '<': 'less',
 };
-/** In this order they stand in Kubernetes' error text. */
+/** The list of operators for the syntax error message, in the same order as in Kubernetes. */
 const expectedOperators = 'in, notin, =, ==, !=, gt, lt';
 
 function tokensOf(text: string): string[] {
@@ -30,7 +33,7 @@ function unexpected(found: string | undefined, expected: string): Error {
   return badRequest(`unable to parse requirement: found '${found ?? ''}', expected: ${expected}`);
 }
 
-/** Reads tokens from the left; `take` past the end gives undefined. */
+/** A cursor over the tokens of a selector. Both methods return undefined at the end of the input. */
 interface Tokens {
   peek(): string | undefined;
   take(): string | undefined;
@@ -41,7 +44,10 @@ function reader(tokens: readonly string[]): Tokens {
   return { peek: () => tokens[position], take: () => tokens[position++] };
 }
 
-/** `a,b)` after the opening parenthesis. A missing value, as in `(a,)`, is the empty string. */
+/**
+ * Parses a set of values after its opening parenthesis, such as `a,b)`. A missing value, as in `(a,)`, is the empty
+ * string.
+ */
 function valueSet(tokens: Tokens): Set<string> {
   const values = new Set<string>();
   for (;;) {
@@ -95,7 +101,10 @@ function boundProblem(value: string): string | undefined {
   return isInt64(value) ? undefined : "for 'Gt', 'Lt' operators, the value must be an integer";
 }
 
-/** The empty string selects everything. Throws BadRequest with Kubernetes' text. */
+/**
+ * Parses a label selector string. The empty string selects everything.
+ * @throws ApiError BadRequest, with the message of Kubernetes, if the selector is invalid.
+ */
 export function parseLabelSelector(text: string): LabelRequirements {
   const tokens = reader(tokensOf(text));
   const requirements: LabelRequirement[] = [];

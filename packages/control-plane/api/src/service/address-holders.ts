@@ -1,18 +1,24 @@
-/** Finds out from the cluster's objects what an address leads to. `targetRefusal` of `@flotilla/base` decides by the answer. */
+/**
+ * Determines from the cluster's pods, Services and nodes who an IP address belongs to. `targetRefusal` in
+ * `@flotilla/base` uses the result to allow or refuse a connection.
+ */
 import { type AddressHolder, isInRanges, shortIpv6 } from '@flotilla/base';
 import type { Namespace, Node, Pod, Service } from '../object.ts';
 import { isFinished } from '../pod/lifecycle.ts';
 import { type AllowList, judgeExternalIps, requestedExternalIps } from './external-ips.ts';
 
-/** The Pod Security level that a namespace's label enforces; undefined for none and for `privileged`. */
+/**
+ * Returns the Pod Security level that a namespace's label enforces, or undefined if there is no label or the level is
+ * `privileged`.
+ */
 export function enforcedLevel({ metadata }: Pick<Namespace, 'metadata'>): string | undefined {
   const level = metadata.labels?.['pod-security.kubernetes.io/enforce'];
   return level === 'privileged' ? undefined : level;
 }
 
 /**
- * The addresses that a pod has now. A pod that has finished or lost its sandbox still shows its last addresses in its status,
- * although another pod may have them by now.
+ * Returns the IP addresses that a pod currently holds. A pod that has finished or lost its sandbox holds none: its
+ * status still lists the old addresses, but they may have been reassigned.
  */
 export function heldAddresses(pod: Pick<Pod, 'status'>): readonly string[] {
   const { conditions = [], podIP, podIPs = [] } = pod.status ?? {};
@@ -22,7 +28,7 @@ export function heldAddresses(pod: Pick<Pod, 'status'>): readonly string[] {
   return addresses.filter((address) => address !== '').map(shortIpv6);
 }
 
-/** The cluster IPs of a Service, the addresses of its load balancer, and the external IPs that it asks for. */
+/** Returns the cluster IPs, load balancer IPs and requested external IPs of a Service. */
 export function serviceAddresses(service: Service): readonly string[] {
   return [...clusterIps(service), ...balancerIps(service), ...requestedExternalIps(service)];
 }
@@ -36,20 +42,31 @@ function clusterIps({ spec: { clusterIP = '', clusterIPs = [] } }: Service): rea
 }
 
 export interface ClusterAddresses {
-  /** At least the pods whose `heldAddresses` include the address. */
+  /**
+   * Pods to search. The list must include every pod whose `heldAddresses` contain the address being classified, and may
+   * include others.
+   */
   readonly pods: readonly Pod[];
-  /** At least the Services whose `serviceAddresses` include the address. */
+  /**
+   * Services to search. The list must include every Service whose `serviceAddresses` contain the address being
+   * classified, and may include others.
+   */
   readonly services: readonly Service[];
   readonly nodes: readonly Node[];
   /** CIDRs of pods and Services, in addition to the nodes' pod CIDRs. */
   readonly ranges: readonly string[];
-  /** An external IP counts only if it is allowed here. Otherwise a tenant could cut others off from any outside host by naming it. */
+  /**
+   * The allow list for external IPs. An external IP is attributed to its Service only if this list allows it. Otherwise
+   * a tenant could block other tenants' access to any outside host by listing its address.
+   */
   readonly allowList: AllowList;
 }
 
 /**
- * Classifies an IP address in canonical form. `outside` may still be a further address of the caller's machine (`isOwnAddress`).
- * @param namespace the namespace that asks; undefined if no pod or Service counts as its own
+ * Classifies a canonical IP address by who it belongs to. An address classified as `outside` may still be another
+ * address of the caller's machine (see `isOwnAddress`).
+ * @param namespace the namespace on whose behalf the address is checked. If undefined, no pod or Service is classified
+ *   as `namespace`.
  */
 export function addressHolder(
   address: string,
@@ -61,7 +78,7 @@ export function addressHolder(
   if (nodes.some(({ status }) => status?.addresses?.some((one) => shortIpv6(one.address) === address)))
     return 'machine';
   const service = known.services.find((one) => clusterIps(one).includes(address));
-  // The endpoints of a Service without a selector can lead anywhere.
+  // A Service without a selector is not attributed to its namespace, because its endpoints can point anywhere.
   const selectsPods = Object.keys(service?.spec.selector ?? {}).length > 0;
   if (service) return service.metadata.namespace === namespace && selectsPods ? 'namespace' : 'cluster';
   const podCidrs = nodes.flatMap(({ spec }) => spec.podCIDRs ?? spec.podCIDR ?? []);

@@ -8,17 +8,24 @@ import type { ConfigMap, Service } from '../object.ts';
 /** The ConfigMap with the administrator's allow list. Each key is a namespace, and each value lists addresses and CIDRs. */
 export const externalIpAllowList = { namespace: 'kube-system', name: 'flotilla-external-ips' } as const;
 
-/** The key for all namespaces. The name of a namespace can't contain a dot. */
+/**
+ * The allow list key that applies to all namespaces. It cannot collide with a namespace name, because those cannot
+ * contain a dot.
+ */
 const allNamespaces = 'all.namespaces';
 
 export interface AllowList {
-  /** Key → its ranges. */
+  /** The allowed IP ranges, by ConfigMap key: a namespace name or `all.namespaces`. */
   readonly ranges: ReadonlyMap<string, readonly IpRange[]>;
   /** The entries that are neither an address nor a CIDR. They allow nothing. */
   readonly malformed: readonly string[];
 }
 
-/** @param configMap the ConfigMap `externalIpAllowList`; undefined if it does not exist, which allows nothing */
+/**
+ * Parses the allow list for external IPs.
+ * @param configMap the ConfigMap named by `externalIpAllowList`, or undefined if it does not exist, in which case
+ *   nothing is allowed.
+ */
 export function parseAllowList(configMap: Pick<ConfigMap, 'data'> | undefined): AllowList {
   const malformed: string[] = [];
   const parse = (entry: string): IpRange | readonly [] => {
@@ -33,23 +40,29 @@ export function parseAllowList(configMap: Pick<ConfigMap, 'data'> | undefined): 
 }
 
 export interface ExternalIpRules {
-  /** Undefined for a cluster that needs no allow list. */
+  /** The allow list for external IPs. Undefined if the cluster does not require one. */
   readonly allowList: AllowList | undefined;
   readonly podRanges: readonly IpRange[];
   /** The cluster IPs of all Services. */
   readonly clusterIps: ReadonlySet<string>;
-  /** The address that the servers pass among them. Only its holder knows which of its ports are in use. Default: none. */
+  /**
+   * The cluster's virtual IP, which fails over between the servers. Only the server that holds it knows which of its
+   * ports are in use. Default: none.
+   */
   readonly virtualAddress?: string | undefined;
 }
 
 export interface ExternalIpVerdict {
-  /** In canonical form, each once. */
+  /** The external IPs that are served, in canonical form and without duplicates. */
   readonly served: readonly string[];
-  /** For the Service's writer: one sentence for each reason why addresses are not served. */
+  /** Messages for the author of the Service, one for each reason why some of its external IPs are not served. */
   readonly problems: readonly string[];
 }
 
-/** A Service without a cluster IP has no served address and no problem: the API server warns that the field is ignored. */
+/**
+ * Decides which external IPs of a Service are served, and why the others are not. For a Service without a cluster IP
+ * both lists are empty, because the API server already warns that the field is ignored.
+ */
 export function judgeExternalIps(service: Service, rules: ExternalIpRules): ExternalIpVerdict {
   const { namespace = '' } = service.metadata;
   const served: string[] = [];
@@ -67,12 +80,15 @@ export function judgeExternalIps(service: Service, rules: ExternalIpRules): Exte
   return { served, problems };
 }
 
-/** The external IPs in canonical form, each once. Empty for a Service without a cluster IP. */
+/**
+ * Returns the `externalIPs` of a Service in canonical form and without duplicates, or an empty list if the Service has
+ * no cluster IP.
+ */
 export function requestedExternalIps({ spec: { type, clusterIP, externalIPs = [] } }: Service): readonly string[] {
   return type === 'ExternalName' || clusterIP === 'None' ? [] : [...new Set(externalIPs.map(shortIpv6))];
 }
 
-/** The value of `ExternalIpRules.clusterIps`. */
+/** Returns the cluster IPs of all the given Services, for `ExternalIpRules.clusterIps`. */
 export function collectClusterIps(services: readonly Service[]): ReadonlySet<string> {
   return new Set(
     services.flatMap(({ spec: { clusterIP = '', clusterIPs = [clusterIP] } }) => clusterIPs.map(shortIpv6)),

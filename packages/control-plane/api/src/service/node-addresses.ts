@@ -1,8 +1,8 @@
-/** The addresses at which the data plane finds a node. */
+/** Functions that return the addresses at which the data plane reaches a node. */
 import { ipFamilyOf, ipNumber, ipText, parseIpRange } from '@flotilla/base';
 import type { Node } from '../object.ts';
 
-/** The node's first valid IPv4 `InternalIP`. */
+/** Returns the first valid IPv4 `InternalIP` address of a node. */
 export function internalAddressOf({ status }: Node): string | undefined {
   return status?.addresses?.find(
     ({ type, address }) => type === 'InternalIP' && ipFamilyOf(address) === 'IPv4' && ipNumber(address) !== undefined,
@@ -10,8 +10,9 @@ export function internalAddressOf({ status }: Node): string | undefined {
 }
 
 /**
- * The last address of a node's IPv4 pod CIDR, which no pod gets. On a machine it belongs to a network namespace that is wired like a
- * pod and has no process: its kernel answers each connection with a reset, which shows that the pod network works.
+ * Returns the address used to probe a node's pod network: the last address of its IPv4 pod CIDR, which is never
+ * assigned to a pod. On a machine, the address belongs to a network namespace that is connected like a pod but runs no
+ * process. The kernel answers every connection with a reset, which proves that the pod network works.
  */
 export function probeAddressIn(podCidrs: readonly string[] = []): string | undefined {
   const range = podCidrs.map(parseIpRange).find((one) => one?.family === 'IPv4');

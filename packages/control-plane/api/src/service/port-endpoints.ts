@@ -1,4 +1,7 @@
-/** The endpoints of a service's port, with all facts that decide which of them gets a connection. They come from the service's slices. */
+/**
+ * Collects the endpoints of a Service port from the Service's EndpointSlices, with the conditions and hints that
+ * determine which endpoints receive traffic.
+ */
 import { memoizedWeakly, shortIpv6 } from '@flotilla/base';
 import type { EndpointSlice, Pod, PodSpec, ServicePort } from '../object.ts';
 
@@ -17,13 +20,16 @@ export interface PortEndpoint {
 }
 
 export interface PortEndpointsInput {
-  /** The slices of the service. */
+  /** The EndpointSlices of the Service. */
   readonly slices: readonly EndpointSlice[];
   readonly port: Pick<ServicePort, 'name' | 'protocol'>;
   readonly family: 'IPv4' | 'IPv6';
 }
 
-/** The deduplicated endpoints of a Service port, with canonical IPv6 addresses. Among duplicates, a ready one wins. */
+/**
+ * Returns the endpoints of a Service port, with IPv6 addresses in canonical form. Duplicates are removed, and a ready
+ * endpoint is preferred over an unready duplicate.
+ */
 export function portEndpoints({ slices, port, family }: PortEndpointsInput): readonly PortEndpoint[] {
   const { name = '', protocol = 'TCP' } = port;
   const found = new Map<string, PortEndpoint>();
@@ -31,7 +37,8 @@ export function portEndpoints({ slices, port, family }: PortEndpointsInput): rea
     const { addressType, endpoints } = slice;
     const match = portsOfSlice(slice).get(portKey({ name, protocol }));
     if (match?.port === undefined || addressType !== family) continue;
-    // The API server takes any number as the port of a slice, as Kubernetes does.
+    // Out-of-range ports are skipped here because the API server, like Kubernetes, accepts any port number in an
+    // EndpointSlice.
     if (match.port < 1 || match.port > 65_535) continue;
     for (const { addresses, conditions = {}, nodeName, hints } of endpoints) {
       const [written] = addresses;
@@ -70,12 +77,13 @@ interface NamedPort {
 
 const portKey = ({ name = '', protocol = 'TCP' }: NamedPort): string => `${name}/${protocol}`;
 
-/** Among ports with the same name and protocol, the first one wins. */
+/** Indexes ports by name and protocol. If several ports have the same name and protocol, the first one wins. */
 function byPortKey<T extends NamedPort>(ports: readonly T[]): ReadonlyMap<string, T> {
   return new Map(ports.map((port) => [portKey(port), port] as const).reverse());
 }
 
-// A slice or a pod is asked once for each port of a Service, and all of them may have thousands.
+// These port indexes are memoized because a slice or pod is searched once for each port of a Service, and each of them
+// may have thousands of ports.
 const portsOfSlice = memoizedWeakly(({ ports }: EndpointSlice) => byPortKey(ports ?? []));
 const portsOfPod = memoizedWeakly(({ containers, initContainers = [] }: PodSpec) => {
   const sidecars = initContainers.filter(({ restartPolicy }) => restartPolicy === 'Always');

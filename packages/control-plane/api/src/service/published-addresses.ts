@@ -1,30 +1,46 @@
 /**
- * The addresses at which the nodes of a cluster of machines serve LoadBalancers and node ports, besides the address that each has in the
- * cluster. The choice is an object in the store, so a machine that joins later and a restored backup follow it too.
+ * Settings that select the addresses on which the nodes of a multi-machine cluster serve LoadBalancer Services and node
+ * ports, in addition to each node's cluster address. The settings are stored in a ConfigMap, so they also apply to
+ * machines that join later and to a restored backup.
  */
 import { ipv4Number, isForbiddenTarget, isInRanges, parseIpv4Range } from '@flotilla/base';
 import type { ConfigMap, Node } from '../object.ts';
 
-/** The administrator's choice. Each of its keys has the value `cluster`, `all`, or a list of IPv4 CIDRs. `loadBalancers` may also be `none`. */
+/**
+ * The ConfigMap in which the administrator selects the addresses. The value of each key is `cluster`, `all`, or a list
+ * of IPv4 CIDRs. `loadBalancers` may also be `none`.
+ */
 export const addressSettings = { namespace: 'kube-system', name: 'flotilla-addresses' } as const;
 
-/** Lists the addresses at which clients outside reach a node's LoadBalancers, separated by commas. The node's proxy writes it. */
+/**
+ * Node annotation with the comma-separated addresses at which external clients reach LoadBalancer Services on that
+ * node. The node's proxy writes it.
+ */
 export const publicAddressesAnnotation = 'flotilla.dev/public-addresses';
 
-/** Every LoadBalancer's status repeats a node's public addresses, so one node must not report many. */
+/**
+ * Maximum number of public addresses for one node. The limit is low because the addresses are repeated in the status of
+ * every LoadBalancer Service.
+ */
 export const publicAddressesMax = 16;
 
-/** For each kind of port, the CIDRs in which a machine's further addresses serve it. */
+/**
+ * The parsed address settings. A machine serves LoadBalancer Services and node ports on those of its additional
+ * addresses that fall within the respective CIDRs.
+ */
 export interface AddressSettings {
   readonly loadBalancers: readonly string[];
   readonly nodePorts: readonly string[];
   /** True for `loadBalancers: none`, which leaves all LoadBalancers to another controller, such as MetalLB. */
   readonly areLoadBalancersOff: boolean;
-  /** One sentence for each unknown key and each malformed value. Such a value selects no address. */
+  /** One error message for each unknown key and each malformed value. A malformed value selects no addresses. */
   readonly problems: readonly string[];
 }
 
-/** @param configMap the ConfigMap `addressSettings`. A missing ConfigMap or key means `cluster`, as in clusters from before this setting. */
+/**
+ * Parses the address settings.
+ * @param configMap the ConfigMap named by `addressSettings`. A missing ConfigMap or key defaults to `cluster`.
+ */
 export function parseAddressSettings(configMap: Pick<ConfigMap, 'data'> | undefined): AddressSettings {
   const { loadBalancers = 'cluster', nodePorts = 'cluster', ...others } = configMap?.data ?? {};
   const problems = Object.keys(others).map((key) => `the key "${key}" is neither loadBalancers nor nodePorts`);
@@ -46,10 +62,15 @@ export function parseAddressSettings(configMap: Pick<ConfigMap, 'data'> | undefi
   };
 }
 
-/** The ranges of RFC 1918, of carrier-grade NAT, and of benchmarks. VPNs use the last two. */
+/**
+ * The IPv4 ranges that are not public: RFC 1918, carrier-grade NAT, and the benchmarking range. VPNs use the last two.
+ */
 const privateRanges = ['10.0.0.0/8', '172.16.0.0/12', '192.168.0.0/16', '100.64.0.0/10', '198.18.0.0/15'];
 
-/** True for an IPv4 address at which a machine can serve other machines. Loopback, link-local and multicast addresses are not. */
+/**
+ * Returns true for an IPv4 address on which a machine can serve other machines. This excludes loopback, link-local and
+ * multicast addresses.
+ */
 export function isServableAddress(address: string): boolean {
   return ipv4Number(address) !== undefined && !isForbiddenTarget(address, { onLoopback: false });
 }

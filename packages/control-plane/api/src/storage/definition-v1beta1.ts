@@ -1,6 +1,7 @@
 /**
- * Converts a CustomResourceDefinition from `v1beta1`, which kube-apiserver still stores. There, whatever all versions share stands
- * once in the spec. The result is undecoded JSON: the decoder drops the old fields.
+ * Converts a CustomResourceDefinition from `v1beta1`, the version in which kube-apiserver still stores it, to `v1`. In
+ * `v1beta1`, settings shared by all versions appear once at the top of the spec, so they are copied into each version.
+ * The result is undecoded JSON, from which the decoder later drops the old fields.
  */
 import { isRecord } from '@flotilla/base';
 

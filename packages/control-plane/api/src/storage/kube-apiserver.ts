@@ -1,6 +1,7 @@
 /**
- * Reads the values that kube-apiserver stores in etcd: built-in kinds in protobuf or JSON, some of them in a beta version that is no
- * longer served. Flotilla writes JSON of a served version, which kube-apiserver reads too.
+ * Reads the values that kube-apiserver stores in etcd: built-in kinds in protobuf or JSON, some of them in a beta
+ * version that is no longer served. Flotilla itself stores JSON of a served version, which kube-apiserver can also
+ * read.
  */
 import { isRecord } from '@flotilla/base';
 import { builtinKinds } from '../kinds/index.ts';
@@ -8,7 +9,9 @@ import type { KubeObject } from '../object.ts';
 import { decodeProtobuf, magic } from '../protobuf/decode.ts';
 import { definitionFromV1beta1 } from './definition-v1beta1.ts';
 
-/** Storage versions whose kinds have the fields and field numbers of `v1`. */
+/**
+ * Beta storage versions that can be read as `v1`, because their kinds have the same fields and protobuf field numbers.
+ */
 const likeV1: ReadonlySet<string> = new Set([
   'admissionregistration.k8s.io/v1beta1',
   'apiregistration.k8s.io/v1beta1',
@@ -17,7 +20,7 @@ const likeV1: ReadonlySet<string> = new Set([
   'storage.k8s.io/v1beta1',
 ]);
 
-/** Not the Ingress of that version, which has other fields. */
+/** The kinds of `networking.k8s.io/v1beta1` that can be read as `v1`. Ingress is excluded because its fields differ. */
 const networkingLikeV1: ReadonlySet<string> = new Set(['IPAddress', 'ServiceCIDR']);
 
 function servedVersion(apiVersion: string, kind: string): string {
@@ -30,8 +33,9 @@ export function isProtobuf(value: Uint8Array): boolean {
 }
 
 /**
- * Returns the object as Flotilla would have stored it. Custom resources are returned as they are.
- * @throws if the value is malformed, or of a version that can't be converted.
+ * Converts a value stored by kube-apiserver to the object that Flotilla would have stored. Custom resources are
+ * returned unchanged.
+ * @throws if the value is malformed, or its version cannot be converted.
  */
 export function fromKubeApiserver(value: Buffer): KubeObject {
   const parsed: unknown = isProtobuf(value) ? decodeProtobuf(value, servedVersion) : JSON.parse(value.toString());

@@ -1,5 +1,6 @@
 /**
- * Ages as kubectl prints them (apimachinery `util/duration`, HumanDuration): at most two units, coarser as they grow.
+ * Formats ages as kubectl prints them, like `HumanDuration` in apimachinery: with at most two units, and less precision
+ * for longer durations.
  */
 
 const minute = 60;
@@ -7,8 +8,8 @@ const hour = 60 * minute;
 const day = 24 * hour;
 
 /**
- * `12s`, `3m5s`, `25m`, `2h30m`, `9h`, `2d4h`, `15d`, `2y40d`, `9y`. A slightly negative duration is `0s`; beyond that,
- * `<invalid>`.
+ * Formats a duration, for example as `12s`, `3m5s`, `25m`, `2h30m`, `9h`, `2d4h`, `15d`, `2y40d` or `9y`. A slightly
+ * negative duration gives `0s`, and minus two seconds or less gives `<invalid>`.
  */
 export function humanDuration(durationMs: number): string {
   const seconds = Math.trunc(durationMs / 1000);
@@ -33,7 +34,7 @@ function twoUnits(large: string, small: number, unit: string): string {
   return small === 0 ? large : `${large}${small}${unit}`;
 }
 
-/** The age of an RFC 3339 time; `<unknown>` without one. */
+/** Formats the time elapsed since an RFC 3339 timestamp. Returns `<unknown>` if there is no timestamp. */
 export function age(timestamp: string | undefined, nowMs: number): string {
   if (timestamp === undefined) return '<unknown>';
   return humanDuration(nowMs - Date.parse(timestamp));

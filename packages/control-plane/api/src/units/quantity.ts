@@ -1,7 +1,7 @@
 /**
- * Exact quantities, as Kubernetes' `resource.Quantity`: `0.5`, `500m`, `64Mi`, `1e3`. They are held as a bigint of
- * nano-units, Kubernetes' precision; finer values round away from zero. The canonical form keeps the format, and uses
- * the largest suffix that leaves an integer.
+ * Exact arithmetic on quantities such as `0.5`, `500m`, `64Mi` and `1e3`, like `resource.Quantity` in Kubernetes. A
+ * quantity is stored as a bigint of nano-units, the precision of Kubernetes, and finer values are rounded away from
+ * zero. The canonical form keeps the notation and uses the largest suffix that gives an integer.
  */
 import { OperatingError } from '@flotilla/base';
 
@@ -14,11 +14,19 @@ export interface Quantity {
 
 const nanosPerUnit = 1_000_000_000n;
 const nanosPerMilli = 1_000_000n;
-/** Binary quantities are capped at this, as in Kubernetes. Decimal ones may be larger. */
+/**
+ * The maximum value of a quantity with a binary suffix. Larger values are clamped, as in Kubernetes. Decimal quantities
+ * are not clamped.
+ */
 const maxBinaryUnits = 2n ** 63n - 1n;
-/** Longer strings are rejected, because exact arithmetic on long numbers is slow. */
+/**
+ * Maximum length of a quantity string. Longer strings are rejected, because exact arithmetic on long numbers is slow.
+ */
 const maxLength = 200;
-/** Exponents are capped at this. Kubernetes takes hours to parse `1e999999999`. */
+/**
+ * Maximum magnitude of an exponent. Larger exponents are clamped to keep parsing fast: Kubernetes takes hours to parse
+ * `1e999999999`.
+ */
 const exponentLimit = maxLength + 40;
 
 const decimalExponents: Readonly<Record<string, number>> = {
@@ -81,11 +89,17 @@ function divideAwayFromZero(dividend: bigint, divisor: bigint): bigint {
   return dividend < 0n ? quotient - 1n : quotient + 1n;
 }
 
-/** A cluster has few distinct quantities, and each write of a pod parses its own several times. */
+/**
+ * Cache of parsed quantities. A cluster uses few distinct quantities, and every write of a pod parses the pod's
+ * quantities several times.
+ */
 const parsed = new Map<string, Quantity>();
 const parsedMax = 1024;
 
-/** Throws `API_BAD_QUANTITY` with Kubernetes' message for an invalid quantity. */
+/**
+ * Parses a quantity such as `500m` or `64Mi`.
+ * @throws OperatingError `API_BAD_QUANTITY`, with the message of Kubernetes, if the quantity is invalid.
+ */
 export function parseQuantity(input: string | number): Quantity {
   const text = String(input);
   const known = parsed.get(text);
@@ -106,7 +120,7 @@ function quantityOf({ negative, whole, fraction, suffix }: Parts): Quantity {
   return { nanos: negative ? -capped : capped, notation };
 }
 
-/** How often `factor` divides `value`, at most `limit` times. */
+/** Returns how many times `value` can be divided evenly by `factor`, up to `limit`. */
 function factorCount(value: bigint, factor: bigint, limit: number): number {
   let count = 0;
   for (let rest = value; count < limit && rest % factor === 0n; rest /= factor) count++;
@@ -127,7 +141,7 @@ function formatDecimal(nanos: bigint, notation: QuantityNotation): string {
   return `${mantissa}${decimalSuffixes.get(exponent)}`;
 }
 
-/** The canonical form. Binary quantities that are fractional or below 1024 are formatted as decimal. */
+/** Formats a quantity in canonical form. A binary quantity that is fractional or below 1024 is formatted as decimal. */
 export function formatQuantity({ nanos, notation }: Quantity): string {
   if (nanos === 0n) return '0';
   const units = nanos / nanosPerUnit;
@@ -136,7 +150,10 @@ export function formatQuantity({ nanos, notation }: Quantity): string {
   return notation === 'binary' && whole && !small ? formatBinary(units) : formatDecimal(nanos, notation);
 }
 
-/** The form that Kubernetes would store: `1000m` becomes `1`, `0.5Gi` becomes `512Mi`. */
+/**
+ * Returns the canonical form of a quantity, which is what Kubernetes would store: `1000m` becomes `1`, and `0.5Gi`
+ * becomes `512Mi`.
+ */
 export function canonicalQuantity(input: string | number): string {
   return formatQuantity(parseQuantity(input));
 }
@@ -146,7 +163,7 @@ export function compareQuantities(a: Quantity, b: Quantity): -1 | 0 | 1 {
   return a.nanos < b.nanos ? -1 : 1;
 }
 
-/** The sum, in the format of `a` unless that is zero. */
+/** Adds two quantities. The result has the notation of `a`, or that of `b` if `a` is zero. */
 export function addQuantities(a: Quantity, b: Quantity): Quantity {
   return { nanos: a.nanos + b.nanos, notation: a.nanos === 0n ? b.notation : a.notation };
 }
@@ -155,12 +172,14 @@ export function subtractQuantities(a: Quantity, b: Quantity): Quantity {
   return { nanos: a.nanos - b.nanos, notation: a.nanos === 0n ? b.notation : a.notation };
 }
 
-/** Whole units, rounded away from zero: bytes of memory, numbers of pods. Exact up to 2^53. */
+/**
+ * Converts a quantity to whole units, such as bytes or pods, rounding away from zero. The result is exact up to 2^53.
+ */
 export function quantityUnits(input: string | number): number {
   return Number(divideAwayFromZero(parseQuantity(input).nanos, nanosPerUnit));
 }
 
-/** Thousandths, rounded away from zero: CPU. */
+/** Converts a quantity to thousandths of a unit, such as CPU millicores, rounding away from zero. */
 export function quantityMillis(input: string | number): number {
   return Number(divideAwayFromZero(parseQuantity(input).nanos, nanosPerMilli));
 }

@@ -1,4 +1,4 @@
-/** Addresses and ranges of addresses, with the texts of Kubernetes' checks. */
+/** Validation of IP addresses and CIDRs, with the same messages as Kubernetes. */
 import { isIP, isIPv4 } from 'node:net';
 import { ipNumber, ipText, parseIpRange, shortIpv6 } from '@flotilla/base';
 import { type FieldError, invalidField } from '../field-error.ts';
@@ -10,7 +10,7 @@ export interface Range {
   readonly prefixLength: number;
 }
 
-/** @returns undefined for an invalid CIDR. */
+/** Parses a CIDR. Returns undefined if it is invalid. */
 export function parseRange(cidr: string): Range | undefined {
   const range = parseIpRange(cidr);
   if (!range) return undefined;
@@ -23,7 +23,7 @@ export function rangeText({ family, bits, prefixLength }: Range): string {
   return `${ipText(BigInt(`0b${bits}`), `IPv${family}`)}/${prefixLength}`;
 }
 
-/** Whether `inner` lies in `outer` and is smaller. */
+/** Returns true if `inner` is a strict subset of `outer`. */
 export function isWithin(inner: Range, outer: Range): boolean {
   const { prefixLength } = outer;
   return (
@@ -37,18 +37,21 @@ function withoutLeadingZeros(ip: string): string {
   return ip.replace(/(^|\.)0+(?=\d)/gu, '$1');
 }
 
-/** `010.1.0.1`: some read the parts as octal numbers, others don't. */
+/**
+ * Returns true for an IPv4 address with leading zeros, such as `010.1.0.1`. It is ambiguous, because some programs read
+ * such parts as octal.
+ */
 function hasLeadingZeros(ip: string): boolean {
   const plain = withoutLeadingZeros(ip);
   return plain !== ip && isIPv4(plain);
 }
 
-/** `::ffff:10.0.0.1`: an address of IPv4, written as one of IPv6. */
+/** Returns true for an IPv4-mapped IPv6 address, such as `::ffff:10.0.0.1`. */
 function isMapped(ip: string): boolean {
   return (ipNumber(ip) ?? 0n) >> 32n === 0xffffn;
 }
 
-/** @returns the errors of an invalid address, or of one that programs read differently. */
+/** Validates an IP address. Ambiguous forms, which different programs interpret differently, are also rejected. */
 export function ipErrors(field: string, ip: string): readonly FieldError[] {
   if (hasLeadingZeros(ip)) return [invalidField(field, ip, 'must not have leading 0s')];
   if (isIP(ip) === 0 || ip.includes('%')) {
@@ -58,8 +61,9 @@ export function ipErrors(field: string, ip: string): readonly FieldError[] {
 }
 
 /**
- * Errors of an address to which traffic is sent. Those of the machine itself pass, unlike in Kubernetes: pods of the process runtime have
- * addresses of their own in 127.0.0.0/8. The API server of any other cluster rejects them in `externalIPs`.
+ * Validates an IP address that traffic is forwarded to, such as an endpoint. Unlike in Kubernetes, loopback addresses
+ * are allowed, because pods of the process runtime get addresses in 127.0.0.0/8. In clusters with other runtimes, the
+ * API server separately rejects loopback addresses in `externalIPs`.
  */
 export function endpointIpErrors(field: string, ip: string): readonly FieldError[] {
   if (isIP(ip) === 0) return [invalidField(field, ip, 'must be a valid IP address')];
@@ -72,7 +76,7 @@ export function endpointIpErrors(field: string, ip: string): readonly FieldError
   return isLinkLocalMulticast ? [invalidField(field, ip, detail)] : [];
 }
 
-/** Whether there is one address of each family, and no more. */
+/** Returns true if the list has exactly two addresses, one of each IP family. */
 export function isDualStack(ips: readonly string[]): boolean {
   return ips.length === 2 && isIP(ips[0] ?? '') !== isIP(ips[1] ?? '');
 }
@@ -89,7 +93,10 @@ export function rangeErrors(field: string, cidr: string): readonly FieldError[] 
   return isWhole ? [] : [invalidField(field, cidr, 'must not have bits set beyond the prefix length')];
 }
 
-/** Warns of an address that is accepted, but is not spelled as programs that compare texts expect. */
+/**
+ * Returns a warning for an IP address that is accepted but not in canonical form, which can break programs that compare
+ * addresses as strings.
+ */
 export function ipWarnings(field: string, ip = ''): readonly string[] {
   const plain = withoutLeadingZeros(ip);
   if (hasLeadingZeros(ip)) {
@@ -100,7 +107,7 @@ export function ipWarnings(field: string, ip = ''): readonly string[] {
   return short === ip ? [] : [`${field}: IPv6 address "${ip}" should be in RFC 5952 canonical format ("${short}")`];
 }
 
-/** As `ipWarnings`, for a valid CIDR. */
+/** Returns a warning for an IPv6 CIDR that is valid but not in canonical form. */
 export function rangeWarnings(field: string, cidr: string): readonly string[] {
   const range = parseRange(cidr);
   if (range?.family !== 6 || rangeText(range) === cidr) return [];

@@ -1,4 +1,4 @@
-/** The checks that many kinds share; each returns the errors of one field. */
+/** Validation checks that many kinds share. Each check returns the errors of one field. */
 import type { IntOrString } from '../object.ts';
 import { type FieldError, collectErrors, invalidField, requiredField, notSupported } from '../field-error.ts';
 import { parsePercent } from '../int-or-percent.ts';
@@ -15,7 +15,7 @@ export function checkPositive(field: string, value: number | undefined): readonl
   return value !== undefined && value <= 0 ? [invalidField(field, value, 'must be greater than zero')] : [];
 }
 
-/** Both ends are allowed values. */
+/** Checks that a number, if set, is between `min` and `max`, inclusive. */
 export function checkRange(
   field: string,
   value: number | undefined,
@@ -26,7 +26,7 @@ export function checkRange(
     : [];
 }
 
-/** The value must be there and be one of `supported`, which stand in the order in which the error lists them. */
+/** Checks that a value is set and is one of `supported`. The error lists the supported values in the given order. */
 export function requireOneOf(
   field: string,
   value: string | undefined,
@@ -36,7 +36,7 @@ export function requireOneOf(
   return supported.includes(value) ? [] : [notSupported(field, value, supported)];
 }
 
-/** As `requireOneOf`, for a field that may be left out. */
+/** Checks that a value, if set, is one of `supported`. An empty string gives a Required error. */
 export function allowOneOf(
   field: string,
   value: string | undefined,
@@ -45,7 +45,10 @@ export function allowOneOf(
   return value === undefined ? [] : requireOneOf(field, value, supported);
 }
 
-/** As `allowOneOf`, but an empty text counts as a wrong value. */
+/**
+ * Checks that a value, if set, is one of `supported`. Unlike `allowOneOf`, an empty string gives an Unsupported value
+ * error.
+ */
 export function knownValue(
   field: string,
   value: string | undefined,
@@ -54,7 +57,7 @@ export function knownValue(
   return value === undefined || supported.includes(value) ? [] : [notSupported(field, value, supported)];
 }
 
-/** A text in a format of names.ts. */
+/** Checks that a string is non-empty and passes `format`, which is usually a check from names.ts. */
 export function requireFormat(
   field: string,
   value: string | undefined,
@@ -63,7 +66,7 @@ export function requireFormat(
   return value === undefined || value === '' ? [requiredField(field)] : invalidAll(field, value, format(value));
 }
 
-/** As `requireFormat`, for a text that may be left out or empty. */
+/** Checks a string against `format`, unless the string is absent or empty. */
 export function optionalFormatted(
   field: string,
   value: string | undefined,
@@ -72,7 +75,10 @@ export function optionalFormatted(
   return value === undefined || value === '' ? [] : invalidAll(field, value, format(value));
 }
 
-/** As `optionalFormatted`, for a field that is a pointer in Go: an empty text is a value, and must fit the format. */
+/**
+ * Checks a string against `format`, unless the string is absent. An empty string is checked too, as for a field that is
+ * a pointer in Go.
+ */
 export function givenFormatted(
   field: string,
   value: string | undefined,
@@ -85,7 +91,7 @@ export function notEmpty(field: string, value: string | undefined, detail = ''):
   return value === undefined || value === '' ? [requiredField(field, detail)] : [];
 }
 
-/** The number or the name of a port. */
+/** Validates a port given as a number or as a name. */
 export function portReference(field: string, port: IntOrString): readonly FieldError[] {
   return invalidAll(field, port, typeof port === 'number' ? portNumberProblems(port) : portNameProblems(port));
 }
@@ -93,7 +99,7 @@ export function portReference(field: string, port: IntOrString): readonly FieldE
 const percentText =
   "a valid percent string must be a numeric string followed by an ending '%' (e.g. '1%',  or '93%', regex used for validation is '[0-9]+%')";
 
-/** A count that is not negative, or a percentage. */
+/** Checks that a value is a non-negative number or a percentage. */
 export function countOrPercent(field: string, value: IntOrString): readonly FieldError[] {
   if (typeof value === 'number') return nonNegative(field, value);
   return parsePercent(value) === undefined ? [invalidField(field, value, percentText)] : [];
@@ -105,7 +111,7 @@ export function atMostAll(field: string, value: IntOrString): readonly FieldErro
 
 const pathFormat = "[A-Za-z0-9/\\-._~%!$&'()*+,;=:]+";
 
-/** `example.com/some/path`: a name that its owner's domain makes unique. */
+/** Validates a domain-prefixed path, such as `example.com/some/path`. */
 export function domainPrefixedPath(field: string, value: string): readonly FieldError[] {
   if (value === '') return [requiredField(field)];
   const slash = value.indexOf('/');
@@ -121,7 +127,8 @@ export function domainPrefixedPath(field: string, value: string): readonly Field
 }
 
 /**
- * An asterisk must not stand beside other values, because it includes them. `what` names those values: `API groups`.
+ * Checks that a list containing the wildcard `*` has no other values.
+ * @param what the name of the values in the error message, such as `API groups`.
  */
 export function wildcardAlone(
   field: string,
@@ -132,7 +139,9 @@ export function wildcardAlone(
   return [invalidField(field, values, `if '*' is present, must not specify other ${what}`)];
 }
 
-/** Errors or warnings of each item of a list, with its path. */
+/**
+ * Runs `check` on each item of a list, passing the item's field path, and collects the resulting errors or warnings.
+ */
 export function checkEach<T, Told = FieldError>(
   items: readonly T[] | undefined,
   path: string,
@@ -143,7 +152,9 @@ export function checkEach<T, Told = FieldError>(
 
 const noIndexes: ReadonlySet<number> = new Set();
 
-/** Values that an earlier item has already; empty ones don't count. */
+/**
+ * Returns the indexes of the items whose value duplicates that of an earlier item. Empty strings are never duplicates.
+ */
 export function findRepeatedIndexes<T>(
   items: readonly T[] | undefined,
   valueOf: (item: T) => string,

@@ -1,4 +1,4 @@
-/** The rules of Kubernetes' standard conditions (`metav1.Condition`). */
+/** Validation of standard status conditions (`metav1.Condition`). */
 import { type FieldError, duplicateField, invalidField, requiredField, tooLong } from '../field-error.ts';
 import type { Condition } from '../object.ts';
 import { checkEach, requireFormat, knownValue, findRepeatedIndexes } from './checks.ts';

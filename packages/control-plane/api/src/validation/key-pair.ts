@@ -1,4 +1,7 @@
-/** Checks that a certificate and a private key belong together. The messages are those of Go's `tls.X509KeyPair`, which people search for. */
+/**
+ * Checks that a private key matches a certificate. The messages are copied from Go's `tls.X509KeyPair`, because users
+ * search for them.
+ */
 import { type KeyObject, X509Certificate, createPrivateKey } from 'node:crypto';
 
 interface PemBlock {
@@ -41,14 +44,20 @@ function describeMissingKey(blocks: readonly PemBlock[]): string {
     : `tls: failed to find PEM block with type ending in "PRIVATE KEY" in key input ${describeSkipped(blocks)}`;
 }
 
-/** The hexadecimal DER that follows a key's version, for each encoding. PKCS #8 names the algorithm: RSA, ECDSA or Ed25519. */
+/**
+ * Patterns that identify the encoding of a private key from the hex DER bytes after its version field. For PKCS #8, the
+ * pattern also requires the algorithm to be RSA, ECDSA or Ed25519.
+ */
 const keyEncodings = [
   ['pkcs1', /^02/u],
   ['sec1', /^04/u],
   ['pkcs8', /^30[0-7].06(?:092a864886f70d010101|072a8648ce3d0201|032b6570)/u],
 ] as const;
 
-/** Keys of other algorithms never reach OpenSSL, which can compute for minutes on a forged DSA or Diffie-Hellman key. */
+/**
+ * Parses an RSA, ECDSA or Ed25519 private key, and returns undefined for anything else. Other algorithms are never
+ * passed to OpenSSL, which can spend minutes on a forged DSA or Diffie-Hellman key.
+ */
 function parsePrivateKey({ base64 }: PemBlock): KeyObject | undefined {
   const key = Buffer.from(base64, 'base64');
   const [, afterVersion = ''] = /^30(?:[0-7].|81..|82....)02010[01](.*)/u.exec(key.toString('hex', 0, 32)) ?? [];
@@ -56,7 +65,7 @@ function parsePrivateKey({ base64 }: PemBlock): KeyObject | undefined {
   try {
     return type && createPrivateKey({ key, format: 'der', type });
   } catch {
-    // The caller reports a key that can't be parsed.
+    // The parse error is dropped because the caller reports an unparsable key with Go's message.
     return undefined;
   }
 }
@@ -75,7 +84,7 @@ export function keyPairProblem(pair: { readonly certificate: string; readonly ke
       return 'tls: private key type does not match public key type';
     return certificate.checkPrivateKey(key) ? undefined : 'tls: private key does not match public key';
   } catch {
-    // OpenSSL's reasons mean nothing to the writer of a Secret.
+    // OpenSSL's own error message is not used, because it would not help the author of the Secret.
     return 'x509: malformed certificate';
   }
 }

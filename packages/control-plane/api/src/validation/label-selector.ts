@@ -1,4 +1,4 @@
-/** Validation of LabelSelector objects, and of selectors that must match a template. */
+/** Validation of LabelSelector objects. */
 import type { LabelSelector, LabelSelectorRequirement } from '../object.ts';
 import { forbidden, invalidField, requiredField, type FieldError } from '../field-error.ts';
 import { checkEach } from './checks.ts';

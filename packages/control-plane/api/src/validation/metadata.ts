@@ -1,4 +1,4 @@
-/** Validation of `metadata`, the same for all kinds but the format of the name. */
+/** Validation of `metadata`. The rules are the same for all kinds, except for the format of the name. */
 import type { ObjectMeta, OwnerReference, StringMap } from '../object.ts';
 import {
   collectErrors,
@@ -12,13 +12,13 @@ import {
 import { deepEqual } from '../object-rules.ts';
 import { dnsLabelProblems, labelValueProblems, qualifiedNameProblems } from './names.ts';
 
-/** Texts of what is wrong with a name; see names.ts. */
+/** Validates an object name and returns one message for each problem. The common formats are in names.ts. */
 export type NameRule = (name: string) => readonly string[];
 
 export interface MetadataRules {
   readonly namespaced: boolean;
   readonly nameRule: NameRule;
-  /** Finalizers need no domain in their name. */
+  /** Whether finalizer names without a domain prefix are accepted. */
   readonly takesPlainFinalizers?: boolean;
 }
 
@@ -29,7 +29,7 @@ export function invalidAll(field: string, value: unknown, problems: readonly str
 }
 
 export function validateLabels(labels: StringMap | undefined, path: string): readonly FieldError[] {
-  // `Object.entries` is slow for large maps.
+  // This iterates over `Object.keys` because `Object.entries` is slow for large maps.
   return collectErrors(Object.keys(labels ?? {}), (key) => [
     ...invalidAll(path, key, qualifiedNameProblems(key)),
     ...invalidAll(path, labels?.[key], labelValueProblems(labels?.[key] ?? '')),
@@ -87,7 +87,7 @@ export function finalizerErrors(field: string, name: string, ownField = field): 
   ];
 }
 
-/** The warnings about finalizers that a write adds. */
+/** Returns a warning for each newly added finalizer whose name is neither a standard finalizer nor domain-qualified. */
 export function finalizerWarnings({ finalizers = [] }: ObjectMeta, old: ObjectMeta | undefined): readonly string[] {
   const known = new Set(old?.finalizers);
   const added = finalizers.filter((name) => !name.includes('/') && !known.has(name));
@@ -126,7 +126,8 @@ function validateNamespace(namespace: string, namespaced: boolean): readonly Fie
 }
 
 export function validateName({ name = '', generateName = '' }: ObjectMeta, nameRule: NameRule): readonly FieldError[] {
-  // A prefix may end with a dash, because more letters follow. Kubernetes overlooks the letter before that dash too.
+  // `generateName` may end with a dash, because random characters are appended. As in Kubernetes, the dash and the
+  // character before it are replaced before the check.
   const prefixProblems = generateName === '' ? [] : nameRule(generateName.replace(/.-$/u, 'a'));
   const prefixErrors = invalidAll('metadata.generateName', generateName, prefixProblems);
   if (name === '') return [...prefixErrors, requiredField('metadata.name', 'name or generateName is required')];
@@ -148,7 +149,10 @@ export function validateMetadata(metadata: ObjectMeta, rules: MetadataRules): re
   ];
 }
 
-/** For a kind whose spec decides its name, so that none can be generated either. */
+/**
+ * Checks that `name` and `generateName`, if set, equal `wanted`. This is for kinds whose name is determined by their
+ * spec.
+ */
 export function fixedNameErrors({ name = '', generateName = '' }: ObjectMeta, wanted: string, detail: string) {
   return Object.entries({ generateName, name })
     .filter(([, value]) => value !== '' && value !== wanted)
@@ -170,7 +174,7 @@ const immutableMetadata = [
   'deletionGracePeriodSeconds',
 ] as const;
 
-/** Once an object is being deleted, finalizers may only go. */
+/** Rejects finalizers that an update adds to an object that is already being deleted. */
 function newFinalizers(metadata: ObjectMeta, old: ObjectMeta): readonly FieldError[] {
   if (old.deletionTimestamp === undefined) return [];
   const known = new Set(old.finalizers);
@@ -203,7 +207,7 @@ export function validateMetadataUpdate(
   ];
 }
 
-/** All errors of labels or annotations as one message; undefined if there are none. */
+/** Validates labels or annotations, and returns all errors as one message, or undefined if there are none. */
 export function labelProblems(field: 'labels' | 'annotations', texts: StringMap): string | undefined {
   const check = field === 'labels' ? validateLabels : validateAnnotations;
   const errors = check(texts, `metadata.${field}`);

@@ -1,6 +1,6 @@
 /**
- * The name formats of Kubernetes and what it says when a value does not fit (apimachinery `util/validation`). Each check returns
- * the texts of what is wrong; none means that the value fits.
+ * Checks for the name formats of Kubernetes, with the messages of `util/validation` in apimachinery. Each check returns
+ * one message for each problem, so an empty list means that the value is valid.
  */
 
 interface Format {
@@ -76,7 +76,10 @@ export function tooLongText(maxLength: number): string {
   return `must be no more than ${maxLength} characters`;
 }
 
-/** `must … (e.g. 'a',  or 'b', regex used for validation is '…')`; the double space is Kubernetes'. */
+/**
+ * Builds the error message of a format: `must … (e.g. 'a',  or 'b', regex used for validation is '…')`. The double
+ * space matches Kubernetes.
+ */
 function formatText({ pattern, text, examples }: Format): string {
   return `${text} (e.g. ${examples.map((example) => `'${example}', `).join(' or ')}regex used for validation is '${pattern}')`;
 }
@@ -91,14 +94,14 @@ function checker(format: Format): (value: string) => readonly string[] {
 }
 
 export const dnsSubdomainProblems = checker(subdomain);
-/** Any host one level below a domain. */
+/** Validates a wildcard host name, such as `*.example.com`. */
 export const wildcardHostProblems = checker(wildcardHost);
-/** Domains in which a resolver looks for short names; underscores are common in such domains. */
+/** Validates a DNS search domain. Underscores are allowed, because they are common in search domains. */
 export const searchDomainProblems = checker(searchDomain);
 export const dns1035LabelProblems = checker(serviceLabel);
 export const labelValueProblems = checker(labelValue);
 export const httpHeaderProblems = checker(httpHeader);
-/** Names of a device's attributes. */
+/** Validates a C identifier, which is the format of device attribute names. */
 export const identifierProblems = checker(identifier);
 export const conditionReasonProblems = checker({
   pattern: '[A-Za-z]([A-Za-z0-9_,:]*[A-Za-z0-9_])?',
@@ -111,14 +114,17 @@ const labelShape = checker(label);
 const subdomainShape = new RegExp(`^${subdomain.pattern}$`, 'u');
 const configKeyShape = checker(configKey);
 
-/** One part of a domain name. */
+/** Validates an RFC 1123 DNS label, which is a single part of a domain name. */
 export function dnsLabelProblems(value: string): readonly string[] {
   const problems = labelShape(value);
   if (!value.includes('.') || !subdomainShape.test(value)) return problems;
   return problems.map((text) => (text === formatText(label) ? 'must not contain dots' : text));
 }
 
-/** `name` or `example.com/name`, the form of label keys, finalizers and resource names. */
+/**
+ * Validates a qualified name (`name` or `example.com/name`), which is the format of label keys, finalizers and resource
+ * names.
+ */
 export function qualifiedNameProblems(value: string): readonly string[] {
   if (value !== '' && !value.includes('/')) return partProblems(value).map((text) => `name part ${text}`);
   const parts = value.split('/');
@@ -157,7 +163,7 @@ export function configKeyProblems(value: string): readonly string[] {
   return [...configKeyShape(value), ...pathLike(value)];
 }
 
-/** Names of ports, as IANA's service registry has them. */
+/** Validates a port name against the IANA rules for service names. */
 export function portNameProblems(value: string): readonly string[] {
   return [
     ...(value.length > 15 ? ['must be no more than 15 characters'] : []),
@@ -172,7 +178,10 @@ export function portNumberProblems(port: number): readonly string[] {
   return port >= 1 && port <= 65535 ? [] : ['must be between 1 and 65535, inclusive'];
 }
 
-/** Names that only have to fit into a path may hold colons, as the role `system:node` does. */
+/**
+ * Validates a name that only needs to be a valid URL path segment. Such a name may contain colons, as the role
+ * `system:node` does.
+ */
 export function pathSegmentProblems(name: string): readonly string[] {
   if (name === '.' || name === '..') return [`may not be '${name}'`];
   return ['/', '%'].filter((char) => name.includes(char)).map((char) => `may not contain '${char}'`);

@@ -14,7 +14,10 @@ export function relativePathErrors(field: string, path: string): readonly FieldE
   ];
 }
 
-/** Like `relativePathErrors`, for files that the kubelet writes. It reserves names that begin with `..`. */
+/**
+ * Like `relativePathErrors`, but for files that the kubelet writes. It also rejects paths that begin with `..`, because
+ * the kubelet reserves such names.
+ */
 export function writtenPathErrors(field: string, path: string): readonly FieldError[] {
   const isReserved = path.startsWith('..') && !path.startsWith('../');
   return [

@@ -1,4 +1,7 @@
-/** The names of what containers ask for and quotas count, and how much of it there may be (`pkg/apis/core/helper`). */
+/**
+ * Validation of the resource names and amounts in container resources and ResourceQuotas, following
+ * `pkg/apis/core/helper` in Kubernetes.
+ */
 import { invalidField, type FieldError } from '../field-error.ts';
 import { parseQuantity } from '../units/quantity.ts';
 import { invalidAll } from './metadata.ts';
@@ -27,17 +30,20 @@ export function isHugePages(name: string): boolean {
   return name.startsWith('hugepages-');
 }
 
-/** Names without a domain, or with Kubernetes' own. */
+/** Returns true for a native resource name, which has either no domain or the `kubernetes.io` domain. */
 export function isNative(name: string): boolean {
   return !name.includes('/') || name.includes('kubernetes.io/');
 }
 
-/** Devices and the like, `example.com/gpu`: given out whole, never more than there are. */
+/**
+ * Returns true for an extended resource name, such as `example.com/gpu`. Extended resources are allocated in whole
+ * units and cannot be overcommitted.
+ */
 export function isExtended(name: string): boolean {
   return !isNative(name) && !name.startsWith('requests.') && qualifiedNameProblems(`requests.${name}`).length === 0;
 }
 
-/** Whether a node may promise more of this resource than it has. */
+/** Returns true if the resource can be overcommitted, so that a request may be lower than the limit. */
 export function isOvercommitAllowed(name: string): boolean {
   return isNative(name) && !isHugePages(name);
 }
@@ -46,14 +52,17 @@ export function isQuotaResource(name: string): boolean {
   return ofQuotas.has(name) || isHugePages(name) || name.startsWith('requests.hugepages-');
 }
 
-/** Errors of any name of a resource; `field` is its place in a list. */
+/**
+ * Validates a resource name, which must be a standard name or have a domain prefix. `field` is the field path of the
+ * entry.
+ */
 export function resourceNameErrors(field: string, name: string): readonly FieldError[] {
   const malformed = invalidAll(field, name, qualifiedNameProblems(name));
   if (malformed.length > 0 || name.includes('/') || name === 'storage' || isQuotaResource(name)) return malformed;
   return [invalidField(field, name, 'must be a standard resource type or fully qualified')];
 }
 
-/** Errors of the name of what a container may ask for. */
+/** Validates a resource name in the requests or limits of a container. */
 export function containerResourceErrors(field: string, name: string): readonly FieldError[] {
   const errors = resourceNameErrors(field, name);
   if (!name.includes('/')) {
@@ -64,7 +73,9 @@ export function containerResourceErrors(field: string, name: string): readonly F
   return [...errors, invalidField(field, name, "doesn't follow extended resource name standard")];
 }
 
-/** An amount is not negative, and whole where the resource is. */
+/**
+ * Checks that a resource amount is not negative. For object counts and extended resources, it must also be an integer.
+ */
 export function amountErrors(field: string, name: string, amount: string): readonly FieldError[] {
   const { nanos } = parseQuantity(amount);
   const isWhole = nanos % 1_000_000_000n === 0n;

@@ -1,4 +1,7 @@
-/** Warnings that several kinds share: an object is accepted, but will hardly do what its writer thinks. The texts are Kubernetes' own. */
+/**
+ * API warnings that several kinds share, with the messages of Kubernetes. A warning means that the object is accepted
+ * but probably will not do what its author intended.
+ */
 import type { KubeObject, NodeSelector, ResourceList } from '../object.ts';
 import { getOwnEntry } from '../object-rules.ts';
 import { parseQuantity } from '../units/quantity.ts';
@@ -16,7 +19,7 @@ const deprecatedNodeLabels: Readonly<Record<string, string>> = {
   'scheduler.alpha.kubernetes.io/preferAvoidPods': 'deprecated since v1.22; use Taints and Tolerations instead',
 };
 
-/** The texts whose conditions hold. */
+/** Takes `[condition, warning]` pairs and returns the warnings whose condition is true. */
 export function applicableWarnings(...cases: readonly (readonly [holds: boolean, text: string])[]): readonly string[] {
   return cases.filter(([holds]) => holds).map(([, text]) => text);
 }
@@ -25,13 +28,13 @@ export function hasAnnotation({ metadata }: KubeObject, key: string): boolean {
   return getOwnEntry(metadata.annotations, key) !== undefined;
 }
 
-/** For a field whose value is the key of a node's label. */
+/** Returns a warning if a field refers to a deprecated node label key. */
 export function nodeLabelWarnings(field: string, key: string): readonly string[] {
   const advice = getOwnEntry(deprecatedNodeLabels, key);
   return advice === undefined ? [] : [`${field}: ${key} is ${advice}`];
 }
 
-/** For a map of labels that a node must have. */
+/** Returns a warning for each deprecated node label key in a map such as `nodeSelector`. */
 export function nodeLabelsWarnings(path: string, labels: Readonly<Record<string, string>> = {}): readonly string[] {
   return Object.keys(labels).flatMap((key) => {
     const advice = getOwnEntry(deprecatedNodeLabels, key);
@@ -49,7 +52,10 @@ export function nodeTermWarnings(
 const byteResources = ['memory', 'ephemeral-storage', 'storage'];
 const nanosPerUnit = 1_000_000_000n;
 
-/** `100m` of memory is a tenth of a byte: its writer has meant `100M`. */
+/**
+ * Returns a warning for each memory or storage amount that is not a whole number of bytes. For example, `100m` is a
+ * tenth of a byte, and the author probably meant `100M`.
+ */
 export function fractionalByteWarnings(path: string, amounts: ResourceList | undefined): readonly string[] {
   return byteResources.flatMap((name) => {
     const amount = amounts?.[name];
@@ -58,7 +64,11 @@ export function fractionalByteWarnings(path: string, amounts: ResourceList | und
   });
 }
 
-/** For a new object whose name becomes part of a host name. @param use such as `the Pod's hostname`. */
+/**
+ * Returns a warning if a new object's name is not a DNS label. This is for kinds whose name becomes part of a host
+ * name.
+ * @param use where the name is used, for the message, such as `the Pod's hostname`.
+ */
 export function hostNameWarnings({ metadata }: KubeObject, use: string): readonly string[] {
   const problems = dnsLabelProblems(metadata.name);
   if (problems.length === 0) return [];

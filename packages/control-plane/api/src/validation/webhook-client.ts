@@ -6,15 +6,15 @@ import { dnsSubdomainProblems, portNumberProblems } from './names.ts';
 
 const form = '; desired format: https://host[/path]';
 
-/** The error message of Go's URL parser for an invalid host. */
+/** Returns the error message that Go's URL parser gives for an invalid host. */
 function hostProblem(authority: string): string {
   const [character] = /[ \\^`{|}]/u.exec(authority) ?? [];
   return character === undefined ? 'invalid host' : `invalid character ${JSON.stringify(character)} in host name`;
 }
 
 function urlErrors(text: string, path: string): readonly FieldError[] {
-  // `URL` alone would read `https:///a` as the host `a`, and reject a string without a scheme, which Go reads as a
-  // path.
+  // The scheme and host are extracted by hand to match Go. `URL` would parse `https:///a` as having the host `a`, and
+  // would reject a string without a scheme, which Go parses as a path.
   const [, scheme = '', authority = ''] = /^(?:([a-z][a-z\d+.-]*):)?(?:\/\/([^/?#]*))?/iu.exec(text) ?? [];
   const absolute = authority === '' ? `https://host/${text}` : `https:${text.slice(text.indexOf('//'))}`;
   if (!URL.canParse(absolute))

@@ -1,4 +1,4 @@
-/** How volumes may be mounted, and the short forms that kubectl prints. */
+/** Validation of volume access modes, and the abbreviations that kubectl prints for them. */
 import { type FieldError, collectErrors, forbidden, notSupported } from '../field-error.ts';
 
 const shortForms: Readonly<Record<string, string>> = {
@@ -10,14 +10,17 @@ const shortForms: Readonly<Record<string, string>> = {
 
 const accessModes = Object.keys(shortForms).toSorted();
 
-/** Each mode once, in a fixed order. */
+/** Formats access modes as abbreviations, such as `RWO,ROX`, in a fixed order and without duplicates. */
 export function accessModesText(modes: readonly string[] | undefined): string {
   return Object.entries(shortForms)
     .flatMap(([mode, shortForm]) => (modes?.includes(mode) ? shortForm : []))
     .join(',');
 }
 
-/** `ReadWriteOncePod` cannot be combined with other modes. */
+/**
+ * Validates a list of access modes. Each mode must be known, and `ReadWriteOncePod` cannot be combined with other
+ * modes.
+ */
 export function accessModeErrors(modes: readonly string[] = [], path: string): readonly FieldError[] {
   const known = modes.filter((mode) => accessModes.includes(mode));
   const isMixed = known.includes('ReadWriteOncePod') && known.some((mode) => mode !== 'ReadWriteOncePod');

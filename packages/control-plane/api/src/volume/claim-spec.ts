@@ -1,4 +1,7 @@
-/** The rules of a claim's spec: of claims, of the templates in stateful sets, and of volumes that a pod has for itself. */
+/**
+ * Validation of a PersistentVolumeClaim spec, as used in PersistentVolumeClaims, in the volume claim templates of
+ * StatefulSets, and in ephemeral volumes.
+ */
 import { type FieldError, invalidField, requiredField } from '../field-error.ts';
 import type { PersistentVolumeClaimSpec, TypedObjectReference } from '../object.ts';
 import { deepEqual } from '../object-rules.ts';
@@ -9,7 +12,7 @@ import { positiveAmountErrors } from '../validation/resource-names.ts';
 import { fractionalByteWarnings } from '../validation/warnings.ts';
 import { accessModeErrors } from './access-modes.ts';
 
-/** The source says what a new volume is filled with. */
+/** Validates a `dataSource` or `dataSourceRef`, which names the object that a new volume is populated from. */
 function sourceErrors(source: TypedObjectReference | undefined, path: string): readonly FieldError[] {
   if (!source) return [];
   const { apiGroup = '', kind, name, namespace } = source;
@@ -24,7 +27,10 @@ function sourceErrors(source: TypedObjectReference | undefined, path: string): r
   ];
 }
 
-/** Both fields name the same source, but only one can name a namespace. The error shows nothing, as that of Kubernetes. */
+/**
+ * Checks that `dataSource` and `dataSourceRef` agree if both are set. `dataSource` must be unset if `dataSourceRef` has
+ * a namespace. As in Kubernetes, the error shows an empty value.
+ */
 function sourcesDiffer({ dataSource, dataSourceRef }: PersistentVolumeClaimSpec, path: string): readonly FieldError[] {
   if (!dataSource || !dataSourceRef) return [];
   const { namespace = '', ...sameShape } = dataSourceRef;

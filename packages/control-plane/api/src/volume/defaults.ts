@@ -1,8 +1,8 @@
-/** Defaults of claims and volumes, wherever their specs stand. */
+/** Defaulting of PersistentVolumeClaim specs and volume sources, for every kind that contains them. */
 import { withRoundedLists } from '../amounts.ts';
 import type { PersistentVolumeClaimSpec, PersistentVolumeSpec, Volume } from '../object.ts';
 
-/** The defaults of the sources that pods and PersistentVolumes have in common. */
+/** Applies defaults to the volume sources that pods and PersistentVolumes have in common. */
 export function defaultSources<T extends Volume | PersistentVolumeSpec>(sources: T): T {
   const { hostPath, iscsi, rbd, azureDisk, scaleIO } = sources;
   return {

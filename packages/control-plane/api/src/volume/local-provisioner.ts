@@ -1,35 +1,59 @@
+/**
+ * Names, labels and annotations of Flotilla's built-in volume provisioner, and functions that identify its
+ * PersistentVolumes.
+ */
 import type { PersistentVolume } from '../object.ts';
 
-/** The built-in provisioner, whose volumes are directories of a machine. */
+/** The name of the built-in provisioner, which backs each volume with a directory on a machine. */
 export const localProvisioner = 'flotilla.dev/local-path';
-/** Names the provisioner that created a PersistentVolume, and so must delete it. */
+/** PersistentVolume annotation: the provisioner that created the volume and is responsible for deleting it. */
 export const provisionedByAnnotation = 'pv.kubernetes.io/provisioned-by';
 
-/** The path of each machine's link to its own volume directory, so that no PersistentVolume names a state directory. */
+/**
+ * A fixed path that links to the volume directory on each machine. PersistentVolumes use this path so that they do not
+ * depend on the location of a machine's state directory.
+ */
 export const nodeVolumesPath = '/run/flotilla/volumes';
-/** The label of a PersistentVolume that is a directory of one node. Its value is the node's `kubernetes.io/hostname`. */
+/**
+ * Label on a PersistentVolume that is backed by a directory on one node. Its value is the node's
+ * `kubernetes.io/hostname`.
+ */
 export const volumeNodeLabel = 'flotilla.dev/volume-node';
-/** The value of that label for a volume that is another directory on each node. No node can have this name. */
+/**
+ * The value of `volumeNodeLabel` for a volume that has a separate directory on every node. It is not a valid node name,
+ * so it cannot collide with one.
+ */
 export const everyNode = 'Every_Node';
-/** A claim asks for such a volume with the value `true`. Its pods may then move, and find other files there, as in Swarm. */
+/**
+ * PersistentVolumeClaim annotation: `true` requests a volume with a separate directory on every node. As in Docker
+ * Swarm, its pods can move to another node, where they see different files.
+ */
 export const volumePerNodeAnnotation = 'flotilla.dev/volume-per-node';
-/** On a PersistentVolume that gives a second namespace the directory of another one. Its value is the name of that other volume. */
+/**
+ * Label on a PersistentVolume that exposes the directory of another PersistentVolume to a second namespace. Its value
+ * is the name of the original volume.
+ */
 export const sharedVolumeLabel = 'flotilla.dev/shares-volume';
 /**
- * A node that keeps volumes has this annotation. It lists, separated by commas, the PersistentVolumes whose directories the node has
- * removed: a node may not write PersistentVolumes.
+ * Node annotation: the comma-separated PersistentVolumes whose directories the node has removed. Every node that stores
+ * volumes has it. The list is on the Node because nodes may not write PersistentVolumes.
  */
 export const removedVolumesAnnotation = 'flotilla.dev/removed-volumes';
 
-/** Whether the built-in provisioner is done with a volume: its claim is gone, or it is being deleted without one. */
+/**
+ * Returns true if the built-in provisioner can reclaim a volume: either its claim has been deleted, or the volume is
+ * unbound and being deleted.
+ */
 export function isReclaimable({ metadata, status }: PersistentVolume): boolean {
   if (metadata.annotations?.[provisionedByAnnotation] !== localProvisioner || status?.phase === 'Bound') return false;
   return metadata.deletionTimestamp !== undefined || status?.phase === 'Released';
 }
 
 /**
- * The name of a volume's directory, if the built-in provisioner has made it. Only the name counts, because the directory that holds all
- * volumes may have been moved or copied. A user who can write a PersistentVolume can't name another's directory, or any other path.
+ * Returns the directory name of a volume of the built-in provisioner, or undefined for other volumes. Only the last
+ * path element is used, because the parent directory may have been moved or copied. The name must begin with the
+ * volume's name, so a user who can write a PersistentVolume cannot point it at another volume's directory or an
+ * arbitrary path.
  */
 export function volumeDirectoryName({ metadata, spec }: PersistentVolume): string | undefined {
   if (metadata.annotations?.[provisionedByAnnotation] !== localProvisioner) return undefined;

@@ -1,38 +1,55 @@
 /**
- * The records that the cluster keeps about a volume of the built-in provisioner: where its directories were created, and whether it is held.
- * The records are annotations of the PersistentVolume, so that one write changes them together with its path and its node. Nodes can't
- * write them.
+ * The state that the cluster records for each volume of the built-in provisioner: on which nodes its directories were
+ * created, and whether the volume is on hold, for example for a backup. The state is stored in annotations of the
+ * PersistentVolume, so that a single write can update it together with the volume's path and node. Nodes cannot write
+ * these annotations.
  */
 import { isRecord } from '@flotilla/base';
 import type { PersistentVolume } from '../object.ts';
 import { everyNode, volumeDirectoryName, volumeNodeLabel } from './local-provisioner.ts';
 
 /**
- * A JSON object from node name to the name of the directory that was created there. A pod mounts only a directory that is recorded
- * here, and a recorded directory is never created again. Earlier versions did not write it.
+ * PersistentVolume annotation: a JSON object that maps each node name to the directory created on that node. A pod
+ * mounts only a recorded directory, and a recorded directory is never created again. Volumes from earlier Flotilla
+ * versions lack the annotation.
  */
 export const directoriesAnnotation = 'flotilla.dev/volume-directories';
-/** On a Node: the directories, separated by commas, that its kubelet has created and that wait to be recorded. */
+/**
+ * Node annotation: the comma-separated volume directories that the kubelet has created but that are not yet recorded in
+ * `directoriesAnnotation`.
+ */
 export const createdVolumesAnnotation = 'flotilla.dev/created-volumes';
-/** On a Node: the recorded directories, separated by commas, that it does not have. */
+/** Node annotation: the comma-separated volume directories that are recorded for this node but do not exist on it. */
 export const missingVolumesAnnotation = 'flotilla.dev/missing-volumes';
-/** The node that the volume was on before its last move. */
+/** PersistentVolume annotation: the node that the volume was on before it was last moved. */
 export const movedFromAnnotation = 'flotilla.dev/volume-moved-from';
-/** A `VolumeHold` as JSON. While a volume has it, no pod is scheduled to the volume or mounts it. */
+/**
+ * PersistentVolume annotation: a `VolumeHold` as JSON. While it is set, pods that use the volume are not scheduled and
+ * cannot mount it.
+ */
 export const holdAnnotation = 'flotilla.dev/volume-hold';
-/** The provisioner removes a hold that has not changed for this long: its holder has died. */
+/**
+ * Milliseconds after which the provisioner removes a hold that has not been renewed, on the assumption that the holder
+ * has died.
+ */
 export const holdTimeoutMs = 45_000;
 
 export interface VolumeHold {
-  /** Random, and never used twice. */
+  /** A random ID that is unique to this hold. */
   readonly id: string;
-  /** Completes the phrase "the claim is held for", as in "a backup". */
+  /** The reason for the hold, such as "a backup". It is shown after the words "the claim is held for". */
   readonly purpose: string;
-  /** Counts up while the holder lives. It is not a time, because the clocks of machines may differ. */
+  /**
+   * A counter that the holder increments to renew the hold. It is not a timestamp, because the clocks of machines may
+   * differ.
+   */
   readonly renewals: number;
 }
 
-/** A hold that can't be parsed still holds the volume, until it times out. */
+/**
+ * Returns the hold on a volume, or undefined if there is none. A malformed annotation still counts as a hold until it
+ * times out.
+ */
 export function readHold({ metadata }: PersistentVolume): VolumeHold | undefined {
   const text = metadata.annotations?.[holdAnnotation];
   if (text === undefined) return undefined;
@@ -42,12 +59,18 @@ export function readHold({ metadata }: PersistentVolume): VolumeHold | undefined
     : { id: '', purpose: 'an unknown purpose', renewals: 0 };
 }
 
-/** The volume's node, or `everyNode`. Undefined if all nodes share one directory, as in a local cluster. */
+/**
+ * Returns the node that a volume is on, or `everyNode`. Returns undefined if all nodes share one directory, as in a
+ * local cluster.
+ */
 export function nodeOfVolume({ metadata }: PersistentVolume): string | undefined {
   return metadata.labels?.[volumeNodeLabel];
 }
 
-/** Node name → directory name. Undefined if the volume has no record: it must then be assumed that its directories were created. */
+/**
+ * Returns the recorded directories of a volume, by node name. Returns undefined if there is no valid record, in which
+ * case callers must assume that the directories were created.
+ */
 export function recordedDirectories({ metadata }: PersistentVolume): ReadonlyMap<string, string> | undefined {
   const record = parseObject(metadata.annotations?.[directoriesAnnotation] ?? '');
   const entries = Object.entries(record ?? {});
@@ -56,7 +79,10 @@ export function recordedDirectories({ metadata }: PersistentVolume): ReadonlyMap
   return record && entries.every(isValid) ? new Map(entries) : undefined;
 }
 
-/** The volume's directory on a node that it reaches. Undefined for a volume of another provisioner. */
+/**
+ * Returns the name of a volume's directory on a node, and whether the directory has been created. Returns undefined for
+ * a volume of another provisioner.
+ */
 export function directoryOnNode(
   volume: PersistentVolume,
   node: string,
@@ -67,7 +93,10 @@ export function directoryOnNode(
   return { name: recorded?.get(node) ?? name, wasCreated: recorded?.has(node) ?? true };
 }
 
-/** The label and the node affinity of a volume on a node. @param node its `kubernetes.io/hostname`, or `everyNode` */
+/**
+ * Returns the label and node affinity that tie a PersistentVolume to a node.
+ * @param node the node's `kubernetes.io/hostname`, or `everyNode`.
+ */
 export function placeOnNode(node: string): {
   readonly labels: Readonly<Record<string, string>>;
   readonly nodeAffinity: PersistentVolume['spec']['nodeAffinity'];
@@ -80,7 +109,10 @@ export function placeOnNode(node: string): {
   };
 }
 
-/** Whether an update points a volume of the built-in provisioner to another of its own directories, next to the previous one. */
+/**
+ * Returns true if an update switches a volume of the built-in provisioner to another directory that belongs to the same
+ * volume and has the same parent directory.
+ */
 export function isDirectorySwitch(volume: PersistentVolume, old: PersistentVolume): boolean {
   const [name, oldName] = [volumeDirectoryName(volume), volumeDirectoryName(old)];
   if (name === undefined || oldName === undefined || name === oldName) return false;
@@ -88,7 +120,7 @@ export function isDirectorySwitch(volume: PersistentVolume, old: PersistentVolum
   return volume.spec[source]?.path.slice(0, -name.length) === old.spec[source]?.path.slice(0, -oldName.length);
 }
 
-/** A copy of the volume with these annotations. The value `undefined` removes an annotation. */
+/** Returns a copy of the volume with the given annotations changed. The value `undefined` removes an annotation. */
 export function withAnnotations(
   volume: PersistentVolume,
   changes: Readonly<Record<string, string | undefined>>,
@@ -102,8 +134,9 @@ export function withAnnotations(
 }
 
 /**
- * Says what a user can do about a volume whose data is gone. A local cluster has no backups, so there it names an export.
- * @param node the node that lacks the directory
+ * Returns advice for the user on how to recover a volume whose directory is missing. A local cluster has no backups, so
+ * there the advice is to import an export.
+ * @param node the node on which the directory is missing.
  */
 export function missingVolumeRemedy(volume: PersistentVolume, node: string): string {
   const home = nodeOfVolume(volume);

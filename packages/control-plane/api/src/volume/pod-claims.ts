@@ -1,4 +1,7 @@
-/** The claims that a pod uses: those that it names, and those that are made for it alone. */
+/**
+ * Finds the PersistentVolumeClaims that a pod uses: the claims that it references by name, and the claims created for
+ * its ephemeral volumes.
+ */
 import type { Pod } from '../object.ts';
 
 export function claimNamesOf({ metadata, spec }: Pod): readonly string[] {

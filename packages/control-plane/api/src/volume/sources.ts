@@ -1,4 +1,7 @@
-/** Sources of storage: each kind of source has a check, and a volume has exactly one source. */
+/**
+ * Validation of volume sources, shared by pods and PersistentVolumes. A volume must have exactly one source, and each
+ * type of source has its own check.
+ */
 import { forbidden, invalidField, requiredField, tooLong, type FieldError } from '../field-error.ts';
 import type { HostPathVolumeSource, NFSVolumeSource } from '../object.ts';
 import { knownValue, notEmpty } from '../validation/checks.ts';
@@ -7,10 +10,13 @@ import { dnsSubdomainProblems } from '../validation/names.ts';
 import { staysInside } from '../validation/paths.ts';
 
 type Check<Source> = (source: Source, path: string) => readonly FieldError[];
-/** In the order in which a second source is noticed. */
+/**
+ * The check for each type of volume source. Key order matters: if several sources are set, the first is validated and
+ * the others are reported as forbidden.
+ */
 export type SourceChecks<Sources> = { readonly [Name in keyof Sources]-?: Check<NonNullable<Sources[Name]>> };
 
-/** Errors of the source, of there being none, and of there being others. */
+/** Checks that a volume has exactly one source, and validates that source. */
 export function sourceErrors<Sources extends object>(
   volume: Sources,
   path: string,
@@ -25,7 +31,7 @@ export function sourceErrors<Sources extends object>(
   ];
 }
 
-/** The check of a source with no other rule than that some fields are there. */
+/** Returns a check for a volume source whose only rule is that the given fields are not empty. */
 export function requireSourceFields<Source extends object>(
   ...fields: readonly (keyof Source & string)[]
 ): Check<Source> {
@@ -66,7 +72,7 @@ export function nfsErrors({ server, path }: NFSVolumeSource, at: string): readon
 
 const driverMaxLength = 63;
 
-/** The name of a driver for the Container Storage Interface. */
+/** Validates the name of a CSI driver. */
 export function driverNameErrors(field: string, driver: string): readonly FieldError[] {
   if (driver === '') return [requiredField(field)];
   return [
@@ -87,7 +93,7 @@ const removedSources = [
   ['rbd', 'deprecated in v1.28, non-functional in v1.31+'],
 ] as const;
 
-/** Warns of a source whose driver Kubernetes has removed. */
+/** Returns a warning if the volume uses a source whose in-tree driver has been removed from Kubernetes. */
 export function sourceWarnings(volume: object, path: string): readonly string[] {
   return removedSources.filter(([name]) => name in volume).map(([name, advice]) => `${path}.${name}: ${advice}`);
 }

@@ -1,6 +1,6 @@
 /**
- * Checks of the sources for particular storage systems, which predate CSI. Flotilla's kubelet mounts none of them; Kubernetes' kubelet
- * mounts some, and hands others to CSI drivers.
+ * Validation of the vendor-specific volume sources that predate CSI. Flotilla's kubelet mounts none of them. The
+ * Kubernetes kubelet mounts some and delegates others to CSI drivers.
  */
 import { type FieldError, collectErrors, invalidField, requiredField, notSupported } from '../field-error.ts';
 import type { SecretReference, VolumeSource } from '../object.ts';
@@ -20,7 +20,10 @@ type Source<Name extends keyof VolumeSource> = NonNullable<VolumeSource[Name]>;
 const luns = { min: 0, max: 255 };
 const partitions = { min: 1, max: 255 };
 
-/** A pod's secret is in its own namespace; that of a PersistentVolume must name one. */
+/**
+ * Validates the `secretRef` of a volume source. With `hasNamespace`, the namespace is required too: a PersistentVolume
+ * must name one, whereas a pod always uses its own.
+ */
 function secretErrors(secret: SecretReference | undefined, at: string, hasNamespace: boolean): readonly FieldError[] {
   if (!secret) return [];
   return [
@@ -48,7 +51,10 @@ function iscsiErrors(source: Source<'iscsi'>, at: string): readonly FieldError[]
   ];
 }
 
-/** With an initiator of its own, a volume gets an iSCSI interface that is named after it and its portal. */
+/**
+ * Limits the combined length of an iSCSI volume's name and target portal if `initiatorName` is set, because the iSCSI
+ * interface is then named after both.
+ */
 export function iscsiInterfaceErrors(
   name: string,
   iscsi: Source<'iscsi'> | undefined,
@@ -120,7 +126,10 @@ function azureDiskErrors(source: Source<'azureDisk'>, at: string): readonly Fiel
   ];
 }
 
-/** The checks by source. Those of PersistentVolumes differ where a source refers to something in a namespace. */
+/**
+ * Returns the check for each vendor-specific volume source. `isPersistent` selects the rules for PersistentVolumes,
+ * which differ where a source refers to a namespaced object.
+ */
 export function vendorChecks({ isPersistent }: { readonly isPersistent: boolean }) {
   return {
     gcePersistentDisk: ({ pdName, partition }: Source<'gcePersistentDisk'>, at: string) => [

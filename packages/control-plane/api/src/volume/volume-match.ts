@@ -1,16 +1,16 @@
 /**
- * Persistent volumes and claims: whether a volume can serve a claim, and which of several serves it with the least waste. The
- * volume controller binds by these rules, and the scheduler chooses nodes by them.
+ * Matches PersistentVolumes to PersistentVolumeClaims: whether a volume satisfies a claim, and which of several wastes
+ * the least capacity. The volume controller uses these rules for binding, and the scheduler uses them to choose nodes.
  */
 import type { PersistentVolume, PersistentVolumeClaim } from '../object.ts';
 import { quantityUnits } from '../units/quantity.ts';
 import { matchesLabels, compileLabelSelector } from '../selector/label-selector.ts';
 
-/** The annotation of a claim whose two-way binding is complete. */
+/** PersistentVolumeClaim annotation that is set once the claim and its volume are bound to each other. */
 export const bindCompletedAnnotation = 'pv.kubernetes.io/bind-completed';
-/** Names the node that a claim's volume is to be provisioned for. */
+/** PersistentVolumeClaim annotation: the node for which the claim's volume is to be provisioned. */
 export const selectedNodeAnnotation = 'volume.kubernetes.io/selected-node';
-/** Set if a controller, not the user, bound the claim or volume. */
+/** Annotation on a claim or volume that was bound by a controller rather than by the user. */
 export const boundByControllerAnnotation = 'pv.kubernetes.io/bound-by-controller';
 
 /** The StorageClass name of a claim or a volume; empty for none. */
@@ -32,14 +32,15 @@ export function isReservedFor({ spec }: PersistentVolume, { metadata }: Persiste
 const sizeOf = (amounts: Readonly<Record<string, string>> | undefined): number =>
   quantityUnits(amounts?.['storage'] ?? '0');
 
-/** Why a volume does not match a claim, in Kubernetes' wording; undefined if it matches. */
+/** Returns the reason why a volume does not match a claim, in the wording of Kubernetes, or undefined if it matches. */
 export function volumeMismatch(volume: PersistentVolume, claim: PersistentVolumeClaim): string | undefined {
   const { metadata, spec } = volume;
   const { accessModes = [], resources, volumeMode = 'Filesystem', volumeAttributesClassName = '' } = claim.spec;
   if (metadata.deletionTimestamp !== undefined) return `the volume is marked for deletion "${metadata.name}"`;
   if (sizeOf(spec.capacity) < sizeOf(resources?.requests)) return 'requested PV is too small';
   if ((spec.volumeMode ?? 'Filesystem') !== volumeMode) return 'incompatible volumeMode';
-  // A reserved volume was chosen for this claim, so its class and access modes don't matter.
+  // The StorageClass and access modes of a pre-bound volume are not checked, because the volume was explicitly chosen
+  // for this claim.
   if (isReservedFor(volume, claim)) return undefined;
   if (storageClassNameOf(volume) !== storageClassNameOf(claim)) return 'storageClassName does not match';
   if ((spec.volumeAttributesClassName ?? '') !== volumeAttributesClassName)
@@ -57,7 +58,10 @@ function canServe(volume: PersistentVolume, claim: PersistentVolumeClaim): boole
   return (isReservedFor(volume, claim) || isOffered()) && volumeMismatch(volume, claim) === undefined;
 }
 
-/** The volume that is pre-bound to the claim, or else the smallest match; undefined if there is none. */
+/**
+ * Returns the volume that is pre-bound to the claim, or else the smallest matching volume. Returns undefined if no
+ * volume matches.
+ */
 export function matchingVolume(
   claim: PersistentVolumeClaim,
   volumes: Iterable<PersistentVolume>,

@@ -1,7 +1,8 @@
 /**
- * The deletion of an object. A delete either removes the object at once, or marks it with `deletionTimestamp`. A marked
- * object stays while it has finalizers; a marked pod also stays until its kubelet deletes it again with grace period 0.
- * The write that removes the last of these holds also removes the object.
+ * Decides what a delete request does to an object: it either removes the object immediately, or marks it with
+ * `deletionTimestamp`. A marked object remains while it has finalizers. A marked pod also remains until its kubelet
+ * deletes it again with a grace period of 0. The write that clears the last finalizer or the grace period also removes
+ * the object.
  */
 import { invalidField, notSupported } from '../field-error.ts';
 import type { DeleteOptions, KubeObject, NamedMeta } from '../object.ts';
@@ -11,7 +12,10 @@ import { timestamp } from '../units/time.ts';
 
 const policies = ['Foreground', 'Background', 'Orphan'];
 
-/** Validates DeleteOptions, so that a misspelled dry run does not delete. @throws ApiError Invalid. */
+/**
+ * Validates DeleteOptions. Among other things, this keeps a misspelled `dryRun` value from causing a real delete.
+ * @throws ApiError Invalid if the options are invalid.
+ */
 export function checkDeleteOptions({ propagationPolicy: policy, orphanDependents, dryRun = [] }: DeleteOptions): void {
   const errors = [
     ...(policy !== undefined && orphanDependents !== undefined
@@ -25,7 +29,7 @@ export function checkDeleteOptions({ propagationPolicy: policy, orphanDependents
   if (errors.length > 0) throw invalidObject({ group: 'meta.k8s.io', kind: 'DeleteOptions' }, '', errors);
 }
 
-/** Returns the propagation policy that the options ask for, in their new or their old form. */
+/** Returns the requested propagation policy, from either `propagationPolicy` or the deprecated `orphanDependents`. */
 export function askedPropagation({ propagationPolicy, orphanDependents }: DeleteOptions): string | undefined {
   if (orphanDependents === undefined) return propagationPolicy;
   return orphanDependents ? 'Orphan' : 'Background';
@@ -33,12 +37,15 @@ export function askedPropagation({ propagationPolicy, orphanDependents }: Delete
 
 const orphanFinalizer = 'orphan';
 const foregroundFinalizer = 'foregroundDeletion';
-/** The longest duration that Go's clients can hold, some 292 years. A much longer one would end at a time that nobody can read. */
+/**
+ * Maximum grace period, in seconds: about 292 years, the longest duration that Go clients can represent. A much longer
+ * period would give a `deletionTimestamp` that clients cannot parse.
+ */
 const graceMaxSeconds = 9_223_372_036;
 
 type WithSpecFinalizers = KubeObject & { readonly spec?: { readonly finalizers?: readonly string[] } };
 
-/** Whether finalizers keep the object. Only namespaces also have finalizers in their spec. */
+/** Returns true if finalizers block the removal of the object. For a Namespace, `spec.finalizers` count as well. */
 function isHeld(object: KubeObject): boolean {
   if ((object.metadata.finalizers ?? []).length > 0) return true;
   return isNamespace(object) && ((object as WithSpecFinalizers).spec?.finalizers ?? []).length > 0;
@@ -52,19 +59,25 @@ export function isTerminating({ metadata }: KubeObject): boolean {
   return metadata.deletionTimestamp !== undefined;
 }
 
-/** Whether a write leaves an object that nothing holds any more. */
+/** Returns true if a terminating object can be removed now, because it has no finalizers and no grace period left. */
 export function isOver(object: KubeObject): boolean {
   return isTerminating(object) && !isHeld(object) && (object.metadata.deletionGracePeriodSeconds ?? 0) === 0;
 }
 
-/** Whether the object in a delete's response still exists. */
+/**
+ * Returns true if the object in the response to a delete still exists, because it is terminating but has not been
+ * removed yet.
+ */
 export function livesOn(object: KubeObject): boolean {
   return isTerminating(object) && !isOver(object);
 }
 
 export type Deletion = { readonly type: 'delete' | 'keep' | 'put'; readonly object: KubeObject };
 
-/** Decides what a delete does to an object. @throws ApiError Invalid for invalid options. */
+/**
+ * Decides whether a delete request removes an object immediately or only marks it as terminating.
+ * @throws ApiError Invalid if the options are invalid.
+ */
 export function decideDeletion(
   resource: Resource,
   object: KubeObject,
@@ -82,7 +95,8 @@ export function decideDeletion(
     ? shortened(held, graceSeconds, requested, nowMs)
     : mark(held, graceSeconds, nowMs);
   const next = isNamespace(object) ? terminatingNamespace(marked) : marked;
-  // A pod is marked even if it goes at once.
+  // For a kind with graceful deletion, such as Pod, the returned object has a `deletionTimestamp` even if it is removed
+  // immediately.
   if (isOver(next)) return { type: 'delete', object: isTerminating(object) || granted !== undefined ? next : object };
   return { type: 'put', object: next };
 }
@@ -103,14 +117,18 @@ function mark(object: KubeObject, graceSeconds: number, nowMs: number): KubeObje
   return { ...object, metadata };
 }
 
-/** A second delete can only shorten the grace period, which counts from the first delete. */
+/**
+ * Applies a repeated delete to a terminating object. It can only shorten the grace period, which is still counted from
+ * the first delete.
+ */
 function shortened(object: KubeObject, graceSeconds: number, requested: number | undefined, nowMs: number): KubeObject {
   const { deletionTimestamp = '', deletionGracePeriodSeconds: left = 0 } = object.metadata;
   if (requested === undefined && graceSeconds !== 0) return object;
   if (graceSeconds >= left) return object;
   const endMs = Date.parse(deletionTimestamp);
   const soonerMs = endMs - (left - graceSeconds) * 1000;
-  // The end does not move into the past, and an end that has passed stays: quotas count pods by it.
+  // `deletionTimestamp` is never moved into the past, and is left unchanged if it has already passed, because quota
+  // usage of terminating pods is computed from it.
   const isOverdue = soonerMs < nowMs;
   const metadata: NamedMeta = {
     ...object.metadata,
@@ -126,7 +144,10 @@ function terminatingNamespace(object: KubeObject): KubeObject {
   return { ...object, metadata, status: { ...status, phase: 'Terminating' } } as KubeObject;
 }
 
-/** The garbage collector's finalizers follow from the propagation policy; all others stay. */
+/**
+ * Returns the finalizers of an object after a delete. The propagation policy determines the `orphan` and
+ * `foregroundDeletion` finalizers, and all others are kept.
+ */
 function finalizersAfter(
   finalizers: readonly string[],
   options: DeleteOptions,
@@ -142,7 +163,8 @@ function finalizersAfter(
     case 'Orphan':
       return [...others, orphanFinalizer];
     default:
-      // One of the collector's finalizers on the object overrides the default of its kind.
+      // The request has no propagation policy. An existing `orphan` or `foregroundDeletion` finalizer then takes
+      // precedence over the kind's default policy.
       return dependents === 'orphaned' && others.length === finalizers.length
         ? [...others, orphanFinalizer]
         : finalizers;

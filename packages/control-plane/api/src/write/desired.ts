@@ -1,4 +1,7 @@
-/** Computes the object that a request wants: the body itself, or the result of a patch or an applied configuration. */
+/**
+ * Computes the desired object of a write request: the request body itself, or the result of a patch or a server-side
+ * apply.
+ */
 import { isRecord } from '@flotilla/base';
 import { applyInSteps } from '../apply/managed-fields.ts';
 import { rootPlace } from '../apply/shape.ts';
@@ -18,10 +21,17 @@ import type { WriteDependencies, WriteRequest } from './object-write.ts';
 import type { ServedPart } from './served-part.ts';
 import { groupResourceOf } from './target.ts';
 
-/** Computes the wanted object, in the caller's version and at the place that its URL names. */
+/**
+ * Computes the desired object from the stored one. The result is in the request's API version, with the name and
+ * namespace from the request URL.
+ */
 export type Desired = (stored: KubeObject | undefined) => Steps<KubeObject>;
 
-/** @throws ApiError for a body that can't be read; the result throws for one that does not fit what is stored. */
+/**
+ * Returns the function that computes the desired object of a write request. That function throws if the request cannot
+ * be applied to the stored object.
+ * @throws ApiError if the request body cannot be decoded.
+ */
 export function desiredBy(request: WriteRequest, part: ServedPart, dependencies: WriteDependencies): Desired {
   if (isApply(request)) return desiredByApply(request, part, dependencies);
   if (request.operation === 'patch') return desiredByPatch(request, part);
@@ -32,7 +42,7 @@ export function desiredBy(request: WriteRequest, part: ServedPart, dependencies:
   return () => noSteps(object);
 }
 
-/** A shorter body can't have many labels. */
+/** Body length above which `checkManyLabels` runs. A shorter body cannot contain enough labels to need that check. */
 const largeBodyLength = 6000;
 
 function desiredByPatch(request: WriteRequest, { type, view, draft = view }: ServedPart): Desired {
@@ -47,13 +57,19 @@ function desiredByPatch(request: WriteRequest, { type, view, draft = view }: Ser
   };
 }
 
-/** @throws ApiError BadRequest if an update or a patch leaves the object without a name. */
+/**
+ * Returns the object after checking that it has a name.
+ * @throws ApiError BadRequest if an update or a patch leaves the object without a name.
+ */
 function named(object: KubeObject, { operation, target }: WriteRequest): KubeObject {
   if (operation === 'create' || object.metadata.name) return object;
   throw badRequest(`the name of the object (${target.name} based on URL) was undeterminable: name must be provided`);
 }
 
-/** Warns the caller about ignored fields. */
+/**
+ * Runs the early checks for very large objects, warns the client about unknown and duplicate fields, and returns the
+ * decoded object.
+ */
 function accepted<T extends KubeObject>(
   { object, strictProblems }: Decoded<T>,
   { warn, target, body, subresource }: WriteRequest,
@@ -74,7 +90,8 @@ function desiredByApply(
   const fields = configurationOf(body);
   const { object } = decodeObject(type, fields);
   checkManyLabels(matchToRequestUrl(object, target), target);
-  // Decoding drops empty values, which count here.
+  // This reads the raw metadata because decoding drops empty values, and an empty `managedFields` or `resourceVersion`
+  // matters here.
   const given = isRecord(fields) && isRecord(fields['metadata']) ? fields['metadata'] : {};
   if (given['managedFields']) throw badRequest('metadata.managedFields must be nil');
   const version = 'resourceVersion' in given ? (object.metadata.resourceVersion ?? '') : undefined;
@@ -87,7 +104,7 @@ function desiredByApply(
     }
     const { name, namespace = '' } = object.metadata;
     const what = `${namespace}/${name}; ${type.apiVersion}, Kind=${type.kind}`;
-    // Kubernetes answers with 500, although the mistake is the client's.
+    // This returns 400 because the client is at fault. Kubernetes returns 500 for the same error.
     throw badRequest(`failed to create typed patch object (${what}): ${problem}`);
   }
   if (request.subresource === '') checkManyEmptyItems(object, body, target);
@@ -97,7 +114,8 @@ function desiredByApply(
     applyInSteps({ kind, live, writer, resetFields: fieldsResetByEndpoint(request) }, { fields: wanted, force });
   function* resultOn(stored: KubeObject | undefined): Steps<KubeObject> {
     if (!stored || !appliedFields) return yield* apply(stored && view(stored), fields);
-    // Managers own fields of the whole object, so a Scale is applied there.
+    // A subresource of another kind, such as Scale, is applied to the parent object, because field ownership is tracked
+    // on the parent.
     const whole = yield* apply(kind.fromStored(stored), appliedFields(fields));
     const part = draft(kind.resource.defaults(kind.toStored(whole)));
     return { ...part, metadata: { ...part.metadata, managedFields: whole.metadata.managedFields } };
@@ -115,7 +133,10 @@ function desiredByApply(
   };
 }
 
-/** The version that the configuration names, if it does, is the one that it is meant for. */
+/**
+ * Returns the metadata of an apply result with the resourceVersion from the applied configuration, which acts as a
+ * precondition. If the configuration has none, the field is removed.
+ */
 function withVersion(applied: KubeObject, resourceVersion: string | undefined): KubeObject['metadata'] {
   const { resourceVersion: _, ...metadata } = applied.metadata;
   return { ...metadata, ...(resourceVersion !== undefined && { resourceVersion }) };

@@ -1,6 +1,8 @@
 /**
- * `{}` takes three bytes of a list, so a body can hold a million containers. Each would get defaults and owners and pass through admission,
- * only to be rejected for its missing name. So an object with very many empty items is first validated with a few of them.
+ * Rejects request bodies with a huge number of empty list items early. `{},` takes three bytes, so one body can hold a
+ * million empty containers. Each would be defaulted, tracked in `managedFields` and passed through admission, only to
+ * be rejected for its missing name. To avoid that work, such an object is first validated with most of its empty items
+ * removed.
  */
 import { isRecord } from '@flotilla/base';
 import type { KubeObject } from '../object.ts';
@@ -11,22 +13,32 @@ import { invalidObject } from '../status.ts';
 import type { Target } from './target.ts';
 
 const manyEmptyItems = 50_000;
-/** A shorter body can't have that many. */
+/** The shortest body that can contain `manyEmptyItems` empty items. Shorter bodies skip the check. */
 const manyEmptyItemsMinLength = 3 * manyEmptyItems;
-/** Validation of a list stops before it has seen this many invalid items. */
+/**
+ * The number of empty items of each type that are kept for the early validation. Validation of a list stops before it
+ * reaches this many invalid items anyway.
+ */
 const keptOfEachType = 2_000;
-/** Fewer errors have other causes than the empty items, and admission could still repair them. */
+/**
+ * The early validation rejects an object only above this number of errors. Fewer errors are not caused by the empty
+ * items, and admission might still fix them.
+ */
 const manyErrors = 1_000;
 
-/** The request has not given the object its identity yet. */
+/** Errors in these fields are ignored, because the object's name and namespace may not have been filled in yet. */
 const identityFields = /^metadata\.name(?:space)?$/u;
 
-/** The number of empty items so far, by their type. */
+/** For each item model: its decoded empty value, and the number of empty items seen so far. */
 type Counts = Map<Model, { readonly empty: unknown; count: number }>;
 
-/** @param object as it was decoded from `body`. @throws ApiError Invalid if very many empty items are invalid. */
+/**
+ * Rejects an object early if it has a huge number of empty list items that are invalid.
+ * @param object the object decoded from `body`.
+ * @throws ApiError Invalid if the object is rejected.
+ */
 export function checkManyEmptyItems(object: KubeObject, body: string, { kind, name }: Target): void {
-  // The validation of a custom resource stops early by itself, and its defaults have a limit.
+  // Custom resources do not need this check, because their validation stops early and their defaulting has a limit.
   if (body.length < manyEmptyItemsMinLength || !kind.codec.isCompiled) return;
   const counts: Counts = new Map();
   const thinned = withFewEmptyItems(kind.model, object, counts) as KubeObject;
@@ -37,7 +49,10 @@ export function checkManyEmptyItems(object: KubeObject, body: string, { kind, na
   if (errors.length > manyErrors) throw invalidObject(kind, name || object.metadata.name, errors);
 }
 
-/** Nothing can refer to an empty item, so leaving one out causes no error elsewhere. The first item of a list stays. */
+/**
+ * Returns `value` without the empty list items beyond `keptOfEachType`. The first item of a list is always kept.
+ * Dropping an empty item causes no new errors, because nothing can refer to it.
+ */
 function withFewEmptyItems(schema: Schema, value: unknown, counts: Counts): unknown {
   if (schema.type === 'list' && schema.items.type === 'model' && Array.isArray(value)) {
     const model = schema.items;

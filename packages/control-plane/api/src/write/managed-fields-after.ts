@@ -1,4 +1,4 @@
-/** Computes the managers of fields after a write. */
+/** Computes the `metadata.managedFields` of an object after a write. */
 import { managersOfWrite, trackInSteps } from '../apply/managed-fields.ts';
 import type { Writer } from '../apply/managers.ts';
 import { rootPlace } from '../apply/shape.ts';
@@ -10,7 +10,7 @@ import type { Steps } from '../steps.ts';
 import { timestamp } from '../units/time.ts';
 import type { WriteRequest } from './object-write.ts';
 
-/** Whether a request states the fields that its manager wants (server-side apply). */
+/** Returns true if the request is a server-side apply. */
 export function isApply({ operation, contentType }: Pick<WriteRequest, 'operation' | 'contentType'>): boolean {
   return operation === 'patch' && contentType.split(';')[0]?.trim() === applyPatchType;
 }
@@ -21,7 +21,7 @@ export function requestWriter(request: WriteRequest, nowMs: number): Writer {
   return { name, operation, apiVersion: target.kind.apiVersion, subresource, time: timestamp(nowMs) };
 }
 
-/** Returns the fields that a write to an endpoint can't change. */
+/** Returns the paths of the fields that a write to the requested resource or subresource cannot change. */
 export function fieldsResetByEndpoint({ target, subresource }: WriteRequest): readonly (readonly string[])[] {
   const { subresources, strategy } = target.kind.resource;
   const rules = subresources.find(({ name }) => name === subresource)?.part?.rules;
@@ -34,8 +34,9 @@ export function fieldsResetByEndpoint({ target, subresource }: WriteRequest): re
 }
 
 /**
- * @param sent what the caller wants; that of an apply has its managers already.
- * @param object the whole object with it, as it is to be stored, with its defaults.
+ * Returns the `managedFields` that an object has after a write.
+ * @param sent the desired object of the request. For a server-side apply, it already has the final `managedFields`.
+ * @param object the complete, defaulted object that will be stored.
  */
 export function* managedFieldsAfter(
   request: WriteRequest,
@@ -54,11 +55,12 @@ export function* managedFieldsAfter(
   if (isApply(request)) return sent.metadata.managedFields;
   const { kind } = request.target;
   const live = stored && kind.fromStored(stored);
-  // No write to a subresource can set them.
+  // A write to a subresource cannot set `managedFields`, so the entries that it sent are ignored.
   const managers = managersOfWrite(live, request.subresource === '' ? sent : undefined);
-  // An object that was stored without managers gets some when it is first applied.
+  // An existing object without `managedFields` is not tracked until the first server-side apply.
   if (live && managers.length === 0) return undefined;
-  // An object whose values don't have the types of its schema can't give its fields to owners. Built-in kinds always have them.
+  // Field ownership cannot be computed for a custom resource whose values do not match its schema, so the old
+  // `managedFields` are kept. Built-in objects always match their schema.
   const place = rootPlace(kind);
   const isUntyped = (one: KubeObject | undefined): boolean =>
     kind.conversion !== undefined && typedProblem(place, one, { allowDuplicates: true }) !== undefined;
@@ -67,7 +69,8 @@ export function* managedFieldsAfter(
   const write = { kind, live, writer: requestWriter(request, nowMs), resetFields: fieldsResetByEndpoint(request) };
   try {
     const { managedFields } = (yield* trackInSteps(write, kind.fromStored(object), managers)).metadata;
-    // A Scale leaves out 0 replicas, so Kubernetes sees the field removed: the next apply scales up again without a conflict.
+    // A Scale omits `replicas` when it is 0, so Kubernetes treats scaling to zero as removing the field. The writer
+    // then does not own the field, and the next apply can scale up without a conflict.
     const isScaledToZero = request.subresource === 'scale' && !(sent as Scale).spec.replicas;
     if (!isScaledToZero) return managedFields;
     const others = managedFields?.filter(
@@ -75,7 +78,8 @@ export function* managedFieldsAfter(
     );
     return others?.length ? others : undefined;
   } catch (error) {
-    // The conversion webhook has failed. An update in the stored version still works, such as the removal of a finalizer.
+    // An ApiError here means that the conversion webhook failed. The old `managedFields` are kept so that an update in
+    // the storage version, such as removing a finalizer, still succeeds.
     if (error instanceof ApiError) return live?.metadata.managedFields;
     throw error;
   }

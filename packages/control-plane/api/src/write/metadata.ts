@@ -1,4 +1,6 @@
-/** The rules of metadata that all writes share: what the server sets, and what nobody may change. */
+/**
+ * The metadata rules that apply to all writes: which fields the server sets, and which fields clients may not change.
+ */
 import { type Randomness, isRecord } from '@flotilla/base';
 import type { KubeObject, NamedMeta, ObjectMeta } from '../object.ts';
 import { collectErrors, invalidField } from '../field-error.ts';
@@ -9,7 +11,7 @@ import { findRepeatedIndexes } from '../validation/checks.ts';
 import { validateLabels } from '../validation/metadata.ts';
 import { type Target, groupResourceOf } from './target.ts';
 
-/** A random UUID (version 4, RFC 9562). */
+/** Returns a random version 4 UUID (RFC 9562). */
 export function newUid(randomness: Randomness): string {
   const bytes = Buffer.from(randomness.bytes(16));
   bytes.writeUInt8((bytes.readUInt8(6) & 0x0f) | 0x40, 6);
@@ -17,7 +19,10 @@ export function newUid(randomness: Randomness): string {
   return bytes.toString('hex').replace(/^(.{8})(.{4})(.{4})(.{4})(.{12})$/u, '$1-$2-$3-$4-$5');
 }
 
-/** The metadata of a new object: nothing that only servers and controllers set. */
+/**
+ * Returns the metadata for a new object: the fields that only the server may set are removed, and the namespace is
+ * taken from the request.
+ */
 export function newMetadata(metadata: NamedMeta, { kind, namespace }: Target): NamedMeta {
   const {
     resourceVersion,
@@ -30,14 +35,17 @@ export function newMetadata(metadata: NamedMeta, { kind, namespace }: Target): N
     namespace: _namespace,
     ...rest
   } = metadata;
-  // Kubernetes ignores a version that is not a number.
+  // Only a positive numeric resourceVersion is rejected. Any other value is ignored, as in Kubernetes.
   if (/^0*[1-9]\d*$/u.test(resourceVersion ?? '')) {
     throw badRequest('resourceVersion should not be set on objects to be created');
   }
   return kind.namespaced ? Object.assign(rest, { namespace }) : rest;
 }
 
-/** The metadata of an object that replaces `old`: what identifies it stays. Validation rejects a change of its uid, or of how it is being deleted. */
+/**
+ * Returns the metadata for an update of `old`, keeping the server-set fields such as `creationTimestamp`. A changed UID
+ * or deletion grace period is passed through so that validation can reject it.
+ */
 export function keptMetadata(
   metadata: NamedMeta,
   old: NamedMeta,
@@ -57,7 +65,7 @@ export function keptMetadata(
   return Object.assign(rest, kept);
 }
 
-/** Drops owner references that repeat an earlier one exactly, and warns the writer. */
+/** Removes exact duplicates from the owner references, and warns the client if there were any. */
 export function withDistinctOwners(object: KubeObject, writer: { warn(text: string): void }): KubeObject {
   const { ownerReferences: owners = [] } = object.metadata;
   if (owners.length < 2) return object;
@@ -70,18 +78,26 @@ export function withDistinctOwners(object: KubeObject, writer: { warn(text: stri
   return withMetadata(object, { ownerReferences: owners.filter((_, index) => !again.has(index)) });
 }
 
-/** More labels than this are validated at once: merging them and recording their managers costs many times as much. */
+/**
+ * Above this number of labels, the labels are validated early, because merging them and recording their field managers
+ * costs many times more than validating them.
+ */
 const manyLabels = 1000;
 const templatePaths = [['template'], ['spec', 'template'], ['spec', 'jobTemplate', 'spec', 'template']];
 
-/** Checks the labels of an object and of its pod template. @param value an object or a merge patch. @throws ApiError Invalid. */
+/**
+ * Validates the labels of an object and of its pod template early, if there are more than `manyLabels`.
+ * @param value an object or a merge patch.
+ * @throws ApiError Invalid if a label is invalid.
+ */
 export function checkManyLabels(value: unknown, { kind, name }: Target): void {
   const at = (path: readonly string[]): unknown =>
     path.reduce((inner, key) => (isRecord(inner) ? inner[key] : undefined), value);
   for (const path of [[], ...(kind.codec.isCompiled ? templatePaths : [])]) {
     const labels = at([...path, 'metadata', 'labels']);
     if (!isRecord(labels) || Object.keys(labels).length <= manyLabels) continue;
-    // In a patch, null removes a label, and `$patch` is a directive.
+    // Null values and keys that start with `$` are skipped, because in a patch null removes a label and `$patch` is a
+    // directive.
     const keys = Object.keys(labels).filter((key) => typeof labels[key] === 'string' && !key.startsWith('$'));
     const field = `${path.join('.') || 'metadata'}.labels`;
     const errors = collectErrors(keys, (key) => validateLabels({ [key]: String(labels[key]) }, field));
@@ -89,9 +105,12 @@ export function checkManyLabels(value: unknown, { kind, name }: Target): void {
   }
 }
 
-/** The body's namespace and name must match the URL, or be omitted. @throws ApiError BadRequest. */
+/**
+ * Returns the object with the namespace and name from the request URL filled in.
+ * @throws ApiError BadRequest if the body has a different namespace or name.
+ */
 export function matchToRequestUrl<T extends KubeObject>(object: T, { kind, namespace, name }: Target): T {
-  // A body may leave out what a stored object always has.
+  // The metadata is read as a plain ObjectMeta because a request body, unlike a stored object, may omit the name.
   const given: ObjectMeta = object.metadata;
   const { name: givenName = '' } = given;
   if (kind.namespaced && given.namespace !== undefined && given.namespace !== '' && given.namespace !== namespace) {
@@ -111,7 +130,10 @@ export interface ObjectPreconditions {
   readonly resourceVersion?: string | undefined;
 }
 
-/** @throws ApiError Conflict if the uid or resourceVersion does not match. */
+/**
+ * Checks the UID and resourceVersion preconditions of a request against the stored object.
+ * @throws ApiError Conflict if either does not match.
+ */
 export function checkPreconditions(preconditions: ObjectPreconditions, { metadata }: KubeObject, target: Target): void {
   const { uid, resourceVersion } = preconditions;
   const refuse = (detail: string): never => {
@@ -127,7 +149,11 @@ export function checkPreconditions(preconditions: ObjectPreconditions, { metadat
   }
 }
 
-/** The resourceVersion of a written object must be the current one. @throws ApiError Conflict, Invalid. */
+/**
+ * Checks that the resourceVersion of an update matches that of the stored object.
+ * @throws ApiError Conflict if it differs, or Invalid if it is missing and the resource does not allow unconditional
+ *   updates.
+ */
 export function checkVersion(sent: KubeObject, stored: KubeObject, target: Target, part: Part): void {
   const { resourceVersion = '' } = sent.metadata;
   if (resourceVersion === stored.metadata.resourceVersion) return;
@@ -135,7 +161,7 @@ export function checkVersion(sent: KubeObject, stored: KubeObject, target: Targe
   if (!(part.allowUnconditionalUpdate ?? target.kind.resource.strategy.allowUnconditionalUpdate)) {
     const { group, resource } = groupResourceOf(target);
     const error = invalidField('metadata.resourceVersion', 0, 'must be specified for an update');
-    // Kubernetes names the resource here, not the kind.
+    // The error names the resource instead of the kind, to match Kubernetes.
     throw invalidObject({ group, kind: resource }, target.name, [error]);
   }
 }

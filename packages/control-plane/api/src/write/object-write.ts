@@ -1,14 +1,16 @@
 /**
- * The one way in which an object is written: create, update and patch, of the object or of a part of it. Pure: the
- * registry adds the store, the in-memory server a map, and both get the same objects and the same rejections.
+ * The single code path for create, update and patch, of an object or a subresource. It does no I/O: the registry
+ * combines it with the store, and the in-memory server with a map, so both produce the same objects and the same
+ * errors.
  *
- * A write has two halves, with mutating admission between them:
+ * A write has two phases, with mutating admission between them:
  *
  *     propose(stored)            decode, patch or apply, defaults, strategy, managed fields
  *     settle(stored, proposed)   defaults and strategy again, validation
  *
- * Both may run again with a newer stored object, after a conflict with another writer. `stored` is undefined where
- * there is none. Each half also comes in steps, between which a server can do other work: a large object takes seconds.
+ * After a conflict with another writer, both phases may run again with a newer stored object. `stored` is undefined if
+ * the object does not exist. A large object takes seconds to process, so each phase also has a generator variant that
+ * lets the server do other work between steps.
  */
 import type { Clock, Randomness } from '@flotilla/base';
 import type { FieldValidation } from '../decode-body.ts';
@@ -30,57 +32,74 @@ import { isFromTemplate, sharedByTemplate } from './templates.ts';
 
 export interface WriteRequest {
   readonly operation: 'create' | 'update' | 'patch';
-  /** Has no name on create. */
+  /** The kind, namespace and name from the request URL. The name is empty on create. */
   readonly target: Target;
-  /** Empty for the object itself. */
+  /** The name of the subresource, or the empty string for the main resource. */
   readonly subresource: string;
-  /** JSON. */
+  /** The request body as JSON text. */
   readonly body: string;
   /** The body of a create or an update, if the caller has already decoded it and checked it against the URL. */
   readonly decoded?: KubeObject | undefined;
-  /** The patch type; ignored for other verbs. */
+  /** The content type of a patch, which selects the patch format. It is ignored for other operations. */
   readonly contentType: string;
   /** The manager name to record in `managedFields`. */
   readonly fieldManager: string;
-  /** Whether an apply takes ownership of conflicting fields. */
+  /** Whether a server-side apply takes ownership of conflicting fields. */
   readonly force: boolean;
   readonly fieldValidation: FieldValidation;
   /** Adds a `Warning` header to the response. */
   warn(text: string): void;
-  /** True if nobody gets the warnings, so that they need not be looked for. */
+  /** True if the warnings would be discarded, so that computing them can be skipped. */
   readonly isQuiet?: boolean | undefined;
 }
 
-/** The result of a write on the stored object. An object that is being deleted and has no finalizers left is deleted. */
+/**
+ * The outcome of a write: the object to store or to delete. The type is `delete` if the write leaves a terminating
+ * object with no finalizers and no grace period.
+ */
 export interface Settled {
   readonly type: 'put' | 'delete';
   readonly object: KubeObject;
 }
 
 export interface ObjectWrite {
-  /** Whether each `propose` generates another name, so that a name clash can be retried. */
+  /**
+   * Whether each call of `propose` generates a new random name from `generateName`, so that a name collision can be
+   * retried.
+   */
   readonly drawsName: boolean;
-  /** @throws ApiError if the request cannot be applied to the stored object. */
+  /**
+   * Computes the object that the request proposes, before mutating admission.
+   * @throws ApiError if the request cannot be applied to the stored object.
+   */
   propose(stored: KubeObject | undefined): KubeObject;
-  /** @throws ApiError Invalid. */
+  /**
+   * Applies defaults and the strategy to the object again after mutating admission, and validates the result.
+   * @throws ApiError Invalid if validation fails.
+   */
   settle(stored: KubeObject | undefined, proposed: KubeObject): Settled;
   /** Does the same as `propose`, and yields between its steps. */
   proposeInSteps(stored: KubeObject | undefined): Steps<KubeObject>;
   /** Does the same as `settle`, and yields between its steps. */
   settleInSteps(stored: KubeObject | undefined, proposed: KubeObject): Steps<Settled>;
-  /** Returns the written object in the request's version. */
+  /** Converts the stored object to the response, in the API version of the request. */
   view(written: KubeObject): KubeObject;
 }
 
 export interface WriteDependencies {
   readonly clock: Clock;
   readonly randomness: Randomness;
-  /** With `false`, an object has no `managedFields` until it is first applied. Default: true. */
+  /**
+   * Whether every write records `managedFields`. If false, an object has none until its first server-side apply.
+   * Default: true.
+   */
   readonly keepsManagers?: boolean;
 }
 
 /**
- * @throws ApiError MethodNotAllowed for a subresource that does not write the object; BadRequest for a malformed body.
+ * Prepares the write that a create, update or patch request describes.
+ * @throws ApiError MethodNotAllowed for a subresource that does not write the object, or BadRequest for a malformed
+ *   body.
  */
 export function objectWrite(request: WriteRequest, dependencies: WriteDependencies): ObjectWrite {
   const { target, operation, subresource } = request;
@@ -118,7 +137,11 @@ function isNameless({ name, generateName = '' }: NamedMeta): boolean {
   return name === '' && generateName !== '';
 }
 
-/** @throws ApiError BadRequest for a malformed body. */
+/**
+ * Decodes the body of a create request. Returns its metadata, and a function that builds the object before it gets a
+ * UID and a generated name.
+ * @throws ApiError BadRequest if the body is malformed.
+ */
 function newObject(
   request: WriteRequest,
   part: ServedPart,
@@ -138,7 +161,10 @@ function newObject(
   return { metadata: template.metadata, anonymous: () => noSteps(withMetadata(template, { managedFields })) };
 }
 
-/** A new object with its defaults and managers, but without an identity or a generated name. */
+/**
+ * Builds a new object with its defaults and `managedFields`, but still without a UID, creation timestamp or generated
+ * name.
+ */
 function* anonymousObject(request: WriteRequest, sent: KubeObject, dependencies: WriteDependencies): Steps<KubeObject> {
   const { clock, keepsManagers = true } = dependencies;
   const { target } = request;
@@ -211,14 +237,16 @@ function replacement(
       if (!stored) return yield* created().propose(undefined);
       const sent = yield* desired(stored);
       yield;
-      // In a patch of the object, the uid is no precondition but an immutable field.
+      // The UID is a precondition, except in a patch of the object itself. There, validation rejects a different UID as
+      // a change of an immutable field.
       if (operation !== 'patch' || part.type !== target.kind)
         checkPreconditions({ uid: sent.metadata.uid }, stored, target);
-      // An apply works on the newest version, unless it names a resourceVersion.
+      // A server-side apply skips the resourceVersion check unless its configuration includes a resourceVersion.
       if (!isApply(request) || sent.metadata.resourceVersion !== undefined) checkVersion(sent, stored, target, part);
       const nowMs = dependencies.clock.wallMs();
       const whole = part.merged(sent, stored, timestamp(nowMs));
-      // Kubernetes records the managers of a patch before it drops repeated owners.
+      // For a patch, duplicate owner references are removed later, because Kubernetes computes `managedFields` before
+      // it removes them.
       const wanted = defaulted(operation === 'patch' ? whole : withDistinctOwners(whole, request));
       const object = storage?.codec.isCompiled ? inStoredForm(storage.model, wanted, stored) : wanted;
       yield;
@@ -241,7 +269,10 @@ function replacement(
     },
   };
 
-  /** Another spelling of a quantity neither raises the generation nor changes an immutable field. */
+  /**
+   * Returns the stored object with equal quantities spelled as in the new object. A different spelling of the same
+   * quantity then neither increments the generation nor counts as a change of an immutable field.
+   */
   function comparable(stored: KubeObject, object: KubeObject): KubeObject {
     if (part.rules !== 'object' || !storage?.codec.isCompiled) return stored;
     return respellQuantities(storage.model, stored, { ...object, metadata: undefined, status: undefined });
@@ -281,9 +312,9 @@ function replacement(
 }
 
 /**
- * For an update that creates the object: its resourceVersion belongs to a deleted object, and is dropped. If it names a
- * uid too, it means only that deleted object.
- * @throws ApiError Conflict.
+ * Removes the resourceVersion from an update that creates its object, because that version refers to an object that was
+ * deleted.
+ * @throws ApiError Conflict if the update also has a UID, which means that it was intended only for the deleted object.
  */
 function withoutVersion(target: Target, sent: KubeObject): KubeObject {
   const { resourceVersion = '', uid = '', ...metadata } = sent.metadata;

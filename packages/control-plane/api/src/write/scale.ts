@@ -1,11 +1,11 @@
-/** The `scale` subresource: the replica count, in one shape for all kinds. */
+/** The `scale` subresource, which exposes the replica count of any scalable kind as a Scale object. */
 import { ageColumn, integerColumn, nameColumn } from '../columns.ts';
 import type { KubeObject, LabelSelector, ReplicationController, Scale } from '../object.ts';
 import type { Part, Subresource } from '../resource.ts';
 import { loadModel } from '../schema/model-of.ts';
 import { labelSelectorText, compileLabelSelector } from '../selector/label-selector.ts';
 
-/** The fields that Deployments and ReplicaSets share. */
+/** The fields that scalable kinds, such as Deployment and ReplicaSet, have in common. */
 type Scalable = KubeObject & {
   readonly spec: { readonly replicas?: number; readonly selector?: LabelSelector };
   readonly status?: { readonly replicas?: number };
@@ -28,7 +28,10 @@ function scaleOf(object: KubeObject): Scale {
   };
 }
 
-/** @param steps the path of the object's replica count. */
+/**
+ * Returns a function that converts an applied Scale into an applied configuration of the parent object.
+ * @param steps the path of the replica count in the parent object.
+ */
 export function appliedReplicas(steps: readonly string[]): (configuration: unknown) => object {
   return (configuration) => {
     const replicas = (configuration as Partial<Scale>).spec?.replicas;
@@ -56,7 +59,7 @@ export const scaleSubresource: Subresource = {
   columns: [
     nameColumn,
     integerColumn<Scale>(
-      { name: 'Desired', description: 'The number of replicas that is asked for.' },
+      { name: 'Desired', description: 'The desired number of replicas.' },
       ({ spec }) => spec.replicas ?? 0,
     ),
     integerColumn<Scale>(

@@ -1,4 +1,4 @@
-/** The whole object, or a part with an endpoint of its own, as a caller of one version reads and writes it. */
+/** Describes how clients of one API version read and write a main resource or a subresource. */
 import { type BodyType, bodyType } from '../decode-body.ts';
 import { apiVersionOf } from '../registration/kind-registry.ts';
 import type { Kind } from '../kind.ts';
@@ -12,7 +12,11 @@ export interface ServedPart extends Part {
 
 const wholeObject: Part = { view: (stored) => stored, merged: (sent) => sent, rules: 'object' };
 
-/** @param subresource empty for the main resource. @returns undefined if the server does more than write the object. */
+/**
+ * Returns how a main resource or subresource is read and written in the kind's version.
+ * @param subresource the name of the subresource, or the empty string for the main resource.
+ * @returns undefined if the subresource does not exist or has a dedicated handler, as logs and evictions do.
+ */
 export function servedPart(kind: Kind, subresource: string): ServedPart | undefined {
   if (subresource === '') return inVersion(kind, wholeObject);
   const row = servedSubresources(kind).find(({ name }) => name === subresource);

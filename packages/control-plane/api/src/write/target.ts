@@ -1,16 +1,18 @@
-/** The target of a request: a collection or an object, in the version that the caller speaks. */
+/**
+ * Defines the target of an API request: a collection or a single object, in the API version that the client requested.
+ */
 import type { Kind } from '../kind.ts';
 import type { GroupResource } from '../status.ts';
 
 export interface Target {
   readonly kind: Kind;
-  /** Empty for cluster scope, or for all namespaces. */
+  /** The namespace in the request URL. Empty for a cluster-scoped resource, or for a request across all namespaces. */
   readonly namespace: string;
-  /** Empty for a collection. */
+  /** The name of the object. Empty if the request targets a collection. */
   readonly name: string;
 }
 
-/** The group and resource, as error messages name them. */
+/** Returns the group and resource of a target, for use in error messages. */
 export function groupResourceOf({ kind }: Pick<Target, 'kind'>): GroupResource {
   return { group: kind.group, resource: kind.plural };
 }

@@ -1,13 +1,13 @@
 /**
- * A controller creates all pods of a template with the same body. Until such an object gets its name and identity, its write is the same
- * as that of the others, so they share that work.
+ * Caches the decoding and defaulting of identical create requests. A controller creates all pods of a template with the
+ * same request body, so their processing is the same until each pod gets its name and UID.
  */
 import { createBoundedMap } from '@flotilla/base';
 import type { KubeObject } from '../object.ts';
 import type { WriteRequest } from './object-write.ts';
 
 interface Template {
-  /** All that the result depends on, besides the body. */
+  /** All inputs other than the body that the cached result depends on. */
   readonly circumstances: readonly unknown[];
   readonly object: KubeObject;
   readonly warnings: readonly string[];
@@ -17,8 +17,9 @@ const templates = createBoundedMap<string, Template>(256);
 const bodyMaxLength = 32 * 1024;
 
 /**
- * Whether other requests are likely to have the same body, and the result would differ only in the time of its one manager. Custom
- * resources are left out, because their writes may call webhooks.
+ * Returns true if the result of a create request is worth caching: other requests are likely to have the same body, and
+ * their results would differ only in the timestamp in `managedFields`. Custom resources are excluded, because their
+ * writes may call webhooks.
  */
 export function isFromTemplate({ body, decoded, target: { kind } }: WriteRequest): boolean {
   if (!kind.codec.isCompiled || kind.resource.strategy.defaultTimes || decoded || body.length > bodyMaxLength)
@@ -27,8 +28,9 @@ export function isFromTemplate({ body, decoded, target: { kind } }: WriteRequest
 }
 
 /**
- * Returns the result of `compute` for this request or for an equal one, and repeats its warnings.
- * @param dependencies whatever else `compute` depends on
+ * Returns the cached result of `compute` for an identical earlier request and replays its warnings, or else runs
+ * `compute` and caches the result.
+ * @param dependencies any other values that the result of `compute` depends on.
  */
 export function sharedByTemplate(
   request: WriteRequest,

@@ -1,6 +1,7 @@
 /**
- * Writes down what Kubernetes answers: `node packages/control-plane/api/dist-test/rules/record.js PROGRAM FILE…`, where PROGRAM was built from
- * `test/rules/kubernetes` (`go build` there; it needs some minutes). Review the changes as a diff.
+ * Records the responses of Kubernetes into the transcript files. Run `node
+ * packages/control-plane/api/dist-test/rules/record.js PROGRAM FILE…`, where PROGRAM is the result of `go
+ * build` in `test/rules/kubernetes`, which takes a few minutes. Then review the changes as a diff.
  */
 import { spawn } from 'node:child_process';
 import { readFileSync, writeFileSync } from 'node:fs';
@@ -27,7 +28,9 @@ interface Reply {
   readonly table?: Table;
 }
 
-/** Structs that have no names for JSON are shown with those of Go. */
+/**
+ * Replaces a struct value in an error message with `{…}` if it is printed with Go field names instead of JSON names.
+ */
 function withoutStructs(problem: string): string {
   return problem.replace(/(?<=value: )[[{].*[\]}](?=: |$)/u, (shown) => (/"[A-Z]\w*":/u.test(shown) ? '{…}' : shown));
 }

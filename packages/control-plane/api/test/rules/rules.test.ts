@@ -1,4 +1,7 @@
-/** The rules of all kinds, held against what Kubernetes answers to the same writes. */
+/**
+ * Replays the transcripts in `test/rules/` to check that the defaults, validation and table columns of all kinds match
+ * the recorded responses of Kubernetes.
+ */
 import { readFileSync, readdirSync } from 'node:fs';
 import t from 'tap';
 import { ownAnswers } from '../support/rules/own-answers.ts';
@@ -6,7 +9,10 @@ import { answersTo, parseTranscript, type Step } from '../support/rules/transcri
 
 const directory = new URL('../../test/rules/', import.meta.url);
 
-/** `{…}` stands for any struct: Go shows the names of its own fields. */
+/**
+ * Compares an expected line with an actual line. `{…}` in the expected line matches any text, and stands for a struct
+ * that Kubernetes prints with Go field names.
+ */
 function matches(expected: string, actual: string): boolean {
   const [start = '', end] = expected.split('{…}');
   return end === undefined ? expected === actual : actual.startsWith(start) && actual.endsWith(end);

@@ -1,4 +1,7 @@
-/** Groups below `k8s.io` and `kubernetes.io` are Kubernetes' own: a definition there says who has approved it. */
+/**
+ * Checks the approval annotation of a CustomResourceDefinition. The API groups under `k8s.io` and `kubernetes.io`
+ * belong to the Kubernetes project, so a CRD in such a group must have an annotation that points to its approval.
+ */
 import { type FieldError, invalidField, requiredField } from '../../field-error.ts';
 import type { CustomResourceDefinition, CustomResourceDefinitionCondition } from '../../object.ts';
 
@@ -12,7 +15,7 @@ interface Approval {
   readonly reason: string;
 }
 
-/** Undefined for a group that needs none. */
+/** Evaluates a CRD's approval annotation. Returns undefined if the CRD's group needs no approval. */
 function approvalOf({ metadata, spec: { group } }: CustomResourceDefinition): Approval | undefined {
   if (!/(?:^|\.)(?:k8s|kubernetes)\.io$/u.test(group)) return undefined;
   const text = metadata.annotations?.[annotation] ?? '';
@@ -45,7 +48,7 @@ const conditionReasons: Readonly<Record<State, string>> = {
   invalid: 'InvalidAnnotation',
 };
 
-/** Undefined for a group that needs no approval. */
+/** Returns a CRD's `KubernetesAPIApprovalPolicyConformant` condition, or undefined if its group needs no approval. */
 export function approvalCondition(definition: CustomResourceDefinition): CustomResourceDefinitionCondition | undefined {
   const approval = approvalOf(definition);
   if (!approval) return undefined;

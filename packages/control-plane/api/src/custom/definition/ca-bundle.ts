@@ -1,17 +1,26 @@
-/** The CA bundle of a conversion webhook. Charts install a placeholder, which an injector replaces later. */
+/**
+ * Validates the CA bundle of a CRD's conversion webhook. Helm charts often install a placeholder bundle, which a CA
+ * injector replaces later.
+ */
 import { type FieldError, invalidField } from '../../field-error.ts';
 import type { CustomResourceDefinition } from '../../object.ts';
 import { findDefinitionCondition, isTrue } from './conditions.ts';
 
 const bundleOf = ({ spec }: CustomResourceDefinition): string => spec.conversion?.webhook?.clientConfig?.caBundle ?? '';
 
-/** Whether the bundle is there and has no certificate. Such a definition is not established. */
+/**
+ * Returns true if the CA bundle is set but contains no certificate. A CRD with such a bundle does not become
+ * Established.
+ */
 export function hasInvalidBundle(definition: CustomResourceDefinition): boolean {
   const bundle = bundleOf(definition);
   return bundle !== '' && !Buffer.from(bundle, 'base64').includes('-----BEGIN CERTIFICATE-----');
 }
 
-/** An established definition can't go back to a placeholder: its objects could not be converted any more. */
+/**
+ * Rejects an update that replaces the valid CA bundle of an established CRD with an invalid one, because the CRD's
+ * objects could then no longer be converted.
+ */
 export function bundleErrors(
   definition: CustomResourceDefinition,
   old: CustomResourceDefinition,

@@ -1,4 +1,4 @@
-/** Conditions of a definition, found and set. */
+/** Reads and sets the status conditions of a CustomResourceDefinition. */
 import type { CustomResourceDefinition, CustomResourceDefinitionCondition } from '../../object.ts';
 
 type Status = NonNullable<CustomResourceDefinition['status']>;
@@ -14,7 +14,10 @@ export function isTrue(condition: CustomResourceDefinitionCondition | undefined)
   return condition?.status === 'True';
 }
 
-/** The time of a condition is that of its last change of status. */
+/**
+ * Returns the status with the condition added or replaced. `lastTransitionTime` changes only if the condition's status
+ * changes.
+ */
 export function withCondition(status: Status, condition: CustomResourceDefinitionCondition, now: string): Status {
   const { conditions } = status;
   const old = conditions.find(({ type }) => type === condition.type);

@@ -1,4 +1,7 @@
-/** Validates the defaults in a schema: they must have no unknown fields, and must be valid against that schema. */
+/**
+ * Validates the default values in a CRD's schema. A default must have no unknown fields, and must be valid against the
+ * schema.
+ */
 import { errorMessageOf } from '@flotilla/base';
 import { type FieldError, fieldErrorText, invalidField } from '../../field-error.ts';
 import { deepEqual, inOrder } from '../../object-rules.ts';
@@ -8,12 +11,14 @@ import { embeddedErrors, withDecodedMetadata } from '../value/embedded.ts';
 import { pruneUnknownFields } from '../value/pruned.ts';
 import { type JsonSchema, isEmbedded, metaFields } from '../schema/json-schema.ts';
 
-/** The position of a schema within the nearest enclosing resource. */
+/**
+ * The position of a subschema within the nearest enclosing resource, which is the root object or an embedded resource.
+ */
 interface Place {
   readonly path: string;
-  /** The schema of that resource. */
+  /** The schema of the enclosing resource. */
   readonly root: JsonSchema;
-  /** Builds that resource with only this value set. */
+  /** Builds an instance of the enclosing resource in which only the given value is set, at this position. */
   around(value: unknown): unknown;
   readonly isInMeta: boolean;
 }

@@ -1,4 +1,4 @@
-/** The rules of a definition as a whole: its names, its versions, and how objects are converted between them. */
+/** Validates a CustomResourceDefinition as a whole: its names, its versions, and its conversion settings. */
 import { patternWeight, literalPatterns } from '@flotilla/cel';
 import {
   type FieldError,
@@ -46,7 +46,8 @@ export function definitionUpdateErrors(
   const { names, group, scope } = old.spec;
   return [
     ...specErrors(spec),
-    // Stored objects depend on both: their keys on the scope, and their field `kind` on the kind.
+    // The scope and the kind are immutable once the CRD is established, because the storage keys of its objects depend
+    // on the scope and their `kind` field on the kind.
     ...(isTrue(findDefinitionCondition(old, 'Established'))
       ? [
           ...checkImmutable('spec.scope', spec.scope, scope),
@@ -62,7 +63,7 @@ export function definitionUpdateErrors(
   ];
 }
 
-/** The errors of a write to the status. */
+/** Validates `status.acceptedNames`. This is the validation for a write to a CRD's status. */
 export function acceptedNameErrors({ status }: CustomResourceDefinition): readonly FieldError[] {
   return nameErrors(status?.acceptedNames, 'status.acceptedNames');
 }
@@ -99,7 +100,10 @@ function unknownFieldErrors({ preserveUnknownFields }: CustomResourceDefinitionS
   return [invalidField('spec.preserveUnknownFields', true, detail)];
 }
 
-/** All patterns of a definition are compiled when the definition is checked. */
+/**
+ * The maximum total weight (see `patternWeight`) of all regular expressions in a CRD. The limit exists because all of
+ * them are compiled when the CRD is validated.
+ */
 const patternsWeightMax = 500_000;
 
 function patternsOf({ pattern = '', 'x-kubernetes-validations': rules = [] }: JsonSchema): readonly string[] {
@@ -146,7 +150,7 @@ function specErrors(spec: CustomResourceDefinitionSpec): readonly FieldError[] {
   ];
 }
 
-/** One error for all problems of a value. */
+/** Joins all problems of a value into a single field error. */
 function joined(path: string, value: string, problems: readonly string[], intro = ''): readonly FieldError[] {
   return problems.length === 0 ? [] : [invalidField(path, value, intro + problems.join(','))];
 }
@@ -180,7 +184,10 @@ function nameErrors(names: CustomResourceDefinitionNames | undefined, path: stri
 
 const reviewVersions = ['v1', 'v1beta1'];
 
-/** The paths are those of Kubernetes' messages, which differ a little from those of the object. */
+/**
+ * Validates `spec.conversion`. The errors use the same field paths as Kubernetes' messages, which differ slightly from
+ * the real paths in the object.
+ */
 function conversionErrors({ strategy, webhook }: CustomResourceConversion): readonly FieldError[] {
   const path = 'spec.conversion';
   const clientPath = `${path}.webhookClientConfig`;

@@ -1,6 +1,6 @@
 /**
- * The deletion of a definition: its objects are deleted first, and a finalizer keeps the definition until they are
- * gone.
+ * The steps of deleting a CustomResourceDefinition. Its custom resources are deleted first, and a finalizer keeps the
+ * CRD until none of them remains.
  */
 import type { CustomResourceDefinition } from '../../object.ts';
 import { findDefinitionCondition, withCondition } from './conditions.ts';
@@ -30,7 +30,10 @@ export function atDeletionStep(
   return { ...definition, status: withCondition(before, { type: 'Terminating', status, reason, message }, now) };
 }
 
-/** The definition after its first delete: with the finalizer, and the condition `Terminating`. */
+/**
+ * Returns the CRD as it is stored after the first delete request: with the cleanup finalizer and the `Terminating`
+ * condition.
+ */
 export function markedForDeletion(definition: CustomResourceDefinition, now: string): CustomResourceDefinition {
   const { finalizers = [] } = definition.metadata;
   if (findDefinitionCondition(definition, 'Terminating') && finalizers.includes(cleanupFinalizer)) return definition;

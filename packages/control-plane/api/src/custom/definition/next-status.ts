@@ -1,6 +1,6 @@
 /**
- * The status that the API server gives a definition: which of its names are accepted, and whether it is served. The first definition that
- * asks for a name gets it: two definitions of a group can't have the same plural, short name or kind.
+ * Computes the status of a CustomResourceDefinition: which of its names are accepted, and whether it is established.
+ * Two CRDs in one group can't have the same plural, short name or kind, and the first CRD that requests a name gets it.
  */
 import type {
   CustomResourceDefinition,
@@ -15,7 +15,10 @@ import { findDefinitionCondition, isTrue, withCondition } from './conditions.ts'
 type Status = NonNullable<CustomResourceDefinition['status']>;
 
 interface Claims {
-  /** Plurals, singulars and short names must all differ from each other. */
+  /**
+   * The resource names that are already in use. Plurals, singulars and short names share one set, because they must all
+   * differ from each other.
+   */
   readonly resources: ReadonlySet<string>;
   readonly kinds: ReadonlySet<string>;
 }
@@ -35,7 +38,10 @@ interface Judgement {
   readonly condition: CustomResourceDefinitionCondition;
 }
 
-/** If a name is taken, the name that was accepted before stays. The status reports the last conflict. */
+/**
+ * Decides which of a CRD's requested names are accepted. If a name is already in use, the previously accepted name is
+ * kept. If several names conflict, the `NamesAccepted` condition reports the last conflict.
+ */
 function judgedNames(
   wanted: CustomResourceDefinitionNames,
   accepted: CustomResourceDefinitionNames,
@@ -88,8 +94,8 @@ const noNames: CustomResourceDefinitionNames = { plural: '', kind: '' };
 
 /**
  * Computes a CustomResourceDefinition's status.
- * @param others the other definitions of the group.
- * @returns undefined if the status is up to date.
+ * @param others the other CRDs in the same API group
+ * @returns undefined if the status is up to date
  */
 export function nextStatus(
   definition: CustomResourceDefinition,

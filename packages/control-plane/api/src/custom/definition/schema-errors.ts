@@ -1,4 +1,4 @@
-/** All that can be wrong with the schema of one version of a definition. */
+/** Validates the OpenAPI schema of one version of a CustomResourceDefinition. */
 import { type FieldError, forbidden, invalidField } from '../../field-error.ts';
 import type { DefaultCheck } from '../rules/check-rules.ts';
 import { ruleErrors } from '../rules/rule-errors.ts';
@@ -7,7 +7,10 @@ import type { JsonSchema } from '../schema/json-schema.ts';
 import { hasUnsupportedKeywords, structuralErrors } from '../schema/structural-rules.ts';
 import { wordErrors } from '../schema/keyword-rules.ts';
 
-/** Go's names of the keywords that are allowed at the root when `status` is validated separately. */
+/**
+ * The schema keywords that are allowed at the root if the status subresource is enabled. They are spelled as in
+ * Kubernetes' Go struct, because the error message lists them.
+ */
 const rootKeywords = [
   'Description',
   'Type',
@@ -60,7 +63,7 @@ function structureErrors(schema: JsonSchema, path: string, checkDefault: Default
   return errors.length > 0 ? errors : defaultErrors(schema, path, checkDefault);
 }
 
-/** Only the first problem is reported. */
+/** Validates the root of a schema when the status subresource is enabled. Only the first problem is reported. */
 function rootErrors(schema: JsonSchema, path: string): readonly FieldError[] {
   if (schema.type !== undefined && schema.type !== 'object') {
     const detail =

@@ -1,4 +1,6 @@
-/** The rules of one version of a definition: its schema, subresources, columns, and the fields that selectors may name. */
+/**
+ * Validates one version of a CustomResourceDefinition: its schema, subresources, printer columns and selectable fields.
+ */
 import { type FieldError, duplicateField, invalidField, requiredField, tooMany } from '../../field-error.ts';
 import type {
   CustomResourceColumnDefinition,
@@ -18,7 +20,10 @@ const selectableFieldsMax = 8;
 
 type Shared = 'schema' | 'subresources' | 'additionalPrinterColumns' | 'selectableFields';
 
-/** A setting that is equal in all versions is checked once, and its errors name the field of `spec` that once held it. */
+/**
+ * The field paths for errors in a setting that is identical in all versions. Such a setting is validated only once, and
+ * its errors name the legacy top-level field of `spec`.
+ */
 const sharedPlaces: Readonly<Record<Shared, string>> = {
   schema: 'spec.validation',
   subresources: 'spec.subresources',
@@ -26,7 +31,7 @@ const sharedPlaces: Readonly<Record<Shared, string>> = {
   selectableFields: 'spec.selectableFields',
 };
 
-/** The parts that are equal in all versions. */
+/** Returns the names of the settings that are identical in all versions of a CRD. */
 export function sharedParts(versions: readonly CustomResourceDefinitionVersion[]): ReadonlySet<Shared> {
   const [first] = versions;
   const parts = Object.keys(sharedPlaces) as Shared[];
@@ -36,7 +41,10 @@ export function sharedParts(versions: readonly CustomResourceDefinitionVersion[]
 interface Siblings {
   readonly isFirst: boolean;
   readonly shared: ReadonlySet<Shared>;
-  /** All versions share this check, and its budget. */
+  /**
+   * Checks default values against the schema's validation rules. All versions of the CRD share this check and its cost
+   * budget.
+   */
   readonly checkDefault: DefaultCheck;
 }
 
@@ -46,7 +54,10 @@ export function versionErrors(
   { isFirst, shared, checkDefault }: Siblings,
 ): readonly FieldError[] {
   const { subresources, additionalPrinterColumns, selectableFields = [] } = version;
-  /** The errors of one part; none if the first version has the same part, because they are reported there. */
+  /**
+   * Validates one setting of this version. A setting that is identical in all versions is reported only for the first
+   * version.
+   */
   const of = (part: Shared, errorsAt: (at: string) => readonly FieldError[]): readonly FieldError[] => {
     if (version[part] === undefined) return [];
     if (!shared.has(part)) return errorsAt(`${path}.${part}`);
@@ -139,7 +150,7 @@ function selectableErrors(paths: readonly string[], schema: JsonSchema, at: stri
   return known.size > selectableFieldsMax ? [...errors, tooMany(at, known.size, selectableFieldsMax)] : errors;
 }
 
-/** The schema of the field that a path leads to, or the error of the path. */
+/** Returns the schema of the field that a JSON path points to, or an error message if the path is invalid. */
 function schemaAt(jsonPath: string, root: JsonSchema): JsonSchema | string {
   let schema = root;
   const tokens = jsonPath.match(/[.[\]]|[^.[\]]+/gu) ?? [];

@@ -1,4 +1,4 @@
-/** The warnings for the writer of a definition that is accepted. */
+/** Computes the warnings that the API server returns when it accepts a CustomResourceDefinition. */
 import type { CustomResourceDefinition } from '../../object.ts';
 import { schemaOfVersion } from '../schema/decode-schema.ts';
 import { type JsonSchema, everySchema } from '../schema/json-schema.ts';
@@ -17,7 +17,7 @@ function unknownFormats(schemas: readonly JsonSchema[]): readonly string[] {
   );
 }
 
-/** The warnings about settings that the write adds. */
+/** Returns a warning for each unrecognized `format` in the CRD's schemas that the old CRD did not already have. */
 export function definitionWarnings(
   definition: CustomResourceDefinition,
   old: CustomResourceDefinition | undefined,

@@ -1,4 +1,7 @@
-/** How objects of a custom resource are read: only what their schema knows stays, and its defaults are filled in. */
+/**
+ * Decodes custom resources. Decoding prunes the fields that are not in the CRD's schema, and fills in the schema's
+ * defaults.
+ */
 import { type JsonObject, isRecord } from '@flotilla/base';
 import type { Codec } from '../../schema/codec.ts';
 import type { KubeObject, NamedMeta } from '../../object.ts';
@@ -9,7 +12,10 @@ import { applySchemaDefaults } from '../value/defaulted.ts';
 import { type Decoding, decodedMetadata, withDecodedMetadata } from '../value/embedded.ts';
 import { type ReportDropped, prunedObject } from '../value/pruned.ts';
 
-/** Returns the path of an integer that JavaScript would round. It rounds `1e400` to Infinity, which JSON writes as null. */
+/**
+ * Returns the path of the first integer that JavaScript cannot represent exactly, or undefined if there is none. This
+ * includes numbers such as `1e400`, which is parsed as Infinity and would be serialized as null.
+ */
 function findRounded(value: unknown): string | undefined {
   if (typeof value === 'number') {
     if (!Number.isFinite(value)) return '';
@@ -32,8 +38,8 @@ function reportTo(dropped: string[]): ReportDropped {
 }
 
 /**
- * An object with nothing in it that its schema does not know; a schema that is absent keeps everything.
- * @throws OperatingError for metadata of the wrong type.
+ * Returns the object without the fields that are not in its schema. A version that has no schema keeps all fields.
+ * @throws OperatingError if the metadata has the wrong type
  */
 function known(value: JsonObject, schema: JsonSchema, decoding: Omit<Decoding, 'path'>): KubeObject {
   const { report } = decoding;
@@ -49,8 +55,8 @@ function known(value: JsonObject, schema: JsonSchema, decoding: Omit<Decoding, '
 
 export interface CustomCodec extends Codec<KubeObject> {
   /**
-   * The object without what the schema does not know, and without its defaults. Nothing is refused: the object was accepted under another
-   * schema, and one object that can't be read would spoil the lists of all.
+   * Prunes the fields that are not in the schema, without applying defaults. This never rejects an object, because the
+   * object may have been stored under an earlier schema, and one unreadable object would make every list request fail.
    */
   known(object: KubeObject): KubeObject;
 }
@@ -59,7 +65,7 @@ export function customCodec(schema: JsonSchema = keepsAll): CustomCodec {
   return {
     isCompiled: false,
     known: (object) => known({ ...object }, schema, { report: () => undefined, dropsMalformed: true }),
-    // Nulls stay, because an applied configuration is checked as it was sent.
+    // This only applies defaults and does not prune nulls, because an apply configuration is validated as it was sent.
     complete: (object) => applySchemaDefaults(object, schema) as KubeObject,
     decode(value) {
       if (!isRecord(value)) {

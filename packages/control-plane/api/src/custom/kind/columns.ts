@@ -1,4 +1,4 @@
-/** The columns that a version of a definition names. */
+/** Builds the table columns of a custom resource from the `additionalPrinterColumns` of its CRD version. */
 import { nameColumn } from '../../columns.ts';
 import { age } from '../../units/duration.ts';
 import type { Cell, CellContext, Column } from '../../kind.ts';
@@ -18,7 +18,7 @@ function text(value: unknown): string {
   return typeof value === 'string' ? value : JSON.stringify(value);
 }
 
-/** A value of another type than the column's is not shown. */
+/** Converts a field's value to a table cell. The cell is empty if the value does not match the column's type. */
 function cellOf(value: unknown, type: string, { nowMs }: CellContext): Cell {
   if (value === null || value === undefined) return null;
   switch (type) {
@@ -50,7 +50,10 @@ function columnOf(definition: CustomResourceColumnDefinition): Column | undefine
   };
 }
 
-/** A path that can't be read ends the columns, as it does in Kubernetes. */
+/**
+ * Returns the table columns of a CRD version. As in Kubernetes, a column with an invalid JSONPath is dropped together
+ * with all columns after it.
+ */
 export function compilePrinterColumns({
   additionalPrinterColumns = [],
 }: CustomResourceDefinitionVersion): readonly Column[] {

@@ -1,10 +1,13 @@
-/** How objects of a custom resource change their version. By the strategy `None` an object stays as it is, but for its apiVersion and the fields that the other version does not know. */
+/**
+ * Converts custom resources between versions with the conversion strategy `None`. This strategy only changes the
+ * apiVersion, and prunes the fields that are not in the target version's schema.
+ */
 import type { Conversion, Kind } from '../../kind.ts';
 import type { KubeObject } from '../../object.ts';
 import { isReason } from '../../status.ts';
 import type { CustomCodec } from './codec.ts';
 
-/** Prunes and defaults a stored object by the current definition, without converting it. */
+/** Prunes and defaults a stored object according to the current CRD, without converting it to another version. */
 export function readStoredObject(object: KubeObject, versions: readonly Kind[]): KubeObject {
   const own = versions.find(({ apiVersion }) => apiVersion === object.apiVersion) ?? versions[0];
   if (!own) return object;
@@ -12,13 +15,17 @@ export function readStoredObject(object: KubeObject, versions: readonly Kind[]):
   try {
     return own.resource.defaults(known);
   } catch (error) {
-    // Defaults that came later may be too large for the object. Its owner must still be able to read and to delete the object.
+    // Defaults that were added to the CRD later may make the object too large. They are then skipped, so that the
+    // object can still be read and deleted.
     if (isReason(error, 'RequestEntityTooLarge')) return known;
     throw error;
   }
 }
 
-/** @param versions of the resource, the storage version first. */
+/**
+ * Creates the conversion for the strategy `None`.
+ * @param versions the kinds of all versions of the resource, with the storage version first
+ */
 export function plainConversion(versions: readonly Kind[]): Conversion {
   const converted = (object: KubeObject, kind: Kind | undefined): KubeObject =>
     !kind || object.apiVersion === kind.apiVersion

@@ -1,6 +1,6 @@
 /**
- * Makes the served kinds of a definition at run time, in the same form as those of built-in kinds. Each version has its own rules, those of
- * its schema; all versions share the place in the store.
+ * Builds the `Kind` objects of a CustomResourceDefinition at run time, in the same form as those of built-in kinds.
+ * Each version is validated by its own schema, and all versions share one storage prefix.
  */
 import type { Conversion, Kind } from '../../kind.ts';
 import { apiVersionOf } from '../../registration/kind-registry.ts';
@@ -23,13 +23,13 @@ import { customRules, customStrategy } from './rules.ts';
 import { customScale } from './scale.ts';
 
 /**
- * A CustomResourceDefinition whose schemas are loaded on demand. They take most of its memory, and a cluster may have a
- * thousand definitions of 100 kB each.
+ * A CustomResourceDefinition whose schemas are loaded on demand. The schemas account for most of a CRD's memory, and a
+ * cluster may have a thousand CRDs of 100 kB each.
  */
 export interface DefinitionSource {
-  /** Its versions may have no schemas. */
+  /** The CRD, possibly with the schemas removed from its versions. */
   readonly definition: CustomResourceDefinition;
-  /** The schema of a version, by its name. */
+  /** Returns the schema of the version with the given name. */
   schemaOf(version: string): JsonSchema | undefined;
 }
 
@@ -38,7 +38,10 @@ function schemaIn({ spec }: CustomResourceDefinition, version: string): JsonSche
   return found && schemaOfVersion(found);
 }
 
-/** @param read reloads the full definition. */
+/**
+ * Wraps a CRD so that its schemas are not kept in memory.
+ * @param read reloads the complete CRD when a schema is needed
+ */
 export function definitionSource(
   whole: CustomResourceDefinition,
   read: () => CustomResourceDefinition,
@@ -58,12 +61,16 @@ export function isServed(definition: CustomResourceDefinition): boolean {
   );
 }
 
-/** @param versions of the resource, the storage version first; they are complete when the conversion is first used. */
+/**
+ * A function that creates the version conversion of a CRD.
+ * @param versions the kinds of all versions, with the storage version first. The array is filled after this call, but
+ *   before the conversion is first used.
+ */
 export type ConversionOf = (definition: CustomResourceDefinition, versions: readonly Kind[]) => Conversion;
 
 const plainly: ConversionOf = (_definition, versions) => plainConversion(versions);
 
-/** The kinds of all versions, served or not, with the storage version first. */
+/** Returns a `Kind` for each version of a CRD, whether or not it is served, with the storage version first. */
 export function buildVersionKinds(source: DefinitionSource, conversionOf = plainly): readonly Kind[] {
   const { versions } = source.definition.spec;
   const inOrder = versions.toSorted((a, b) => Number(b.storage) - Number(a.storage) || byVersion(a.name, b.name));
@@ -73,7 +80,7 @@ export function buildVersionKinds(source: DefinitionSource, conversionOf = plain
   return kinds;
 }
 
-/** The kinds of the served versions, by version priority. */
+/** Returns a `Kind` for each served version of a CRD, sorted by version priority. */
 export function customKinds(source: DefinitionSource, conversionOf = plainly): readonly Kind[] {
   const offered = new Set(source.definition.spec.versions.flatMap(({ name, served }) => (served ? [name] : [])));
   return buildVersionKinds(source, conversionOf)
@@ -81,13 +88,16 @@ export function customKinds(source: DefinitionSource, conversionOf = plainly): r
     .toSorted((a, b) => byVersion(a.version, b.version));
 }
 
-/** A value that is made when it is first asked for: most versions of most definitions are never used. */
+/**
+ * Returns a getter that computes a value on first use and caches it. This saves work because most versions of most CRDs
+ * are never used.
+ */
 function onDemand<T>(make: () => T): () => T {
   let made: { readonly value: T } | undefined;
   return () => (made ??= { value: make() }).value;
 }
 
-/** A version with what follows from it. */
+/** One version of a CRD, together with lazy getters for the schema, codec and model that are derived from it. */
 interface Described {
   readonly definition: CustomResourceDefinition;
   readonly version: CustomResourceDefinitionVersion;

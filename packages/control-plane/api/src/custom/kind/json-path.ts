@@ -1,5 +1,6 @@
 /**
- * The paths by which columns find their values, in the dialect of kubectl (client-go `util/jsonpath`):
+ * Evaluates the JSONPath expressions with which printer columns select their values. The dialect is that of kubectl
+ * (client-go `util/jsonpath`):
  *
  *     .spec.replicas     .status.conditions[?(@.type=="Ready")].status     .metadata.labels.app\.kubernetes\.io/name
  */
@@ -8,13 +9,19 @@ import { isRecord } from '@flotilla/base';
 class Mismatch extends Error {}
 
 type Step = (values: readonly unknown[]) => readonly unknown[];
-/** A list, whatever is in it. @throws Mismatch for anything else. */
+/**
+ * Returns the value as an array.
+ * @throws Mismatch if the value is not an array
+ */
 function listOf(value: unknown): readonly unknown[] {
   if (Array.isArray(value)) return value as readonly unknown[];
   throw new Mismatch();
 }
 
-/** Follows the steps. A list or object that a step finds twice counts once: else `[0,0][0,0]…` would double the values at each step. */
+/**
+ * Evaluates the steps of a path, and returns the values that they select. If a step selects the same list or object
+ * twice, only one occurrence is kept. Otherwise `[0,0][0,0]…` would double the number of values at each step.
+ */
 function follow(steps: readonly Step[], root: unknown): readonly unknown[] {
   let values: readonly unknown[] = [root];
   for (const step of steps) {
@@ -24,7 +31,10 @@ function follow(steps: readonly Step[], root: unknown): readonly unknown[] {
   return values;
 }
 
-/** Finds all values; undefined where the path does not fit the value. */
+/**
+ * A compiled JSONPath. It returns all matching values, or undefined if the path cannot be applied to the value, for
+ * example if it indexes something that is not a list.
+ */
 export type JsonPath = (root: unknown) => readonly unknown[] | undefined;
 
 function innerValues(value: unknown): readonly unknown[] {
@@ -97,7 +107,10 @@ function filterStep(text: string): Step | undefined {
   return (values) => values.flatMap((value) => listOf(value).filter(isKept));
 }
 
-/** One side of a comparison: a text in quotes, a number, a truth value, or a path from the item. */
+/**
+ * Parses one operand of a filter comparison: a quoted string, a number, a boolean, or a path relative to the current
+ * item.
+ */
 function operandOf(given: string): ((item: unknown) => readonly unknown[]) | undefined {
   const text = given.trim();
   const [, quoted] = /^(?:"((?:[^"\\]|\\.)*)"|'(?:[^'\\]|\\.)*')$/su.exec(text) ?? [];
@@ -112,7 +125,10 @@ function operandOf(given: string): ((item: unknown) => readonly unknown[]) | und
   return steps && ((item) => follow(steps, item));
 }
 
-/** The end of a filter's text, past texts in quotes that hold brackets. */
+/**
+ * Returns the index of the `)]` that closes a filter, ignoring brackets inside quoted strings. Returns -1 if the filter
+ * is not closed properly.
+ */
 function filterEnd(text: string): number {
   let quote = '';
   for (let index = 0; index < text.length; index++) {
@@ -136,7 +152,7 @@ function bracketStep(text: string): Step | undefined {
   return /^-?\d*(?::-?\d*){0,2}$/u.test(text) ? rangeStep(text) : undefined;
 }
 
-/** Undefined for a path that can't be read. */
+/** Parses a JSONPath into its steps. Returns undefined if the path is malformed. */
 function stepsOf(path: string): readonly Step[] | undefined {
   const steps: Step[] = [];
   let rest = path;
@@ -168,7 +184,7 @@ function stepsOf(path: string): readonly Step[] | undefined {
   return steps;
 }
 
-/** Undefined for a path that can't be read. */
+/** Compiles a JSONPath into a function that evaluates it. Returns undefined if the path is malformed. */
 export function jsonPath(path: string): JsonPath | undefined {
   const steps = stepsOf(path);
   if (!steps) return undefined;

@@ -1,4 +1,7 @@
-/** The fields of a custom resource as a model: who owns which of them follows from it, as for built-in kinds. */
+/**
+ * Converts a CRD's schema to a `Model`, the field description that built-in kinds also have. Server-side apply uses the
+ * model to track field ownership.
+ */
 import type { KubeObject } from '../../object.ts';
 import { type Content, lazyModel, loadModel } from '../../schema/model-of.ts';
 import {
@@ -28,8 +31,9 @@ function mergingOf(schema: JsonSchema): Merging {
 }
 
 /**
- * Server-side apply takes unknown fields in an object that preserves them, and in all objects below it, as Kubernetes does. Pruning
- * removes those below afterwards.
+ * Whether server-side apply accepts unknown fields in an object. As in Kubernetes, it accepts them in an object with
+ * `x-kubernetes-preserve-unknown-fields` and in all objects nested below that one. Pruning later removes the unknown
+ * fields of the nested objects.
  */
 type Unknown = 'taken' | 'refused';
 
@@ -61,7 +65,8 @@ function schemaOf(schema: JsonSchema, above: Unknown): Schema {
     return { type: scalars[type] };
   const isOpen = schema.additionalProperties === true;
   const entries = entrySchema(schema);
-  // An atomic map is still a map. Its `x-kubernetes-map-type` is in the `merging` of the field, list or map that holds it.
+  // An atomic map is modeled as an ordinary map here. Its `x-kubernetes-map-type` is recorded in the `merging` of the
+  // field, list or map that contains it.
   if (!schema.properties && !isEmbedded(schema)) {
     if (entries) return { type: 'map', values: schemaOf(entries, unknown), merging: mergingOf(entries) };
     return isOpen ? { type: 'map', values: anything } : anything;
@@ -83,7 +88,10 @@ function fieldsOf({ properties = {} }: JsonSchema, unknown: Unknown): Fields {
   return Object.fromEntries(Object.entries(properties).map(([name, schema]) => [name, fieldOf(schema, unknown)]));
 }
 
-/** @param name the published one, such as `com.example.stable.v1.CronTab`. */
+/**
+ * Builds the `Model` of one CRD version from its schema.
+ * @param name the model's name in OpenAPI documents, such as `com.example.stable.v1.CronTab`
+ */
 export function customModel(
   name: string,
   schema: JsonSchema | undefined,

@@ -1,4 +1,7 @@
-/** The OpenAPI schema of a custom resource: the schema of its definition, and the fields that every object has. */
+/**
+ * Builds the OpenAPI schema that the API server publishes for a custom resource. It consists of the CRD's schema plus
+ * `apiVersion`, `kind` and `metadata`.
+ */
 import type { PublishedSchema } from '../../schema/schema.ts';
 import { loadModel } from '../../schema/model-of.ts';
 import { type JsonSchema, isEmbedded, keepsUnknownFields } from '../schema/json-schema.ts';
@@ -7,12 +10,15 @@ type Keywords = Readonly<Record<string, unknown>>;
 
 const metadataName = loadModel('meta/v1', 'ObjectMeta').name;
 const texts = {
-  apiVersion: 'The version of the schema that the object is written in.',
+  apiVersion: 'The versioned schema of this representation of the object.',
   kind: 'The type of the object.',
-  metadata: 'What every object has: its name, labels, owners and the like.',
+  metadata: 'Standard object metadata, such as the name, labels and owner references.',
 } as const;
 
-/** The fields that no schema of a custom resource has to name. */
+/**
+ * Returns the schemas of `apiVersion`, `kind` and `metadata`, which every custom resource has even if the CRD's schema
+ * omits them.
+ */
 function typeProperties(reference: Keywords): Keywords {
   return {
     apiVersion: { description: texts.apiVersion, type: 'string' },
@@ -21,7 +27,10 @@ function typeProperties(reference: Keywords): Keywords {
   };
 }
 
-/** The schema with a new version of each schema that describes a part of the value. */
+/**
+ * Returns a copy of the schema in which `write` has been applied to each subschema in `items`, `properties` and
+ * `additionalProperties`.
+ */
 function withParts(schema: JsonSchema, write: (inner: JsonSchema) => Keywords): Keywords {
   const { items, properties, additionalProperties } = schema;
   return {
@@ -52,7 +61,10 @@ function keywordsV3(schema: JsonSchema): Keywords {
   return { ...keywords, anyOf: intOrString };
 }
 
-/** The schema for clients of OpenAPI v2. They refuse combinations, and values that they can't check, so the schema says less. */
+/**
+ * Converts a schema for OpenAPI v2. Clients of v2 do not support `allOf`, `anyOf`, `oneOf` and `not`, and would reject
+ * valid nulls and unknown fields, so the result is less strict than the original.
+ */
 function keywordsV2(schema: JsonSchema): Keywords {
   const { allOf: _, anyOf: _any, oneOf: _one, not: _not, nullable, required = [], ...plain } = schema;
   const { type, items, properties = {}, ...rest } = plain;
@@ -74,7 +86,10 @@ function keywordsV2(schema: JsonSchema): Keywords {
 const referenceV3: Keywords = { allOf: [{ $ref: `#/components/schemas/${metadataName}` }] };
 const referenceV2: Keywords = { $ref: `#/definitions/${metadataName}` };
 
-/** @param schema absent where nothing is known of the objects. */
+/**
+ * Returns the OpenAPI v2 and v3 schemas to publish for one CRD version.
+ * @param schema undefined if the version has no schema
+ */
 export function publishedSchema(schema: JsonSchema | undefined): PublishedSchema {
   const whole = (keywords: Keywords, reference: Keywords): Keywords => ({
     ...keywords,

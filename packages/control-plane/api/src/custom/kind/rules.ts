@@ -1,4 +1,7 @@
-/** The rules for objects of one version: which objects may be stored, and how a write changes them. */
+/**
+ * The validation and the write strategy for the custom resources of one CRD version. They determine which objects may
+ * be stored, and how a create or update modifies them.
+ */
 import type { FieldError } from '../../field-error.ts';
 import { invalidField } from '../../field-error.ts';
 import type { CustomResourceDefinitionVersion, CustomResourceSubresourceScale, KubeObject } from '../../object.ts';
@@ -47,7 +50,10 @@ export function customStrategy({ subresources }: CustomResourceDefinitionVersion
   };
 }
 
-/** The types of problems after which rules can't run, because the value may not have the types that they expect. */
+/**
+ * The error types that prevent CEL validation rules from running, because the value may not have the types that the
+ * rules expect.
+ */
 const blocking: readonly FieldError['type'][] = [
   'FieldValueNotSupported',
   'FieldValueRequired',
@@ -57,8 +63,8 @@ const blocking: readonly FieldError['type'][] = [
 ];
 
 /**
- * Returns the problems that the rules of a schema (`x-kubernetes-validations`) find. It is called only for a well-formed value. `old` is
- * the object that the write replaces.
+ * A function that evaluates a schema's CEL rules (`x-kubernetes-validations`) and returns the violations. It is called
+ * only for a well-formed value. `old` is the object that the write replaces.
  */
 export interface RuleCheck {
   (value: KubeObject, old: KubeObject | undefined): readonly FieldError[];
@@ -73,7 +79,10 @@ export interface CustomRules {
   validateStatusUpdate(object: KubeObject, old: KubeObject): readonly FieldError[];
 }
 
-/** @param checkRules undefined where the schema has none. */
+/**
+ * Creates the validation functions for the custom resources of one CRD version.
+ * @param checkRules evaluates the schema's CEL rules, or is undefined if the schema has none
+ */
 export function customRules({
   schema,
   scale,
@@ -98,7 +107,7 @@ export function customRules({
       return [...errors, invalidField(wholeValue, null, notChecked)];
     return [...errors, ...checkRules(object, old)];
   };
-  /** Lists that held an item twice before may go on doing so. */
+  /** Returns the errors for duplicate list items, but ignores them if the old object already had such errors. */
   const newListErrors = (object: KubeObject, old: KubeObject): readonly FieldError[] => {
     const errors = listErrors(object, schema);
     return errors.length > 0 && listErrors(old, schema).length > 0 ? [] : errors;
@@ -130,7 +139,7 @@ export function customRules({
     validateStatusUpdate(object, old) {
       const status = fieldSchema(schema, 'status');
       const { status: value } = object as WithStatus;
-      // For ratcheting, Kubernetes takes an absent status for null.
+      // For validation ratcheting, Kubernetes treats an absent old status as null.
       const before = (old as WithStatus).status ?? null;
       const errors = [
         ...validateMetadataUpdate(object.metadata, old.metadata, updateRules),

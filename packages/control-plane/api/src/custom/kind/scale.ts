@@ -1,4 +1,4 @@
-/** `scale` of a custom resource: its definition says which field holds the replicas. */
+/** Implements the `scale` subresource of custom resources. The CRD specifies which fields hold the replica counts. */
 import { type JsonObject, isRecord } from '@flotilla/base';
 import { appliedReplicas, scaleSubresource } from '../../write/scale.ts';
 import { type FieldError, invalidField } from '../../field-error.ts';
@@ -7,7 +7,7 @@ import type { Part, Subresource } from '../../resource.ts';
 import { badRequest, internalError } from '../../status.ts';
 import { ownValue, scalarText } from '../json.ts';
 
-/** `.spec.replicas` in two steps. */
+/** Splits a path such as `.spec.replicas` into its field names. */
 function stepsOf(path: string): readonly string[] {
   return path.replace(/^\./u, '').split('.');
 }
@@ -22,7 +22,10 @@ function withValue(object: JsonObject, [step = '', ...steps]: readonly string[],
 }
 
 const maxReplicas = 2 ** 31 - 1;
-/** The count that a patch finds in the Scale of an object without replicas, as in Kubernetes. */
+/**
+ * The sentinel replica count in the Scale of an object whose replicas field is not set. As in Kubernetes, this is the
+ * value that a patch is applied to.
+ */
 const noReplicas = -(2 ** 31);
 
 function countErrors(object: KubeObject, path: string): readonly FieldError[] {
@@ -82,7 +85,7 @@ function scalePart({
       return draft(object);
     },
     merged(sent, stored) {
-      // Decoding leaves out a count of 0.
+      // The default is needed because decoding omits a replica count of 0.
       const { replicas = 0 } = (sent as Scale).spec ?? {};
       if (replicas === noReplicas) throw badRequest(`${field} cannot be empty`);
       const { resourceVersion } = sent.metadata;

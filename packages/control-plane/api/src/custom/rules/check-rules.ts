@@ -1,6 +1,7 @@
 /**
- * Checks an object against the rules of its schema, within one cost budget for all rules. If a write leaves a value
- * unchanged, a rule that the value already broke is not reported, unless the rule compares old and new value.
+ * Validates a custom resource against the CEL rules (`x-kubernetes-validations`) in its schema. All rules share one
+ * cost budget. Validation is ratcheting: if an update leaves a value unchanged, a rule that the value violates is not
+ * reported, unless the rule uses `oldSelf`.
  */
 import { isRecord } from '@flotilla/base';
 import {
@@ -30,9 +31,12 @@ const spent = 'failed due to running out of cost budget, no further validation r
 interface Place {
   readonly path: string;
   readonly isRoot: boolean;
-  /** Undefined for a new value, and when the earlier value is unknown. */
+  /**
+   * The corresponding value in the old object. It is undefined if the value is new or cannot be correlated with an old
+   * value.
+   */
   readonly earlier: EarlierValue | undefined;
-  /** The earlier value of the nearest ancestor that was found in the old object. */
+  /** The old value of the nearest ancestor that could be correlated with the old object. */
   readonly above: EarlierValue | undefined;
 }
 
@@ -47,7 +51,7 @@ function aboutSchema(schema: JsonSchema, isRoot: boolean): { readonly judges: bo
   return about;
 }
 
-/** How errors name a rule. */
+/** Returns the text that identifies a rule in error messages: its `message`, or else its expression. */
 const nameOf = ({ rule, message = '' }: v1.ValidationRule): string => message.trim() || rule.trim();
 
 function errorFor({ reason }: v1.ValidationRule, path: string, value: unknown, detail: string): FieldError {
@@ -56,7 +60,7 @@ function errorFor({ reason }: v1.ValidationRule, path: string, value: unknown, d
   const isCompound = typeof value === 'object' && value !== null;
   const isDuplicate = reason === 'FieldValueDuplicate';
   if (!isCompound) return isDuplicate ? duplicateField(path, value) : invalidField(path, value, detail);
-  // Kubernetes shows no value that is large.
+  // Kubernetes omits the value from the error if it is an object or a list.
   if (isDuplicate) return { type: reason, field: path, message: 'Duplicate value' };
   return { type: 'FieldValueInvalid', field: path, message: `Invalid value: ${detail}` };
 }
@@ -120,7 +124,10 @@ class Examination {
     }
   }
 
-  /** @returns undefined when the budget is used up. */
+  /**
+   * Evaluates a CEL program, and charges its cost to the budget.
+   * @returns the result, or undefined if the budget is exhausted
+   */
   #run(program: Program, variables: (name: string) => Value | undefined): Value | undefined {
     const { value, cost, touched } = program.evaluate(variables);
     this.#left -= cost;
@@ -170,7 +177,10 @@ class Examination {
     this.errors.push(refuse(isMismatch ? `'${message}': ${noMatch}: ${name}` : `${message} evaluating rule: ${name}`));
   }
 
-  /** @returns undefined when the budget is used up. */
+  /**
+   * Returns the error message for a violated rule, from its `messageExpression` if that yields a usable string.
+   * @returns undefined if the cost budget is exhausted
+   */
   #messageFor({ rule, message }: CompiledRule, variables: (name: string) => Value | undefined): string | undefined {
     const written = rule.message ? rule.message.trim() : `failed rule: ${rule.rule.trim()}`;
     if (!message || !isProgram(message)) return written;
@@ -181,7 +191,10 @@ class Examination {
   }
 }
 
-/** @returns undefined for a schema without rules. */
+/**
+ * Creates a function that validates objects against the CEL rules in a schema.
+ * @returns undefined if the schema has no rules
+ */
 export function ruleCheck(
   schema: JsonSchema,
 ): ((value: KubeObject, old: KubeObject | undefined) => readonly FieldError[]) | undefined {
@@ -194,10 +207,16 @@ export function ruleCheck(
   };
 }
 
-/** Returns the problems that the rules of a schema find in its default. */
+/**
+ * A function that validates a schema's `default` value against the CEL rules of that schema, and returns the
+ * violations.
+ */
 export type DefaultCheck = (schema: JsonSchema, at: Pick<Place, 'path' | 'isRoot'>) => readonly FieldError[];
 
-/** A default must pass both as an unchanged value and as a new one. All defaults of one check share one budget. */
+/**
+ * Creates a function that validates default values against CEL rules. A default must pass both as an unchanged value
+ * and as a new value. All calls of the returned function share one cost budget.
+ */
 export function defaultCheck(): DefaultCheck {
   const examination = new Examination({ excusesUnchanged: false });
   return (schema, at) => {

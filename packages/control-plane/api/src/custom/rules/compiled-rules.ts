@@ -1,6 +1,6 @@
 /**
- * The rules of a schema (`x-kubernetes-validations`), compiled. They judge the value that the schema is for: `self`, and `oldSelf`, which a write
- * replaces.
+ * Compiles the CEL rules (`x-kubernetes-validations`) of a schema. In a rule, `self` is the value that the schema
+ * describes, and `oldSelf` is the value that the write replaces.
  */
 import {
   type CelType,
@@ -18,13 +18,13 @@ import { entrySchema, fieldSchema, isEmbedded, type JsonSchema } from '../schema
 export interface CompiledRule {
   readonly rule: v1.ValidationRule;
   readonly judge: Compiled;
-  /** Computes the message for a value that breaks the rule. */
+  /** The compiled `messageExpression`, which computes the error message for a value that violates the rule. */
   readonly message: Compiled | undefined;
   readonly usesOldSelf: boolean;
 }
 
 export interface CompiledRules {
-  /** Undefined for a value that expressions can't see. */
+  /** The CEL type and size bounds of the schema's value. It is undefined if the value is not accessible from CEL. */
   readonly declared: Declared | undefined;
   readonly rules: readonly CompiledRule[];
 }
@@ -58,7 +58,10 @@ function compile(rule: v1.ValidationRule, self: CelType): CompiledRule {
 
 const known = new WeakMap<JsonSchema, CompiledRules>();
 
-/** @param isRoot whether the schema is that of a whole object */
+/**
+ * Compiles the CEL rules of one schema, and caches the result.
+ * @param isRoot whether the schema is the root schema of the custom resource
+ */
 export function compiledRules(schema: JsonSchema, isRoot: boolean): CompiledRules {
   const before = known.get(schema);
   if (before) return before;
@@ -71,7 +74,10 @@ export function compiledRules(schema: JsonSchema, isRoot: boolean): CompiledRule
 
 const step = /\.([^.[\]]+)|\['((?:[^'\\]|\\.)*)'\]/gy;
 
-/** The field to which a rule's `fieldPath` leads, as errors name it; undefined if it leads nowhere. */
+/**
+ * Resolves a rule's `fieldPath`, and returns it in the notation that field errors use. Returns undefined if the path is
+ * malformed or names a field that is not in the schema.
+ */
 export function resolveRuleFieldPath(fieldPath: string, schema: JsonSchema): string | undefined {
   const steps = [...fieldPath.matchAll(step)];
   if (steps.length === 0 || steps.map(([text]) => text).join('') !== fieldPath) return undefined;

@@ -1,4 +1,7 @@
-/** The errors of a definition's rules: a rule that can't run, or might cost too much, is refused when it is written. */
+/**
+ * Validates the CEL rules in a CustomResourceDefinition. A CRD is rejected if one of its rules does not compile or has
+ * too high an estimated cost.
+ */
 import { isProgram } from '@flotilla/cel';
 import { type FieldError, forbidden, invalidField, requiredField, notSupported } from '../../field-error.ts';
 import type { apiextensionsV1 as v1 } from '../../object.ts';
@@ -6,7 +9,9 @@ import { checkEach } from '../../validation/checks.ts';
 import { entrySchema, everySchema, type JsonSchema, structuralSubschemas } from '../schema/json-schema.ts';
 import { type CompiledRule, type CompiledRules, compiledRules, resolveRuleFieldPath } from './compiled-rules.ts';
 
-/** The highest cost of one expression, for all values of an object that it checks. */
+/**
+ * The maximum estimated cost of one CEL expression, summed over all values in an object that the expression applies to.
+ */
 const expressionCostMax = 10_000_000;
 const schemaCostMax = 100_000_000;
 const maxRequestBytes = 3 * 1024 * 1024;
@@ -39,19 +44,27 @@ function wordingErrors(rule: v1.ValidationRule, path: string, schema: JsonSchema
   ];
 }
 
-/** A schema with rules at its place. */
+/**
+ * The position of a subschema within the CRD's schema, and the properties that it inherits from the enclosing schemas.
+ */
 interface Place {
   readonly path: string;
   readonly isRoot: boolean;
-  /** Below a schema with rules, Kubernetes derives each CEL type from the enclosing one, which fails if that has none. */
+  /**
+   * How this schema gets its CEL type. Below a schema that has rules, Kubernetes derives each type from the enclosing
+   * type (`derived`). That fails if an enclosing schema has no CEL type (`failed`).
+   */
   readonly typing: 'own' | 'derived' | 'failed';
-  /** The most values in one object that the schema describes; undefined without a bound. */
+  /** The maximum number of values in one object that this schema can apply to, or undefined if there is no bound. */
   readonly count: number | undefined;
-  /** The enclosing part whose items cannot be matched with those of the old object. */
+  /**
+   * The path of the enclosing list whose items cannot be correlated with those of the old object, if there is one.
+   * Rules inside such a list cannot use `oldSelf`.
+   */
   readonly lostWithin: string | undefined;
 }
 
-/** All expressions of a schema, with their highest costs. */
+/** The path and the estimated maximum cost of every CEL expression in a schema. */
 interface Costs {
   readonly all: { readonly path: string; readonly cost: number }[];
 }
@@ -64,7 +77,7 @@ function costText(what: string, cost: number, max: number): string {
   return `${what} exceeds budget by factor of ${text}x (${advice})`;
 }
 
-/** The rule as Kubernetes shows it. */
+/** Converts a rule to the form in which Kubernetes prints it in error messages, with Go's field names. */
 function shown({ rule, message = '', messageExpression = '', fieldPath = '', ...more }: v1.ValidationRule) {
   return {
     Rule: rule,
@@ -109,7 +122,10 @@ function compiledErrors(compiled: CompiledRule, schema: JsonSchema, place: Place
   return errors;
 }
 
-/** How many parts of one kind a value may have. */
+/**
+ * Returns how many values each subschema can apply to within one value: `maxItems` for a list, `maxProperties` for a
+ * map, and 1 otherwise. Returns undefined if there is no bound.
+ */
 function partsMax(schema: JsonSchema): number | undefined {
   if (schema.type === 'array') return schema.maxItems;
   return schema.type === 'object' && entrySchema(schema) ? schema.maxProperties : 1;
@@ -124,7 +140,8 @@ function expressionErrors(schema: JsonSchema, place: Place, costs: Costs): reado
   const { path, count, lostWithin } = place;
   const parts = partsMax(schema);
   const isLost = schema.type === 'array' && schema['x-kubernetes-list-type'] !== 'map';
-  // With an invalid keyword, the types of this schema and of those around it can't be trusted.
+  // The rules are not compiled if any rule in or below this schema has an invalid field, because the CEL types of that
+  // rule's schema and of the enclosing schemas can't be trusted then.
   const compiled = wordingErrorsWithin(schema, path).length > 0 ? undefined : compiledRules(schema, place.isRoot);
   const within: Omit<Place, 'path'> = {
     isRoot: false,
@@ -167,7 +184,11 @@ export function hasRules(schema: JsonSchema): boolean {
   return [...everySchema(schema)].some(({ 'x-kubernetes-validations': rules = [] }) => rules.length > 0);
 }
 
-/** @param isSound whether nothing else is wrong with the schema: only then it has types for expressions. */
+/**
+ * Validates all CEL rules in a CRD's schema.
+ * @param isSound whether the schema has no other errors. Only then can CEL types be derived from it, so only then are
+ *   the rules compiled.
+ */
 export function ruleErrors(
   schema: JsonSchema,
   path: string,

@@ -1,6 +1,7 @@
 /**
- * Reads the schemas of a definition. Some keywords take a schema or something else. The generated model can't express that, so it accepts
- * any JSON for them. Their values are decoded here, like in Kubernetes' own decoder: unknown keywords are dropped without a report.
+ * Decodes the schemas in a CustomResourceDefinition. Some keywords, such as `additionalProperties`, accept either a
+ * schema or another type. The generated model can't express such unions, so it accepts any JSON for them, and their
+ * values are decoded here. As in Kubernetes' own decoder, unknown keywords in those values are dropped silently.
  */
 import { isRecord } from '@flotilla/base';
 import { type Codec, compiledCodec } from '../../schema/codec.ts';
@@ -42,7 +43,10 @@ function inMap(read: (value: unknown) => unknown): (value: unknown) => unknown {
 const completed = (value: unknown): unknown => complete(value as object);
 const inList = (value: unknown): unknown => (Array.isArray(value) ? value.map(completed) : value);
 
-/** Keyword → the decoder of its value, for values that the generated model leaves as JSON. */
+/**
+ * Maps each keyword to a decoder for its value. These are the keywords whose values the generated model leaves, wholly
+ * or partly, as raw JSON.
+ */
 const readers: Readonly<Record<string, (value: unknown) => unknown>> = {
   items: oneOrMore,
   additionalProperties: schemaOrFlag,
@@ -64,7 +68,7 @@ function complete(schema: object): JsonSchema {
   );
 }
 
-/** The codec of definitions. */
+/** The codec for CustomResourceDefinitions, which also decodes the schemas nested in them. */
 export const definitionCodec: Codec<CustomResourceDefinition> = {
   ...plainCodec,
   decode(value) {
@@ -77,7 +81,7 @@ export const definitionCodec: Codec<CustomResourceDefinition> = {
   },
 };
 
-/** The schema of a version of a definition that was decoded. */
+/** Returns the OpenAPI schema of one version of a decoded CRD. */
 export function schemaOfVersion({
   schema,
 }: CustomResourceDefinition['spec']['versions'][number]): JsonSchema | undefined {

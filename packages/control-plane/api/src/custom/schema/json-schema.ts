@@ -1,6 +1,6 @@
 /**
- * The schema of a custom resource, as its definition has it, in the words of OpenAPI v3. The generated model has no types for keywords that
- * take a schema or something else; this file declares them.
+ * The type of the OpenAPI v3 schema in a CRD, and helpers to traverse it. The generated model has no types for the
+ * keywords that accept either a schema or another type, so this file declares them.
  */
 import { isRecord } from '@flotilla/base';
 import type { JSONSchemaProps } from '../../object.ts';
@@ -20,7 +20,10 @@ type OwnKeywords =
 type Schemas = Readonly<Record<string, JsonSchema>>;
 
 export interface JsonSchema extends Omit<JSONSchemaProps, OwnKeywords> {
-  /** A list of schemas is read, and refused by the rules of definitions: no schema that is in use has one. */
+  /**
+   * The schema of a list's items. An array of schemas can be decoded here too, but CRD validation rejects it, so a
+   * schema that is in use never has one.
+   */
   readonly items?: JsonSchema | undefined;
   readonly properties?: Schemas | undefined;
   readonly additionalProperties?: JsonSchema | boolean | undefined;
@@ -28,16 +31,16 @@ export interface JsonSchema extends Omit<JSONSchemaProps, OwnKeywords> {
   readonly anyOf?: readonly JsonSchema[] | undefined;
   readonly oneOf?: readonly JsonSchema[] | undefined;
   readonly not?: JsonSchema | undefined;
-  /** This keyword and all that follow are read, and refused by the rules of definitions. */
+  /** This keyword and the three below it are decoded, but CRD validation rejects them. */
   readonly additionalItems?: JsonSchema | boolean | undefined;
   readonly patternProperties?: Schemas | undefined;
   readonly definitions?: Schemas | undefined;
   readonly dependencies?: Readonly<Record<string, JsonSchema | readonly string[]>> | undefined;
 }
 
-/** A schema inside another one. */
+/** A subschema, and its position within the parent schema. */
 export interface InnerSchema {
-  /** The path from the outer schema, such as `.properties[spec]`. */
+  /** The path from the parent schema to the subschema, such as `.properties[spec]`. */
   readonly step: string;
   readonly schema: JsonSchema;
 }
@@ -46,7 +49,7 @@ function isSchema(value: unknown): value is JsonSchema {
   return isRecord(value);
 }
 
-/** The schemas of a keyword, whether it takes one schema, a list or a map. */
+/** Returns the subschemas in the value of a keyword, which may be a single schema or a list of schemas. */
 function schemasOf(word: string, value: unknown): readonly InnerSchema[] {
   if (Array.isArray(value)) {
     return value.flatMap((schema: unknown, index) =>
@@ -62,7 +65,10 @@ function entriesOf(word: string, schemas: Readonly<Record<string, unknown>> | un
   );
 }
 
-/** The inner schemas that describe the parts of a value. */
+/**
+ * Returns the subschemas that describe the structure of a value: those in `additionalProperties`, `properties` and
+ * `items`.
+ */
 export function structuralSubschemas({ items, properties, additionalProperties }: JsonSchema): readonly InnerSchema[] {
   return [
     ...schemasOf('additionalProperties', additionalProperties),
@@ -71,7 +77,7 @@ export function structuralSubschemas({ items, properties, additionalProperties }
   ];
 }
 
-/** The inner schemas that only check the value. */
+/** Returns the subschemas that only validate a value: those in `not`, `allOf`, `oneOf` and `anyOf`. */
 export function validationSubschemas({ not, allOf, oneOf, anyOf }: JsonSchema): readonly InnerSchema[] {
   return [
     ...schemasOf('not', not),
@@ -81,7 +87,7 @@ export function validationSubschemas({ not, allOf, oneOf, anyOf }: JsonSchema): 
   ];
 }
 
-/** All schemas inside one, those that the rules refuse among them. */
+/** Returns all direct subschemas, including those under keywords that CRD validation rejects. */
 function innerSchemasOf(schema: JsonSchema): readonly InnerSchema[] {
   const { additionalItems, patternProperties, definitions, dependencies } = schema;
   return [
@@ -94,23 +100,23 @@ function innerSchemasOf(schema: JsonSchema): readonly InnerSchema[] {
   ];
 }
 
-/** The schema and all that are in it. */
+/** Yields the schema and, recursively, all its subschemas. */
 export function* everySchema(schema: JsonSchema): Generator<JsonSchema, void> {
   yield schema;
   for (const inner of innerSchemasOf(schema)) yield* everySchema(inner.schema);
 }
 
-/** The schema of the entries of a map, where it has one. */
+/** Returns the schema of a map's values (`additionalProperties`), if it has one. */
 export function entrySchema({ additionalProperties }: JsonSchema): JsonSchema | undefined {
   return typeof additionalProperties === 'object' ? additionalProperties : undefined;
 }
 
-/** The schema of a field. */
+/** Returns the schema of the named property, or undefined if the schema does not declare it. */
 export function fieldSchema({ properties }: JsonSchema, name: string): JsonSchema | undefined {
   return properties && Object.hasOwn(properties, name) ? properties[name] : undefined;
 }
 
-/** The types that a schema allows. An int-or-string value, such as a port, has two. */
+/** Returns the JSON types that a schema allows. An int-or-string value, such as a port, has two types. */
 export function allowedTypes(schema: JsonSchema): readonly string[] {
   if (schema['x-kubernetes-int-or-string'] === true) return ['integer', 'string'];
   return schema.type === undefined ? [] : [schema.type];
@@ -120,7 +126,7 @@ export function keepsUnknownFields(schema: JsonSchema): boolean {
   return schema['x-kubernetes-preserve-unknown-fields'] === true;
 }
 
-/** Whether its values are objects of their own, with a type and metadata. */
+/** Returns true if the schema describes an embedded resource, which has its own `apiVersion`, `kind` and `metadata`. */
 export function isEmbedded(schema: JsonSchema): boolean {
   return schema['x-kubernetes-embedded-resource'] === true;
 }

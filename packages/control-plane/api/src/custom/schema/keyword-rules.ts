@@ -10,11 +10,11 @@ import {
 import { findRepeatedIndexes } from '../../validation/checks.ts';
 import { type JsonSchema, isEmbedded, validationSubschemas, metaFields, structuralSubschemas } from './json-schema.ts';
 
-/** The constraints that a schema inherits from its position. */
+/** The constraints that a subschema inherits from its position in the CRD's schema. */
 interface SchemaContext {
-  /** Why no default is allowed here. */
+  /** If set, defaults are forbidden at this position, and this text explains why in the error message. */
   readonly defaultsForbidden?: string;
-  /** Whether this is within `apiVersion`, `kind` or `metadata` of a resource. */
+  /** Whether the subschema is inside the `apiVersion`, `kind` or `metadata` of a resource. */
   readonly isInMeta?: boolean;
 }
 
@@ -127,7 +127,9 @@ function listErrors(schema: JsonSchema, path: string): readonly FieldError[] {
   ];
 }
 
-/** Items of a set are compared as a whole, so they must be atomic. */
+/**
+ * Validates the item schema of a list of type `set`. Items of a set are compared as a whole, so they must be atomic.
+ */
 function setErrors({ items }: JsonSchema, path: string): readonly FieldError[] {
   const detail = 'must be atomic as item of a list with x-kubernetes-list-type=set';
   const listType = items?.['x-kubernetes-list-type'];
@@ -162,7 +164,10 @@ function keyedListErrors({ items }: JsonSchema, keys: readonly string[], path: s
   ];
 }
 
-/** Validates the key fields of a list: each must be required or have a default. */
+/**
+ * Validates the item schema of a `map` or `set` list. Items must not be nullable, and each key field must be required
+ * or have a default.
+ */
 function itemErrors(
   { items }: JsonSchema,
   keys: readonly string[],

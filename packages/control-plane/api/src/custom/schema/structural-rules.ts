@@ -1,6 +1,7 @@
 /**
- * The rules of a *structural* schema. Its skeleton describes the fields and types of a value; the schemas in `allOf`, `anyOf`, `oneOf` and
- * `not` only check values of the skeleton. Pruning, defaults and the owners of fields depend on the skeleton alone.
+ * Checks that a CRD's schema is *structural*. The schema's skeleton is everything outside `allOf`, `anyOf`, `oneOf` and
+ * `not`, and it must describe all fields and their types. The subschemas in those four keywords may only validate
+ * values that the skeleton describes. Pruning, defaulting and field ownership depend on the skeleton alone.
  */
 import { patternProblem } from '@flotilla/cel';
 import { type FieldError, fieldErrorText, forbidden, invalidField, requiredField } from '../../field-error.ts';
@@ -16,7 +17,10 @@ import {
 
 const intOrString: readonly JsonSchema[] = [{ type: 'integer' }, { type: 'string' }];
 
-/** The place of a schema, which the error for a missing type names. */
+/**
+ * Where a schema is used: at the root, for array items or for an object field. The error for a missing `type` differs
+ * accordingly.
+ */
 type Level = 'root' | 'item' | 'field';
 
 const typeMissing: Readonly<Record<Level, string>> = {
@@ -25,13 +29,16 @@ const typeMissing: Readonly<Record<Level, string>> = {
   field: 'must not be empty for specified object fields',
 };
 
-/** All problems, in the order of their texts. */
+/** Returns all violations of the rules for structural schemas, sorted by their message text. */
 export function structuralErrors(schema: JsonSchema, path: string): readonly FieldError[] {
   const errors = [...skeletonErrors(schema, path, 'root'), ...undescribedErrors(schema, path)];
   return errors.toSorted((a, b) => (fieldErrorText(a) < fieldErrorText(b) ? -1 : 1));
 }
 
-/** Whether the schema has keywords that no structural schema may have. All but `$schema` have their own errors. */
+/**
+ * Returns true if the schema uses a keyword that a structural schema may not have. Each of these keywords except
+ * `$schema` is reported by a separate error in keyword-rules.ts.
+ */
 export function hasUnsupportedKeywords(schema: JsonSchema): boolean {
   for (const one of everySchema(schema)) {
     const { id, $ref, $schema, patternProperties, dependencies, additionalItems, definitions, items } = one;
@@ -97,7 +104,7 @@ function embeddedErrors(schema: JsonSchema, path: string): readonly FieldError[]
   ];
 }
 
-/** The errors of a schema's rules for the type and the metadata that every object has. */
+/** Validates what a schema specifies for the standard fields `apiVersion`, `kind` and `metadata`. */
 function metaErrors(schema: JsonSchema, path: string, level: Level): readonly FieldError[] {
   const { kind, apiVersion, metadata } = schema.properties ?? {};
   const isWholeObject = level === 'root' || isEmbedded(schema);
@@ -125,7 +132,8 @@ function namesOnly(metadata: JsonSchema): boolean {
 }
 
 /**
- * Two ways of saying that a value is a number or a text are allowed, though they name types where none may stand:
+ * Validates a schema's `pattern` and the subschemas in its `allOf`, `anyOf`, `oneOf` and `not`. Those subschemas
+ * normally must not specify a `type`, but two ways to express int-or-string are allowed:
  *
  *     anyOf: [{type: integer}, {type: string}]        allOf: [{anyOf: [{type: integer}, {type: string}]}, …]
  */
@@ -165,7 +173,10 @@ const skeletonKeywords = {
   'x-kubernetes-validations': 'must be empty to be structural',
 } as const;
 
-/** A schema that only checks values must not describe the skeleton, nor mention metadata. */
+/**
+ * Validates a subschema inside `allOf`, `anyOf`, `oneOf` or `not`. Such a subschema may only validate values, so it
+ * must not use structural keywords such as `type` or `default`, or mention `metadata`.
+ */
 function judgingErrors(schema: JsonSchema, path: string): readonly FieldError[] {
   const { properties = {}, items, additionalProperties } = schema;
   const keywords = Object.entries(skeletonKeywords).filter(([keyword]) => Object.hasOwn(schema, keyword));
@@ -184,7 +195,10 @@ function judgingErrors(schema: JsonSchema, path: string): readonly FieldError[] 
   ];
 }
 
-/** Every field that a checking schema names must also be in the skeleton. */
+/**
+ * Checks that every field that is mentioned inside `allOf`, `anyOf`, `oneOf` or `not` is also declared outside of those
+ * keywords.
+ */
 function undescribedErrors(schema: JsonSchema, path: string): readonly FieldError[] {
   return validationSubschemas(schema).flatMap(({ step, schema: inner }) =>
     undescribed({ judging: inner, judgedAt: path + step }, { skeleton: schema, path }),

@@ -1,6 +1,7 @@
 /**
- * Checks a value against its schema, with the messages of Kubernetes (kube-openapi `validation`) in the same order. If no alternative of a
- * schema fits, the problems of one are reported, as in Kubernetes: of the alternative in which the most checks found no problem.
+ * Validates a value against its OpenAPI schema, with the same messages in the same order as Kubernetes (kube-openapi
+ * `validation`). If a value matches none of the alternatives in `anyOf` or `oneOf`, only the errors of one alternative
+ * are reported. As in Kubernetes, that is the alternative in which the most checks passed.
  */
 import { isRecord } from '@flotilla/base';
 import { matchSteps, matchesPattern } from '@flotilla/cel';
@@ -20,7 +21,10 @@ import { type EarlierValue, earlierField, earlierItem, isUnchanged } from './ear
 import { applicableFormat, hasFormat } from './formats.ts';
 import { numberErrors } from './number-rules.ts';
 
-/** Problems, and how many checks were done. Fields are paths from the whole value, which the empty path stands for. */
+/**
+ * The result of a validation: the errors, and the number of checks that were performed. Field paths in the errors are
+ * relative to the root value, whose path is the empty string.
+ */
 interface Outcome {
   readonly errors: readonly FieldError[];
   readonly checks: number;
@@ -28,22 +32,31 @@ interface Outcome {
 
 interface Place {
   readonly path: string;
-  /** Undefined for a new value, and where the earlier value is not known. */
+  /**
+   * The corresponding value in the old object. It is undefined if the value is new or cannot be correlated with an old
+   * value.
+   */
   readonly earlier: EarlierValue | undefined;
-  /** The steps that patterns may still take, for the whole value. */
+  /** The remaining budget of regular expression matching steps, which is shared by the whole validation. */
   readonly budget: { stepsLeft: number };
 }
 
-/** As many steps as one call of `matches` in CEL may take. The time is linear, but a long text and a large pattern would still take minutes. */
+/**
+ * The maximum number of regular expression matching steps in one validation, which is the same as for one call of
+ * `matches` in CEL. Matching takes linear time, but a long string and a large pattern could still take minutes.
+ */
 const patternStepsMax = 50_000_000;
 
 /**
- * The check of a list or map stops at this many problems. An answer reports fewer, and each message may be as long as
- * its schema.
+ * Validation of a list or map stops after this many errors. A response reports fewer errors anyway, and a single
+ * message can be as long as the schema that it quotes.
  */
 const problemsMax = 200;
 
-/** Ends the whole check: within `not` or `oneOf`, a mere problem could make a value pass. */
+/**
+ * Thrown to abort the whole validation when the pattern matching budget is exhausted. An ordinary validation error
+ * would not do, because inside `not` or `oneOf` it could make an invalid value pass.
+ */
 class OutOfSteps extends Error {
   readonly path: string;
 
@@ -60,7 +73,11 @@ function failed(...errors: readonly FieldError[]): Outcome {
   return { errors, checks: 0 };
 }
 
-/** @param path of the value; empty for a whole object. @param before the value that a write replaces. */
+/**
+ * Validates a value against a schema, and returns the errors.
+ * @param path the field path of the value, or the empty string for a whole object
+ * @param before the value that the write replaces. Errors in unchanged parts are ignored.
+ */
 export function valueErrors(
   value: unknown,
   schema: JsonSchema,
@@ -69,7 +86,7 @@ export function valueErrors(
   const earlier = before === undefined ? undefined : { before, now: value, schema };
   return wholeErrors(schema, value, earlier).map((error) => ({
     ...error,
-    // The path of an entry of a map at the root begins with a dot.
+    // If the root value is a map, the paths of its entries begin with a dot, which is removed here.
     field: error.field === '' ? path || wholeValue : childPath(path, error.field.replace(/^\./u, '')),
   }));
 }
@@ -83,7 +100,7 @@ function wholeErrors(schema: JsonSchema, value: unknown, earlier: EarlierValue |
   }
 }
 
-/** The errors of a part of the value. A part that the write leaves unchanged has none. */
+/** Validates one field or list item. Errors are ignored if the write leaves that part unchanged (ratcheting). */
 function checkPart(schema: JsonSchema, value: unknown, place: Place): Outcome {
   const { earlier } = place;
   try {
@@ -115,7 +132,7 @@ function check(schema: JsonSchema, value: unknown, place: Place): Outcome {
   return { errors, checks: checks + outcomes.length + 1 };
 }
 
-/** A problem that several checks find is reported once. */
+/** Combines the results of several checks. An error that more than one check found is reported only once. */
 function sumOf(outcomes: readonly Outcome[]): Outcome {
   const errors: FieldError[] = [];
   const told = new Set<string>();
@@ -127,7 +144,7 @@ function sumOf(outcomes: readonly Outcome[]): Outcome {
   return { errors, checks: outcomes.reduce((sum, { checks }) => sum + checks, 0) };
 }
 
-/** The outcomes of the parts of a value, until there are enough problems. */
+/** Validates each part of a list or map, and stops once `problemsMax` errors have been found. */
 function checkEach<T>(parts: readonly T[], outcomeOf: (part: T, index: number) => Outcome): Outcome[] {
   const outcomes: Outcome[] = [];
   let problems = 0;
@@ -159,7 +176,8 @@ function checkType(schema: JsonSchema, value: unknown, { path }: Place): Outcome
   if (format !== undefined && !isTextual && !fits) {
     return refuse(format, actual === 'integer' ? 'int64' : actual === 'number' ? 'float64' : '');
   }
-  // Texts with a format are left to the format, and lists go with them.
+  // If the schema has a format, a string is validated by the format check instead of the type check. A list is let
+  // through here as well.
   if (format !== undefined && isTextual && !types.includes('number') && !types.includes('integer')) return checked;
   return fits ? checked : refuse(types.join(','), actual);
 }
@@ -167,7 +185,10 @@ function checkType(schema: JsonSchema, value: unknown, { path }: Place): Outcome
 const enumTexts = new WeakMap<readonly unknown[], ReadonlySet<string>>();
 const canonicalJson = (value: unknown): string => JSON.stringify(inOrder(value));
 
-/** Whether a value equals an allowed one. Go converts numbers before it compares them, so 2.5 equals an allowed 2. */
+/**
+ * Returns true if the value is one of the `enum` values. Kubernetes converts a number to the enum value's Go type
+ * before comparing, so 2.5 matches an allowed 2.
+ */
 function isAllowed(value: unknown, values: readonly unknown[]): boolean {
   const allowed = enumTexts.get(values) ?? new Set(values.map(canonicalJson));
   enumTexts.set(values, allowed);
@@ -232,7 +253,8 @@ function checkObject(
   const outcomes: Outcome[] = [];
   const size = keys.length;
   const atField = (key: string, at: string): Place => {
-    // The type of an object is that of the request, before and now.
+    // The root `apiVersion` and `kind` are never ratcheted. The old and the new object both have the request's type, so
+    // these fields would always look unchanged.
     const isType = path === '' && (key === 'apiVersion' || key === 'kind');
     return { path: at, earlier: isType || !earlier ? undefined : earlierField(earlier, key), budget };
   };
@@ -259,7 +281,10 @@ function checkObject(
 
 const propertyRanks = new WeakMap<JsonSchema, ReadonlyMap<string, number>>();
 
-/** Returns the keys that the schema names, in its order. Each item of a long list may have few of very many properties. */
+/**
+ * Returns the keys that the schema declares, in the schema's order. It sorts the keys instead of scanning the schema,
+ * because each item of a long list may set only a few of very many declared properties.
+ */
 function inSchemaOrder(keys: readonly string[], schema: JsonSchema): readonly string[] {
   const ranks =
     propertyRanks.get(schema) ?? new Map(Object.keys(schema.properties ?? {}).map((key, rank) => [key, rank]));
@@ -280,7 +305,7 @@ function checkCombinations(schema: JsonSchema, value: unknown, place: Place): Ou
   return outcomes.length === 0 ? checked : sumOf([...outcomes, checked]);
 }
 
-/** A problem whose place stands only in its text. */
+/** Returns a failure whose field path appears only in the message text, and not in the error's `field`. */
 function refused({ path }: Place, detail: string): Outcome {
   return failed(invalidField('', '', `${JSON.stringify(path)} ${detail}`));
 }

@@ -1,4 +1,7 @@
-/** Defaults: what a schema puts where a field is absent, or null where no null may be. */
+/**
+ * Applies a schema's defaults to a value. A default is used if a field is absent, or if it is null although the schema
+ * is not nullable.
+ */
 import { isRecord } from '@flotilla/base';
 import { requestEntityTooLarge } from '../../status.ts';
 import { type JsonSchema, entrySchema, everySchema, fieldSchema } from '../schema/json-schema.ts';
@@ -6,7 +9,10 @@ import { withDecodedMetadata } from './embedded.ts';
 
 const known = new WeakMap<JsonSchema, boolean>();
 
-/** Most parts of most schemas have none, and are not walked. */
+/**
+ * Returns true if the schema or any of its subschemas has a default. Most subschemas have none, and defaulting skips
+ * them.
+ */
 function hasDefaults(schema: JsonSchema): boolean {
   const found = known.get(schema) ?? [...everySchema(schema)].some((one) => Object.hasOwn(one, 'default'));
   known.set(schema, found);
@@ -23,17 +29,21 @@ function propertiesWithDefaults(schema: JsonSchema): readonly (readonly [string,
   return found;
 }
 
-/** As much as a request may have. Each `{}` of a long list can get a large default, and a default can have such a list itself. */
+/**
+ * The maximum number of JSON characters that defaults may add to one object, which is the same as the request size
+ * limit. Without a limit, each `{}` in a long list could get a large default, and that default could itself contain
+ * such a list.
+ */
 const addedMaxCharacters = 3 * 1024 * 1024;
 
-/** The characters of JSON that defaults may still add to the whole value. */
+/** The number of JSON characters that defaults may still add to the object. */
 interface Budget {
   left: number;
 }
 
 /**
- * The value with the defaults of its schema, as a new one if there are any. It is idempotent.
- * @throws ApiError RequestEntityTooLarge
+ * Returns the value with the schema's defaults filled in, without modifying the original. The function is idempotent.
+ * @throws ApiError RequestEntityTooLarge if the defaults would add too much data
  */
 export function applySchemaDefaults(
   value: unknown,
@@ -60,7 +70,10 @@ function filled(value: unknown, schema: JsonSchema | undefined, budget: Budget):
   return defaultOf(schema, budget);
 }
 
-/** Objects within a default lose the fields that metadata does not have, as those that a client sends. */
+/**
+ * Returns a schema's default value, and charges its size to the budget. Unknown metadata fields are pruned from
+ * embedded resources in the default, just as they are from objects that a client sends.
+ */
 function defaultOf(schema: JsonSchema, budget: Budget): unknown {
   budget.left -= JSON.stringify(schema.default).length;
   if (budget.left < 0) throw requestEntityTooLarge('the defaults of the schema would make the object too large');

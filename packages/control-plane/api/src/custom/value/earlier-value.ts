@@ -1,6 +1,7 @@
 /**
- * The earlier value of a field or item, before a write. Problems of an unchanged part are not reported: a schema that became stricter must
- * not block every change of existing objects (Kubernetes' *ratcheting*).
+ * Correlates each field or list item with its value before the write, for Kubernetes' validation *ratcheting*. Errors
+ * in an unchanged part are not reported, so that a schema that became stricter does not block every update of existing
+ * objects.
  */
 import { isRecord } from '@flotilla/base';
 import { deepEqual, inOrder } from '../../object-rules.ts';
@@ -13,7 +14,10 @@ export interface EarlierValue {
   readonly schema: JsonSchema;
 }
 
-/** The earlier value of a field; undefined where it is not known. */
+/**
+ * Returns the old and the new value of one field. Returns undefined if the field is missing from either object or has
+ * no schema.
+ */
 export function earlierField({ before, now, schema }: EarlierValue, key: string): EarlierValue | undefined {
   if (!isRecord(before) || !isRecord(now)) return undefined;
   if (!Object.hasOwn(before, key) || !Object.hasOwn(now, key)) return undefined;
@@ -23,16 +27,22 @@ export function earlierField({ before, now, schema }: EarlierValue, key: string)
 
 const keyText = (item: unknown, schema: JsonSchema): string => JSON.stringify(inOrder(listItemKeyFields(item, schema)));
 
-/** Each item of a long list asks both questions about the list, so the answers are kept. */
+/**
+ * Caches of each list's old items by key, and of whether a value is unchanged. Without them, both would be recomputed
+ * for every item of a long list.
+ */
 const itemsByKeys = new WeakMap<EarlierValue, ReadonlyMap<string, unknown>>();
 const unchanged = new WeakMap<EarlierValue, boolean>();
 
-/** The earlier value of a list's item; undefined for an item without keys, which can't be found again. */
+/**
+ * Returns the old and the new value of one list item. Returns undefined if the item is new, or if the list is not of
+ * type `map`, because items without keys cannot be correlated.
+ */
 export function earlierItem(list: EarlierValue, index: number): EarlierValue | undefined {
   const { before, now, schema } = list;
   if (schema['x-kubernetes-list-type'] !== 'map' || !schema.items) return undefined;
   if (!Array.isArray(before) || !Array.isArray(now)) return undefined;
-  // The first item counts if several have the same keys.
+  // The list is reversed so that, if several old items have the same keys, the first of them ends up in the map.
   const items =
     itemsByKeys.get(list) ?? new Map(before.toReversed().map((one: unknown) => [keyText(one, schema), one]));
   itemsByKeys.set(list, items);
@@ -41,7 +51,7 @@ export function earlierItem(list: EarlierValue, index: number): EarlierValue | u
   return old === undefined || old === null ? undefined : { before: old, now: item, schema: schema.items };
 }
 
-/** Whether the write left the value as it was; the order of items with keys does not matter. */
+/** Returns true if the write leaves the value unchanged. In a list of type `map`, the order of the items is ignored. */
 export function isUnchanged(earlier: EarlierValue): boolean {
   const answer = unchanged.get(earlier) ?? hasSameParts(earlier);
   unchanged.set(earlier, answer);

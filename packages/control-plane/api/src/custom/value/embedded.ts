@@ -1,6 +1,7 @@
 /**
- * Objects inside of objects (`x-kubernetes-embedded-resource`): their type and metadata are held to the same rules as those of any object, though no schema
- * names them.
+ * Decodes and validates resources that are embedded in a custom resource (`x-kubernetes-embedded-resource`). Their
+ * `apiVersion`, `kind` and `metadata` must follow the same rules as in any API object, even if the schema does not
+ * declare these fields.
  */
 import { type JsonObject, isRecord, errorMessageOf } from '@flotilla/base';
 import { type FieldError, collectErrors, invalidField, requiredField } from '../../field-error.ts';
@@ -35,7 +36,10 @@ interface Part {
   readonly path: string;
 }
 
-/** The parts of a value that the schema describes; entries of maps have their key in brackets. */
+/**
+ * Returns the list items or fields of a value, each with its schema and path. The path of a map entry has the key in
+ * brackets.
+ */
 function partsOf({
   value,
   schema,
@@ -60,8 +64,8 @@ function partsOf({
 const metadataModel = loadModel('meta/v1', 'ObjectMeta');
 
 /**
- * The metadata as a typed object, without fields that it does not know.
- * @throws OperatingError for a wrong type.
+ * Decodes a value as ObjectMeta. Unknown fields are dropped and passed to `report`.
+ * @throws OperatingError if a field has the wrong type
  */
 export function decodedMetadata(
   metadata: unknown,
@@ -74,7 +78,10 @@ export function decodedMetadata(
   return object;
 }
 
-/** An embedded object without the type and the fields of metadata that can't be decoded. */
+/**
+ * Returns an embedded resource without its malformed parts: an `apiVersion`, `kind` or `metadata` of the wrong type,
+ * and any metadata field that cannot be decoded.
+ */
 function withoutMalformed(object: JsonObject): JsonObject {
   const { metadata } = object;
   const isWrong = (key: string, field: unknown): boolean =>
@@ -96,11 +103,14 @@ function isDecodable([key, field]: readonly [string, unknown]): boolean {
 export interface Decoding {
   readonly path: string;
   readonly report: ReportDropped;
-  /** Whether a field of a wrong type is dropped. Default: the field is refused. */
+  /** Whether to drop a field that has the wrong type. Default: such a field causes an error. */
   readonly dropsMalformed?: boolean;
 }
 
-/** The value with the metadata of what is embedded in it decoded. @throws OperatingError for a wrong type. */
+/**
+ * Returns the value with the metadata of every embedded resource decoded as ObjectMeta.
+ * @throws OperatingError if a field has the wrong type
+ */
 export function withDecodedMetadata(value: unknown, schema: JsonSchema | undefined, decoding: Decoding): unknown {
   const { path, report, dropsMalformed = false } = decoding;
   if (!schema || !hasEmbedded(schema)) return value;
@@ -125,7 +135,7 @@ export function withDecodedMetadata(value: unknown, schema: JsonSchema | undefin
   };
 }
 
-/** All problems of the embedded objects of a value. */
+/** Validates the `apiVersion`, `kind` and `metadata` of every embedded resource in a value. */
 export function embeddedErrors(value: unknown, schema: JsonSchema | undefined, path = ''): readonly FieldError[] {
   if (!schema || !hasEmbedded(schema)) return [];
   const own = isEmbedded(schema) && isRecord(value) ? ownErrors(value, path) : [];
@@ -169,7 +179,7 @@ function metadataErrors(value: unknown, path: string): readonly FieldError[] {
   }
   const { name = '', namespace = '' } = metadata;
   const rules = { namespaced: namespace !== '', nameRule: pathSegmentProblems, takesPlainFinalizers: true };
-  // An embedded object needs no name.
+  // An embedded resource does not need a name, so a missing name is replaced with a placeholder for validation.
   const errors = validateMetadata({ ...metadata, name: name === '' ? 'unnamed' : name }, rules);
   return errors.map((error) => ({ ...error, field: error.field.replace(/^metadata/u, path) }));
 }

@@ -1,4 +1,7 @@
-/** The formats of texts that a schema may name. Other formats are ignored, with a warning for the writer of the definition. */
+/**
+ * Validates the string formats, such as `date-time` or `ipv4`, that a CRD's schema may specify. Unknown formats are
+ * ignored, and the client that writes the CRD gets a warning.
+ */
 import { isIPv4, isIPv6 } from 'node:net';
 import { matchesPattern } from '@flotilla/cel';
 import { type JsonSchema, allowedTypes } from '../schema/json-schema.ts';
@@ -17,7 +20,7 @@ function isHostname(text: string): boolean {
   return isShort && matchesPattern(hostnamePattern, text);
 }
 
-/** Leading zeros are accepted, as they always were. */
+/** Returns true for a dotted IPv4 address. Leading zeros are accepted, for backward compatibility in Kubernetes. */
 function isDotted(text: string): boolean {
   return isIPv4(text.replace(/(^|\.)0+(?=\d)/gu, '$1'));
 }
@@ -32,14 +35,16 @@ function isRange(text: string): boolean {
   return isDotted(address) ? Number(length) <= 32 : isAddress6(address) && Number(length) <= 128;
 }
 
-/** 6, 8 or 20 bytes: `00:00:5e:00:53:01`, `00-00-…`, `0000.5e00.5301`. */
+/**
+ * Returns true for a MAC address of 6, 8 or 20 bytes, written as `00:00:5e:00:53:01`, `00-00-…` or `0000.5e00.5301`.
+ */
 function isHardwareAddress(text: string): boolean {
   const bytes = text.replace(/[:.-]/gu, '').length / 2;
   const isWritten = /^[\da-f]{2}([:-])(?:[\da-f]{2}\1)*[\da-f]{2}$|^[\da-f]{4}(?:\.[\da-f]{4})+$/iu.test(text);
   return isWritten && [6, 8, 20].includes(bytes);
 }
 
-/** Whether a text can be the target in a request's first line: an absolute URL, or a path. */
+/** Returns true if the string is a valid HTTP request target, such as an absolute URL or an absolute path. */
 function isUri(text: string): boolean {
   if (text === '' || /\p{Cc}|%(?![\da-f]{2})/iu.test(text)) return false;
   if (text === '*' || text.startsWith('/')) return true;
@@ -114,7 +119,10 @@ function isCreditCard(text: string): boolean {
 
 const channel = '\\s*(?:0|[1-9]\\d?|1\\d\\d?|2[0-4]\\d|25[0-5])\\s*';
 
-/** Name of the format, without its dashes → check. Dashes in the name are ignored. */
+/**
+ * Maps each format name to its check. The names have no dashes, because dashes in a schema's format are ignored
+ * (`date-time` is `datetime`).
+ */
 const formats: Readonly<Record<string, Check>> = {
   bsonobjectid: like(/^[\da-f]{24}$/iu),
   uri: isUri,
@@ -150,7 +158,10 @@ const numberFormats: Readonly<Record<string, readonly string[]>> = {
   number: ['float', 'double'],
 };
 
-/** The format to check; undefined without a format, and for one that does not fit the schema's type. */
+/**
+ * Returns the schema's `format` if it should be validated. Returns undefined if there is no format, or if the format is
+ * not known for the schema's type.
+ */
 export function applicableFormat(schema: JsonSchema): string | undefined {
   const { format } = schema;
   if (format === undefined) return undefined;

@@ -1,4 +1,7 @@
-/** A list of type `set` must not hold an item twice, and one of type `map` must not hold the same keys twice. */
+/**
+ * Checks the lists of a custom resource for duplicates. A list of type `set` must not contain the same item twice, and
+ * a list of type `map` must not contain two items with the same keys.
+ */
 import { isRecord } from '@flotilla/base';
 import { type FieldError, collectErrors, duplicateField, invalidField } from '../../field-error.ts';
 import { inOrder } from '../../object-rules.ts';
@@ -50,14 +53,14 @@ function repeatedItems(items: readonly unknown[], schema: JsonSchema, path: stri
   }
 }
 
-/** The fields by which an item of a list is told apart, as far as it has them. */
+/** Returns the key fields (`x-kubernetes-list-map-keys`) of a list item, omitting those that the item does not have. */
 export function listItemKeyFields(item: unknown, schema: JsonSchema): Readonly<Record<string, unknown>> {
   if (!isRecord(item)) return {};
   const keys = schema['x-kubernetes-list-map-keys'] ?? [];
   return Object.fromEntries(keys.flatMap((key) => (Object.hasOwn(item, key) ? [[key, item[key]]] : [])));
 }
 
-/** Reports each repeated value once, at its first repetition. */
+/** Returns one Duplicate error for each value that occurs more than once, at the index of its second occurrence. */
 function repetitions(values: readonly unknown[], path: string): readonly FieldError[] {
   const times = new Map<string, number>();
   return collectErrors(values, (value, index) => {

@@ -1,17 +1,25 @@
-/** Checks numbers against a schema. As in Go, a number without a fraction is an integer, and integers are compared with integers. */
+/**
+ * Validates numbers against a schema. As in Kubernetes' Go code, a number without a fraction is treated as an integer,
+ * and an integer is compared with the integer part of a bound.
+ */
 import { type FieldError, invalidField } from '../../field-error.ts';
 import type { JsonSchema } from '../schema/json-schema.ts';
 import { allowedTypes } from '../schema/json-schema.ts';
 import { applicableFormat } from './formats.ts';
 
-/** A number as Go prints one of type float64: large and small ones with an exponent, which has two digits at least. */
+/**
+ * Formats a number as Go prints a float64. Very large and very small numbers get an exponent of at least two digits.
+ */
 export function floatText(value: number): string {
   const size = Math.abs(value);
   const text = size !== 0 && (size < 1e-4 || size >= 1e6) ? value.toExponential() : String(value);
   return text.replace(/e([+-])(\d)$/u, 'e$10$2');
 }
 
-/** The problems of a number at a path; those that have no field of their own are about the whole value. */
+/**
+ * The validation errors of a number. Those in `own` name the number's field. Those in `whole` have no field path, so
+ * they are reported for the root value.
+ */
 export interface NumberErrors {
   readonly own: readonly FieldError[];
   readonly whole: readonly FieldError[];
@@ -25,7 +33,10 @@ export function numberErrors(value: number, schema: JsonSchema, path: string): N
   const isInteger = Number.isInteger(value);
   const misfit = (what: string): FieldError => invalidField('', '', `${what} value must be of type ${text} in ${path}`);
 
-  /** Integers are compared with integers, if the bound is one as far as the type can hold it. */
+  /**
+   * Checks the value against one bound. If the value is an integer and the bound is valid for the schema's type, the
+   * bound is truncated to an integer first.
+   */
   const compare = (given: number, what: string, judge: (bound: number) => string | undefined): void => {
     if (!fits(given)) whole.push(misfit(what));
     const isExact = fits(given) && isInteger;
@@ -67,7 +78,10 @@ function isMultiple(value: number, factor: number): boolean {
   return Math.abs(quotient - Math.round(quotient)) < 1e-9;
 }
 
-/** The numbers that the type and the format can hold, and the name of both in messages. */
+/**
+ * Returns a test for whether a number is in the range of the schema's type and format, and the text that names this
+ * type and format in error messages.
+ */
 function rangeOf(schema: JsonSchema): { fits(value: number): boolean; readonly text: string } {
   const types = allowedTypes(schema);
   const type = types.length === 1 ? types[0] : undefined;

@@ -1,6 +1,6 @@
 /**
- * Prunes a value that a client sent: the server keeps only the fields that the schema knows. Each function returns a new value and does not
- * change the old one.
+ * Prunes a custom resource that a client sent, so that the server keeps only the fields that the schema declares. Each
+ * function returns a new value and does not modify its input.
  *
  *     {properties: {a: {type: object, properties: {b: …}}}}        {a: {b: 1, c: 2}, d: 3}   ->   {a: {b: 1}}
  */
@@ -14,7 +14,7 @@ import {
   metaFields,
 } from '../schema/json-schema.ts';
 
-/** Takes the path of each field that is dropped, such as `spec.replica`. */
+/** A callback that receives the path of each pruned field, such as `spec.replica`. */
 export type ReportDropped = (path: string) => void;
 
 interface Place {
@@ -27,12 +27,18 @@ function inner({ path, report }: Place, step: string | number): Place {
   return { path: path === '' ? step : `${path}.${step}`, report };
 }
 
-/** Scalars and empty objects are the shortest items, so a list can have very many, and there is nothing to drop in them. */
+/**
+ * Returns true if the value may contain fields to prune. Scalars and empty objects are skipped for speed: they are the
+ * shortest list items, so a list can have very many of them.
+ */
 function hasParts(value: unknown): boolean {
   return Array.isArray(value) || (isRecord(value) && Object.keys(value).length > 0);
 }
 
-/** The value without the fields that the schema does not know. Without a schema an object keeps none. */
+/**
+ * Returns the value without the fields that the schema does not declare. If there is no schema, all fields of an object
+ * are pruned.
+ */
 export function pruneUnknownFields(value: unknown, schema: JsonSchema | undefined, place: Place): unknown {
   if (Array.isArray(value)) {
     const items = schema && keepsUnknownFields(schema) ? keeping(schema.items) : schema?.items;
@@ -52,23 +58,30 @@ export function pruneUnknownFields(value: unknown, schema: JsonSchema | undefine
   return Object.fromEntries(kept);
 }
 
-/** The schema of the items of a list that keeps unknown fields: the items keep them too. */
+/**
+ * Returns the item schema with `x-kubernetes-preserve-unknown-fields` set. If a list preserves unknown fields, so do
+ * its items.
+ */
 function keeping(items: JsonSchema = {}): JsonSchema {
   return { ...items, 'x-kubernetes-preserve-unknown-fields': true };
 }
 
-/** The rule for a field: it is kept as it is, it is pruned by a schema, or it is dropped (undefined). */
+/**
+ * Decides how to prune one field. Returns `keep` to leave it unchanged, a schema to prune its value with, or undefined
+ * to drop the field.
+ */
 function fieldRule(schema: JsonSchema, key: string): 'keep' | { readonly schema: JsonSchema | undefined } | undefined {
   if (isEmbedded(schema) && metaFields.has(key)) return 'keep';
   const own = fieldSchema(schema, key);
   if (own) return { schema: own };
-  // In a map whose values may be anything, an object loses all its fields, and other values are kept: as in Kubernetes.
+  // With `additionalProperties: true` the map's values have no schema. As in Kubernetes, a value that is an object then
+  // loses all its fields, and other values are kept.
   const { additionalProperties } = schema;
   if (additionalProperties !== undefined) return { schema: entrySchema(schema) };
   return keepsUnknownFields(schema) ? 'keep' : undefined;
 }
 
-/** The value without nulls where the schema allows none and has no default to put there. */
+/** Returns the value without the null fields whose schema is not nullable and has no default. */
 export function withoutNulls(value: unknown, schema: JsonSchema | undefined): unknown {
   if (Array.isArray(value))
     return value.map((item: unknown) => (hasParts(item) ? withoutNulls(item, schema?.items) : item));
@@ -82,7 +95,10 @@ export function withoutNulls(value: unknown, schema: JsonSchema | undefined): un
   );
 }
 
-/** A root has a type and metadata, whether its schema says so or not. */
+/**
+ * Prunes unknown fields and disallowed nulls from a whole custom resource. `apiVersion`, `kind` and `metadata` are
+ * always kept, even if the schema does not declare them.
+ */
 export function prunedObject(object: JsonObject, schema: JsonSchema, report: ReportDropped): JsonObject {
   const whole: JsonSchema = { ...schema, 'x-kubernetes-embedded-resource': true };
   return withoutNulls(pruneUnknownFields(object, whole, { path: '', report }), schema) as JsonObject;

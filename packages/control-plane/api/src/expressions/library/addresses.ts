@@ -1,4 +1,4 @@
-/** The IP address and CIDR libraries: `cidr('10.0.0.0/8').containsIP('10.1.2.3')`. */
+/** Kubernetes' CEL libraries for IP addresses and CIDR ranges, as in `cidr('10.0.0.0/8').containsIP('10.1.2.3')`. */
 import { isIP } from 'node:net';
 import { shortIpv6 } from '@flotilla/base';
 import {
@@ -30,7 +30,7 @@ const { string } = parameters;
 
 interface Address {
   readonly family: 4 | 6;
-  /** Most significant first. */
+  /** The address as a string of binary digits, most significant bit first. */
   readonly bits: string;
 }
 
@@ -41,7 +41,7 @@ interface Network extends Address {
 const ipType = opaqueType<Address>('net.IP');
 const cidrType = opaqueType<Network>('net.CIDR');
 
-/** The canonical form. */
+/** Formats an IP address in its canonical text form. */
 function addressText({ family, bits }: Address): string {
   const width = family === 4 ? 8 : 16;
   const groups = Array.from({ length: bits.length / width }, (_, index) =>
@@ -103,10 +103,13 @@ const isGlobalUnicast = (address: Address): boolean =>
 const covers = (outer: Network, { family, bits }: Address): boolean =>
   outer.family === family && bits.startsWith(outer.bits.slice(0, outer.prefixLength));
 
-/** The sizes of IPv4 and IPv6 addresses in bytes. */
+/** The size range of an address in bytes, from IPv4 to IPv6. */
 const addressSize = { min: 4, max: 16 };
 
-/** The cost of a containment check. It is higher if the argument is a CIDR, or a string to parse. */
+/**
+ * Returns the CEL cost model of `containsIP` or `containsCIDR`. The cost is higher if the argument is a CIDR, or a
+ * string that must be parsed.
+ */
 function covering(isText: boolean, isNetwork: boolean): CostModel {
   return {
     estimate: ([, other]) => ({
@@ -124,7 +127,7 @@ function covering(isText: boolean, isNetwork: boolean): CostModel {
   };
 }
 
-/** Whether a CIDR contains an address or another CIDR, either of which may be a string. */
+/** Returns the overloads of `containsIP` or `containsCIDR`, whose argument may be a parsed value or a string. */
 function coverFunction(inner: Parameter<Opaque>, parse: (text: string) => Value): readonly Overload[] {
   const isNetwork = inner === cidrType;
   const run = (outer: Opaque, value: Opaque): boolean => {

@@ -1,7 +1,8 @@
 /**
- * The authorizer library: `authorizer.group('apps').resource('deployments').check('create').allowed()`. Authorization
- * is asynchronous, but evaluation is not. So a check without a decision throws; the caller obtains the decision and
- * evaluates the expression again.
+ * Kubernetes' CEL authorizer library, as in
+ * `authorizer.group('apps').resource('deployments').check('create').allowed()`. Authorization is asynchronous, but CEL
+ * evaluation is synchronous. So `check` throws if its decision is not known yet, and the caller obtains the decision
+ * and evaluates the expression again.
  */
 import {
   type CelType,
@@ -32,7 +33,7 @@ const { string } = parameters;
 
 /** An authorization check, for either a path or a resource. */
 export interface Question {
-  /** Undefined for the requesting user. */
+  /** The ServiceAccount whose permissions are checked. If it is undefined, the user who sent the request is checked. */
   readonly serviceAccount?: { readonly namespace: string; readonly name: string };
   readonly verb: string;
   readonly path?: string;
@@ -48,23 +49,26 @@ export interface Question {
 export interface Decision {
   readonly isAllowed: boolean;
   readonly reason: string;
-  /** Empty unless the authorizer failed. */
+  /** The authorizer's error message, or the empty string if there was no error. */
   readonly error: string;
 }
 
-/** @returns undefined if the decision is not known yet. */
+/**
+ * A function that looks up the decision for an authorization check.
+ * @returns undefined if the decision is not known yet
+ */
 export type Answers = (question: Question) => Decision | undefined;
 
 /** Thrown by `check` if the decision is not known yet. */
 export class PendingDecision extends Error {
   readonly question: Question;
   constructor(question: Question) {
-    super('a question to the authorizer is open');
+    super('the decision for an authorization check is not available yet');
     this.question = question;
   }
 }
 
-/** A check that is still being built. */
+/** An authorization check that an expression is still building, before it calls `check`. */
 interface Draft {
   readonly answers: Answers;
   readonly question: Omit<Question, 'verb'>;
@@ -82,16 +86,19 @@ export const resourceCheckType = resourceCheck.type;
 
 const draftOf = (type: typeof authorizer, draft: Draft): Opaque => type.make(draft, JSON.stringify(draft.question));
 
-/** The variable `authorizer`. */
+/** Returns the value of the CEL variable `authorizer`. */
 export const authorizerValue = (answers: Answers): Opaque => draftOf(authorizer, { answers, question: {} });
 
-/** The variable `authorizer.requestResource`: a check for the request's resource. */
+/**
+ * Returns the value of the CEL variable `authorizer.requestResource`, which is a check that is preset to the request's
+ * resource.
+ */
 export const resourceCheckValue = (answers: Answers, question: Omit<Question, 'verb'>): Opaque =>
   draftOf(resourceCheck, { answers, question });
 
 type Part = Exclude<keyof Question, 'serviceAccount' | 'verb'>;
 
-/** A builder method that sets one attribute of the check. */
+/** Defines a CEL builder method that sets one attribute of an authorization check, such as `namespace`. */
 function part(from: typeof authorizer, to: typeof authorizer, name: Part, cost: CostModel = constantCost(1)): Overload {
   return memberOverload({
     takes: [from, string],
@@ -125,7 +132,10 @@ const answered = (gives: CelType, read: (answer: Decision) => boolean | string):
   memberOverload({ takes: [decision], gives, run: ([value]) => read(decision.contentOf(value)) }),
 ];
 
-/** Each requirement of a selector allocates a list and an object, and takes at least two characters. */
+/**
+ * Returns the CEL cost of parsing a selector string of the given length. Each requirement in the selector takes at
+ * least two characters, and allocates a list and an object.
+ */
 function selectorCost(size: Range): Range {
   const requirements = scaleRange(scaleRange(size, 0.5), listCost + objectCost);
   return sumRanges(exactly(listCost), scaleRange(size, perCharacter), requirements);

@@ -1,4 +1,7 @@
-/** The format library: `format.dns1123Label().validate(self.name)` is an optional list of errors. */
+/**
+ * Kubernetes' CEL format library. For example, `format.dns1123Label().validate(self.name)` returns an optional list of
+ * errors.
+ */
 import {
   type CostModel,
   type Functions,
@@ -41,7 +44,7 @@ const unless =
   (text: string): readonly string[] =>
     test(text) ? [] : [message];
 
-/** A name prefix may end with a hyphen. */
+/** Adapts a name check so that it validates a name prefix, which may end with a hyphen. */
 const asPrefix =
   (problems: Format['problems']): Format['problems'] =>
   (text) =>
@@ -67,7 +70,7 @@ const formats: Readonly<Record<string, Format>> = {
   datetime: { problems: unless('invalid datetime', isTime), patternSize: 77 },
 };
 
-/** When the format is not known yet, the estimate assumes a pattern of this size. */
+/** The pattern length that the static cost estimate assumes, because the actual format is not known until run time. */
 const estimatedPatternSize = 128;
 const perPatternCharacter = 0.25;
 

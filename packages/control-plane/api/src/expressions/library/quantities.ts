@@ -1,4 +1,4 @@
-/** Kubernetes' quantities: `quantity('1Gi').isGreaterThan(quantity('500M'))`. */
+/** Kubernetes' CEL quantity library, as in `quantity('1Gi').isGreaterThan(quantity('500M'))`. */
 import { OperatingError } from '@flotilla/base';
 import {
   type CelType,
@@ -40,7 +40,7 @@ function parse(text: string): Value {
   }
 }
 
-/** The integer value, if the quantity is integral and fits in an int64. */
+/** Returns the quantity as an integer, or undefined if it has a fraction or does not fit in an int64. */
 function wholeUnits({ nanos }: Quantity): bigint | undefined {
   const units = nanos / nanosPerUnit;
   return nanos % nanosPerUnit === 0n && inInt64(units) ? units : undefined;

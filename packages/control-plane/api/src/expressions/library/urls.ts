@@ -1,4 +1,7 @@
-/** The URL library: `url('https://example.com:80/a?b=c').getHost()`. URLs are parsed as in Go, and not normalized. */
+/**
+ * Kubernetes' CEL URL library, as in `url('https://example.com:80/a?b=c').getHost()`. URLs are parsed as in Go, and are
+ * not normalized.
+ */
 import {
   type CelType,
   type Functions,
@@ -33,7 +36,7 @@ const urlType = opaqueType<Url>('kubernetes.URL');
 const parts = /^(?:([A-Za-z][A-Za-z0-9+.-]*):)?(?:\/\/([^/?#]*))?([^?#]*)(?:\?([^#]*))?/u;
 const badEscape = /%(?![0-9a-fA-F]{2}).{0,2}/u;
 
-/** Go's error message for an invalid request URI; undefined for a valid one. */
+/** Returns Go's error message for an invalid request URI, or undefined if the URI is valid. */
 function problemOf(text: string, { host }: Url): string | undefined {
   if (text === '') return 'empty url';
   // eslint-disable-next-line no-control-regex -- these are the characters that are refused
@@ -51,7 +54,7 @@ function problemOf(text: string, { host }: Url): string | undefined {
 function parseUrl(text: string): Value {
   const [, scheme = '', authority, path = '', query = ''] = parts.exec(text) ?? [];
   const host = (authority ?? '').replace(/^.*@/u, '');
-  // `mailto:somebody` has no path.
+  // An opaque URL such as `mailto:somebody` has no path.
   const hasPath = scheme === '' || authority !== undefined || path.startsWith('/');
   const url: Url = { text, scheme: scheme.toLowerCase(), host, path: hasPath ? path : '', query };
   const problem = problemOf(text, url);
@@ -61,7 +64,10 @@ function parseUrl(text: string): Value {
 
 export const isUrl = (text: string): boolean => urlType.accepts(parseUrl(text));
 
-/** The conversion through bytes replaces a lone surrogate, for which `encodeURIComponent` would throw. */
+/**
+ * Percent-encodes a URL path. The round trip through a Buffer replaces any lone surrogate, which would make
+ * `encodeURIComponent` throw.
+ */
 const escaped = (path: string): string =>
   Buffer.from(path)
     .toString()

@@ -1,4 +1,4 @@
-/** Semantic versions: `semver('1.2.3').isLessThan(semver('1.10.0'))`. */
+/** Kubernetes' CEL library for semantic versions, as in `semver('1.2.3').isLessThan(semver('1.10.0'))`. */
 import {
   type CelType,
   type Functions,
@@ -44,14 +44,17 @@ function parseVersion(text: string): Value {
   return version.make(content, `${major}.${minor}.${patch}-${pre ?? ''}`);
 }
 
-/** Normalizes `v1.02` to 1.2.0. */
+/** Normalizes a loosely written version. For example, `v1.02` becomes `1.2.0`. */
 function normalized(text: string): string {
   const [major = '', minor = '0', ...rest] = text.replace(/^v/u, '').split('.');
   const patch = rest.length === 0 ? '0' : rest.join('.');
   return [major, minor, patch].map((part) => part.replace(/^0+(?=\d)/u, '')).join('.');
 }
 
-/** Numeric identifiers compare by value, and precede alphanumeric ones. */
+/**
+ * Compares two pre-release identifiers. Numeric identifiers are compared by value, and sort before alphanumeric
+ * identifiers.
+ */
 function comparePart(a: string, b: string): Sign {
   const [x, y] = [a, b].map((part) => (/^\d+$/u.test(part) ? BigInt(part) : undefined));
   if (x !== undefined && y !== undefined) return signOf(x - y);
@@ -74,7 +77,10 @@ function compareVersions(a: Version, b: Version): Sign {
 
 const reading = stringScanCost({ of: 0 });
 
-/** Parses a version, normalizing it first if the second argument is true. */
+/**
+ * Returns the overloads of a CEL function that parses a version. If the function's optional second argument is true,
+ * the version is normalized first.
+ */
 const parsing = (gives: CelType, run: (parsed: Value) => Value): readonly Overload[] => [
   globalOverload({ takes: [string], gives, cost: reading, run: ([text]) => run(parseVersion(text)) }),
   globalOverload({

@@ -1,13 +1,22 @@
-/** Expressions are compiled when they are written: one that can't run is refused. */
+/**
+ * Validates the CEL expressions in admission policies and webhook configurations. An object is rejected if one of its
+ * expressions does not compile.
+ */
 import { type CelType, type Scope, compileExpression, isProgram, typeText } from '@flotilla/cel';
 import { type FieldError, invalidField } from '../../field-error.ts';
 
-/** The type checker calls the type of null `null`; these messages call it `null_type`. */
+/**
+ * Formats a CEL type for an error message. The type checker names the null type `null`, but Kubernetes' messages use
+ * `null_type`.
+ */
 function resultText(type: CelType): string {
   return typeText(type).replace(/^null$/u, 'null_type');
 }
 
-/** @param wanted types of which it must give one. Default: any. */
+/**
+ * Compiles a CEL expression, and returns an error if it does not compile or has the wrong result type.
+ * @param wanted the allowed result types. Default: any type.
+ */
 export function expressionErrors(
   path: string,
   expression: string,

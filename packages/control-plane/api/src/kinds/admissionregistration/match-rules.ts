@@ -1,4 +1,7 @@
-/** Which requests a webhook or a policy is for: operations and resources, selectors, and conditions. */
+/**
+ * Defaults and validates the settings that select the requests to which an admission webhook or policy applies:
+ * operations, resources, selectors and match conditions.
+ */
 import { type Scope, types } from '@flotilla/cel';
 import { conditionScope } from '../../expressions/admission.ts';
 import {
@@ -27,7 +30,10 @@ export function defaultRule<R extends v1.Rule>(rule: R): R {
   return { ...rule, scope: rule.scope ?? '*' };
 }
 
-/** Reports overlapping entries, such as `pods` beside `*`, or `pods/log` beside `pods/*`. */
+/**
+ * Validates the `resources` of a rule. It reports overlapping entries, such as `pods` together with `*`, or `pods/log`
+ * together with `pods/*`.
+ */
 function resourceErrors(resources: readonly string[] = [], path: string): readonly FieldError[] {
   const wholes = new Set<string>();
   const everywhere = new Set<string>();
@@ -53,7 +59,7 @@ function resourceErrors(resources: readonly string[] = [], path: string): readon
     ...(resources.length > 1 && resources.includes('*/*')
       ? [invalidField(path, resources, "if '*/*' is present, must not specify other resources")]
       : []),
-    // As Kubernetes does it: the last one counts.
+    // As in Kubernetes, only the last entry without a subresource is compared with `*`, so `['pods', '*']` is accepted.
     ...(plain.includes('*') && plain.at(-1) !== '*'
       ? [invalidField(path, resources, "if '*' is present, must not specify other resources without subresources")]
       : []),
@@ -96,7 +102,7 @@ export function conditionErrors(
   ];
 }
 
-/** Defaults of the part of a policy or binding that chooses its requests. */
+/** Applies the defaults of MatchResources, which selects the requests that a policy or binding applies to. */
 export function defaultMatch(match: v1.MatchResources): v1.MatchResources {
   return {
     ...withDefaults({ matchPolicy: 'Equivalent', namespaceSelector: {}, objectSelector: {} }, match),

@@ -1,4 +1,7 @@
-/** Admission policies: rules in CEL that judge or change objects before they are stored. */
+/**
+ * Defines the ValidatingAdmissionPolicy and MutatingAdmissionPolicy kinds. A policy has CEL rules that validate or
+ * mutate objects before they are stored.
+ */
 import { type Compiled, isKeyword, isProgram, types } from '@flotilla/cel';
 import {
   conditionScope,
@@ -27,7 +30,7 @@ import { dns1035LabelProblems, dnsSubdomainProblems, qualifiedNameProblems } fro
 import { expressionErrors } from './expressions.ts';
 import { conditionErrors, defaultMatch, failurePolicies, matchErrors, reinvocationPolicies } from './match-rules.ts';
 
-/** The part that both kinds of policy share. */
+/** The spec fields that validating and mutating admission policies have in common. */
 type Policy = Pick<
   v1.MutatingAdmissionPolicySpec,
   'paramKind' | 'matchConstraints' | 'matchConditions' | 'variables' | 'failurePolicy'
@@ -92,7 +95,10 @@ function policyErrors(spec: Policy, scope: PolicyScope): readonly FieldError[] {
   ];
 }
 
-/** A mutating policy can't match `DELETE`: a deletion brings no object that the policy could change. */
+/**
+ * Rejects the operations that a mutating policy can't match. `DELETE` is not allowed, because a delete request has no
+ * object to mutate.
+ */
 export function mutableErrors(match: v1.MatchResources | undefined, path: string): readonly FieldError[] {
   return (match?.resourceRules ?? [])
     .flatMap(({ operations = [] }) => operations)
@@ -244,10 +250,12 @@ export const validatingAdmissionPolicies = defineKind<ValidatingAdmissionPolicy>
   columns: [
     nameColumn,
     integerColumn(
-      { name: 'Validations', description: 'How many rules it has.' },
+      { name: 'Validations', description: 'The number of validations in the policy.' },
       ({ spec }) => spec.validations?.length ?? 0,
     ),
-    textColumn({ name: 'ParamKind', description: 'What its parameters are.' }, ({ spec }) => paramKindText(spec)),
+    textColumn({ name: 'ParamKind', description: "The API version and kind of the policy's parameters." }, ({ spec }) =>
+      paramKindText(spec),
+    ),
     ageColumn,
   ],
   defaults: (object) => ({ ...object, spec: defaultPolicy(object.spec) }),
@@ -265,10 +273,12 @@ export const mutatingAdmissionPolicies = defineKind<MutatingAdmissionPolicy>({
   columns: [
     nameColumn,
     integerColumn(
-      { name: 'Mutations', description: 'How many changes it makes.' },
+      { name: 'Mutations', description: 'The number of mutations in the policy.' },
       ({ spec }) => spec.mutations?.length ?? 0,
     ),
-    textColumn({ name: 'ParamKind', description: 'What its parameters are.' }, ({ spec }) => paramKindText(spec)),
+    textColumn({ name: 'ParamKind', description: "The API version and kind of the policy's parameters." }, ({ spec }) =>
+      paramKindText(spec),
+    ),
     ageColumn,
   ],
   defaults: (object) => ({ ...object, spec: defaultPolicy(object.spec) }),

@@ -1,4 +1,7 @@
-/** A binding says for which objects an admission policy is in force, and with which parameters. */
+/**
+ * Defines the ValidatingAdmissionPolicyBinding and MutatingAdmissionPolicyBinding kinds. A binding specifies the
+ * objects that an admission policy applies to, and the policy's parameters.
+ */
 import { ageColumn, nameColumn, textColumn } from '../../columns.ts';
 import { defineKind } from '../../registration/define-kind.ts';
 import {
@@ -78,13 +81,19 @@ function defaults<T extends PolicyBinding>(object: T): T {
 function columns<T extends PolicyBinding>(): readonly Column<T>[] {
   return [
     nameColumn,
-    textColumn<T>({ name: 'PolicyName', description: 'The policy.' }, ({ spec }) => spec.policyName ?? ''),
-    textColumn<T>({ name: 'ParamRef', description: 'Its parameters.' }, ({ spec: { paramRef } }) => {
-      if (!paramRef) return '<unset>';
-      const { name = '', namespace = '' } = paramRef;
-      if (name !== '') return `${namespace || '*'}/${name}`;
-      return namespace === '' ? '*' : `${namespace}/*`;
-    }),
+    textColumn<T>(
+      { name: 'PolicyName', description: 'The name of the bound policy.' },
+      ({ spec }) => spec.policyName ?? '',
+    ),
+    textColumn<T>(
+      { name: 'ParamRef', description: "The objects that hold the policy's parameters." },
+      ({ spec: { paramRef } }) => {
+        if (!paramRef) return '<unset>';
+        const { name = '', namespace = '' } = paramRef;
+        if (name !== '') return `${namespace || '*'}/${name}`;
+        return namespace === '' ? '*' : `${namespace}/*`;
+      },
+    ),
     ageColumn,
   ];
 }

@@ -1,6 +1,6 @@
 /**
- * Checks the validations of a policy against the types of the kinds that the policy matches. The result is advice for the policy's author:
- * admission runs every expression on untyped objects, whatever is found here.
+ * Type-checks the validations of a ValidatingAdmissionPolicy against the kinds that the policy matches. The result is
+ * only advice for the policy's author, because admission evaluates every expression on untyped objects regardless.
  */
 import { type CelType, compileExpression, isProgram, types } from '@flotilla/cel';
 import { policyScope } from '../../expressions/admission.ts';
@@ -10,13 +10,16 @@ import type { ExpressionWarning, ValidatingAdmissionPolicy } from '../../object.
 
 type Spec = ValidatingAdmissionPolicy['spec'];
 
-/** As in Kubernetes, a policy is checked against this many kinds at most. */
+/** The maximum number of kinds that one policy is type-checked against, the same as in Kubernetes. */
 const kindsMax = 10;
 
 const nameOf = ({ group, version, kind }: Kind): string => `${group}/${version}, Kind=${kind}`;
 const typeOf = (kind: Kind | undefined): CelType => (kind ? typeOfSchema(kind.model, kind.kind) : types.dyn);
 
-/** The kinds that the rules name in full. Wildcards and subresources name no kind. */
+/**
+ * Returns the served kinds that the policy's rules match explicitly by group, version and resource. Wildcards and
+ * subresources are ignored.
+ */
 function namedKinds({ matchConstraints }: Spec, served: readonly Kind[]): readonly Kind[] {
   const rules = matchConstraints?.resourceRules ?? [];
   const isNamed = ({ group, version, plural }: Kind): boolean =>

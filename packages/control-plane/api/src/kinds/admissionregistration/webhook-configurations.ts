@@ -1,4 +1,7 @@
-/** Webhooks that are asked before an object is stored: those that may change it, and those that only judge. */
+/**
+ * Defines the MutatingWebhookConfiguration and ValidatingWebhookConfiguration kinds. They register admission webhooks,
+ * which the API server calls to mutate or validate an object before it is stored.
+ */
 import { ageColumn, integerColumn, nameColumn } from '../../columns.ts';
 import { defineKind } from '../../registration/define-kind.ts';
 import { type FieldError, duplicateField, invalidField, requiredField, notSupported } from '../../field-error.ts';
@@ -110,7 +113,7 @@ function defaultWebhook<W extends Webhook>(webhook: W): W {
 
 function columns<T extends Configuration<Webhook>>(): readonly Column<T>[] {
   const count = integerColumn<T>(
-    { name: 'Webhooks', description: 'How many are asked.' },
+    { name: 'Webhooks', description: 'The number of webhooks in the configuration.' },
     ({ webhooks = [] }) => webhooks.length,
   );
   return [nameColumn, count, ageColumn];

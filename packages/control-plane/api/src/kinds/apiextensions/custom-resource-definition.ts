@@ -1,4 +1,4 @@
-/** Definitions of custom resources. The code that serves them at run time is in `custom/`. */
+/** Defines the CustomResourceDefinition kind. The code that serves the custom resources at run time is in `custom/`. */
 import { createdColumn, nameColumn } from '../../columns.ts';
 import {
   acceptedNameErrors,
@@ -44,7 +44,10 @@ function defaultConversion(
   return { ...conversion, webhook: { ...webhook, clientConfig } };
 }
 
-/** Objects may be stored in any version that was once the storage version. */
+/**
+ * Returns the CRD with the given status, and adds its storage version to `status.storedVersions`. Earlier entries stay,
+ * because objects may still be stored in those versions.
+ */
 function withStoredVersion(definition: Definition, status: Definition['status']): Definition {
   const { storedVersions = [], conditions = [], acceptedNames = { plural: '', kind: '' } } = status ?? {};
   const stored = definition.spec.versions.find(({ storage }) => storage)?.name;

@@ -1,6 +1,6 @@
 /**
- * APIServices: who serves a group version. One without a service is served by the API server itself; requests for any other go on to its
- * service.
+ * Defines the APIService kind, which specifies the server for one API group version. If an APIService names no Service,
+ * the API server serves that version itself. Otherwise it proxies the requests to the Service.
  */
 import { ageColumn, nameColumn, textColumn } from '../../columns.ts';
 import { defineKind } from '../../registration/define-kind.ts';
@@ -22,7 +22,7 @@ const versionPriorityMax = 1_000;
 const defaultPort = 443;
 const statuses: readonly string[] = ['True', 'False', 'Unknown'];
 
-/** `v1.apps`; that of the core group is `v1.`. */
+/** Returns the name of the APIService for a group version, such as `v1.apps`, or `v1.` for the core group. */
 export function apiServiceName({ group, version }: { readonly group: string; readonly version: string }): string {
   return `${version}.${group}`;
 }
@@ -83,7 +83,10 @@ export function findAvailableCondition({ status }: APIService): APIServiceCondit
   return status?.conditions?.find(({ type }) => type === 'Available');
 }
 
-/** Groups that the API server serves itself are available as soon as they have an APIService. */
+/**
+ * Returns the `Available` condition of a local APIService. A group that the API server serves itself is always
+ * available.
+ */
 export function localAvailability(now: string | undefined): APIServiceCondition {
   return {
     type: 'Available',
@@ -112,10 +115,17 @@ export const apiServices = defineKind<APIService>({
   takesPlainFinalizers: true,
   columns: [
     nameColumn,
-    textColumn({ name: 'Service', description: 'Who serves the group version.' }, ({ spec: { service } }) =>
-      service ? `${service.namespace ?? ''}/${service.name ?? ''}` : 'Local',
+    textColumn(
+      {
+        name: 'Service',
+        description: 'The Service that serves the group version, or Local for the API server itself.',
+      },
+      ({ spec: { service } }) => (service ? `${service.namespace ?? ''}/${service.name ?? ''}` : 'Local'),
     ),
-    textColumn({ name: 'Available', description: 'Whether that server answers.' }, availabilityText),
+    textColumn(
+      { name: 'Available', description: 'Whether the server of the group version is available.' },
+      availabilityText,
+    ),
     ageColumn,
   ],
   defaults(object) {

@@ -1,4 +1,7 @@
-/** ControllerRevisions: earlier templates of stateful sets and daemon sets. Their data never changes. */
+/**
+ * Defines the ControllerRevision kind, which stores one revision of the pod template of a StatefulSet or DaemonSet. Its
+ * `data` is immutable.
+ */
 import { ageColumn, integerColumn, nameColumn, textColumn } from '../../columns.ts';
 import { defineKind } from '../../registration/define-kind.ts';
 import { requiredField } from '../../field-error.ts';
@@ -19,11 +22,14 @@ export const controllerRevisions = defineKind<ControllerRevision>({
   nameRule: dnsSubdomainProblems,
   columns: [
     nameColumn,
-    textColumn({ name: 'Controller', description: 'Whose template it was.' }, (object) => {
+    textColumn({ name: 'Controller', description: 'The controller that owns the revision.' }, (object) => {
       const owner = controllerOf(object);
       return owner ? `${owner.kind.toLowerCase()}.${owner.apiVersion.split('/')[0]}/${owner.name}` : '<none>';
     }),
-    integerColumn({ name: 'Revision', description: 'Its number in the history.' }, ({ revision }) => revision),
+    integerColumn(
+      { name: 'Revision', description: "The revision's number in its controller's history." },
+      ({ revision }) => revision,
+    ),
     ageColumn,
   ],
   validate: ({ data, revision }) => [

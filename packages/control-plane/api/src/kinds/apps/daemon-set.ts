@@ -1,4 +1,4 @@
-/** DaemonSets: one pod on every eligible node. */
+/** Defines the DaemonSet kind, which runs one pod on every eligible node. */
 import { ageColumn, integerColumn, labelsText, nameColumn, textColumn } from '../../columns.ts';
 import { defineKind } from '../../registration/define-kind.ts';
 import { type FieldError, invalidField, requiredField, notSupported } from '../../field-error.ts';
@@ -17,7 +17,10 @@ import { dnsSubdomainProblems } from '../../validation/names.ts';
 import { collisionErrors } from './replica-counts.ts';
 import { workloadWarnings } from '../../pod/warnings.ts';
 
-/** How often the template has changed, as clients knew it before there was `observedGeneration`. */
+/**
+ * The deprecated annotation that counts the changes of a DaemonSet's pod template. Clients relied on this counter
+ * before `observedGeneration` existed.
+ */
 const templateGeneration = 'deprecated.daemonset.template.generation';
 
 function withTemplateGeneration(object: DaemonSet, generation: number): DaemonSet {
@@ -33,7 +36,10 @@ function templateGenerationOf({ metadata }: DaemonSet): number {
 const model = loadModel('apps/v1', 'DaemonSet');
 const plainCodec = compiledCodec(model);
 
-/** Kubernetes reads the annotation as a number while it decodes. */
+/**
+ * The DaemonSet codec. It rejects a template generation annotation that is not an integer, because Kubernetes parses
+ * that annotation while decoding.
+ */
 const codec: Codec<DaemonSet> = {
   ...plainCodec,
   decode(value) {
@@ -74,7 +80,7 @@ function validateRollingUpdate(
 
 function validateStrategy({ type = '', rollingUpdate }: DaemonSetUpdateStrategy, path: string): readonly FieldError[] {
   if (type === 'OnDelete') return [];
-  // Shown as Go prints it.
+  // The error shows the value with Go's field names, as Kubernetes prints it.
   const shown = { Type: type, RollingUpdate: null };
   if (type !== 'RollingUpdate') return [notSupported(path, shown, ['RollingUpdate', 'OnDelete'])];
   return rollingUpdate
@@ -118,27 +124,31 @@ export const daemonSets = defineKind<DaemonSet>({
   columns: [
     nameColumn,
     integerColumn(
-      { name: 'Desired', description: 'Nodes that shall run the pod.' },
+      { name: 'Desired', description: 'The number of nodes that should run the daemon pod.' },
       ({ status }) => status?.desiredNumberScheduled ?? 0,
     ),
     integerColumn(
-      { name: 'Current', description: 'Nodes that run it and shall.' },
+      { name: 'Current', description: 'The number of nodes that should run the daemon pod and do run it.' },
       ({ status }) => status?.currentNumberScheduled ?? 0,
     ),
     integerColumn(
-      { name: 'Ready', description: 'Nodes on which it is ready.' },
+      { name: 'Ready', description: 'The number of nodes on which the daemon pod is ready.' },
       ({ status }) => status?.numberReady ?? 0,
     ),
     integerColumn(
-      { name: 'Up-to-date', description: 'Nodes that run it from the newest template.' },
+      { name: 'Up-to-date', description: 'The number of nodes that run the daemon pod from the latest template.' },
       ({ status }) => status?.updatedNumberScheduled ?? 0,
     ),
     integerColumn(
-      { name: 'Available', description: 'Nodes on which it has been ready for long enough.' },
+      {
+        name: 'Available',
+        description: 'The number of nodes on which the daemon pod has been ready for minReadySeconds.',
+      },
       ({ status }) => status?.numberAvailable ?? 0,
     ),
-    textColumn({ name: 'Node Selector', description: 'Labels that a node must have.' }, ({ spec }) =>
-      labelsText(spec.template.spec.nodeSelector),
+    textColumn(
+      { name: 'Node Selector', description: 'The labels that a node must have to run the daemon pod.' },
+      ({ spec }) => labelsText(spec.template.spec.nodeSelector),
     ),
     ageColumn,
     ...templateColumns<DaemonSet>(),
@@ -151,7 +161,8 @@ export const daemonSets = defineKind<DaemonSet>({
       template: defaultPodTemplate(object.spec.template),
     },
   }),
-  // Kubernetes adds the annotation before it records the managers, so the writer owns it. The strategy sets its value.
+  // Kubernetes adds the template generation annotation before it updates `managedFields`, so the writer owns the
+  // annotation. The strategy below sets its real value.
   statusDefaults: (object) =>
     object.metadata.annotations?.[templateGeneration] === undefined ? withTemplateGeneration(object, 0) : object,
   validate: validateDaemonSet,

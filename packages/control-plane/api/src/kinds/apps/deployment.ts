@@ -1,4 +1,4 @@
-/** Deployments: pods that are replaced step by step when their template changes. */
+/** Defines the Deployment kind, which replaces its pods gradually when its pod template changes. */
 import type { Deployment, DeploymentStrategy, RollingUpdateDeployment } from '../../object.ts';
 import { loadModel } from '../../schema/model-of.ts';
 import { ageColumn, integerColumn, nameColumn, textColumn } from '../../columns.ts';
@@ -56,7 +56,7 @@ function validateStrategy({ type = '', rollingUpdate }: DeploymentStrategy, path
       if (!rollingUpdate) return [requiredField(at, 'this should be defaulted and never be nil')];
       return validateRollingUpdate(rollingUpdate, at);
     default:
-      // Shown as Go prints it.
+      // The error shows the value with Go's field names, as Kubernetes prints it.
       return [notSupported(path, { Type: type, RollingUpdate: null }, ['Recreate', 'RollingUpdate'])];
   }
 }
@@ -92,15 +92,15 @@ export const deployments = defineKind<Deployment>({
   columns: [
     nameColumn,
     textColumn(
-      { name: 'Ready', description: 'Pods that are ready, of those wanted.' },
+      { name: 'Ready', description: 'The number of ready pods, out of the desired number.' },
       ({ spec, status }) => `${status?.readyReplicas ?? 0}/${spec.replicas ?? 0}`,
     ),
     integerColumn(
-      { name: 'Up-to-date', description: 'Pods of the newest template.' },
+      { name: 'Up-to-date', description: 'The number of pods that have the latest template.' },
       ({ status }) => status?.updatedReplicas ?? 0,
     ),
     integerColumn(
-      { name: 'Available', description: 'Pods that have been ready for long enough.' },
+      { name: 'Available', description: 'The number of pods that have been ready for minReadySeconds.' },
       ({ status }) => status?.availableReplicas ?? 0,
     ),
     ageColumn,
@@ -114,7 +114,8 @@ export const deployments = defineKind<Deployment>({
   ],
   validateStatusUpdate: ({ status }, old) => replicaCountErrors(status, old.status),
   warnings: workloadWarnings('spec.template', ({ spec }) => spec.template, { namesPods: true }),
-  // Annotations of a deployment are copied to its replica sets, so changing them raises the generation too.
+  // A Deployment's annotations are copied to its ReplicaSets, so a change of the annotations also increments the
+  // generation.
   raisesGeneration: (object, old) =>
     !deepEqual(object.spec, old.spec) || !deepEqual(object.metadata.annotations, old.metadata.annotations),
   strategy: {

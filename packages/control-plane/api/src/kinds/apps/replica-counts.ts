@@ -1,4 +1,7 @@
-/** Replica counts in the status of workloads: no part is more than the whole. */
+/**
+ * Validates the replica counts in the status of workloads. No count may be negative, and no partial count may exceed
+ * `status.replicas`.
+ */
 import { type FieldError, invalidField } from '../../field-error.ts';
 import { nonNegative } from '../../validation/checks.ts';
 
@@ -22,10 +25,13 @@ const parts = [
   'availableReplicas',
 ] as const;
 
-/** Each kind has some of them. */
+/** The counters in a workload's status. Each kind of workload has only some of these fields. */
 type Counts = { readonly [Name in (typeof counts)[number]]?: number | undefined };
 
-/** The count of name collisions must not go down or be dropped, because later names depend on it. */
+/**
+ * Checks that `status.collisionCount` is not decreased or removed, because the names that the controller generates
+ * depend on it.
+ */
 export function collisionErrors(status: Counts, old: Counts): readonly FieldError[] {
   const [{ collisionCount: now }, { collisionCount: before }] = [status, old];
   return before !== undefined && (now ?? -1) < before

@@ -1,4 +1,4 @@
-/** ReplicaSets: a number of equal pods. */
+/** Defines the ReplicaSet kind, which maintains a given number of identical pods. */
 import type { ReplicaSet } from '../../object.ts';
 import { loadModel } from '../../schema/model-of.ts';
 import { ageColumn, integerColumn, nameColumn } from '../../columns.ts';
@@ -38,10 +38,13 @@ export const replicaSets = defineKind<ReplicaSet>({
   fieldSelectors: { 'status.replicas': ({ status }) => String(status?.replicas ?? 0) },
   columns: [
     nameColumn,
-    integerColumn({ name: 'Desired', description: 'How many pods are wanted.' }, ({ spec }) => spec.replicas ?? 0),
-    integerColumn({ name: 'Current', description: 'How many pods there are.' }, ({ status }) => status?.replicas ?? 0),
+    integerColumn({ name: 'Desired', description: 'The desired number of pods.' }, ({ spec }) => spec.replicas ?? 0),
     integerColumn(
-      { name: 'Ready', description: 'How many of them are ready.' },
+      { name: 'Current', description: 'The current number of pods.' },
+      ({ status }) => status?.replicas ?? 0,
+    ),
+    integerColumn(
+      { name: 'Ready', description: 'The number of ready pods.' },
       ({ status }) => status?.readyReplicas ?? 0,
     ),
     ageColumn,

@@ -1,4 +1,4 @@
-/** StatefulSets: pods with stable names and their own claims. */
+/** Defines the StatefulSet kind, whose pods have stable names and their own PersistentVolumeClaims. */
 import { ageColumn, nameColumn, textColumn } from '../../columns.ts';
 import { defineKind } from '../../registration/define-kind.ts';
 import { type FieldError, forbidden, invalidField } from '../../field-error.ts';
@@ -81,7 +81,10 @@ function validateStrategy({ updateStrategy }: StatefulSetSpec): readonly FieldEr
   ];
 }
 
-/** The template as its pods have it: with a volume for each claim, and with names of their own. */
+/**
+ * Returns the pod template to validate for a StatefulSet. It adds a volume for each claim template, and drops
+ * `hostname` and `subdomain` because the controller sets those for each pod.
+ */
 function templateOfPods({ template, volumeClaimTemplates = [] }: StatefulSetSpec): PodTemplateSpec {
   const { hostname: _, subdomain: __, volumes = [], ...spec } = template.spec;
   const claimed = new Set(volumeClaimTemplates.map(({ metadata }) => metadata.name));
@@ -107,7 +110,9 @@ function validateStatefulSet({ spec }: StatefulSet): readonly FieldError[] {
   ];
 }
 
-/** No update can change these fields, so they are checked only when the object is created. */
+/**
+ * Validates `volumeClaimTemplates` and `serviceName`. These fields are immutable, so they are checked only on create.
+ */
 function validateNewStatefulSet({ spec }: StatefulSet): readonly FieldError[] {
   return [
     ...checkEach(spec.volumeClaimTemplates, 'spec.volumeClaimTemplates', (claim, path) =>
@@ -117,7 +122,7 @@ function validateNewStatefulSet({ spec }: StatefulSet): readonly FieldError[] {
   ];
 }
 
-/** All other fields of the spec stay as they were made. */
+/** The fields of a StatefulSet's spec that an update may change. All other fields are immutable. */
 const changeable = [
   'replicas',
   'ordinals',
@@ -157,7 +162,7 @@ export const statefulSets = defineKind<StatefulSet>({
   columns: [
     nameColumn,
     textColumn(
-      { name: 'Ready', description: 'Pods that are ready, of those wanted.' },
+      { name: 'Ready', description: 'The number of ready pods, out of the desired number.' },
       ({ spec, status }) => `${status?.readyReplicas ?? 0}/${spec.replicas ?? 0}`,
     ),
     ageColumn,

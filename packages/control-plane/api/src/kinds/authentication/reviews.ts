@@ -1,4 +1,7 @@
-/** Reviews that identify a user. The server answers them and never stores them. */
+/**
+ * Defines the SelfSubjectReview and TokenReview kinds, which identify a user. The API server responds to these reviews
+ * and never stores them.
+ */
 import { defineKind } from '../../registration/define-kind.ts';
 import type { SelfSubjectReview, TokenReview } from '../../object.ts';
 import { loadModel } from '../../schema/model-of.ts';

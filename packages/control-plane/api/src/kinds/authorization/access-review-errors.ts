@@ -1,4 +1,4 @@
-/** The rules of access reviews. They are never stored, so their handler checks them. */
+/** Validates access reviews. They are never stored, so their request handler calls this validation directly. */
 import { type FieldError, invalidField, requiredField } from '../../field-error.ts';
 import type { LabelSelectorRequirement, SubjectAccessReview } from '../../object.ts';
 import { checkEach, notEmpty } from '../../validation/checks.ts';
@@ -10,7 +10,10 @@ interface Selector {
   readonly requirements?: readonly LabelSelectorRequirement[] | undefined;
 }
 
-/** An unknown operator is no error: a newer client may send one, and the selector is then ignored. */
+/**
+ * Validates the field or label selector of an access review. An unknown operator is not an error, because a newer
+ * client may send one. The selector is then ignored.
+ */
 function selectorErrors(
   selector: Selector | undefined,
   name: 'fieldSelector' | 'labelSelector',

@@ -1,4 +1,7 @@
-/** Reviews that ask what a user may do. The server answers them and never stores them. */
+/**
+ * Defines the review kinds that check a user's permissions, such as SubjectAccessReview. The API server responds to
+ * these reviews and never stores them.
+ */
 import { defineKind } from '../../registration/define-kind.ts';
 import type {
   LocalSubjectAccessReview,

@@ -1,4 +1,4 @@
-/** The metrics in `kubectl get hpa`: `cpu: 12%/80%`, `packets: 30/1k (avg)`. */
+/** Formats the Targets column of `kubectl get hpa`, such as `cpu: 12%/80%` or `packets: 30/1k (avg)`. */
 import type { autoscalingV2 } from '../../object.ts';
 import { none } from '../../columns.ts';
 
@@ -7,7 +7,7 @@ type Target = autoscalingV2.MetricTarget;
 type Value = autoscalingV2.MetricValueStatus;
 
 const unknown = '<unknown>';
-/** More are only counted. */
+/** The maximum number of metrics to show in the column. Further metrics are summarized as `+ N more...`. */
 const shownMax = 2;
 
 function sourceOf(metric: Metric): { readonly name: string; readonly target: Target } | undefined {

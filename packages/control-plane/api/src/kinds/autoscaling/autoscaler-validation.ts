@@ -1,4 +1,4 @@
-/** The rules of HorizontalPodAutoscalers: what is scaled, by which metrics, how fast. */
+/** Validates HorizontalPodAutoscalers: the scale target, the metrics and the scaling behavior. */
 import type { autoscalingV2 } from '../../object.ts';
 import { type FieldError, forbidden, invalidField, requiredField, notSupported } from '../../field-error.ts';
 import { parseQuantity } from '../../units/quantity.ts';
@@ -58,8 +58,9 @@ function referenceErrors({ kind, name, apiVersion = '' }: Reference, path: strin
 }
 
 /**
- * ReplicationControllers are the only kind of the core group that can be scaled. Kubernetes before 1.34 did not ask for a group, so a
- * reference whose type stays the same needs none.
+ * Validates `scaleTargetRef`. Its `apiVersion` must include an API group, except for ReplicationController, the only
+ * scalable kind in the core group. Kubernetes before 1.34 did not require a group, so the check is skipped if an update
+ * leaves the kind and `apiVersion` unchanged.
  */
 function targetReferenceErrors(target: Reference, path: string, old: Reference | undefined): readonly FieldError[] {
   const { kind, apiVersion = '' } = target;
@@ -90,13 +91,19 @@ function targetErrors(target: Target, path: string): readonly FieldError[] {
   ];
 }
 
-/** A metric has an identifier with a name, unless it measures the use of a resource. */
+/**
+ * Validates the name in a metric's identifier. Every metric has such an identifier, except for Resource and
+ * ContainerResource metrics.
+ */
 function namedErrors(metric: autoscalingV2.MetricIdentifier, path: string): readonly FieldError[] {
   if (metric.name === '') return [requiredField(`${path}.name`, 'must specify a metric name')];
   return requireFormat(`${path}.name`, metric.name, pathSegmentProblems);
 }
 
-/** A resource is measured as an amount or in percent of what was asked for. */
+/**
+ * Checks that the target of a resource metric sets exactly one of `averageValue` (an absolute amount) and
+ * `averageUtilization` (a percentage of the resource request).
+ */
 function useErrors({ averageUtilization, averageValue }: Target, path: string): readonly FieldError[] {
   const isNone = averageUtilization === undefined && averageValue === undefined;
   const isBoth = averageUtilization !== undefined && averageValue !== undefined;
@@ -110,7 +117,10 @@ function useErrors({ averageUtilization, averageValue }: Target, path: string): 
   ];
 }
 
-/** For each type of metric the field that it must have, and no other; in the order in which the first one is looked at. */
+/**
+ * Maps each metric type to the one source field that a metric of this type must set. If a metric sets several source
+ * fields, only the first in this order is validated.
+ */
 const sources = {
   Object: 'object',
   External: 'external',

@@ -1,6 +1,7 @@
 /**
- * autoscaling/v1 beside v2. v1 knows one metric, the average use of cpu; what else a v2 object says travels in the annotations that
- * Kubernetes uses, so that nothing is lost on the way through a v1 client.
+ * Converts HorizontalPodAutoscalers between autoscaling/v1 and v2. v1 supports only one metric, average CPU
+ * utilization. The other fields of a v2 object are stored in the same annotations that Kubernetes uses, so that nothing
+ * is lost when a v1 client reads and writes the object.
  */
 import { isRecord } from '@flotilla/base';
 import type { KubeObject, autoscalingV1, autoscalingV2 } from '../../object.ts';
@@ -29,7 +30,10 @@ function text(value: readonly unknown[] | object | undefined): string | undefine
   return isNothing ? undefined : JSON.stringify(value);
 }
 
-/** Go matches keys whatever their case, and writes those of the behavior with capitals. */
+/**
+ * A `JSON.parse` reviver that lowercases the first letter of each key. Kubernetes writes the keys in the behavior
+ * annotation capitalized, and Go ignores case when it reads them.
+ */
 function withSmallKeys(_: string, value: unknown): unknown {
   if (!isRecord(value)) return value;
   return Object.fromEntries(
@@ -37,7 +41,10 @@ function withSmallKeys(_: string, value: unknown): unknown {
   );
 }
 
-/** Any client may write annotations, so one that can't be decoded is ignored. */
+/**
+ * Decodes an annotation with `read`. Returns undefined if the annotation is missing or invalid, because any client can
+ * write anything into an annotation.
+ */
 function parsed<T>(json: string | undefined, read: (json: string) => T): T | undefined {
   try {
     return json === undefined ? undefined : read(json);
@@ -50,7 +57,10 @@ function parsedList<T>(json: string | undefined, model: Model<T>): readonly T[] 
   return parsed(json, (text) => (JSON.parse(text) as readonly unknown[]).map((item) => decode(model, item).object));
 }
 
-/** Rules in an annotation get no default policies. */
+/**
+ * Decodes the v1 behavior annotation. Scaling rules without policies get an empty list of policies, so that the default
+ * policies are not applied to them.
+ */
 function behaviorFromV1(json: string): autoscalingV2.HorizontalPodAutoscalerBehavior | undefined {
   const model = loadModel('autoscaling/v2', 'HorizontalPodAutoscalerBehavior');
   const { scaleUp, scaleDown } = decode(model, JSON.parse(json, withSmallKeys)).object;
@@ -84,7 +94,7 @@ function withAnnotations(
 
 const without = Object.fromEntries(Object.values(carried).map((name) => [name, undefined]));
 
-/** In v2 these annotations mean nothing, and are dropped. */
+/** Removes the annotations in which v1 objects carry v2 fields. They have no meaning on a v2 object. */
 export function withoutCarried(metadata: KubeObject['metadata']): KubeObject['metadata'] {
   return withAnnotations(metadata, without);
 }
@@ -132,7 +142,8 @@ function statusFromV1({ metadata, status }: V1): NonNullable<V2['status']> {
     currentReplicas,
     ...counts
   } = status ?? { currentReplicas: 0, desiredReplicas: 0 };
-  // The annotation of v1 always has a value, so the same write would add one the next time.
+  // `averageValue` is set to zero because the v1 annotation always has this field. Otherwise a second round trip
+  // through v1 would add the field and so change the object.
   const cpu = { type: 'Resource', resource: { name: 'cpu', current: { averageUtilization: use, averageValue: '0' } } };
   const all = parsedList(annotations[carried.currentMetrics], loadModel('autoscaling/v1', 'MetricStatus'));
   const conditions = parsedList(

@@ -1,6 +1,6 @@
 /**
- * HorizontalPodAutoscalers: they set the number of replicas by the load. Stored as autoscaling/v2; v1 has only some of
- * the fields.
+ * Defines the HorizontalPodAutoscaler kind, which adjusts a workload's replica count to its load. Objects are stored as
+ * autoscaling/v2, and v1 has only some of the fields.
  */
 import type { autoscalingV2 } from '../../object.ts';
 import { ageColumn, integerColumn, nameColumn, textColumn } from '../../columns.ts';
@@ -20,7 +20,10 @@ const defaultMetric: Metric = {
   resource: { name: 'cpu', target: { type: 'Utilization', averageUtilization: 80 } },
 };
 
-/** Up: at once, by as much as doubles the pods or adds four. Down: as far as the load falls. */
+/**
+ * The default scaling rules. Scaling up starts immediately, and every 15 s may double the pods or add four, whichever
+ * is more. Scaling down (below) has no rate limit.
+ */
 const scaleUp = {
   stabilizationWindowSeconds: 0,
   selectPolicy: 'Max',
@@ -31,11 +34,12 @@ const scaleUp = {
 };
 const scaleDown = { selectPolicy: 'Max', policies: [{ type: 'Percent', value: 100, periodSeconds: 15 }] };
 
-/** The scaling behavior of a HorizontalPodAutoscaler, with defaults applied. */
+/** Returns the scaling behavior of a HorizontalPodAutoscaler, with defaults applied. */
 export function scalingBehavior({ behavior }: Autoscaler['spec']) {
   return {
     scaleUp: withDefaults(scaleUp, behavior?.scaleUp ?? {}),
-    // An autoscaler leaves this window to its controller.
+    // API defaulting leaves the scale-down stabilization window unset, so the controller's default of 300 s is applied
+    // here.
     scaleDown: withDefaults({ ...scaleDown, stabilizationWindowSeconds: 300 }, behavior?.scaleDown ?? {}),
   };
 }
@@ -81,15 +85,18 @@ export const horizontalPodAutoscalers = defineKind<Autoscaler>({
   columns: [
     nameColumn,
     textColumn(
-      { name: 'Reference', description: 'What is scaled.' },
+      { name: 'Reference', description: 'The kind and name of the workload that is scaled.' },
       ({ spec }) => `${spec.scaleTargetRef.kind}/${spec.scaleTargetRef.name}`,
     ),
-    textColumn({ name: 'Targets', description: 'The load that is, and that is aimed at.' }, targetsText),
-    textColumn({ name: 'MinPods', description: 'The fewest pods.' }, ({ spec }) =>
+    textColumn({ name: 'Targets', description: 'The current and the target value of each metric.' }, targetsText),
+    textColumn({ name: 'MinPods', description: 'The minimum number of pods.' }, ({ spec }) =>
       String(spec.minReplicas ?? '<unset>'),
     ),
-    integerColumn({ name: 'MaxPods', description: 'The most pods.' }, ({ spec }) => spec.maxReplicas),
-    integerColumn({ name: 'Replicas', description: 'Pods now.' }, ({ status }) => status?.currentReplicas ?? 0),
+    integerColumn({ name: 'MaxPods', description: 'The maximum number of pods.' }, ({ spec }) => spec.maxReplicas),
+    integerColumn(
+      { name: 'Replicas', description: 'The current number of pods.' },
+      ({ status }) => status?.currentReplicas ?? 0,
+    ),
     ageColumn,
   ],
   defaults: defaultAutoscaler,

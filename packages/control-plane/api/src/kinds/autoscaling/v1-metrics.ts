@@ -1,4 +1,7 @@
-/** Metrics in the shape that they have in the annotations of autoscaling/v1. Keys stand in the order in which Go writes them. */
+/**
+ * Converts HorizontalPodAutoscaler metrics between autoscaling/v2 and the format in the annotations of autoscaling/v1.
+ * The v1 keys are in the order in which Go writes them.
+ */
 import type { autoscalingV1 as v1, autoscalingV2 as v2 } from '../../object.ts';
 
 function describedToV1({ kind, name, apiVersion }: v2.CrossVersionObjectReference): v1.CrossVersionObjectReference {
@@ -62,7 +65,7 @@ export function metricFromV1({
       metric: { name: object.metricName, selector: object.selector },
       target: {
         type: object.averageValue === undefined ? 'Value' : 'AverageValue',
-        // v1 always has a value: beside an average, zero stands for none.
+        // v1 always has a `targetValue`. If `averageValue` is also set, a `targetValue` of zero means that it is unset.
         value: object.averageValue !== undefined && object.targetValue === '0' ? undefined : object.targetValue,
         averageValue: object.averageValue,
       },

@@ -1,4 +1,4 @@
-/** CronJobs: jobs that run on a schedule. */
+/** Defines the CronJob kind, which creates Jobs on a schedule. */
 import { age } from '../../units/duration.ts';
 import { ageColumn, integerColumn, joinOrNone, nameColumn, none, textColumn, wideOnlyColumn } from '../../columns.ts';
 import { defineKind } from '../../registration/define-kind.ts';
@@ -24,14 +24,17 @@ function scheduleErrors(schedule: string): readonly FieldError[] {
   return 'problem' in parsed ? [invalidField(field, schedule, parsed.problem)] : [];
 }
 
-/** Unlike Go, Intl ignores case and takes offsets such as `+01:00`. */
+/**
+ * Returns true if the name is an IANA time zone that Go would accept. Extra checks are needed because Intl, unlike Go,
+ * ignores case and accepts offsets such as `+01:00`.
+ */
 function isTimeZone(name: string): boolean {
   try {
     const { timeZone } = new Intl.DateTimeFormat('en', { timeZone: name }).resolvedOptions();
     const isAlias = timeZone.toLowerCase() !== name.toLowerCase();
     return !/(?:^|\/)[^A-Z]/u.test(name) && (isAlias || timeZone === name);
   } catch {
-    // Intl throws for a name that it does not know.
+    // Intl throws if the time zone is unknown.
     return false;
   }
 }
@@ -47,10 +50,16 @@ function timeZoneErrors(name: string | undefined): readonly FieldError[] {
   return isTimeZone(name) ? [] : [invalidField(field, name, `unknown time zone ${name}`)];
 }
 
-/** A job's name is eleven characters longer than this name, and must fit into a label. */
+/**
+ * The maximum length of a CronJob's name. The names of its Jobs are eleven characters longer, and must fit into a label
+ * value.
+ */
 const nameMaxLength = 52;
 
-/** A schedule or time zone that does not change may be one that an older Kubernetes has accepted. */
+/**
+ * Validates a CronJob's spec. An update that leaves the schedule or time zone unchanged does not validate that field
+ * again, because an older Kubernetes version may have accepted a value that is now invalid.
+ */
 function validateCronJob({ spec }: CronJob, old?: CronJob): readonly FieldError[] {
   const { selector, manualSelector } = spec.jobTemplate.spec;
   const path = 'spec.jobTemplate.spec';
@@ -71,7 +80,10 @@ function nameErrors({ metadata: { name } }: CronJob): readonly FieldError[] {
   return name.length > nameMaxLength ? [invalidField('metadata.name', name, 'must be no more than 52 characters')] : [];
 }
 
-/** A job template gets only the defaults of its pods, not those of a job. */
+/**
+ * Applies the defaults of a CronJob. Within `jobTemplate`, only the pod template is defaulted, and not the fields of
+ * the Job's own spec.
+ */
 function defaultCronJob(object: CronJob): CronJob {
   const counts = { successfulJobsHistoryLimit: 3, failedJobsHistoryLimit: 1 };
   const spec = withDefaults({ concurrencyPolicy: 'Allow', suspend: false, ...counts }, object.spec);
@@ -94,31 +106,35 @@ export const cronJobs = defineKind<CronJob>({
   checksNameOnCreateOnly: true,
   columns: [
     nameColumn,
-    textColumn({ name: 'Schedule', description: 'When it runs.' }, ({ spec }) => spec.schedule),
+    textColumn({ name: 'Schedule', description: 'The schedule, in cron format.' }, ({ spec }) => spec.schedule),
     textColumn(
-      { name: 'Timezone', description: 'In which time zone that is meant.' },
+      { name: 'Timezone', description: 'The time zone of the schedule.' },
       ({ spec }) => spec.timeZone ?? none,
     ),
-    textColumn({ name: 'Suspend', description: 'Whether it waits.' }, ({ spec }) =>
+    textColumn({ name: 'Suspend', description: 'Whether the creation of new Jobs is suspended.' }, ({ spec }) =>
       spec.suspend === true ? 'True' : 'False',
     ),
-    integerColumn({ name: 'Active', description: 'Jobs that run now.' }, ({ status }) => status?.active?.length ?? 0),
-    textColumn({ name: 'Last Schedule', description: 'Time since it last ran.' }, ({ status }, { nowMs }) =>
-      status?.lastScheduleTime === undefined ? none : age(status.lastScheduleTime, nowMs),
+    integerColumn(
+      { name: 'Active', description: 'The number of running Jobs.' },
+      ({ status }) => status?.active?.length ?? 0,
+    ),
+    textColumn(
+      { name: 'Last Schedule', description: 'The time since a Job was last scheduled.' },
+      ({ status }, { nowMs }) => (status?.lastScheduleTime === undefined ? none : age(status.lastScheduleTime, nowMs)),
     ),
     ageColumn,
     wideOnlyColumn(
-      textColumn({ name: 'Containers', description: 'Names of the containers of the template.' }, ({ spec }) =>
+      textColumn({ name: 'Containers', description: 'The names of the containers in the pod template.' }, ({ spec }) =>
         joinOrNone(spec.jobTemplate.spec.template.spec.containers.map(({ name }) => name)),
       ),
     ),
     wideOnlyColumn(
-      textColumn({ name: 'Images', description: 'Images of the containers of the template.' }, ({ spec }) =>
+      textColumn({ name: 'Images', description: 'The images of the containers in the pod template.' }, ({ spec }) =>
         joinOrNone(spec.jobTemplate.spec.template.spec.containers.map(({ image = '' }) => image)),
       ),
     ),
     wideOnlyColumn(
-      textColumn({ name: 'Selector', description: 'Which pods count as its own.' }, ({ spec }) =>
+      textColumn({ name: 'Selector', description: 'The label selector in the Job template.' }, ({ spec }) =>
         selectorText(spec.jobTemplate.spec.selector),
       ),
     ),

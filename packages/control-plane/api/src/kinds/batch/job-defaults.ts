@@ -1,4 +1,4 @@
-/** Defaults of a Job: the counts, and a selector for the pods of this job alone. */
+/** Applies the defaults of a Job, and generates a selector that matches only that Job's pods. */
 import type { Job, JobSpec, StringMap } from '../../object.ts';
 import { defaultPodTemplate, withDefaults } from '../../pod/pod-defaults.ts';
 
@@ -30,7 +30,10 @@ export function defaultJobSpec(spec: JobSpec): JobSpec {
 
 const uidLabel = 'batch.kubernetes.io/controller-uid';
 
-/** The labels by which a job knows its pods, in the old form and the new one. */
+/**
+ * Returns the labels that identify a Job's pods, in both the legacy form and the form with the `batch.kubernetes.io/`
+ * prefix.
+ */
 export function labelsOfPods({ name, uid = '' }: Job['metadata']): StringMap {
   return {
     'controller-uid': uid,
@@ -40,14 +43,18 @@ export function labelsOfPods({ name, uid = '' }: Job['metadata']): StringMap {
   };
 }
 
-/** Labels that the template has already are kept; validation refuses those of another job. */
+/**
+ * Adds the generated selector and pod labels to a new Job, unless `manualSelector` is set. Labels that the template
+ * already has are kept, so validation rejects labels that were copied from another Job.
+ */
 export function withSelector(job: Job): Job {
   const { spec, metadata } = job;
   if (spec.manualSelector === true) return job;
   const labels = { ...labelsOfPods(metadata), ...spec.template.metadata?.labels };
   const matchLabels = { [uidLabel]: metadata.uid ?? '', ...spec.selector?.matchLabels };
   const template = { ...spec.template, metadata: { ...spec.template.metadata, labels } };
-  // A job that took its template's labels by default shares them, and so gets the generated ones too.
+  // If the Job's own labels were defaulted from the template, both refer to the same map, so the Job gets the generated
+  // labels too.
   const isShared = metadata.labels !== undefined && metadata.labels === spec.template.metadata?.labels;
   return {
     ...job,

@@ -1,11 +1,17 @@
-/** Lists of a job's indexes, such as `1,3-5,7`: rising, and below the number of completions. */
+/**
+ * Parses the index lists of an Indexed Job, such as `1,3-5,7`. The indexes must be increasing, and less than the number
+ * of completions.
+ */
 
 interface Interval {
   readonly first: number;
   readonly last: number;
 }
 
-/** @returns the interval, or what is wrong with it. */
+/**
+ * Parses one item of an index list, such as `7` or `3-5`.
+ * @returns the interval, or an error message if the item is invalid
+ */
 function intervalOf(text: string, completions: number): Interval | string {
   const limits = text.split('-');
   if (limits.length > 2) {
@@ -21,7 +27,10 @@ function intervalOf(text: string, completions: number): Interval | string {
     : { first, last };
 }
 
-/** @returns how many indexes a list names, or what is wrong with it. */
+/**
+ * Validates an index list such as `1,3-5,7`.
+ * @returns the number of indexes in the list, or an error message if the list is invalid
+ */
 export function indexCount(text: string, completions: number): number | string {
   if (text === '') return 0;
   let previous = -1;
@@ -37,7 +46,10 @@ export function indexCount(text: string, completions: number): number | string {
   return count;
 }
 
-/** @returns the first index that both lists name. A part that is no interval names none. */
+/**
+ * Finds the first index that two index lists have in common. Malformed items are ignored.
+ * @returns the index, or undefined if the lists do not overlap
+ */
 export function firstCommonIndex(lists: readonly [string, string], completions: number): number | undefined {
   const [left = [], right = []] = lists.map((text) =>
     text

@@ -1,4 +1,4 @@
-/** The rules of a job's policies: when a failed pod ends the job, and when some of the pods are enough. */
+/** Validates a Job's `podFailurePolicy`, `successPolicy` and `podReplacementPolicy`. */
 import {
   duplicateField,
   type FieldError,
@@ -25,7 +25,10 @@ const exitCodesMax = 255;
 const conditionsMax = 20;
 const indexesMaxLength = 64 * 1024;
 
-/** As `requireOneOf`, where the error of an empty value names the others. */
+/**
+ * Checks that a value is one of the supported values, like `requireOneOf`. The error for an empty value also lists the
+ * valid values.
+ */
 function oneOfListed(field: string, value: string, supported: readonly string[]): readonly FieldError[] {
   const listed = supported.map((name) => JSON.stringify(name)).join(' ');
   return value === '' ? [requiredField(field, `valid values: [${listed}]`)] : knownValue(field, value, supported);
@@ -96,7 +99,7 @@ function failureRuleErrors(
   ];
 }
 
-/** An invalid value that is not shown. */
+/** Returns an "Invalid value" error whose message does not include the value. */
 export function invalidWithoutValue(field: string, detail: string): FieldError {
   return { type: 'FieldValueInvalid', field, message: `Invalid value: ${detail}` };
 }
@@ -152,7 +155,8 @@ export function validateJobPolicies(spec: JobSpec, path: string): readonly Field
     ...tooManyErrors(`${path}.podFailurePolicy.rules`, rules.length, rulesMax),
     ...checkEach(rules, `${path}.podFailurePolicy.rules`, (rule, at) => failureRuleErrors(rule, at, spec, names)),
     ...successPolicyErrors(spec, `${path}.successPolicy`),
-    // A pod that may still fail the job must have ended before another one takes its place.
+    // With a `podFailurePolicy`, a terminating pod may still fail the whole Job, so it may be replaced only after it
+    // has reached the Failed phase.
     ...(podFailurePolicy && replacement !== undefined && replacement !== 'Failed'
       ? [notSupported(field, replacement, ['Failed'])]
       : knownValue(field, replacement, ['Failed', 'TerminatingOrFailed'])),

@@ -1,4 +1,7 @@
-/** Rules for the status of a job: a job ends once and in one way, and the other fields agree with that. */
+/**
+ * Validates updates of a Job's status. A Job finishes only once, as either Complete or Failed, and its times, counts
+ * and indexes must be consistent with that.
+ */
 import { type FieldError, duplicateField, invalidField, requiredField } from '../../field-error.ts';
 import type { Job } from '../../object.ts';
 import { checkEach, nonNegative } from '../../validation/checks.ts';
@@ -17,7 +20,10 @@ function isFinished(job: Job): boolean {
 
 const conditions = 'status.conditions';
 
-/** Pairs that exclude each other, and conditions that need another one before. */
+/**
+ * Pairs of Job conditions that must not both be true, each with its error message. `needed`, below, lists the
+ * conditions that require another condition.
+ */
 const excluded: readonly (readonly [JobCondition, JobCondition, string])[] = [
   ['Complete', 'Failed', 'cannot set Complete=True and Failed=true conditions'],
   ['Complete', 'FailureTarget', 'cannot set Complete=True and FailureTarget=true conditions'],
@@ -30,7 +36,10 @@ const needed: readonly (readonly [JobCondition, JobCondition])[] = [
 ];
 const final = ['Failed', 'Complete', 'FailureTarget', 'SuccessCriteriaMet'] as const;
 
-/** Checked only when a condition changes, so that a status from an older controller can still be updated. */
+/**
+ * Validates a Job's conditions. Each rule is checked only if one of its conditions changes, so that a status that an
+ * older controller wrote can still be updated.
+ */
 function conditionErrors(job: Job, old: Job): readonly FieldError[] {
   const changes = (...types: readonly JobCondition[]): boolean =>
     types.some((type) => hasJobCondition(job, type) !== hasJobCondition(old, type));
@@ -107,7 +116,7 @@ function countErrors(job: Job, old: Job): readonly FieldError[] {
   ];
 }
 
-/** The start time must not change, unless the job is suspended or resumed. */
+/** Checks that `status.startTime` does not change once it is set, unless the Job is suspended or is being resumed. */
 function startErrors(job: Job, old: Job): readonly FieldError[] {
   const [now, before] = [job.status?.startTime, old.status?.startTime];
   const isResumed =
@@ -156,7 +165,10 @@ function failedErrors({ spec }: Job, text: string): readonly FieldError[] {
   ];
 }
 
-/** A list is checked when it changes: a job may need fewer completions than its old list names. */
+/**
+ * Validates `completedIndexes` and `failedIndexes`. A list is checked only if it changes, because after `completions`
+ * was reduced, the old list may contain indexes that are now out of range.
+ */
 function indexErrors(job: Job, old: Job): readonly FieldError[] {
   const { completedIndexes: completed = '', failedIndexes: failed } = job.status ?? {};
   const isCompletedNew = completed !== (old.status?.completedIndexes ?? '');

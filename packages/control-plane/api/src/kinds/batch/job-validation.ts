@@ -1,4 +1,4 @@
-/** The rules of jobs; a cron job's template has most of them too. */
+/** Validates Jobs. Most of these rules also apply to the Job template of a CronJob. */
 import { type FieldError, invalidField, requiredField, notSupported, tooLong } from '../../field-error.ts';
 import type { Job, JobSpec, PodSpec } from '../../object.ts';
 import { deepEqual } from '../../object-rules.ts';
@@ -14,7 +14,7 @@ import { hasJobCondition } from './job-status.ts';
 
 const parallelismMax = 100_000;
 const failedIndexesMax = 100_000;
-/** Above this many completions, a job with `backoffLimitPerIndex` has stricter limits. */
+/** The number of completions above which a Job with `backoffLimitPerIndex` has stricter limits. */
 const completionsSoftMax = 100_000;
 const highCompletionsMax = 10_000;
 const managerMaxLength = 63;
@@ -39,7 +39,10 @@ function atMost(field: string, value: number | undefined, max: number, when = ''
     : [];
 }
 
-/** A job with indexes says how many there are; only such a job counts failures for each. */
+/**
+ * Validates the fields that depend on `completionMode`. An Indexed Job must set `completions`, and only an Indexed Job
+ * may set `backoffLimitPerIndex` or `maxFailedIndexes`.
+ */
 function indexErrors(spec: JobSpec, path: string): readonly FieldError[] {
   const { completionMode, completions, parallelism, backoffLimitPerIndex: limit, maxFailedIndexes } = spec;
   const failedField = `${path}.maxFailedIndexes`;
@@ -98,12 +101,16 @@ export function validateJobSpec(spec: JobSpec, path: string): readonly FieldErro
   ];
 }
 
-/** A job that was copied from another one still has that one's labels, and would take its pods. */
+/**
+ * Checks that the generated pod labels and selector belong to this Job. A manifest that was copied from another Job
+ * still has that Job's labels, and would adopt its pods.
+ */
 function ownLabelErrors({ metadata, spec }: Job, old: Job | undefined): readonly FieldError[] {
   if (spec.manualSelector === true || !spec.selector) return [];
   const { labels = {} } = spec.template.metadata ?? {};
   const expected = labelsOfPods(metadata);
-  // A job from before Kubernetes 1.27 lacks the labels with a prefix.
+  // A Job that was created before Kubernetes 1.27 lacks the labels with the `batch.kubernetes.io/` prefix, so an update
+  // need not add them.
   const isNeeded = ([name]: readonly [string, string]): boolean =>
     !old || !name.includes('/') || old.spec.template.metadata?.labels?.[name] !== undefined;
   return [
@@ -141,8 +148,8 @@ export function validateJob(job: Job, old?: Job): readonly FieldError[] {
 }
 
 /**
- * The part of the pod spec that a suspended job may not change: all but node selector, node affinity, tolerations,
- * scheduling gates and the containers' resources.
+ * Returns the part of a pod spec that is immutable even while the Job is suspended. That is everything except the node
+ * selector, node affinity, tolerations, scheduling gates and container resources.
  */
 function waitingWork({ containers, initContainers, affinity = {}, ...spec }: PodSpec): unknown {
   const { nodeSelector: _, tolerations: _tolerations, schedulingGates: _gates, ...others } = spec;
@@ -176,7 +183,10 @@ const fixed = [
   'successPolicy',
 ] as const;
 
-/** An indexed job may grow and shrink if `completions` equals `parallelism`. */
+/**
+ * Validates a change of `spec.completions`. The field is immutable, except that an Indexed Job may change it if the new
+ * value equals `parallelism`.
+ */
 function completionErrors({ completions, parallelism, completionMode }: JobSpec, old: JobSpec): readonly FieldError[] {
   const field = 'spec.completions';
   if (completionMode !== 'Indexed') return checkImmutable(field, completions, old.completions);

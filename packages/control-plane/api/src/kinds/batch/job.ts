@@ -1,4 +1,4 @@
-/** Jobs: pods that do a piece of work and end. */
+/** Defines the Job kind, which runs pods to completion. */
 import { ageColumn, nameColumn, textColumn } from '../../columns.ts';
 import { askedPropagation } from '../../write/deletion.ts';
 import { defineKind } from '../../registration/define-kind.ts';
@@ -14,7 +14,7 @@ import { hasJobCondition, validateJobStatus } from './job-status.ts';
 import { validateJob, validateJobUpdate } from './job-validation.ts';
 import { workloadWarnings } from '../../pod/warnings.ts';
 
-/** In the order in which kubectl looks for them. */
+/** The Job conditions that the Status column of `kubectl get jobs` can show, in order of precedence. */
 const statuses = ['Complete', 'Failed', 'Suspended', 'FailureTarget', 'SuccessCriteriaMet'] as const;
 
 function statusText(job: Job): string {
@@ -52,10 +52,17 @@ export const jobs = defineKind<Job>({
   fieldSelectors: { 'status.successful': ({ status }) => String(status?.succeeded ?? 0) },
   columns: [
     nameColumn,
-    textColumn({ name: 'Status', description: 'Whether it runs, or how it ended.' }, statusText),
-    textColumn({ name: 'Completions', description: 'Pods that succeeded, of those wanted.' }, completionsText),
-    textColumn({ name: 'Duration', description: 'How long it runs or ran.' }, (job, { nowMs }) =>
-      durationText(job, nowMs),
+    textColumn(
+      { name: 'Status', description: 'The state of the Job, such as Running, Complete or Failed.' },
+      statusText,
+    ),
+    textColumn(
+      { name: 'Completions', description: 'The number of succeeded pods, out of the desired number.' },
+      completionsText,
+    ),
+    textColumn(
+      { name: 'Duration', description: 'How long the Job has been running, or how long it took to complete.' },
+      (job, { nowMs }) => durationText(job, nowMs),
     ),
     ageColumn,
     ...templateColumns<Job & { readonly spec: { readonly selector: NonNullable<Job['spec']['selector']> } }>(),

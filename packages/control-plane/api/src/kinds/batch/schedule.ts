@@ -1,4 +1,7 @@
-/** Schedules of cron jobs, `M H D m d`, as the parser of Kubernetes (robfig/cron) reads them: what one means, or what is wrong with it. */
+/**
+ * Parses CronJob schedules (`M H D m d`) in the same way as Kubernetes' parser (robfig/cron), and with the same error
+ * messages.
+ */
 import { durationMs } from '@flotilla/base';
 
 const macros: ReadonlyMap<string, string> = new Map([
@@ -12,8 +15,9 @@ const macros: ReadonlyMap<string, string> = new Map([
 ]);
 
 /**
- * The values of one field in rising order, or `any` for a star without a step. `any` is more than a list of all values: when neither the
- * day of the month nor the day of the week is `any`, a day needs to match only one of the two.
+ * The values of one schedule field in increasing order, or `any` for a `*` without a step. `any` differs from a list of
+ * all values: if neither the day of the month nor the day of the week is `any`, a day needs to match only one of those
+ * two fields.
  */
 type Values = 'any' | readonly number[];
 
@@ -31,7 +35,7 @@ interface Part {
 
 const months = ['jan', 'feb', 'mar', 'apr', 'may', 'jun', 'jul', 'aug', 'sep', 'oct', 'nov', 'dec'];
 const days = ['sun', 'mon', 'tue', 'wed', 'thu', 'fri', 'sat'];
-/** Minute, hour, day of the month, month, day of the week. */
+/** The range and the value names of each schedule field: minute, hour, day of the month, month, and day of the week. */
 const parts: readonly Part[] = [
   { min: 0, max: 59, names: [] },
   { min: 0, max: 23, names: [] },
@@ -40,7 +44,10 @@ const parts: readonly Part[] = [
   { min: 0, max: 6, names: days },
 ];
 
-/** `5`, `1-5`, `*`, each with an optional `/step`. `5/15` runs from 5 to the end of the field. */
+/**
+ * Parses one range of a schedule field: `5`, `1-5` or `*`, each with an optional `/step`. `5/15` runs from 5 to the
+ * field's maximum.
+ */
 function parseRange(text: string, { min, max, names }: Part): { readonly values: Values } | Problem {
   const [range = '', stepText, ...moreSteps] = text.split('/');
   const [from = '', to, ...moreHyphens] = range.split('-');
@@ -86,10 +93,13 @@ function parseField(text: string, part: Part): { readonly values: Values } | Pro
   return { values: isAny ? 'any' : [...values].sort((a, b) => a - b) };
 }
 
-/** A schedule has five fields, or is a macro such as `@daily`, or `@every` with a duration. */
+/**
+ * Parses a schedule, and returns its meaning or an error message. A schedule is five fields, a macro such as `@daily`,
+ * or `@every` with a duration.
+ */
 export function parseSchedule(text: string): ParsedSchedule {
   const every = /^@every ((?:\d+(?:\.\d+)?(?:ns|us|µs|ms|s|m|h))+)$/u.exec(text)?.[1];
-  // A period is whole seconds, and at least one.
+  // The period of `@every` is rounded down to whole seconds, and is at least one second.
   if (every !== undefined) return { everyMs: Math.max(1, Math.floor((durationMs(every) ?? 0) / 1000)) * 1000 };
   if (text.startsWith('@') && !macros.has(text)) return { problem: `unrecognized descriptor: ${text}` };
   const words = (macros.get(text) ?? text).trim().split(/\s+/u);

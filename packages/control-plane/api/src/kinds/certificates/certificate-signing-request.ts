@@ -1,4 +1,7 @@
-/** CertificateSigningRequests: somebody asks a signer for a certificate. The server writes the requester's name; the client can't. */
+/**
+ * Defines the CertificateSigningRequest kind, with which a user requests a certificate from a signer. The API server
+ * fills in the requester's identity, and a client can't set it.
+ */
 import { ageColumn, nameColumn, none, textColumn } from '../../columns.ts';
 import { metadataFromOld } from '../../object-rules.ts';
 import type { Part, PartRules } from '../../resource.ts';
@@ -151,12 +154,25 @@ export const certificateSigningRequests = defineKind<CertificateSigningRequest>(
   columns: [
     nameColumn,
     ageColumn,
-    textColumn({ name: 'SignerName', description: 'Who is asked.' }, ({ spec }) => spec.signerName),
-    textColumn({ name: 'Requestor', description: 'Who asks.' }, ({ spec }) => spec.username ?? ''),
-    textColumn({ name: 'RequestedDuration', description: 'How long the certificate shall be good.' }, ({ spec }) =>
-      spec.expirationSeconds === undefined ? none : humanDuration(spec.expirationSeconds * 1000),
+    textColumn(
+      { name: 'SignerName', description: 'The signer that is asked to issue the certificate.' },
+      ({ spec }) => spec.signerName,
     ),
-    textColumn({ name: 'Condition', description: 'What became of it.' }, conditionText),
+    textColumn(
+      { name: 'Requestor', description: 'The user who created the request.' },
+      ({ spec }) => spec.username ?? '',
+    ),
+    textColumn(
+      { name: 'RequestedDuration', description: 'The requested validity period of the certificate.' },
+      ({ spec }) => (spec.expirationSeconds === undefined ? none : humanDuration(spec.expirationSeconds * 1000)),
+    ),
+    textColumn(
+      {
+        name: 'Condition',
+        description: 'Whether the request is pending, approved or denied, and whether a certificate was issued.',
+      },
+      conditionText,
+    ),
   ],
   validate: validateRequest,
   validateUpdate: () => [],

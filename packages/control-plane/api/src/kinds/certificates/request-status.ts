@@ -1,6 +1,7 @@
 /**
- * The status of a request for a certificate has two writers with an endpoint each: `approval` decides with the conditions Approved and
- * Denied, `status` is the signer's, for the certificate or the condition Failed.
+ * Prepares and validates writes to the status of a CertificateSigningRequest, which has two subresources. An approver
+ * uses `approval` to add the Approved or Denied condition. The signer uses `status` to add the certificate or the
+ * Failed condition.
  */
 import { type FieldError, duplicateField, forbidden, invalidField } from '../../field-error.ts';
 import type { CertificateSigningRequest, CertificateSigningRequestCondition } from '../../object.ts';
@@ -10,7 +11,7 @@ import { certificateProblem } from './signing-request.ts';
 type Condition = CertificateSigningRequestCondition;
 
 const decisions: readonly string[] = ['Approved', 'Denied'];
-/** Conditions that are either True or absent. They are never False, and cannot be removed. */
+/** The condition types that are either True or absent. They are never False, and cannot be removed. */
 const verdicts: readonly string[] = [...decisions, 'Failed'];
 
 export function findSigningRequestCondition(
@@ -20,12 +21,15 @@ export function findSigningRequestCondition(
   return status?.conditions?.find(({ type }) => type === wanted);
 }
 
-/** As in `findSigningRequestCondition`, the first condition of a type counts. */
+/**
+ * Returns a request's conditions by type. If a type occurs more than once, the first condition is used, as in
+ * `findSigningRequestCondition`.
+ */
 function conditionsByType({ status }: CertificateSigningRequest): ReadonlyMap<string, Condition> {
   return new Map(status?.conditions?.toReversed().map((condition) => [condition.type, condition]));
 }
 
-/** The object with each of its conditions changed. */
+/** Returns a copy of the request in which `change` has been applied to each condition. */
 function withConditions(
   object: CertificateSigningRequest,
   change: (condition: Condition) => Condition,
@@ -34,7 +38,10 @@ function withConditions(
   return status?.conditions ? { ...object, status: { ...status, conditions: status.conditions.map(change) } } : object;
 }
 
-/** Conditions say when they were written and when they began; a writer may leave that to the server. */
+/**
+ * Fills in `lastUpdateTime` and `lastTransitionTime` in each condition where the client omitted them. A condition whose
+ * status is unchanged keeps its previous transition time.
+ */
 export function datedConditions(
   object: CertificateSigningRequest,
   old: CertificateSigningRequest,
@@ -53,7 +60,10 @@ export function datedConditions(
   });
 }
 
-/** A signer cannot change the approval decision. */
+/**
+ * Prepares a write to the `status` subresource. Existing Approved and Denied conditions are restored from the old
+ * object, because a signer cannot change the approval decision.
+ */
 export function signedStatus(
   object: CertificateSigningRequest,
   old: CertificateSigningRequest,
@@ -79,7 +89,10 @@ function conditionErrors(conditions: readonly Condition[] | undefined): readonly
   ]);
 }
 
-/** @param endpoint where the status was written: decisions are taken at `approval` only. */
+/**
+ * Validates a change to the status of a CertificateSigningRequest.
+ * @param endpoint the subresource that was written. Only `approval` may add an Approved or Denied condition.
+ */
 export function statusErrors(
   object: CertificateSigningRequest,
   old: CertificateSigningRequest,

@@ -1,10 +1,11 @@
 /**
- * Checks a certificate request (PKCS #10) before it is stored: PEM, well formed, and signed with the key that it asks a certificate for.
+ * Parses and validates PKCS #10 certificate requests. A valid request is PEM encoded, well formed, and signed with the
+ * private key that matches its public key.
  */
 import { X509Certificate, constants, createPublicKey, verify } from 'node:crypto';
 import { errorMessageOf } from '@flotilla/base';
 
-/** The first block of this type; undefined where there is none. */
+/** Returns the decoded content of the first PEM block of the given type, or undefined if there is none. */
 function pemBlock(text: string, type: string): Buffer | undefined {
   const begin = `-----BEGIN ${type}-----`;
   const start = text.indexOf(begin);
@@ -14,14 +15,17 @@ function pemBlock(text: string, type: string): Buffer | undefined {
 
 interface Element {
   readonly tag: number;
-  /** With tag and length. */
+  /** The complete DER encoding of the element, including its tag and length. */
   readonly whole: Buffer;
   readonly content: Buffer;
 }
 
 const malformed = 'asn1: structure error: malformed certificate request';
 
-/** The elements that follow each other in DER. @throws Error for bytes that are none. */
+/**
+ * Splits DER bytes into consecutive elements.
+ * @throws Error if the bytes are not valid DER
+ */
 function elements(bytes: Buffer): readonly Element[] {
   const found: Element[] = [];
   for (let at = 0; at < bytes.length;) {
@@ -38,7 +42,9 @@ function elements(bytes: Buffer): readonly Element[] {
   return found;
 }
 
-/** Hashes by the object identifier of the signature's algorithm; null where it has its own. */
+/**
+ * Maps the OID of a signature algorithm to its hash function. The value is null for Ed25519, which has a built-in hash.
+ */
 const hashes: Readonly<Record<string, string | null>> = {
   '2a864886f70d01010b': 'sha256',
   '2a864886f70d01010c': 'sha384',
@@ -50,22 +56,25 @@ const hashes: Readonly<Record<string, string | null>> = {
 };
 
 const rsaPssId = '2a864886f70d01010a';
-/** Hashes, keyed by their object identifier in the parameters of RSA-PSS. */
+/** The hash functions that RSA-PSS parameters may specify, keyed by OID. */
 const pssHashes: Readonly<Record<string, string>> = {
   '608648016503040201': 'sha256',
   '608648016503040202': 'sha384',
   '608648016503040203': 'sha512',
 };
-/** Go takes no other salt than one as long as the hash. */
+/** The options for verifying RSA-PSS signatures. Go accepts only a salt that is as long as the hash. */
 const pssOptions = { padding: constants.RSA_PKCS1_PSS_PADDING, saltLength: constants.RSA_PSS_SALTLEN_DIGEST };
 
-/** The parameters begin with the hash: `[0] { SEQUENCE { OID } }`. */
+/**
+ * Returns the hash function of an RSA-PSS signature. It is the first element of the parameters:
+ * `[0] { SEQUENCE { OID } }`.
+ */
 function pssHash(parameters: Element | undefined): string | undefined {
   const first = (outer: Element | undefined): Element | undefined => outer && elements(outer.content)[0];
   return pssHashes[first(first(first(parameters)))?.content.toString('hex') ?? ''];
 }
 
-/** Go's messages for a signature that was not made with the key of the request. */
+/** Go's error messages, by key type, for a signature that does not match the request's public key. */
 const mismatches: Readonly<Record<string, string>> = {
   rsa: 'crypto/rsa: verification error',
   ec: 'x509: ECDSA verification failure',
@@ -74,12 +83,15 @@ const mismatches: Readonly<Record<string, string>> = {
 
 const sequence = 0x30;
 
-/** @throws Error that says what is wrong. */
+/**
+ * Verifies that a DER-encoded certificate request is signed with its own key.
+ * @throws Error if the request is malformed, or its signature is unsupported or invalid
+ */
 function checkSignature(der: Buffer): void {
   const [request] = elements(der);
   if (request?.tag !== sequence) throw new Error(malformed);
   const [info, algorithm, signature] = elements(request.content);
-  // Version, subject, key, attributes.
+  // The public key is the third element of CertificationRequestInfo, which has version, subject, key and attributes.
   const key = info && elements(info.content)[2];
   const [oid, parameters] = algorithm ? elements(algorithm.content) : [];
   if (!info || !key || !oid || !signature) throw new Error(malformed);
@@ -87,7 +99,7 @@ function checkSignature(der: Buffer): void {
   const hash = id === rsaPssId ? pssHash(parameters) : hashes[id];
   if (hash === undefined) throw new Error('x509: cannot verify signature: algorithm unimplemented');
   const publicKey = createPublicKey({ key: key.whole, format: 'der', type: 'spki' });
-  // A bit string begins with the number of its unused bits.
+  // The signature is a BIT STRING. Its first byte is the number of unused bits, so that byte is skipped.
   if (
     !verify(hash, info.whole, { key: publicKey, ...(id === rsaPssId && pssOptions) }, signature.content.subarray(1))
   ) {
@@ -95,7 +107,10 @@ function checkSignature(der: Buffer): void {
   }
 }
 
-/** Returns the problem with a request, if any. `request` is base64, as bytes are in JSON. */
+/**
+ * Validates a certificate request, and returns an error message or undefined. `request` is base64-encoded PEM, as in
+ * `spec.request`.
+ */
 export function requestProblem(request: string): string | undefined {
   const der = pemBlock(Buffer.from(request, 'base64').toString('latin1'), 'CERTIFICATE REQUEST');
   if (!der) return 'PEM block type must be CERTIFICATE REQUEST';
@@ -109,9 +124,9 @@ export function requestProblem(request: string): string | undefined {
 
 /** The contents of a certificate signing request. */
 export interface RequestedCertificate {
-  /** The user name, to an API server. */
+  /** The subject's common name, which an API server uses as the user name. */
   readonly commonName: string;
-  /** The groups, to an API server. */
+  /** The subject's organizations, which an API server uses as the user's groups. */
   readonly organizations: readonly string[];
   /** The subject attributes that Kubernetes' signers copy, in order. Types are OIDs, such as `2.5.4.3`. */
   readonly subject: readonly { readonly type: string; readonly values: readonly string[] }[];
@@ -119,22 +134,25 @@ export interface RequestedCertificate {
   readonly emailAddresses: readonly string[];
   readonly ipAddresses: readonly string[];
   readonly uris: readonly string[];
-  /** DER, as a SubjectPublicKeyInfo. */
+  /** The public key, as a DER-encoded SubjectPublicKeyInfo. */
   readonly publicKey: Uint8Array;
 }
 
-/** The last numbers of the types `2.5.4.…`: country, organisation, its unit, locality, province, street, postal code, name, serial number. */
+/**
+ * The subject attributes that signers copy, each as the last number of its OID `2.5.4.N`: country, organization,
+ * organizational unit, locality, province, street, postal code, common name and serial number.
+ */
 const subjectTypes = [6, 10, 11, 7, 8, 9, 17, 3, 5] as const;
 const commonNameType = 3;
 const organizationType = 10;
 const extensionRequestId = '2a864886f70d01090e';
 const alternativeNamesId = '551d11';
-/** Tags of alternative names. */
+/** The DER tags of the types of subject alternative names. */
 const nameTags = { email: 0x81, dns: 0x82, uri: 0x86, ip: 0x87 } as const;
-/** Characters of two bytes each. */
+/** The DER tag of BMPString, a string type with two bytes per character. */
 const bmpString = 0x1e;
 
-/** Parses a base64-encoded CSR. Undefined if it is malformed. */
+/** Parses a base64-encoded CSR. Returns undefined if the CSR is malformed. */
 export function requestedCertificate(request: string): RequestedCertificate | undefined {
   const der = pemBlock(Buffer.from(request, 'base64').toString('latin1'), 'CERTIFICATE REQUEST');
   try {
@@ -174,7 +192,7 @@ export function requestedCertificate(request: string): RequestedCertificate | un
   }
 }
 
-/** The subject's other names, from the extensions that are asked for. */
+/** Returns the subject alternative names in the extensions that a CSR requests. */
 function alternativeNames(attributes: Element): readonly Element[] {
   const extensions = elements(attributes.content)
     .map(({ content }) => elements(content))
@@ -188,7 +206,10 @@ function alternativeNames(attributes: Element): readonly Element[] {
     .flatMap(({ content }) => elements(content));
 }
 
-/** @throws Error for bytes that are no address. */
+/**
+ * Formats the bytes of an IPv4 or IPv6 address as text.
+ * @throws Error if there are neither 4 nor 16 bytes
+ */
 function addressText(bytes: Buffer): string {
   if (bytes.length === 4) return bytes.join('.');
   if (bytes.length !== 16) throw new Error(malformed);
@@ -200,7 +221,10 @@ function decodeAsn1String({ tag, content }: Element): string {
   return Buffer.from(content).swap16().toString('utf16le');
 }
 
-/** Returns the problem with the certificates that a signer gives, if any. */
+/**
+ * Validates the base64-encoded PEM certificates that a signer writes to `status.certificate`. Returns an error message,
+ * or undefined if they are valid.
+ */
 export function certificateProblem(certificate: string): string | undefined {
   const text = Buffer.from(certificate, 'base64').toString('latin1');
   const blocks = [...text.matchAll(/-----BEGIN ([^-]*)-----[^-]*-----END \1-----/gu)];

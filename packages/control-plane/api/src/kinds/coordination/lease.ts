@@ -1,6 +1,6 @@
 /**
- * Leases: they record leaders and node heartbeats. One holder writes a Lease often, so an update must name the version
- * that it replaces.
+ * Defines the Lease kind, which records leader elections and node heartbeats. A Lease is written often and must have a
+ * single holder, so every update must specify the resourceVersion that it replaces.
  */
 import type { Lease } from '../../object.ts';
 import { loadModel } from '../../schema/model-of.ts';
@@ -10,7 +10,10 @@ import { nonNegative } from '../../validation/checks.ts';
 import { defineKind } from '../../registration/define-kind.ts';
 import { dnsSubdomainProblems } from '../../validation/names.ts';
 
-/** Drops the fields of coordinated leader election, as Kubernetes does while that feature is off, its default. */
+/**
+ * Drops the fields for coordinated leader election. Kubernetes does the same when that feature is disabled, which is
+ * the default.
+ */
 function uncoordinated(lease: Lease): Lease {
   if (lease.spec?.strategy === undefined && lease.spec?.preferredHolder === undefined) return lease;
   const { strategy: _, preferredHolder: _holder, ...spec } = lease.spec;
@@ -29,7 +32,10 @@ export const leases = defineKind<Lease>({
   takesPlainFinalizers: true,
   columns: [
     nameColumn,
-    textColumn({ name: 'Holder', description: 'Who holds the lease.' }, ({ spec }) => spec?.holderIdentity ?? ''),
+    textColumn(
+      { name: 'Holder', description: 'The identity of the current holder of the Lease.' },
+      ({ spec }) => spec?.holderIdentity ?? '',
+    ),
     ageColumn,
   ],
   validate: ({ spec }) => [

@@ -1,11 +1,15 @@
-/** `pods/binding`: puts a pod on a node, once. */
+/** Implements the `pods/binding` subresource, which assigns a pod to a node. A pod can be bound only once. */
 import type { Binding, KubeObject, Pod } from '../../object.ts';
 import { fixedAnnotationErrors } from '../../pod/annotations.ts';
 import type { Part } from '../../resource.ts';
 import { badRequest, conflict } from '../../status.ts';
 import { isTerminating } from '../../write/deletion.ts';
 
-/** @throws ApiError Conflict for a pod that ends or has a node; BadRequest for a target that is no node, and for annotations that are fixed. */
+/**
+ * Returns the stored pod, bound to the node that the Binding names.
+ * @throws ApiError Conflict if the pod is terminating, is already bound, or has scheduling gates. BadRequest if the
+ *   target is not a named Node, or if the Binding would change an immutable annotation.
+ */
 function bound(sent: KubeObject, stored: KubeObject, now: string): KubeObject {
   const { target, metadata } = sent as Binding;
   const pod = stored as Pod;

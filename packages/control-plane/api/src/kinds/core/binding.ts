@@ -1,4 +1,7 @@
-/** Bindings: which node a pod is to run on. Such an order is carried out and never stored. */
+/**
+ * Defines the Binding kind, which is a request to assign a pod to a node. The API server carries out the request and
+ * never stores the Binding.
+ */
 import { defineKind } from '../../registration/define-kind.ts';
 import type { Binding } from '../../object.ts';
 import { loadModel } from '../../schema/model-of.ts';

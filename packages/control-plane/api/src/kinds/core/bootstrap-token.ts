@@ -1,6 +1,6 @@
 /**
- * The tokens with which machines join, both Secrets in kube-system: Kubernetes' bootstrap tokens for workers
- * (`bootstrap-token-ID`), and Flotilla's server tokens (`server-token-ID`).
+ * Parses the tokens with which machines join a cluster. Both types are stored as Secrets in kube-system: Kubernetes'
+ * bootstrap tokens for workers (`bootstrap-token-ID`), and Flotilla's tokens for servers (`server-token-ID`).
  */
 import { createHash, createHmac } from 'node:crypto';
 import type { Secret } from '../../object.ts';
@@ -8,10 +8,12 @@ import type { Secret } from '../../object.ts';
 export interface BootstrapToken {
   readonly id: string;
   readonly secret: string;
-  /** Expiration in milliseconds since the epoch. An invalid date counts as expired. */
+  /**
+   * The token's expiration time, in milliseconds since the epoch. A token with an invalid date is treated as expired.
+   */
   readonly endMs: number;
   readonly mayAuthenticate: boolean;
-  /** Whether the token signs the `cluster-info` ConfigMap. */
+  /** Whether the token may be used to sign the `cluster-info` ConfigMap. */
   readonly maySign: boolean;
   /** The token's groups in addition to `system:bootstrappers`. */
   readonly extraGroups: readonly string[];
@@ -28,7 +30,7 @@ function valuesIn(data: Secret['data']): (key: string) => string {
   return (key) => Buffer.from(data?.[key] ?? '', 'base64').toString();
 }
 
-/** Undefined for a Secret of another type. */
+/** Parses a bootstrap token Secret. Returns undefined if the Secret has a different type. */
 export function parseBootstrapToken({ type, data }: Secret): BootstrapToken | undefined {
   if (type !== 'bootstrap.kubernetes.io/token') return undefined;
   const value = valuesIn(data);
@@ -43,7 +45,10 @@ export function parseBootstrapToken({ type, data }: Secret): BootstrapToken | un
   };
 }
 
-/** A token's signature of the kubeconfig in `cluster-info`: a JWS without its content (RFC 7515, appendix F). */
+/**
+ * Signs the kubeconfig in the `cluster-info` ConfigMap with a bootstrap token. Returns a JWS with detached content (RFC
+ * 7515, appendix F).
+ */
 export function clusterInfoSignature(
   kubeconfig: string,
   { id, secret }: Pick<BootstrapToken, 'id' | 'secret'>,
@@ -55,23 +60,35 @@ export function clusterInfoSignature(
   return `${header}..${signature}`;
 }
 
-/** A server token is exchanged for the cluster's keys. Its Secret has only hashes, so reading it yields nothing. */
+/**
+ * A token that a joining server exchanges for the cluster's keys. The token's Secret stores only hashes, so reading the
+ * Secret does not reveal the token.
+ */
 export interface ServerToken {
-  /** The `serverTokenHash` of `ID.SECRET`. */
+  /** The hash of the full token `ID.SECRET`, as computed by `serverTokenHash`. */
   readonly hash: string;
-  /** Expiration in milliseconds since the epoch. A missing or invalid date counts as expired. */
+  /**
+   * The token's expiration time, in milliseconds since the epoch. A token with a missing or invalid date is treated as
+   * expired.
+   */
   readonly endMs: number;
-  /** The machine that used it first, and the `serverTokenHash` of that machine's random claim. */
+  /**
+   * The first machine that used the token, and the `serverTokenHash` of the random `claim` value that the machine sent.
+   * It is undefined if the token is unused.
+   */
   readonly usedBy: { readonly node: string; readonly claimHash: string } | undefined;
 }
 
 export const serverTokens = {
   secretType: 'flotilla.dev/server-token',
   secretPrefix: 'server-token-',
-  /** `ID.SECRET`; the first group is the ID. */
+  /** Matches a server token, which has the form `ID.SECRET`. The first capture group is the ID. */
   form: /^([a-z0-9]{6})\.[a-z0-9]{32}$/,
   group: 'flotilla:server-tokens',
-  /** Takes a POST of `{ node, claim }`, and returns the text of each key file by its name. */
+  /**
+   * The API server endpoint that hands out the cluster's keys. It accepts a POST of `{ node, claim }`, and returns the
+   * content of each key file by file name.
+   */
   path: '/flotilla/server-keys',
 } as const;
 
@@ -79,7 +96,7 @@ export function serverTokenHash(text: string): string {
   return createHash('sha256').update(text).digest('hex');
 }
 
-/** Undefined for a Secret of another type. */
+/** Parses a server token Secret. Returns undefined if the Secret has a different type. */
 export function parseServerToken({ type, data }: Secret): ServerToken | undefined {
   if (type !== serverTokens.secretType) return undefined;
   const value = valuesIn(data);

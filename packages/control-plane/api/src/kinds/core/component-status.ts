@@ -1,4 +1,7 @@
-/** The health of the control plane's components. The server checks it on request, and stores nothing. */
+/**
+ * Defines the ComponentStatus kind, which reports the health of the control plane's components. The API server checks
+ * their health on each request, and stores nothing.
+ */
 import { nameColumn, textColumn } from '../../columns.ts';
 import { defineKind } from '../../registration/define-kind.ts';
 import type { ComponentStatus } from '../../object.ts';
@@ -21,15 +24,15 @@ export const componentStatuses = defineKind<ComponentStatus>({
   deprecation: 'v1 ComponentStatus is deprecated in v1.19+',
   columns: [
     nameColumn,
-    textColumn({ name: 'Status', description: 'Whether the component is at work.' }, (object) =>
+    textColumn({ name: 'Status', description: 'Whether the component is healthy.' }, (object) =>
       healthy(object)?.status === 'True' ? 'Healthy' : 'Unhealthy',
     ),
     textColumn(
-      { name: 'Message', description: 'What the component answered.' },
+      { name: 'Message', description: "The response to the component's health check." },
       (object) => healthy(object)?.message ?? '',
     ),
     textColumn(
-      { name: 'Error', description: 'Why the component could not be asked.' },
+      { name: 'Error', description: "The error of the component's health check, if it failed." },
       (object) => healthy(object)?.error ?? '',
     ),
   ],

@@ -1,4 +1,4 @@
-/** ConfigMaps: settings for programs. */
+/** Defines the ConfigMap kind, which holds configuration data for pods. */
 import type { ConfigMap } from '../../object.ts';
 import { loadModel } from '../../schema/model-of.ts';
 import { ageColumn, integerColumn, nameColumn } from '../../columns.ts';
@@ -30,7 +30,9 @@ function validateConfigMap({ data = {}, binaryData = {} }: ConfigMap): readonly 
   ];
 }
 
-/** An immutable object stays as it is, the field `immutable` included. Shared by ConfigMaps and Secrets. */
+/**
+ * Rejects changes to the data of a ConfigMap or Secret that has `immutable` set, and to the `immutable` field itself.
+ */
 export function immutableDataErrors<T extends { readonly immutable?: boolean | undefined }>(
   object: T,
   old: T,
@@ -55,7 +57,7 @@ export const configMaps = defineKind<ConfigMap>({
   columns: [
     nameColumn,
     integerColumn(
-      { name: 'Data', description: 'How many entries it holds.' },
+      { name: 'Data', description: 'The number of keys in the ConfigMap.' },
       ({ data = {}, binaryData = {} }) => Object.keys(data).length + Object.keys(binaryData).length,
     ),
     ageColumn,

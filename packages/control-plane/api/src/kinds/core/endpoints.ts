@@ -1,4 +1,6 @@
-/** Endpoints: the addresses behind a service, in the form that existed before EndpointSlices. */
+/**
+ * Defines the Endpoints kind, which lists the backend addresses of a Service. It is the predecessor of EndpointSlice.
+ */
 import { ageColumn, nameColumn, none, textColumn } from '../../columns.ts';
 import { defineKind } from '../../registration/define-kind.ts';
 import { type FieldError, requiredField } from '../../field-error.ts';
@@ -40,10 +42,13 @@ function subsetErrors({ addresses = [], notReadyAddresses = [], ports = [] }: En
   ];
 }
 
-/** Longer lists are only counted. */
+/** The maximum number of addresses to show in the Endpoints column. The rest are summarized as `+ N more...`. */
 const shownMax = 3;
 
-/** Each address stands with each port. So many pairs may come of a small object that only the first ones are made. */
+/**
+ * Returns the first few `ip:port` combinations of a subset. Only those that can be shown are built, because even a
+ * small object can have a huge number of combinations.
+ */
 function firstPairs({ addresses = [], ports = [] }: EndpointSubset): readonly string[] {
   const suffixes = ports.length === 0 ? [''] : ports.slice(0, shownMax).map(({ port }) => `:${port}`);
   return addresses.slice(0, shownMax).flatMap(({ ip }) => suffixes.map((suffix) => ip + suffix));
@@ -70,7 +75,11 @@ export const endpoints = defineKind<Endpoints>({
   model: loadModel('core/v1', 'Endpoints'),
   storagePrefix: '/registry/services/endpoints/',
   nameRule: dnsSubdomainProblems,
-  columns: [nameColumn, textColumn({ name: 'Endpoints', description: 'Where it leads.' }, endpointsText), ageColumn],
+  columns: [
+    nameColumn,
+    textColumn({ name: 'Endpoints', description: 'The addresses and ports of the backends.' }, endpointsText),
+    ageColumn,
+  ],
   defaults: (object) => {
     const { subsets } = object;
     if (!subsets) return object;

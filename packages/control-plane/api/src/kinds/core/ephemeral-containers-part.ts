@@ -1,4 +1,7 @@
-/** `pods/ephemeralcontainers`: adds debugging containers to a running pod. They can never be changed or removed. */
+/**
+ * Implements the `pods/ephemeralcontainers` subresource, which adds debugging containers to a running pod. An ephemeral
+ * container can never be changed or removed.
+ */
 import type { Pod } from '../../object.ts';
 import { isMirrorPod } from '../../pod/annotations.ts';
 import { forbidden, type FieldError } from '../../field-error.ts';

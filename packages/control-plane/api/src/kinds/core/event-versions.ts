@@ -1,4 +1,7 @@
-/** events.k8s.io/v1 beside the Event of the core group: other names for the same fields, and stricter rules. */
+/**
+ * Converts Events between the core group and events.k8s.io/v1, which has different names for the same fields. This file
+ * also has the stricter validation of events.k8s.io/v1.
+ */
 import { type FieldError, invalidField, requiredField } from '../../field-error.ts';
 import type { Event, KubeObject, eventsV1 } from '../../object.ts';
 import { deepEqual } from '../../object-rules.ts';
@@ -31,7 +34,7 @@ export function toEventsV1(stored: Event): eventsV1.Event {
     deprecatedLastTimestamp,
     deprecatedCount,
     ...(series && { series: { ...series, count: series.count ?? 0 } }),
-    // The older kind may lack times that this one always has.
+    // The cast is needed because a core Event may lack timestamps that the events.k8s.io type declares as required.
   } as eventsV1.Event;
 }
 
@@ -98,7 +101,10 @@ const fixedFields = [
   'reportingInstance',
 ] as const;
 
-/** In this API only the series of an event changes. Errors name most fields as the core group does. */
+/**
+ * Validates an Event that is written through events.k8s.io/v1, where an update may change only `series`. Most errors
+ * use the field names of the core group.
+ */
 export function validateEventsV1(event: Event, old: Event | undefined): readonly FieldError[] {
   const finalizers = checkEach(event.metadata.finalizers, 'metadata.finalizers', (name, at) =>
     finalizerErrors(at, name),

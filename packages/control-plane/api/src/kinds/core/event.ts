@@ -1,4 +1,4 @@
-/** Events: what happened, kept for an hour. */
+/** Defines the Event kind, which records something that happened to an object. Events expire after an hour. */
 import type { Event } from '../../object.ts';
 import { loadModel } from '../../schema/model-of.ts';
 import { integerColumn, nameColumn, textColumn, wideOnlyColumn } from '../../columns.ts';
@@ -37,32 +37,41 @@ function sourceText({ source, reportingComponent, reportingInstance }: Event): s
 }
 
 const columns: readonly Column<Event>[] = [
-  textColumn({ name: 'Last Seen', description: 'Time since it last happened.' }, (object, { nowMs }) =>
+  textColumn({ name: 'Last Seen', description: 'The time since the event last occurred.' }, (object, { nowMs }) =>
     age(lastSeen(object), nowMs),
   ),
   textColumn({ name: 'Type', description: 'Normal or Warning.' }, ({ type = '' }) => type),
-  textColumn({ name: 'Reason', description: 'Why, in a word for programs.' }, ({ reason = '' }) => reason),
-  textColumn({ name: 'Object', description: 'What it happened to.' }, objectText),
+  textColumn(
+    { name: 'Reason', description: 'A short, machine-readable reason for the event.' },
+    ({ reason = '' }) => reason,
+  ),
+  textColumn({ name: 'Object', description: 'The object that the event is about.' }, objectText),
   wideOnlyColumn(
     textColumn(
-      { name: 'Subobject', description: 'Which part of it.' },
+      { name: 'Subobject', description: 'The part of the object that the event is about, such as a container.' },
       ({ involvedObject }) => involvedObject.fieldPath ?? '',
     ),
   ),
-  wideOnlyColumn(textColumn({ name: 'Source', description: 'Who reported it.' }, sourceText)),
-  textColumn({ name: 'Message', description: 'What happened, for people.' }, ({ message = '' }) => message.trim()),
   wideOnlyColumn(
-    textColumn({ name: 'First Seen', description: 'Time since it first happened.' }, (object, { nowMs }) =>
+    textColumn({ name: 'Source', description: 'The component and the host that reported the event.' }, sourceText),
+  ),
+  textColumn({ name: 'Message', description: 'A human-readable description of the event.' }, ({ message = '' }) =>
+    message.trim(),
+  ),
+  wideOnlyColumn(
+    textColumn({ name: 'First Seen', description: 'The time since the event first occurred.' }, (object, { nowMs }) =>
       age(firstSeen(object), nowMs),
     ),
   ),
-  wideOnlyColumn(integerColumn({ name: 'Count', description: 'How often it happened.' }, countOf)),
+  wideOnlyColumn(
+    integerColumn({ name: 'Count', description: 'The number of times that the event has occurred.' }, countOf),
+  ),
   wideOnlyColumn(nameColumn),
 ];
 
 const maxLengths = { reportingInstance: 128, action: 128, reason: 128, message: 1024 } as const;
 
-/** An event of the newer form needs these fields; an event without `eventTime` has the older form. */
+/** Validates the fields that a new-style Event requires. An Event is new-style if it has an `eventTime`. */
 function newFormErrors(event: Event): readonly FieldError[] {
   const { reportingComponent: reporter } = event;
   return [
@@ -79,7 +88,10 @@ function newFormErrors(event: Event): readonly FieldError[] {
   ];
 }
 
-/** An event lies in the namespace of what it is about; about cluster-scoped things it lies in `default`. */
+/**
+ * Validates an Event. In general, an Event must be in the namespace of its involved object, or in `default` if that
+ * object is cluster-scoped. The rule is looser for Events with an `eventTime`.
+ */
 function validateEvent(event: Event): readonly FieldError[] {
   const { metadata, involvedObject, eventTime } = event;
   const { namespace = '' } = involvedObject;
@@ -124,7 +136,8 @@ export const events = defineKind<Event>({
       validateVersion: validateEventsV1,
     },
   ],
-  // Recorders name an event after its object, which may be a role such as `system:node`.
+  // An Event's name need not be a DNS name, because recorders derive it from the name of the involved object, which may
+  // be a role such as `system:node`.
   nameRule: pathSegmentProblems,
   takesPlainFinalizers: true,
   fieldSelectors: {

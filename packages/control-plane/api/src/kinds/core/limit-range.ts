@@ -1,4 +1,7 @@
-/** LimitRanges: how small and how large containers, pods and claims of a namespace may be. */
+/**
+ * Defines the LimitRange kind, which sets minimum, maximum and default resources for the containers, pods and
+ * PersistentVolumeClaims in a namespace.
+ */
 import { withRoundedLists } from '../../amounts.ts';
 import { getOwnEntry, withMetadata } from '../../object-rules.ts';
 import { createdColumn, nameColumn } from '../../columns.ts';
@@ -16,7 +19,7 @@ const types = ['Container', 'PersistentVolumeClaim', 'Pod'];
 const bounds = ['max', 'min', 'default', 'defaultRequest', 'maxLimitRequestRatio'] as const;
 type Bound = (typeof bounds)[number];
 
-/** The word for each bound in messages. */
+/** The name of each bound in error messages. */
 const words: Readonly<Record<Bound, string>> = {
   min: 'min',
   max: 'max',
@@ -24,7 +27,10 @@ const words: Readonly<Record<Bound, string>> = {
   defaultRequest: 'default request',
   maxLimitRequestRatio: 'ratio',
 };
-/** Pairs of which the first is not above the second; the bound whose field the error names, and the one whose value it shows. */
+/**
+ * The ordering constraints between the bounds of a resource: `low` must not exceed `high`. For a violation, the error
+ * has the field path of `named` and shows the value of `shown`.
+ */
 const ascending: readonly (readonly [low: Bound, high: Bound, named: Bound, shown: Bound])[] = [
   ['min', 'max', 'min', 'min'],
   ['min', 'defaultRequest', 'defaultRequest', 'defaultRequest'],
@@ -43,7 +49,9 @@ function isAbove(a: string, b: string): boolean {
   return compareQuantities(parseQuantity(a), parseQuantity(b)) > 0;
 }
 
-/** A limit is at least its request, and at most as far above the request as `max` is above `min`. */
+/**
+ * Validates `maxLimitRequestRatio` for one resource. The ratio must be at least 1, and at most `max` divided by `min`.
+ */
 function ratioErrors(item: LimitRangeItem, name: string, field: string): readonly FieldError[] {
   const [ratio, min, max] = (['maxLimitRequestRatio', 'min', 'max'] as const).map((bound) =>
     amountOf(item, bound, name),
@@ -59,7 +67,9 @@ function ratioErrors(item: LimitRangeItem, name: string, field: string): readonl
   ];
 }
 
-/** Errors of the bounds of one resource, which stand in order. */
+/**
+ * Checks that the bounds of one resource are consistent with each other, for example that `min` does not exceed `max`.
+ */
 function orderErrors(item: LimitRangeItem, name: string, path: string): readonly FieldError[] {
   const [asked, given] = [amountOf(item, 'defaultRequest', name), amountOf(item, 'default', name)];
   const differs = asked !== undefined && given !== undefined && (isAbove(asked, given) || isAbove(given, asked));
@@ -154,7 +164,7 @@ export const limitRanges = defineKind<LimitRange>({
   },
   strategy: {
     allowCreateOnUpdate: true,
-    // A LimitRange needs no name: Kubernetes gives it a UUID.
+    // A LimitRange may be created without a name. As in Kubernetes, it then gets a UUID as its name.
     prepareForCreate: (object) => withMetadata(object, { name: object.metadata.name || (object.metadata.uid ?? '') }),
   },
 });

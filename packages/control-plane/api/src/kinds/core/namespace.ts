@@ -1,4 +1,7 @@
-/** Namespaces. One that is deleted stays, Terminating, until its `spec.finalizers` are gone; only the finalize endpoint removes them. */
+/**
+ * Defines the Namespace kind. A deleted Namespace stays in the phase Terminating until its `spec.finalizers` is empty.
+ * Only the `finalize` subresource can remove those finalizers.
+ */
 import type { KubeObject, Namespace } from '../../object.ts';
 import type { Part } from '../../resource.ts';
 import { loadModel } from '../../schema/model-of.ts';
@@ -21,11 +24,11 @@ const finalizePart: Part = {
   rules: 'none',
 };
 
-/** Keeps a namespace until it is empty. */
+/** The finalizer that keeps a deleted Namespace until all objects in it have been removed. */
 export const namespaceFinalizer = 'kubernetes';
 const nameLabel = 'kubernetes.io/metadata.name';
 
-/** The phase follows from whether the namespace is being deleted. */
+/** Checks that a Namespace's phase is Terminating if it has a `deletionTimestamp`, and Active otherwise. */
 function validateStatus({ status }: Namespace, { metadata }: Namespace): readonly FieldError[] {
   const [phase, text] =
     metadata.deletionTimestamp === undefined ? ['Active', 'is empty'] : ['Terminating', 'is not empty'];
@@ -34,7 +37,10 @@ function validateStatus({ status }: Namespace, { metadata }: Namespace): readonl
     : [invalidField('status.Phase', status?.phase, `may only be '${phase}' if \`deletionTimestamp\` ${text}`)];
 }
 
-/** Selectors trust this label, so no write may give it another value. */
+/**
+ * Sets the `kubernetes.io/metadata.name` label to the Namespace's name. Namespace selectors rely on this label, so no
+ * write may give it a different value.
+ */
 function withNameLabel(object: Namespace): Namespace {
   const { name, labels } = object.metadata;
   return name === ''
@@ -49,7 +55,7 @@ export const namespaces = defineKind<Namespace>({
   plural: 'namespaces',
   shortNames: ['ns'],
   namespaced: false,
-  // All but deletecollection.
+  // Namespaces support all verbs except deletecollection.
   verbs: ['create', 'delete', 'get', 'list', 'patch', 'update', 'watch'],
   model: loadModel('core/v1', 'Namespace'),
   nameRule: dnsLabelProblems,
@@ -66,7 +72,7 @@ export const namespaces = defineKind<Namespace>({
   columns: [
     nameColumn,
     textColumn(
-      { name: 'Status', description: 'Active, or Terminating while it is being emptied.' },
+      { name: 'Status', description: 'Active, or Terminating while the contents of the namespace are being deleted.' },
       ({ status }) => status?.phase ?? '',
     ),
     ageColumn,
@@ -85,7 +91,8 @@ export const namespaces = defineKind<Namespace>({
       const finalizers = given.includes(namespaceFinalizer) ? given : [...given, namespaceFinalizer];
       return { ...object, spec: { finalizers }, status: { phase: 'Active' } };
     },
-    // Finalizers change through the finalize endpoint only.
+    // An ordinary update keeps the old spec, because `spec.finalizers` can be changed only through the `finalize`
+    // subresource.
     prepareForUpdate: (object, { spec }) => ({ ...object, spec }),
     prepareForStatusUpdate: withNameLabel,
   },

@@ -1,4 +1,7 @@
-/** Nodes: the machines. Stored under `minions`, as they were first called. */
+/**
+ * Defines the Node kind. As in Kubernetes, Nodes are stored under the key prefix `minions`, which was their original
+ * name.
+ */
 import { findCondition, isReady } from '../../conditions.ts';
 import type { Node, NodeSpec, Taint } from '../../object.ts';
 import { loadModel } from '../../schema/model-of.ts';
@@ -44,20 +47,20 @@ function infoText({ status }: Node, key: InfoKey): string {
 
 const columns: readonly Column<Node>[] = [
   nameColumn,
-  textColumn({ name: 'Status', description: 'Whether the node is ready and takes new pods.' }, statusText),
-  textColumn({ name: 'Roles', description: 'Roles that labels give the node.' }, rolesText),
+  textColumn({ name: 'Status', description: 'Whether the node is ready and schedulable.' }, statusText),
+  textColumn({ name: 'Roles', description: "The roles in the node's labels." }, rolesText),
   ageColumn,
   textColumn(
     { name: 'Version', description: 'Version of the kubelet.' },
     ({ status }) => status?.nodeInfo?.kubeletVersion ?? '',
   ),
   wideOnlyColumn(
-    textColumn({ name: 'Internal-IP', description: 'Address inside the cluster.' }, (object) =>
+    textColumn({ name: 'Internal-IP', description: "The node's IP address inside the cluster." }, (object) =>
       addressText(object, 'InternalIP'),
     ),
   ),
   wideOnlyColumn(
-    textColumn({ name: 'External-IP', description: 'Address outside the cluster.' }, (object) =>
+    textColumn({ name: 'External-IP', description: "The node's IP address outside the cluster." }, (object) =>
       addressText(object, 'ExternalIP'),
     ),
   ),
@@ -65,13 +68,13 @@ const columns: readonly Column<Node>[] = [
     textColumn({ name: 'OS-Image', description: 'Operating system.' }, (object) => infoText(object, 'osImage')),
   ),
   wideOnlyColumn(
-    textColumn({ name: 'Kernel-Version', description: 'Kernel, and for which processor.' }, (object) => {
+    textColumn({ name: 'Kernel-Version', description: 'The kernel version and the CPU architecture.' }, (object) => {
       const { architecture = '' } = object.status?.nodeInfo ?? {};
       return `${infoText(object, 'kernelVersion')}${architecture === '' ? '' : ` (${architecture})`}`;
     }),
   ),
   wideOnlyColumn(
-    textColumn({ name: 'Container-Runtime', description: 'What runs the containers.' }, (object) =>
+    textColumn({ name: 'Container-Runtime', description: 'The name and version of the container runtime.' }, (object) =>
       infoText(object, 'containerRuntimeVersion'),
     ),
   ),
@@ -86,7 +89,7 @@ function validateTaint({ key, value = '', effect }: Taint, path: string): readon
   ];
 }
 
-/** The errors name `metadata.taints`, as those of Kubernetes do. */
+/** Validates `spec.taints`. As in Kubernetes, the errors have the field path `metadata.taints`. */
 function validateTaints({ spec }: Node): readonly FieldError[] {
   const path = 'metadata.taints';
   const again = findRepeatedIndexes(spec.taints, ({ key, effect }) => `${key}:${effect}`);
@@ -128,7 +131,10 @@ function validateNodeStatus(node: Node): readonly FieldError[] {
   ];
 }
 
-/** Set once, then fixed. */
+/**
+ * Validates an update of a Node. `podCIDRs` and `providerID` are immutable once they are set, and `externalID` can
+ * never change.
+ */
 function validateNodeUpdate(object: Node, { spec: old }: Node): readonly FieldError[] {
   const { podCIDRs = [], providerID = '', externalID } = object.spec;
   return [
@@ -143,7 +149,10 @@ function validateNodeUpdate(object: Node, { spec: old }: Node): readonly FieldEr
   ];
 }
 
-/** `podCIDR` and the first of `podCIDRs` are the same. If they differ, the writer knows only `podCIDR`, so that wins. */
+/**
+ * Makes `podCIDR` equal to the first item of `podCIDRs`. If both are set and differ, `podCIDR` wins, because the client
+ * presumably supports only that older field.
+ */
 function withBothRanges(spec: NodeSpec): NodeSpec {
   const { podCIDR = '', podCIDRs = [] } = spec;
   const [first = ''] = podCIDRs;
@@ -159,7 +168,7 @@ function defaultNodeStatus(node: Node): Node {
   return { ...node, status: { ...status, ...(allocatable && { allocatable }) } };
 }
 
-/** Kubernetes has removed dynamic kubelet configuration, and drops its fields. */
+/** Drops the fields for dynamic kubelet configuration, as Kubernetes does since that feature was removed. */
 function withoutKubeletConfig(node: Node): Node {
   const { configSource: _source, ...spec } = node.spec;
   const { config: _config, ...status } = node.status ?? {};
@@ -184,7 +193,7 @@ export const nodes = defineKind<Node>({
   validate: validateNode,
   validateUpdate: validateNodeUpdate,
   validateStatusUpdate: validateNodeStatus,
-  // A kubelet registers its node with a status.
+  // The status is kept on create, because a kubelet registers its Node with a status.
   isCreatedWithStatus: true,
   strategy: {
     prepareForCreate: withoutKubeletConfig,

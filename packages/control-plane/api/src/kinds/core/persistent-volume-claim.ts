@@ -1,4 +1,4 @@
-/** PersistentVolumeClaims: storage that a pod asks for. */
+/** Defines the PersistentVolumeClaim kind, which is a request for storage that pods can mount. */
 import { withRoundedLists } from '../../amounts.ts';
 import { ageColumn, nameColumn, textColumn, wideOnlyColumn } from '../../columns.ts';
 import { defineKind } from '../../registration/define-kind.ts';
@@ -18,14 +18,20 @@ import { hasAnnotation, applicableWarnings } from '../../validation/warnings.ts'
 
 const classAnnotation = 'volume.beta.kubernetes.io/storage-class';
 
-/** Whether the old field `dataSource` supports this kind of source. */
+/**
+ * Returns true if the older field `dataSource` supports this kind of source, which is a PersistentVolumeClaim or a
+ * VolumeSnapshot.
+ */
 function isOldSource({ apiGroup = '', kind }: TypedLocalObjectReference): boolean {
   return apiGroup === ''
     ? kind === 'PersistentVolumeClaim'
     : apiGroup === 'snapshot.storage.k8s.io' && kind === 'VolumeSnapshot';
 }
 
-/** Kubernetes drops a source that no driver is asked for: a `dataSource` of an unknown kind, or a `dataSourceRef` with a namespace. */
+/**
+ * Drops the data sources that Kubernetes ignores: a `dataSourceRef` with a namespace, and a `dataSource` of an
+ * unsupported kind unless `dataSourceRef` is also set.
+ */
 function withKnownSources(spec: PersistentVolumeClaimSpec): PersistentVolumeClaimSpec {
   const { dataSource, dataSourceRef, ...others } = spec;
   const ref = dataSourceRef?.namespace ? undefined : dataSourceRef;
@@ -42,7 +48,10 @@ function withBothSources(spec: PersistentVolumeClaimSpec): PersistentVolumeClaim
   return { ...spec, dataSource: source };
 }
 
-/** A claim that has a source keeps it, even if the client knows only the old field. */
+/**
+ * Normalizes a claim's `dataSource` and `dataSourceRef`. If the old claim already had a source, no source is dropped,
+ * so that a client that supports only `dataSource` does not lose it.
+ */
 function withSources(claim: PersistentVolumeClaim, old?: PersistentVolumeClaim): PersistentVolumeClaim {
   const hadSource = (old?.spec.dataSource ?? old?.spec.dataSourceRef) !== undefined;
   return { ...claim, spec: withBothSources(hadSource ? claim.spec : withKnownSources(claim.spec)) };
@@ -60,8 +69,8 @@ const changeText =
   'spec is immutable after creation except resources.requests and volumeAttributesClassName for bound claims';
 
 /**
- * A bound claim may ask for more storage, and may lower a request that was never fulfilled. The binder may fill in the
- * volume.
+ * Validates an update of a claim's spec, which is mostly immutable. A bound claim may request more storage, and may
+ * lower a request that was never fulfilled. The volume binder may set `volumeName` once.
  */
 function changeErrors({ spec }: PersistentVolumeClaim, { spec: before, status }: PersistentVolumeClaim) {
   const isBound = status?.phase === 'Bound';
@@ -96,7 +105,10 @@ function changeErrors({ spec }: PersistentVolumeClaim, { spec: before, status }:
   ];
 }
 
-/** The class in the old annotation is fixed too. It may only move into `storageClassName`. */
+/**
+ * Checks that the legacy storage class annotation is unchanged. The only change allowed is to move its value to
+ * `spec.storageClassName`.
+ */
 function classChangeErrors(claim: PersistentVolumeClaim, old: PersistentVolumeClaim): readonly FieldError[] {
   const [now, before] = [claim, old].map(({ metadata }) => metadata.annotations?.[classAnnotation]);
   const isNamedAnew = old.spec.storageClassName === undefined && claim.spec.storageClassName !== undefined;
@@ -115,7 +127,7 @@ const resizeStates = [
   'NodeResizePending',
 ];
 
-/** Storage is the only standard resource of a claim. */
+/** Validates a resource name in a claim's status. `storage` is the only standard resource name that is allowed. */
 function resourceErrors(field: string, name: string): readonly FieldError[] {
   const malformed = invalidAll(field, name, qualifiedNameProblems(name));
   if (malformed.length > 0 || name === 'storage' || !isNative(name)) return malformed;
@@ -156,24 +168,30 @@ export const persistentVolumeClaims = defineKind<PersistentVolumeClaim>({
     textColumn({ name: 'Status', description: 'Pending, Bound or Lost.' }, ({ status, metadata }) =>
       metadata.deletionTimestamp === undefined ? (status?.phase ?? '') : 'Terminating',
     ),
-    textColumn({ name: 'Volume', description: 'The volume that it has.' }, ({ spec }) => spec.volumeName ?? ''),
-    textColumn({ name: 'Capacity', description: 'How large that is.' }, ({ spec, status }) =>
+    textColumn(
+      { name: 'Volume', description: 'The name of the PersistentVolume that the claim is bound to.' },
+      ({ spec }) => spec.volumeName ?? '',
+    ),
+    textColumn({ name: 'Capacity', description: 'The capacity of the bound volume.' }, ({ spec, status }) =>
       (spec.volumeName ?? '') === '' ? '' : (status?.capacity?.['storage'] ?? ''),
     ),
-    textColumn({ name: 'Access Modes', description: 'How it may be mounted.' }, ({ spec, status }) =>
+    textColumn({ name: 'Access Modes', description: 'The access modes of the bound volume.' }, ({ spec, status }) =>
       (spec.volumeName ?? '') === '' ? '' : accessModesText(status?.accessModes),
     ),
     textColumn(
-      { name: 'StorageClass', description: 'How its volume is made.' },
+      { name: 'StorageClass', description: 'The StorageClass that the claim requests.' },
       ({ spec }) => spec.storageClassName ?? '',
     ),
     textColumn(
-      { name: 'VolumeAttributesClass', description: 'How its volume behaves.' },
+      { name: 'VolumeAttributesClass', description: 'The VolumeAttributesClass that the claim requests.' },
       ({ spec }) => spec.volumeAttributesClassName ?? '<unset>',
     ),
     ageColumn,
     wideOnlyColumn(
-      textColumn({ name: 'VolumeMode', description: 'Files or a device.' }, ({ spec }) => spec.volumeMode ?? '<unset>'),
+      textColumn(
+        { name: 'VolumeMode', description: 'Whether the volume is a file system or a block device.' },
+        ({ spec }) => spec.volumeMode ?? '<unset>',
+      ),
     ),
   ],
   defaults: (object) => ({ ...object, spec: defaultClaimSpec(object.spec) }),

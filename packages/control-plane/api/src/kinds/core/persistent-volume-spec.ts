@@ -1,4 +1,4 @@
-/** The rules of a PersistentVolume's spec, which a VolumeAttachment may hold inline. */
+/** Validates the spec of a PersistentVolume. A VolumeAttachment can contain such a spec inline. */
 import { normalize } from 'node:path/posix';
 import { type FieldError, forbidden, requiredField } from '../../field-error.ts';
 import type { PersistentVolumeSource, PersistentVolumeSpec, SecretReference } from '../../object.ts';
@@ -10,7 +10,7 @@ import { accessModeErrors } from '../../volume/access-modes.ts';
 import { type SourceChecks, driverNameErrors, hostPathErrors, nfsErrors, sourceErrors } from '../../volume/sources.ts';
 import { vendorChecks } from '../../volume/vendor-sources.ts';
 
-/** A secret, and where it is. */
+/** Validates the name and namespace in a reference to a Secret. */
 function secretErrors(secret: SecretReference | undefined, path: string): readonly FieldError[] {
   if (!secret) return [];
   return [
@@ -53,7 +53,9 @@ function affinityErrors({ nodeAffinity, local, hostPath }: PersistentVolumeSpec,
   ];
 }
 
-/** All but the capacity, which an inline volume does not have. */
+/**
+ * Validates a PersistentVolume's spec except for `capacity`, which the inline spec in a VolumeAttachment does not have.
+ */
 export function validateVolumeSpec(spec: PersistentVolumeSpec, path: string): readonly FieldError[] {
   const { persistentVolumeReclaimPolicy: policy, volumeAttributesClassName: attributes, hostPath, csi } = spec;
   const isRoot = hostPath !== undefined && normalize(hostPath.path) === '/';
@@ -76,7 +78,10 @@ export function validateVolumeSpec(spec: PersistentVolumeSpec, path: string): re
   ];
 }
 
-/** A volume inside a VolumeAttachment is a CSI volume that is neither claimed nor reclaimed. */
+/**
+ * Validates the inline volume spec in a VolumeAttachment. It must be a CSI volume without a `claimRef`, and its reclaim
+ * policy must be Retain.
+ */
 export function validateInlineVolumeSpec(spec: PersistentVolumeSpec, path: string): readonly FieldError[] {
   const { persistentVolumeReclaimPolicy: policy = 'Retain', volumeMode = 'Filesystem' } = spec;
   const inline = 'in the context of inline volumes';

@@ -1,4 +1,4 @@
-/** PersistentVolumes: storage that claims can have. */
+/** Defines the PersistentVolume kind, a piece of storage that a PersistentVolumeClaim can be bound to. */
 import { withRoundedLists } from '../../amounts.ts';
 import { ageColumn, nameColumn, textColumn, wideOnlyColumn } from '../../columns.ts';
 import { defineKind } from '../../registration/define-kind.ts';
@@ -19,7 +19,7 @@ import { sourceWarnings } from '../../volume/sources.ts';
 import { iscsiInterfaceErrors } from '../../volume/vendor-sources.ts';
 import { validateVolumeSpec, volumeSources } from './persistent-volume-spec.ts';
 
-/** A volume's capacity must name its storage size, and no other resource. */
+/** Checks that a volume's `capacity` has a positive `storage` size and no other resource. */
 function capacityErrors({ capacity }: PersistentVolumeSpec): readonly FieldError[] {
   const names = Object.keys(capacity ?? {});
   return [
@@ -39,7 +39,10 @@ function validateVolume({ metadata, spec }: PersistentVolume): readonly FieldErr
   ];
 }
 
-/** `lastPhaseTransitionTime` follows the phase, unless the writer sets it. */
+/**
+ * Sets `lastPhaseTransitionTime` to the current time when the phase changes, unless the client has set a new value
+ * itself.
+ */
 function withTransitionTime(
   volume: PersistentVolume,
   { status: old }: PersistentVolume,
@@ -60,7 +63,10 @@ const gaLabels: StringMap = {
 
 type Affinity = PersistentVolumeSpec['nodeAffinity'];
 
-/** Undoes the one change that a node affinity may have: the move from a beta label to its successor. */
+/**
+ * Returns the new node affinity with GA topology labels changed back to the beta labels that the old affinity used.
+ * That migration is the only change allowed, so the result must equal the old affinity.
+ */
 function withBetaLabels(affinity: Affinity, old: Affinity): Affinity {
   const nodeSelectorTerms = affinity?.required?.nodeSelectorTerms.map((term, at) => ({
     ...term,
@@ -73,8 +79,9 @@ function withBetaLabels(affinity: Affinity, old: Affinity): Affinity {
 }
 
 /**
- * A volume keeps its source. Only the secret that its driver needs to expand the volume may be added later. Unlike in Kubernetes, a
- * volume of the built-in provisioner may switch to another directory, and with it to another node.
+ * Validates an update of a PersistentVolume. The volume source is immutable, except that a CSI
+ * `controllerExpandSecretRef` may be added later. Unlike in Kubernetes, a volume of the built-in provisioner may switch
+ * to another directory, and thereby to another node.
  */
 function changeErrors(volume: PersistentVolume, oldVolume: PersistentVolume): readonly FieldError[] {
   const { spec } = volume;
@@ -118,29 +125,42 @@ export const persistentVolumes = defineKind<PersistentVolume>({
   nameRule: dnsSubdomainProblems,
   columns: [
     nameColumn,
-    textColumn({ name: 'Capacity', description: 'How large it is.' }, ({ spec }) => spec.capacity?.['storage'] ?? ''),
-    textColumn({ name: 'Access Modes', description: 'How it may be mounted.' }, ({ spec }) =>
+    textColumn(
+      { name: 'Capacity', description: 'The storage capacity of the volume.' },
+      ({ spec }) => spec.capacity?.['storage'] ?? '',
+    ),
+    textColumn({ name: 'Access Modes', description: 'The access modes that the volume supports.' }, ({ spec }) =>
       accessModesText(spec.accessModes),
     ),
     textColumn(
-      { name: 'Reclaim Policy', description: 'What becomes of it when its claim is gone.' },
+      { name: 'Reclaim Policy', description: 'What happens to the volume when its claim is deleted.' },
       ({ spec }) => spec.persistentVolumeReclaimPolicy ?? '',
     ),
     textColumn({ name: 'Status', description: 'Available, Bound, Released or Failed.' }, ({ status, metadata }) =>
       metadata.deletionTimestamp === undefined ? (status?.phase ?? '') : 'Terminating',
     ),
-    textColumn({ name: 'Claim', description: 'Whose it is.' }, ({ spec }) =>
-      spec.claimRef ? `${spec.claimRef.namespace ?? ''}/${spec.claimRef.name ?? ''}` : '',
-    ),
-    textColumn({ name: 'StorageClass', description: 'How it was made.' }, ({ spec }) => spec.storageClassName ?? ''),
     textColumn(
-      { name: 'VolumeAttributesClass', description: 'How it behaves.' },
+      { name: 'Claim', description: 'The namespace and name of the claim that the volume is bound to.' },
+      ({ spec }) => (spec.claimRef ? `${spec.claimRef.namespace ?? ''}/${spec.claimRef.name ?? ''}` : ''),
+    ),
+    textColumn(
+      { name: 'StorageClass', description: 'The StorageClass of the volume.' },
+      ({ spec }) => spec.storageClassName ?? '',
+    ),
+    textColumn(
+      { name: 'VolumeAttributesClass', description: 'The VolumeAttributesClass of the volume.' },
       ({ spec }) => spec.volumeAttributesClassName ?? '<unset>',
     ),
-    textColumn({ name: 'Reason', description: 'Why it failed.' }, ({ status }) => status?.reason ?? ''),
+    textColumn(
+      { name: 'Reason', description: 'The reason for the failure of the volume.' },
+      ({ status }) => status?.reason ?? '',
+    ),
     ageColumn,
     wideOnlyColumn(
-      textColumn({ name: 'VolumeMode', description: 'Files or a device.' }, ({ spec }) => spec.volumeMode ?? '<unset>'),
+      textColumn(
+        { name: 'VolumeMode', description: 'Whether the volume is a file system or a block device.' },
+        ({ spec }) => spec.volumeMode ?? '<unset>',
+      ),
     ),
   ],
   defaults: (object) => ({

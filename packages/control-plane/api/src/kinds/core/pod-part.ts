@@ -1,4 +1,7 @@
-/** The rules that all parts of a pod's spec with endpoints of their own share. */
+/**
+ * The update logic and validation that are shared by the subresources that change a pod's spec, `ephemeralcontainers`
+ * and `resize`.
+ */
 import type { Pod, PodSpec } from '../../object.ts';
 import type { FieldError } from '../../field-error.ts';
 import { deepEqual, withMetadata, withResetMetadata } from '../../object-rules.ts';
@@ -6,7 +9,10 @@ import { validatePodSpec } from '../../pod/validate-pod-spec.ts';
 import { validateMetadataUpdate } from '../../validation/metadata.ts';
 import { dnsSubdomainProblems } from '../../validation/names.ts';
 
-/** The old pod with another spec. Its metadata is treated as in a write to a status. */
+/**
+ * Returns the old pod with a new spec, and increments its generation if the spec has changed. The request's metadata is
+ * handled as in a status update.
+ */
 export function replaceOnlySpec({ metadata }: Pod, old: Pod, spec: PodSpec): Pod {
   const { generation = 0 } = old.metadata;
   const pod = withResetMetadata({ ...old, metadata, spec }, old);

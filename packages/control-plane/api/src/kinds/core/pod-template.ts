@@ -1,4 +1,4 @@
-/** PodTemplates: templates kept for others to use. */
+/** Defines the PodTemplate kind, which stores a pod template as a standalone object. */
 import { joinOrNone, labelsText, nameColumn, textColumn } from '../../columns.ts';
 import { defineKind } from '../../registration/define-kind.ts';
 import type { PodTemplate } from '../../object.ts';
@@ -20,14 +20,15 @@ export const podTemplates = defineKind<PodTemplate>({
   checksNameOnCreateOnly: true,
   columns: [
     nameColumn,
-    textColumn({ name: 'Containers', description: 'Names of its containers.' }, ({ template }) =>
+    textColumn({ name: 'Containers', description: 'The names of the containers in the template.' }, ({ template }) =>
       joinOrNone(template?.spec.containers.map(({ name }) => name)),
     ),
-    textColumn({ name: 'Images', description: 'Images of its containers.' }, ({ template }) =>
+    textColumn({ name: 'Images', description: 'The images of the containers in the template.' }, ({ template }) =>
       joinOrNone(template?.spec.containers.map(({ image = '' }) => image)),
     ),
-    textColumn({ name: 'Pod Labels', description: 'Labels of the pods made from it.' }, ({ template }) =>
-      labelsText(template?.metadata?.labels),
+    textColumn(
+      { name: 'Pod Labels', description: 'The labels of the pods that are created from the template.' },
+      ({ template }) => labelsText(template?.metadata?.labels),
     ),
   ],
   defaults: (object) => ({ ...object, template: defaultPodTemplate(object.template ?? { spec: { containers: [] } }) }),

@@ -1,4 +1,4 @@
-/** Pods: the containers that run together on one node. */
+/** Defines the Pod kind, a group of containers that run together on one node. */
 import type { Pod, PodStatus } from '../../object.ts';
 import { loadModel } from '../../schema/model-of.ts';
 import { defaultPodOnly, defaultPodSpec, defaultPodStatus } from '../../pod/pod-defaults.ts';
@@ -24,19 +24,26 @@ import { dnsSubdomainProblems } from '../../validation/names.ts';
 import { hostNameWarnings } from '../../validation/warnings.ts';
 import { podWarnings } from '../../pod/warnings.ts';
 
-/** Returns the requested grace period, or else the pod's own. A pod that does not run goes at once. */
+/**
+ * Returns the grace period for deleting a pod: the one in the request, or else the pod's own. It is 0 for a pod that is
+ * unscheduled or finished, so such a pod is deleted immediately.
+ */
 function gracePeriodSeconds(pod: Pod, requestedSeconds: number | undefined): number {
   const { spec } = pod;
   const runs = (spec.nodeName ?? '') !== '' && !isFinished(pod);
   if (!runs) return 0;
   const timeout = stopTimeoutSeconds(pod);
-  // With 0 the object would be gone before its containers are.
+  // The grace period is at least 1 s, because with 0 the Pod object would be removed before its containers have
+  // stopped.
   if (requestedSeconds === undefined && timeout !== undefined) return Math.max(1, timeout);
   const seconds = requestedSeconds ?? spec.terminationGracePeriodSeconds ?? 0;
   return seconds < 0 ? 1 : seconds;
 }
 
-/** A pod with scheduling gates is kept from the scheduler, and its first status already says so. */
+/**
+ * Returns the initial status of a new pod. A pod with scheduling gates starts with a `PodScheduled` condition that has
+ * the reason `SchedulingGated`.
+ */
 function firstStatus({ metadata, spec }: Pod): PodStatus {
   const gated = {
     type: 'PodScheduled',
@@ -52,7 +59,10 @@ function firstStatus({ metadata, spec }: Pod): PodStatus {
   };
 }
 
-/** A writer that does not know the QoS class or the observed generations leaves them as they were. */
+/**
+ * Keeps the old `qosClass` and `observedGeneration` values if a status update omits them, because the client may not
+ * support these fields.
+ */
 function withUnreported(status: PodStatus, old: PodStatus): PodStatus {
   const { qosClass = old.qosClass, observedGeneration = old.observedGeneration } = status;
   const observed = new Map(old.conditions?.map((condition) => [condition.type, condition.observedGeneration]));
@@ -70,7 +80,9 @@ function validatePod({ metadata, spec }: Pod): readonly FieldError[] {
   ];
 }
 
-/** These rules are for new pods only: ephemeral containers and a node may be added later. */
+/**
+ * Validates the rules that apply only when a pod is created. For example, ephemeral containers can only be added later.
+ */
 function validateNewPod({ metadata, spec }: Pod): readonly FieldError[] {
   return [
     ...profileMismatchErrors({ metadata, spec }, 'spec'),
@@ -83,7 +95,7 @@ function validateNewPod({ metadata, spec }: Pod): readonly FieldError[] {
 
 const podModel = loadModel('core/v1', 'Pod');
 
-/** A part of the spec that has its own endpoint; what is sent and answered there is a pod. */
+/** Defines a subresource that updates one part of a pod's spec. Its request and its response are both a whole Pod. */
 function specPart(name: string, part: Part): Subresource {
   const responseKind = { group: '', version: 'v1', kind: 'Pod' };
   return { name, responseKind, verbs: ['get', 'patch', 'update'], model: podModel, part };

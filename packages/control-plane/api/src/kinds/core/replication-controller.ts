@@ -1,4 +1,7 @@
-/** ReplicationControllers: the predecessor of ReplicaSets. Their selectors have no expressions. */
+/**
+ * Defines the ReplicationController kind, the predecessor of ReplicaSet. Its selector is a plain label map without
+ * match expressions.
+ */
 import {
   ageColumn,
   integerColumn,
@@ -68,23 +71,30 @@ export const replicationControllers = defineKind<ReplicationController>({
   fieldSelectors: { 'status.replicas': ({ status }) => String(status?.replicas ?? 0) },
   columns: [
     nameColumn,
-    integerColumn({ name: 'Desired', description: 'How many pods are wanted.' }, ({ spec }) => spec.replicas ?? 0),
-    integerColumn({ name: 'Current', description: 'How many pods there are.' }, ({ status }) => status?.replicas ?? 0),
-    integerColumn({ name: 'Ready', description: 'How many are ready.' }, ({ status }) => status?.readyReplicas ?? 0),
+    integerColumn({ name: 'Desired', description: 'The desired number of pods.' }, ({ spec }) => spec.replicas ?? 0),
+    integerColumn(
+      { name: 'Current', description: 'The current number of pods.' },
+      ({ status }) => status?.replicas ?? 0,
+    ),
+    integerColumn(
+      { name: 'Ready', description: 'The number of ready pods.' },
+      ({ status }) => status?.readyReplicas ?? 0,
+    ),
     ageColumn,
     wideOnlyColumn(
-      textColumn({ name: 'Containers', description: 'Names of the containers of the template.' }, ({ spec }) =>
+      textColumn({ name: 'Containers', description: 'The names of the containers in the pod template.' }, ({ spec }) =>
         joinOrNone(spec.template?.spec.containers.map(({ name }) => name)),
       ),
     ),
     wideOnlyColumn(
-      textColumn({ name: 'Images', description: 'Images of the containers of the template.' }, ({ spec }) =>
+      textColumn({ name: 'Images', description: 'The images of the containers in the pod template.' }, ({ spec }) =>
         joinOrNone(spec.template?.spec.containers.map(({ image = '' }) => image)),
       ),
     ),
     wideOnlyColumn(
-      textColumn({ name: 'Selector', description: 'Which pods count as its own.' }, ({ spec }) =>
-        labelsText(spec.selector),
+      textColumn(
+        { name: 'Selector', description: 'The label selector for the pods that the controller manages.' },
+        ({ spec }) => labelsText(spec.selector),
       ),
     ),
   ],

@@ -1,4 +1,7 @@
-/** `pods/resize`: changes how much processor time and memory the containers of a pod that runs ask for, and may have. */
+/**
+ * Implements the `pods/resize` subresource, which changes the CPU and memory requests and limits of the containers in a
+ * running pod.
+ */
 import type { Container, Pod, PodSpec } from '../../object.ts';
 import { isMirrorPod } from '../../pod/annotations.ts';
 import { forbidden, invalidField, type FieldError } from '../../field-error.ts';
@@ -12,7 +15,10 @@ const resizable = ['cpu', 'memory'] as const;
 const sides = ['requests', 'limits'] as const;
 const lists = ['containers', 'initContainers'] as const;
 
-/** The old containers with the resources of the sent ones. A sent list with other names stays as it is, and is refused later. */
+/**
+ * Returns the old containers with the `resources` and `resizePolicy` from the request. A container whose name does not
+ * match the old container at its index is passed through unchanged, and validation then rejects it.
+ */
 function resized(old: readonly Container[], sent: readonly Container[]): readonly Container[] {
   return sent.map((container, index) => {
     const { name, resources, resizePolicy } = container;
@@ -21,7 +27,10 @@ function resized(old: readonly Container[], sent: readonly Container[]): readonl
   });
 }
 
-/** All that can't be changed while a container runs. */
+/**
+ * Returns the resource settings of a container that a resize may not change: resources other than CPU and memory,
+ * claims, and the resize policy.
+ */
 function fixedPart({ resources, resizePolicy = [] }: Container): unknown {
   const without = (side: (typeof sides)[number]) =>
     Object.fromEntries(
@@ -88,7 +97,8 @@ function resizeErrors(pod: Pod, old: Pod): readonly FieldError[] {
   if (old.spec.resources)
     return [...podPartErrors(pod, old), forbidden('[]', 'pods with pod-level resources cannot be resized')];
   const qosClass = old.status?.qosClass ?? qosClassOf(old.spec);
-  // A kubelet that can resize reports the resources of each running container.
+  // A kubelet that supports resizing reports `resources` in the status of each running container, so a missing field
+  // means that the node cannot resize.
   const running = old.status?.containerStatuses?.find(({ state }) => state?.running);
   return [
     ...podPartErrors(pod, old),

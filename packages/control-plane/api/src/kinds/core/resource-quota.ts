@@ -1,4 +1,4 @@
-/** ResourceQuotas: how much a namespace may hold. */
+/** Defines the ResourceQuota kind, which limits the total resources and the number of objects in a namespace. */
 import { withRoundedLists } from '../../amounts.ts';
 import { ageColumn, nameColumn, textColumn } from '../../columns.ts';
 import { defineKind } from '../../registration/define-kind.ts';
@@ -19,7 +19,7 @@ const countsOfPods = ['pods'];
 const computeOfPods = ['cpu', 'memory', 'limits.cpu', 'limits.memory', 'requests.cpu', 'requests.memory'];
 const ofPods = [...countsOfPods, ...computeOfPods];
 
-/** The resources that can be counted for some objects alone. */
+/** Maps each quota scope to the standard resources that a quota with that scope may limit. */
 const scopes: Readonly<Record<string, readonly string[]>> = {
   Terminating: ofPods,
   NotTerminating: ofPods,
@@ -33,7 +33,7 @@ const opposites = [
   ['BestEffort', 'NotBestEffort'],
   ['Terminating', 'NotTerminating'],
 ];
-/** Scopes that take no value: an object is either in them or not. */
+/** The scopes that a scope selector can use only with the operator `Exists`, because they have no values. */
 const withoutValue = ['BestEffort', 'NotBestEffort', 'Terminating', 'NotTerminating', 'CrossNamespacePodAffinity'];
 
 function amountsErrors(amounts: ResourceList | undefined, path: string): readonly FieldError[] {
@@ -48,7 +48,7 @@ function amountsErrors(amounts: ResourceList | undefined, path: string): readonl
   });
 }
 
-/** Whether one of the named scopes says nothing of a resource that the quota limits. */
+/** Returns true if the quota limits a standard resource that one of the named scopes does not support. */
 function fitNot({ hard = {} }: ResourceQuotaSpec, names: readonly string[]): boolean {
   const limited = Object.keys(hard).filter((name) => isQuotaResource(name));
   return Object.entries(scopes).some(
@@ -60,7 +60,10 @@ function areOpposite(names: readonly string[]): boolean {
   return opposites.some((pair) => pair.every((name) => names.includes(name)));
 }
 
-/** Each error shows the whole list, so a fault is told once, however many scopes have it. */
+/**
+ * Validates `spec.scopes`. Each error shows the whole list, so each problem is reported only once, however many scopes
+ * have it.
+ */
 function scopeErrors(spec: ResourceQuotaSpec): readonly FieldError[] {
   const { scopes: names = [] } = spec;
   const wrong = (detail: string): FieldError => invalidField('spec.scopes', names, detail);
@@ -104,7 +107,7 @@ function operatorErrors({ scopeName, operator, values = [] }: ScopedResourceSele
   }
 }
 
-/** The errors name the list and not its items, as those of Kubernetes do. */
+/** Validates `spec.scopeSelector`. As in Kubernetes, the field paths in the errors have no item index. */
 function selectorErrors(spec: ResourceQuotaSpec): readonly FieldError[] {
   const { matchExpressions: expressions = [] } = spec.scopeSelector ?? {};
   const path = 'spec.scopeSelector.matchExpressions';
@@ -125,7 +128,7 @@ function validateQuota({ spec }: ResourceQuota): readonly FieldError[] {
   return [...amountsErrors(spec.hard, 'spec.hard'), ...scopeErrors(spec), ...selectorErrors(spec)];
 }
 
-/** Scopes in another order are the same scopes. */
+/** Checks that an update does not change `spec.scopes`. The order of the scopes is ignored. */
 function scopesChange({ spec }: ResourceQuota, { spec: old }: ResourceQuota): readonly FieldError[] {
   const sorted = (names: readonly string[] = []): readonly string[] => [...new Set(names)].toSorted();
   return deepEqual(sorted(spec.scopes), sorted(old.scopes))
@@ -133,7 +136,7 @@ function scopesChange({ spec }: ResourceQuota, { spec: old }: ResourceQuota): re
     : [invalidField('spec.scopes', spec.scopes, fieldIsImmutable)];
 }
 
-/** `pods: 2/10, cpu: 500m/2`, for names that one of two tests picks. */
+/** Formats a quota's usage, such as `cpu: 500m/2, pods: 2/10`, for the resources that `isShown` selects. */
 function usageText({ status }: ResourceQuota, isShown: (name: string) => boolean): string {
   const { hard = {}, used = {} } = status ?? {};
   return Object.keys(hard)
@@ -157,10 +160,11 @@ export const resourceQuotas = defineKind<ResourceQuota>({
   checksNameOnCreateOnly: true,
   columns: [
     nameColumn,
-    textColumn({ name: 'Request', description: 'Used, of what may be requested.' }, (quota) =>
-      usageText(quota, (name) => !isLimit(name)),
+    textColumn(
+      { name: 'Request', description: 'The current usage and the quota for resource requests and object counts.' },
+      (quota) => usageText(quota, (name) => !isLimit(name)),
     ),
-    textColumn({ name: 'Limit', description: 'Used, of what limits may add up to.' }, (quota) =>
+    textColumn({ name: 'Limit', description: 'The current usage and the quota for resource limits.' }, (quota) =>
       usageText(quota, isLimit),
     ),
     ageColumn,

@@ -1,4 +1,4 @@
-/** Secrets: confidential settings. */
+/** Defines the Secret kind, which holds confidential data. */
 import type { Secret, StringMap } from '../../object.ts';
 import { parseJson } from '../../schema/parse-json.ts';
 import { loadModel } from '../../schema/model-of.ts';
@@ -13,7 +13,7 @@ import { configKeyProblems, dnsSubdomainProblems } from '../../validation/names.
 
 const accountAnnotation = 'kubernetes.io/service-account.name';
 
-/** Why a text is no JSON object, as Go's decoder says it; undefined if it is one. */
+/** Returns the error message of Go's decoder if the text is not a JSON object, and undefined if it is. */
 function jsonObjectProblem(text: string): string | undefined {
   const [first] = text.trim();
   if (first === undefined) return 'unexpected end of JSON input';
@@ -22,12 +22,12 @@ function jsonObjectProblem(text: string): string | undefined {
     parseJson(text);
     return undefined;
   } catch {
-    // The usual mistake is a text that ends too early.
+    // Every other syntax error is reported as truncated input, which is the most common mistake.
     return 'unexpected end of JSON input';
   }
 }
 
-/** Credentials for a registry of images are a JSON object. */
+/** Checks that a Secret has image registry credentials under the given key, and that they are a JSON object. */
 function credentialErrors(data: StringMap, key: string): readonly FieldError[] {
   const value = data[key];
   if (value === undefined) return [requiredField(`data[${key}]`)];
@@ -35,7 +35,7 @@ function credentialErrors(data: StringMap, key: string): readonly FieldError[] {
   return problem === undefined ? [] : [invalidField(`data[${key}]`, '<secret contents redacted>', problem)];
 }
 
-/** A secret of a known type must hold certain keys, or have an annotation. */
+/** Checks that a Secret of a built-in type has the keys or the annotation that its type requires. */
 function typeErrors({ type, data = {}, metadata }: Secret): readonly FieldError[] {
   const absent = (...keys: readonly string[]): readonly FieldError[] =>
     keys.filter((key) => !Object.hasOwn(data, key)).map((key) => requiredField(`data[${key}]`));
@@ -59,7 +59,7 @@ function typeErrors({ type, data = {}, metadata }: Secret): readonly FieldError[
   }
 }
 
-/** `stringData` is for writing only: it is merged into `data`. */
+/** Applies a Secret's defaults. `stringData` is write-only, so it is merged into `data` and removed. */
 function defaultSecret(object: Secret): Secret {
   const { stringData, ...stored } = object;
   const encoded = Object.entries(stringData ?? {}).map(
@@ -98,9 +98,12 @@ export const secrets = defineKind<Secret>({
   fieldSelectors: { type: ({ type = '' }) => type },
   columns: [
     nameColumn,
-    textColumn({ name: 'Type', description: 'What the entries are for.' }, ({ type = '' }) => type),
+    textColumn(
+      { name: 'Type', description: 'The type of the Secret, which determines the keys that it must have.' },
+      ({ type = '' }) => type,
+    ),
     integerColumn(
-      { name: 'Data', description: 'How many entries it holds.' },
+      { name: 'Data', description: 'The number of keys in the Secret.' },
       ({ data = {} }) => Object.keys(data).length,
     ),
     ageColumn,

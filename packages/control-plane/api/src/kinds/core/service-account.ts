@@ -1,4 +1,4 @@
-/** ServiceAccounts: identities of pods towards the API. */
+/** Defines the ServiceAccount kind, the identity with which pods authenticate to the API server. */
 import type { ServiceAccount } from '../../object.ts';
 import { tokenRequestModel } from '../../request-bodies.ts';
 import { loadModel } from '../../schema/model-of.ts';
@@ -8,7 +8,9 @@ import { hasAnnotation, applicableWarnings } from '../../validation/warnings.ts'
 
 const enforceAnnotation = 'kubernetes.io/enforce-mountable-secrets';
 
-/** An account's secrets are in its own namespace, so a reference keeps only the name. */
+/**
+ * Reduces each reference in `secrets` to its name, because a ServiceAccount's Secrets are always in its own namespace.
+ */
 function withSecretNames(account: ServiceAccount): ServiceAccount {
   const { secrets } = account;
   return secrets ? { ...account, secrets: secrets.map(({ name }) => (name ? { name } : {})) } : account;

@@ -1,4 +1,7 @@
-/** Defaults of a service, and the allocated values that an update keeps or drops. */
+/**
+ * Defaulting of Services. This file also decides which allocated values (cluster IPs and node ports) an update keeps or
+ * drops.
+ */
 import { shortIpv6 } from '@flotilla/base';
 import type { Service, ServicePort, ServiceSpec } from '../../object.ts';
 import { deepEqual } from '../../object-rules.ts';
@@ -6,7 +9,7 @@ import { withDefaults } from '../../pod/pod-defaults.ts';
 
 const affinitySeconds = 10_800;
 
-/** Whether the Service's type has node ports. */
+/** Returns true if the Service's type uses node ports. */
 export function hasNodePorts({ type = '' }: ServiceSpec): boolean {
   return type === 'NodePort' || type === 'LoadBalancer';
 }
@@ -15,12 +18,15 @@ export function isLoadBalancer({ type }: ServiceSpec): boolean {
   return type === 'LoadBalancer';
 }
 
-/** Whether traffic from outside the cluster arrives at it. */
+/** Returns true if the Service can receive traffic from outside the cluster. */
 export function isExternal(spec: ServiceSpec): boolean {
   return hasNodePorts(spec) || (spec.type === 'ClusterIP' && (spec.externalIPs ?? []).length > 0);
 }
 
-/** A LoadBalancer Service with `externalTrafficPolicy: Local` has a health check node port. */
+/**
+ * Returns true if the Service needs a health check node port, which is the case for a LoadBalancer with
+ * `externalTrafficPolicy: Local`.
+ */
 export function hasHealthCheck(spec: ServiceSpec): boolean {
   return isLoadBalancer(spec) && spec.externalTrafficPolicy === 'Local';
 }
@@ -31,12 +37,18 @@ function defaultPort(port: ServicePort): ServicePort {
   return { ...withDefaults({ protocol: 'TCP' }, port), targetPort: target };
 }
 
-/** A client may name the cluster address in `clusterIP` alone, but not in `clusterIPs` alone. */
+/**
+ * Fills in `clusterIPs` from `clusterIP` if the client set only `clusterIP`. The reverse is not done: setting only
+ * `clusterIPs` is invalid.
+ */
 export function withClusterIps(spec: ServiceSpec): ServiceSpec {
   return spec.clusterIP && !spec.clusterIPs?.length ? { ...spec, clusterIPs: [spec.clusterIP] } : spec;
 }
 
-/** An ExternalName has no traffic policy. Kubernetes accepts a valid one, and hides it from readers. */
+/**
+ * Removes a valid `internalTrafficPolicy` from an ExternalName Service, which has no use for the field. Kubernetes also
+ * accepts a valid value there and omits it from responses.
+ */
 export function withoutUnusedPolicy(spec: ServiceSpec): ServiceSpec {
   const { internalTrafficPolicy: policy, ...rest } = spec;
   return spec.type === 'ExternalName' && (policy === 'Cluster' || policy === 'Local') ? rest : spec;
@@ -64,14 +76,18 @@ export function defaultService(object: Service): Service {
       ...withDefaults(traffic, spec),
       ...affinity(spec),
       ...(ports && { ports: ports.map(defaultPort) }),
-      // An address is reserved by its text. So an address has one spelling, or two services could have it.
+      // IPv6 addresses are normalized because IP reservations are keyed by the address string. Otherwise two Services
+      // could reserve the same address with different spellings.
       ...(clusterIP && { clusterIP: shortIpv6(clusterIP) }),
       ...(clusterIPs && { clusterIPs: clusterIPs.map(shortIpv6) }),
     },
   };
 }
 
-/** A port without a node port keeps the one that the port of its name had, unless another port now asks for that. */
+/**
+ * Returns the ports of an updated Service. A port without a `nodePort` inherits the node port of the old port with the
+ * same name, unless another port now requests that node port.
+ */
 function keptNodePorts({ ports }: ServiceSpec, old: ServiceSpec): readonly ServicePort[] | undefined {
   const before = new Map(old.ports?.map(({ name = '', nodePort }) => [name, nodePort]));
   const asked = new Set(ports?.map(({ nodePort }) => nodePort));
@@ -85,7 +101,10 @@ function allocatesNodePorts(spec: ServiceSpec): boolean {
   return spec.type === 'NodePort' || (isLoadBalancer(spec) && spec.allocateLoadBalancerNodePorts !== false);
 }
 
-/** A client that sends a service again need not repeat the values that the server allocated. */
+/**
+ * Copies the cluster IPs and node ports that the server allocated from the old spec into an updated spec that omits
+ * them.
+ */
 function withAllocated(spec: ServiceSpec, old: ServiceSpec): ServiceSpec {
   if (spec.type === 'ExternalName' || old.type === 'ExternalName') return spec;
   return {
@@ -98,14 +117,20 @@ function withAllocated(spec: ServiceSpec, old: ServiceSpec): ServiceSpec {
   };
 }
 
-/** A client that changes only `clusterIP` does not know `clusterIPs`, which follows. */
+/**
+ * Updates `clusterIPs` to match `clusterIP` if an update changed only `clusterIP`. This supports older clients that do
+ * not know the `clusterIPs` field.
+ */
 function withChangedAddress(spec: ServiceSpec, old: ServiceSpec): ServiceSpec {
   const { clusterIP, clusterIPs } = spec;
   if (clusterIP === old.clusterIP || !deepEqual(clusterIPs, old.clusterIPs)) return spec;
   return { ...spec, clusterIPs: clusterIP ? [clusterIP] : undefined };
 }
 
-/** Fields that only some services have. */
+/**
+ * The spec fields that apply only to some Services. Each row has a predicate, followed by the fields that apply when
+ * the predicate is true.
+ */
 const onlyOfSome: readonly (readonly [isOwner: (spec: ServiceSpec) => boolean, ...fields: (keyof ServiceSpec)[]])[] = [
   [({ type }) => type !== 'ExternalName', 'clusterIP', 'clusterIPs', 'ipFamilies', 'ipFamilyPolicy'],
   [({ type }) => type !== 'ExternalName', 'internalTrafficPolicy'],
@@ -114,7 +139,10 @@ const onlyOfSome: readonly (readonly [isOwner: (spec: ServiceSpec) => boolean, .
   [isExternal, 'externalTrafficPolicy'],
 ];
 
-/** A client that changes the type need not clear the old type's fields. Those that it left unchanged are dropped. */
+/**
+ * Drops the fields that no longer apply after an update, for example after a change of type, so that the client need
+ * not clear them. A field is dropped only if the update left it unchanged.
+ */
 function withoutOutgrown(spec: ServiceSpec, old: ServiceSpec): ServiceSpec {
   const outgrown = onlyOfSome.flatMap(([isOwner, ...fields]) =>
     isOwner(old) && !isOwner(spec) ? fields.filter((field) => deepEqual(spec[field], old[field])) : [],

@@ -1,4 +1,7 @@
-/** Validation of services. Which IP families a cluster has, only its API servers know: they judge that when they allocate addresses. */
+/**
+ * Validation of Services. Whether the cluster supports a requested IP family is not checked here: the API server checks
+ * that when it allocates the cluster IPs.
+ */
 import type { Service, ServicePort, ServiceSpec } from '../../object.ts';
 import { isIP } from 'node:net';
 import {
@@ -35,7 +38,7 @@ import { hasHealthCheck, hasNodePorts, isExternal, isLoadBalancer } from './serv
 const types = ['ClusterIP', 'ExternalName', 'LoadBalancer', 'NodePort'];
 const policies = ['Cluster', 'Local'];
 const distributions = ['PreferClose', 'PreferSameZone', 'PreferSameNode'];
-/** One day. */
+/** Maximum timeout of ClientIP session affinity: one day. */
 const affinityMaxSeconds = 86_400;
 const onlyBalanced = "may only be used when `type` is 'LoadBalancer'";
 
@@ -129,7 +132,7 @@ function validateAffinity({ sessionAffinity, sessionAffinityConfig }: ServiceSpe
   ];
 }
 
-/** Fields that only a load balancer has. */
+/** Validates the spec fields that only a LoadBalancer Service may set. */
 function validateBalancer(spec: ServiceSpec): readonly FieldError[] {
   const { loadBalancerSourceRanges: ranges = [], loadBalancerClass, allocateLoadBalancerNodePorts } = spec;
   const path = 'spec.LoadBalancerSourceRanges';
@@ -149,7 +152,10 @@ const rangesAnnotation = 'service.beta.kubernetes.io/load-balancer-source-ranges
 const hintsAnnotation = 'service.kubernetes.io/topology-aware-hints';
 const modeAnnotation = 'service.kubernetes.io/topology-mode';
 
-/** Annotations that predate fields or other annotations. */
+/**
+ * Validates the legacy annotations for source ranges and topology hints, which were superseded by a spec field and by a
+ * newer annotation.
+ */
 function validateAnnotations({ metadata, spec }: Service): readonly FieldError[] {
   const { [rangesAnnotation]: ranges, [hintsAnnotation]: hints, [modeAnnotation]: mode } = metadata.annotations ?? {};
   const field = `metadata.annotations[${rangesAnnotation}]`;
@@ -218,10 +224,14 @@ export function validateService(service: Service): readonly FieldError[] {
   ];
 }
 
-/** A service keeps its address while its type needs one. */
+/**
+ * Validates an update of a Service. Among other rules, the cluster IP cannot change unless the type changes to or from
+ * ExternalName.
+ */
 export function validateServiceUpdate(object: Service, { spec: old }: Service): readonly FieldError[] {
   const { spec } = object;
-  // Kubernetes checks these first, and alone: a client must not take a malformed address for a reason to replace the Service.
+  // As in Kubernetes, errors in the cluster IPs are returned first and alone. If a malformed IP were also reported as
+  // an immutable field, a client might react by replacing the Service.
   const malformed = spec.type === 'ExternalName' ? [] : validateClusterIps(spec);
   if (malformed.length > 0) return malformed;
   const keepsAddress = spec.type !== 'ExternalName' && old.type !== 'ExternalName' && Boolean(old.clusterIP);
@@ -232,7 +242,7 @@ export function validateServiceUpdate(object: Service, { spec: old }: Service): 
     ...changedAt(clusterIPs, old.clusterIPs ?? [old.clusterIP ?? '']).map((index) =>
       invalidField(`spec.clusterIPs[${index}]`, clusterIPs, 'may not change once set'),
     ),
-    // Kubernetes names the first family, whichever family changed.
+    // As in Kubernetes, the error always points at `ipFamilies[0]`, even if it was the second family that changed.
     ...(!(isHeadless(spec) && isHeadless(old)) && changedAt(ipFamilies, old.ipFamilies).length > 0
       ? [invalidField('spec.ipFamilies[0]', ipFamilies, 'may not change once set')]
       : []),

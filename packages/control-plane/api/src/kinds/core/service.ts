@@ -1,4 +1,7 @@
-/** Services: one address for many pods. Addresses and node ports are allocated by the registry, not here. */
+/**
+ * Defines the Service kind, which gives a set of pods one stable address. Cluster IPs and node ports are allocated by
+ * the API server's registry, not here.
+ */
 import type { Service, ServicePort } from '../../object.ts';
 import { loadModel } from '../../schema/model-of.ts';
 import { ageColumn, joinOrNone, labelsText, nameColumn, none, textColumn, wideOnlyColumn } from '../../columns.ts';
@@ -32,18 +35,27 @@ function portText({ port, nodePort = 0, protocol = '' }: ServicePort): string {
 
 const columns: readonly Column<Service>[] = [
   nameColumn,
-  textColumn({ name: 'Type', description: 'How the service is reached.' }, ({ spec }) => spec.type ?? ''),
   textColumn(
-    { name: 'Cluster-IP', description: 'Address inside the cluster.' },
+    { name: 'Type', description: 'The type of the Service, which determines how it is exposed.' },
+    ({ spec }) => spec.type ?? '',
+  ),
+  textColumn(
+    { name: 'Cluster-IP', description: 'The IP address of the Service inside the cluster.' },
     ({ spec }) => spec.clusterIPs?.[0] ?? (spec.clusterIP || none),
   ),
-  textColumn({ name: 'External-IP', description: 'Addresses outside the cluster.' }, externalText),
+  textColumn(
+    { name: 'External-IP', description: 'The addresses at which the Service is reachable from outside the cluster.' },
+    externalText,
+  ),
   textColumn({ name: 'Port(s)', description: 'Ports, with node ports after the colon.' }, ({ spec }) =>
     joinOrNone(spec.ports?.map(portText)),
   ),
   ageColumn,
   wideOnlyColumn(
-    textColumn({ name: 'Selector', description: 'Which pods answer.' }, ({ spec }) => labelsText(spec.selector)),
+    textColumn(
+      { name: 'Selector', description: 'The label selector for the pods that receive the traffic.' },
+      ({ spec }) => labelsText(spec.selector),
+    ),
   ),
 ];
 

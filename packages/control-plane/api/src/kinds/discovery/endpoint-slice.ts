@@ -1,4 +1,7 @@
-/** EndpointSlices: which addresses answer for a service. A service may have many slices of at most 1,000 endpoints. */
+/**
+ * Defines the EndpointSlice kind, which lists the backend addresses of a Service. A Service may have many slices, each
+ * with at most 1,000 endpoints.
+ */
 import type { Endpoint, EndpointSlice } from '../../object.ts';
 import { loadModel } from '../../schema/model-of.ts';
 import { ageColumn, nameColumn, textColumn } from '../../columns.ts';
@@ -32,7 +35,7 @@ const portsMax = 20_000;
 const hintsMax = 8;
 const shownMax = 3;
 
-/** `a,b,c + 2 more...` */
+/** Formats the first few values of a list for a table cell, for example `a,b,c + 2 more...`. */
 function firstOf(values: readonly string[]): string {
   if (values.length === 0) return '<unset>';
   const shown = values.slice(0, shownMax).join(',');
@@ -41,17 +44,20 @@ function firstOf(values: readonly string[]): string {
 
 const columns: readonly Column<EndpointSlice>[] = [
   nameColumn,
-  textColumn({ name: 'AddressType', description: 'What the addresses are.' }, ({ addressType }) => addressType),
-  textColumn({ name: 'Ports', description: 'The first ports.' }, ({ ports }) =>
+  textColumn(
+    { name: 'AddressType', description: 'The type of the addresses: IPv4, IPv6 or FQDN.' },
+    ({ addressType }) => addressType,
+  ),
+  textColumn({ name: 'Ports', description: 'The first few ports of the slice.' }, ({ ports }) =>
     firstOf(ports.map(({ port, name }) => String(port ?? name ?? '*'))),
   ),
-  textColumn({ name: 'Endpoints', description: 'The first addresses.' }, ({ endpoints }) =>
+  textColumn({ name: 'Endpoints', description: 'The first few endpoint addresses of the slice.' }, ({ endpoints }) =>
     firstOf(endpoints.flatMap(({ addresses }) => addresses)),
   ),
   ageColumn,
 ];
 
-/** A full name, such as `www.example.com`; a dot may end it. */
+/** Validates a fully qualified domain name, such as `www.example.com`. A trailing dot is allowed. */
 function domainErrors(field: string, name: string): readonly FieldError[] {
   const plain = name.replace(/\.$/u, '');
   const problems = dnsSubdomainProblems(plain);
@@ -124,7 +130,10 @@ function validateSlice({ addressType, endpoints, ports }: EndpointSlice, old?: E
   ];
 }
 
-/** Only v1beta1 could write `deprecatedTopology`. It stays until the endpoints change. */
+/**
+ * Removes `deprecatedTopology` from the endpoints, because only the v1beta1 API could write that field. An update that
+ * leaves the endpoints unchanged keeps the field.
+ */
 function withoutTopology(slice: EndpointSlice, old?: EndpointSlice): EndpointSlice {
   const { endpoints } = slice;
   if (!endpoints.some(({ deprecatedTopology }) => deprecatedTopology) || deepEqual(endpoints, old?.endpoints))

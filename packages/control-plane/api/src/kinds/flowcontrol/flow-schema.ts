@@ -1,4 +1,7 @@
-/** FlowSchemas: which requests share a priority level, and how they are told apart. */
+/**
+ * Defines the FlowSchema kind, which assigns API requests to a priority level and determines how they are divided into
+ * flows.
+ */
 import { ageColumn, integerColumn, nameColumn, none, textColumn } from '../../columns.ts';
 import { defineKind } from '../../registration/define-kind.ts';
 import {
@@ -142,7 +145,7 @@ function validateSchema(schema: v1.FlowSchema): readonly FieldError[] {
   ];
 }
 
-/** Errors of conditions, in flow schemas and in priority levels. */
+/** Validates the status conditions of a FlowSchema or PriorityLevelConfiguration. */
 export function flowConditionErrors(conditions: readonly v1.FlowSchemaCondition[] | undefined): readonly FieldError[] {
   const again = findRepeatedIndexes(conditions, ({ type = '' }) => type);
   return checkEach(conditions, 'status.conditions', ({ type = '' }, path, index) => [
@@ -162,22 +165,25 @@ export const flowSchemas = defineKind<v1.FlowSchema>({
   columns: [
     nameColumn,
     textColumn(
-      { name: 'PriorityLevel', description: 'Where its requests wait.' },
+      { name: 'PriorityLevel', description: 'The priority level that matching requests are assigned to.' },
       ({ spec }) => spec.priorityLevelConfiguration.name,
     ),
     integerColumn(
-      { name: 'MatchingPrecedence', description: 'Less is asked first.' },
+      { name: 'MatchingPrecedence', description: 'The matching order: FlowSchemas with lower values are tried first.' },
       ({ spec }) => spec.matchingPrecedence,
     ),
     textColumn(
-      { name: 'DistinguisherMethod', description: 'How its requests are told apart.' },
+      { name: 'DistinguisherMethod', description: 'How matching requests are divided into flows.' },
       ({ spec }) => spec.distinguisherMethod?.type ?? none,
     ),
     ageColumn,
-    textColumn({ name: 'MissingPL', description: 'Whether its priority level is absent.' }, ({ status }) => {
-      const dangling = status?.conditions?.find(({ type }) => type === 'Dangling');
-      return dangling?.status ?? '?';
-    }),
+    textColumn(
+      { name: 'MissingPL', description: 'Whether the referenced priority level is missing.' },
+      ({ status }) => {
+        const dangling = status?.conditions?.find(({ type }) => type === 'Dangling');
+        return dangling?.status ?? '?';
+      },
+    ),
   ],
   defaults: (object) => ({
     ...object,

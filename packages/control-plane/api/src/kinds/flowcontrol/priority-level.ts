@@ -1,4 +1,7 @@
-/** PriorityLevelConfigurations: how many requests of a kind are worked on at a time, and how the others wait. */
+/**
+ * Defines the PriorityLevelConfiguration kind, which sets how many API requests of one priority level run concurrently,
+ * and whether excess requests are queued or rejected.
+ */
 import { ageColumn, nameColumn, none, textColumn } from '../../columns.ts';
 import { defineKind } from '../../registration/define-kind.ts';
 import { type FieldError, forbidden, invalidField, requiredField, notSupported } from '../../field-error.ts';
@@ -14,7 +17,7 @@ import { flowConditionErrors } from './flow-schema.ts';
 type Level = v1.PriorityLevelConfiguration;
 
 const queuesMax = 10_000_000;
-/** Hands of queues are drawn with a hash of so many bits. */
+/** Number of hash bits available to shuffle sharding, which picks a subset of the queues (a "hand") for each flow. */
 const hashBits = 60;
 
 function atLeast(field: string, value: number | undefined, min: 0 | 1): readonly FieldError[] {
@@ -129,21 +132,28 @@ export const priorityLevelConfigurations = defineKind<Level>({
   nameRule: dnsSubdomainProblems,
   columns: [
     nameColumn,
-    textColumn({ name: 'Type', description: 'Whether it is limited.' }, ({ spec }) => spec.type),
+    textColumn(
+      { name: 'Type', description: 'Whether the priority level is Limited or Exempt.' },
+      ({ spec }) => spec.type,
+    ),
     limitColumn(
       'NominalConcurrencyShares',
-      'Its share of all seats.',
+      'The share of the concurrency limit of the API server that this priority level gets.',
       ({ limited, exempt }) => (limited ?? exempt)?.nominalConcurrencyShares,
     ),
-    limitColumn('Queues', 'How many queues it has.', ({ limited }) => limited?.limitResponse?.queuing?.queues),
+    limitColumn(
+      'Queues',
+      'The number of queues of this priority level.',
+      ({ limited }) => limited?.limitResponse?.queuing?.queues,
+    ),
     limitColumn(
       'HandSize',
-      'Queues among which a flow has its choice.',
+      'The number of queues that shuffle sharding assigns to each flow.',
       ({ limited }) => limited?.limitResponse?.queuing?.handSize,
     ),
     limitColumn(
       'QueueLengthLimit',
-      'Requests that may wait in a queue.',
+      'The maximum number of requests that may wait in one queue.',
       ({ limited }) => limited?.limitResponse?.queuing?.queueLengthLimit,
     ),
     ageColumn,

@@ -1,4 +1,7 @@
-/** The present usage of nodes and pods. The server asks the kubelets for it at each request, and stores nothing. */
+/**
+ * Defines the NodeMetrics and PodMetrics kinds, which report current resource usage. They are not stored: the API
+ * server queries the kubelets on every request.
+ */
 import { ageColumn, nameColumn, textColumn } from '../../columns.ts';
 import { defineKind } from '../../registration/define-kind.ts';
 import type { NodeMetrics, PodMetrics } from '../../object.ts';
@@ -11,7 +14,7 @@ const shared = {
   verbs: ['get', 'list'],
 } as const;
 
-const window = { name: 'Window', description: 'The time over which processor time was measured.' };
+const window = { name: 'Window', description: 'The time window over which CPU usage was measured.' };
 
 export const nodeMetrics = defineKind<NodeMetrics>({
   ...shared,
@@ -22,7 +25,7 @@ export const nodeMetrics = defineKind<NodeMetrics>({
   model: loadModel('metrics/v1beta1', 'NodeMetrics'),
   columns: [
     nameColumn,
-    textColumn({ name: 'CPU', description: 'Processors in use.' }, ({ usage }) => usage['cpu'] ?? ''),
+    textColumn({ name: 'CPU', description: 'CPU in use.' }, ({ usage }) => usage['cpu'] ?? ''),
     textColumn({ name: 'Memory', description: 'Memory in use.' }, ({ usage }) => usage['memory'] ?? ''),
     textColumn(window, (object) => object.window),
   ],

@@ -1,4 +1,4 @@
-/** IngressClasses: which controller serves which ingresses. */
+/** Defines the IngressClass kind, which names the controller that implements a class of Ingresses. */
 import { ageColumn, nameColumn, none, textColumn } from '../../columns.ts';
 import { defineKind } from '../../registration/define-kind.ts';
 import { type FieldError, forbidden, requiredField, tooLong } from '../../field-error.ts';
@@ -47,12 +47,18 @@ export const ingressClasses = defineKind<IngressClass>({
   nameRule: dnsSubdomainProblems,
   columns: [
     nameColumn,
-    textColumn({ name: 'Controller', description: 'Who serves its ingresses.' }, ({ spec }) => spec.controller ?? ''),
-    textColumn({ name: 'Parameters', description: 'Settings of the controller.' }, ({ spec }) => {
-      const { apiGroup, kind = '', name = '' } = spec.parameters ?? {};
-      if (!spec.parameters) return none;
-      return apiGroup === undefined ? `${kind}/${name}` : `${kind}.${apiGroup}/${name}`;
-    }),
+    textColumn(
+      { name: 'Controller', description: 'The controller that implements Ingresses of this class.' },
+      ({ spec }) => spec.controller ?? '',
+    ),
+    textColumn(
+      { name: 'Parameters', description: 'The object that holds the configuration of the controller.' },
+      ({ spec }) => {
+        const { apiGroup, kind = '', name = '' } = spec.parameters ?? {};
+        if (!spec.parameters) return none;
+        return apiGroup === undefined ? `${kind}/${name}` : `${kind}.${apiGroup}/${name}`;
+      },
+    ),
     ageColumn,
   ],
   defaults: (object) => {

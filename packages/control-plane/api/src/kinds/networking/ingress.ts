@@ -1,4 +1,4 @@
-/** Ingresses: HTTP from outside, by host and path, to services. */
+/** Defines the Ingress kind, which routes HTTP traffic from outside the cluster to Services by host and path. */
 import { isIP } from 'node:net';
 import { ageColumn, nameColumn, none, textColumn } from '../../columns.ts';
 import { defineKind } from '../../registration/define-kind.ts';
@@ -37,7 +37,10 @@ function backendErrors({ service, resource }: IngressBackend, path: string): rea
   return [...named, ...invalidAll(`${path}.service.port.number`, number, portNumberProblems(number))];
 }
 
-/** Sequences that no path may have: they would lead out of the path, or mean another one once decoded. */
+/**
+ * Substrings that are forbidden in an Exact or Prefix path, because the path would refer to a different location once
+ * it is normalized or percent-decoded.
+ */
 const badSequences = ['//', '/./', '/../', '%2f', '%2F'];
 const badEndings = ['/..', '/.'];
 
@@ -58,7 +61,7 @@ function pathErrors({ path = '', pathType, backend }: HTTPIngressPath, at: strin
   ];
 }
 
-/** A host, or all that are one level below a domain. */
+/** Validates a host name, which may be a wildcard such as `*.example.com`. */
 function hostErrors(host: string, field: string): readonly FieldError[] {
   return invalidAll(field, host, host.includes('*') ? wildcardHostProblems(host) : dnsSubdomainProblems(host));
 }
@@ -94,7 +97,7 @@ function validateIngress({ spec }: Ingress): readonly FieldError[] {
   ];
 }
 
-/** The class was an annotation once; a new ingress that has both says the same in both. */
+/** Checks that the legacy ingress class annotation matches `spec.ingressClassName` if a new Ingress sets both. */
 function classErrors({ metadata, spec }: Ingress): readonly FieldError[] {
   const { [classAnnotation]: annotated } = metadata.annotations ?? {};
   const { ingressClassName } = spec;
@@ -117,7 +120,7 @@ function validateStatus({ status }: Ingress): readonly FieldError[] {
   ]);
 }
 
-/** Longer lists are only counted. */
+/** Maximum number of hosts shown in the Hosts column. Further hosts are summarized as a count. */
 const hostsShownMax = 3;
 
 function hostsText({ spec }: Ingress): string {
@@ -139,14 +142,14 @@ export const ingresses = defineKind<Ingress>({
   nameRule: dnsSubdomainProblems,
   columns: [
     nameColumn,
-    textColumn({ name: 'Class', description: 'Which controller serves it.' }, ({ spec, metadata }) => {
+    textColumn({ name: 'Class', description: 'The IngressClass of the Ingress.' }, ({ spec, metadata }) => {
       return spec.ingressClassName ?? metadata.annotations?.[classAnnotation] ?? none;
     }),
-    textColumn({ name: 'Hosts', description: 'For which hosts.' }, hostsText),
-    textColumn({ name: 'Address', description: 'Where it is reached.' }, ({ status }) =>
+    textColumn({ name: 'Hosts', description: 'The hosts that the rules match.' }, hostsText),
+    textColumn({ name: 'Address', description: 'The addresses at which the Ingress is reachable.' }, ({ status }) =>
       (status?.loadBalancer?.ingress ?? []).map(({ ip = '', hostname = '' }) => ip || hostname).join(','),
     ),
-    textColumn({ name: 'Ports', description: 'On which ports.' }, ({ spec }) =>
+    textColumn({ name: 'Ports', description: 'The ports on which the Ingress is reachable.' }, ({ spec }) =>
       (spec.tls ?? []).length > 0 ? '80, 443' : '80',
     ),
     ageColumn,

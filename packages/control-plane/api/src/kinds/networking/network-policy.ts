@@ -1,4 +1,4 @@
-/** NetworkPolicies: which pods may reach which. */
+/** Defines the NetworkPolicy kind, which restricts the ingress and egress traffic of pods. */
 import { ageColumn, nameColumn, textColumn } from '../../columns.ts';
 import { defineKind } from '../../registration/define-kind.ts';
 import { type FieldError, forbidden, invalidField, requiredField } from '../../field-error.ts';
@@ -18,7 +18,7 @@ function endPortErrors({ port, endPort }: NetworkPolicyPort, field: string): rea
     return [invalidField(field, endPort, 'may not be specified when `port` is non-numeric')];
   }
   return [
-    // The error shows the first port, as that of Kubernetes does.
+    // The error reports the value of `port` rather than `endPort`, to match the error in Kubernetes.
     ...(endPort < port ? [invalidField(field, port, 'must be greater than or equal to `port`')] : []),
     ...portReference(field, endPort),
   ];
@@ -95,8 +95,9 @@ export const networkPolicies = defineKind<NetworkPolicy>({
   nameRule: dnsSubdomainProblems,
   columns: [
     nameColumn,
-    textColumn({ name: 'Pod-Selector', description: 'Whose traffic it rules.' }, ({ spec }) =>
-      selectorText(spec.podSelector),
+    textColumn(
+      { name: 'Pod-Selector', description: 'The label selector for the pods that the policy applies to.' },
+      ({ spec }) => selectorText(spec.podSelector),
     ),
     ageColumn,
   ],

@@ -1,4 +1,7 @@
-/** IPAddresses and ServiceCIDRs: which addresses services may have, and which are taken. */
+/**
+ * Defines the ServiceCIDR kind (a range from which cluster IPs are allocated) and the IPAddress kind (a record of one
+ * allocated IP).
+ */
 import { shortIpv6 } from '@flotilla/base';
 import { ageColumn, nameColumn, none, textColumn } from '../../columns.ts';
 import { defineKind } from '../../registration/define-kind.ts';
@@ -12,7 +15,10 @@ import { dnsSubdomainProblems, pathSegmentProblems } from '../../validation/name
 import { withResetMetadata } from '../../object-rules.ts';
 
 const shared = { group: 'networking.k8s.io', version: 'v1', namespaced: false } as const;
-/** An address in its shortest form: each has one name. */
+/**
+ * Validates the name of an IPAddress. The name must be an IP address in canonical form, so that each address has
+ * exactly one name.
+ */
 function addressNameProblems(name: string): readonly string[] {
   const errors = ipErrors('', name);
   const short = shortIpv6(name);
@@ -40,7 +46,7 @@ export const ipAddresses = defineKind<IPAddress>({
   nameRule: addressNameProblems,
   columns: [
     nameColumn,
-    textColumn({ name: 'ParentRef', description: 'Whose address it is.' }, ({ spec }) => {
+    textColumn({ name: 'ParentRef', description: 'The object that the address is allocated to.' }, ({ spec }) => {
       if (!spec.parentRef) return none;
       const { group = '', resource, namespace = '', name } = spec.parentRef;
       return [group === '' ? resource : `${resource}.${group}`, namespace, name]
@@ -73,7 +79,9 @@ function rangesErrors({ spec }: ServiceCIDR): readonly FieldError[] {
   ];
 }
 
-/** Ranges never change, but a range of the other family may be added. */
+/**
+ * Validates an update of a ServiceCIDR. Existing CIDRs are immutable, but a CIDR of the other IP family may be added.
+ */
 function rangeChangeErrors(object: ServiceCIDR, old: ServiceCIDR): readonly FieldError[] {
   const [{ cidrs = [] }, { cidrs: before = [] }] = [object.spec, old.spec];
   const isAdded = before.length === 1 && cidrs.length === 2;

@@ -1,4 +1,4 @@
-/** RuntimeClasses: they choose the runtime of a pod's containers. */
+/** Defines the RuntimeClass kind, which selects the container runtime for a pod. */
 import { ageColumn, nameColumn, textColumn } from '../../columns.ts';
 import { defineKind } from '../../registration/define-kind.ts';
 import { type FieldError, duplicateField } from '../../field-error.ts';
@@ -37,7 +37,10 @@ export const runtimeClasses = defineKind<RuntimeClass>({
   takesPlainFinalizers: true,
   columns: [
     nameColumn,
-    textColumn({ name: 'Handler', description: 'What the node calls it.' }, ({ handler }) => handler),
+    textColumn(
+      { name: 'Handler', description: 'The name of the runtime handler on the node.' },
+      ({ handler }) => handler,
+    ),
     ageColumn,
   ],
   validate: validateClass,

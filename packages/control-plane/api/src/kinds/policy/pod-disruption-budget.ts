@@ -1,4 +1,4 @@
-/** PodDisruptionBudgets: how many of some pods may be evicted at a time. */
+/** Defines the PodDisruptionBudget kind, which limits how many of the selected pods may be evicted at the same time. */
 import { ageColumn, integerColumn, nameColumn, textColumn } from '../../columns.ts';
 import { defineKind } from '../../registration/define-kind.ts';
 import { type FieldError, invalidField } from '../../field-error.ts';
@@ -43,11 +43,13 @@ export const podDisruptionBudgets = defineKind<PodDisruptionBudget>({
   takesPlainFinalizers: true,
   columns: [
     nameColumn,
-    textColumn({ name: 'Min Available', description: 'How many pods must stay.' }, ({ spec }) =>
-      limitText(spec.minAvailable),
+    textColumn(
+      { name: 'Min Available', description: 'The minimum number of pods that must be available.' },
+      ({ spec }) => limitText(spec.minAvailable),
     ),
-    textColumn({ name: 'Max Unavailable', description: 'How many pods may be missing.' }, ({ spec }) =>
-      limitText(spec.maxUnavailable),
+    textColumn(
+      { name: 'Max Unavailable', description: 'The maximum number of pods that may be unavailable.' },
+      ({ spec }) => limitText(spec.maxUnavailable),
     ),
     integerColumn(
       { name: 'Allowed Disruptions', description: 'How many pods may be evicted now.' },

@@ -1,4 +1,4 @@
-/** RoleBindings and ClusterRoleBindings: who has a role. */
+/** Defines the RoleBinding and ClusterRoleBinding kinds, which grant a role to users, groups and ServiceAccounts. */
 import { defineKind } from '../../registration/define-kind.ts';
 import { ageColumn, nameColumn, textColumn, wideOnlyColumn } from '../../columns.ts';
 import type { Column } from '../../kind.ts';
@@ -13,12 +13,20 @@ function columns<T extends AnyBinding>(): readonly Column<T>[] {
   const bound = (kind: string) => (binding: T) => subjectsText(binding, kind);
   return [
     nameColumn,
-    textColumn({ name: 'Role', description: 'What is granted.' }, ({ roleRef }) => `${roleRef.kind}/${roleRef.name}`),
+    textColumn(
+      { name: 'Role', description: 'The role that the binding grants.' },
+      ({ roleRef }) => `${roleRef.kind}/${roleRef.name}`,
+    ),
     ageColumn,
-    wideOnlyColumn(textColumn({ name: 'Users', description: 'Users who have it.' }, bound('User'))),
-    wideOnlyColumn(textColumn({ name: 'Groups', description: 'Groups that have it.' }, bound('Group'))),
+    wideOnlyColumn(textColumn({ name: 'Users', description: 'The users that are granted the role.' }, bound('User'))),
     wideOnlyColumn(
-      textColumn({ name: 'ServiceAccounts', description: 'Service accounts that have it.' }, bound('ServiceAccount')),
+      textColumn({ name: 'Groups', description: 'The groups that are granted the role.' }, bound('Group')),
+    ),
+    wideOnlyColumn(
+      textColumn(
+        { name: 'ServiceAccounts', description: 'The ServiceAccounts that are granted the role.' },
+        bound('ServiceAccount'),
+      ),
     ),
   ];
 }

@@ -1,4 +1,4 @@
-/** Roles and ClusterRoles: what may be done, in a namespace or everywhere. */
+/** Defines the Role and ClusterRole kinds, which list permissions within a namespace or across the cluster. */
 import { defineKind } from '../../registration/define-kind.ts';
 import { createdColumn, nameColumn } from '../../columns.ts';
 import { invalidField, requiredField } from '../../field-error.ts';

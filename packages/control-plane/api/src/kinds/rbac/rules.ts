@@ -1,4 +1,7 @@
-/** The part that roles and bindings share: the rules of access, and the subjects of a binding. */
+/**
+ * Validation and defaulting shared by the namespaced and cluster-scoped RBAC kinds: the policy rules of roles, and the
+ * subjects and `roleRef` of bindings.
+ */
 import type { rbacV1 } from '../../object.ts';
 import { type FieldError, invalidField, requiredField, notSupported } from '../../field-error.ts';
 import { deepEqual } from '../../object-rules.ts';
@@ -33,7 +36,7 @@ export function ruleErrors(
 
 const rbacGroup = 'rbac.authorization.k8s.io';
 
-/** Subjects without a group get that of their kind. */
+/** Defaults the `apiGroup` of a User or Group subject to the RBAC API group. */
 export function defaultSubject(subject: rbacV1.Subject): rbacV1.Subject {
   const isOfGroup = subject.kind === 'User' || subject.kind === 'Group';
   return isOfGroup && !subject.apiGroup ? { ...subject, apiGroup: rbacGroup } : subject;
@@ -79,14 +82,17 @@ export function bindingErrors(
   ];
 }
 
-/** The role of a binding can't change: a user who may change the subjects must not be able to change the role. */
+/**
+ * Rejects a change to the `roleRef` of a binding. The field is immutable so that a user who may edit the subjects
+ * cannot also swap the role.
+ */
 export function roleRefErrors({ roleRef }: Binding, { roleRef: old }: Binding): readonly FieldError[] {
   const { apiGroup: APIGroup, kind: Kind, name: Name } = roleRef;
-  // Shown as Go prints it.
+  // The field names are capitalized so that the error shows the value as Kubernetes prints its Go struct.
   return deepEqual(roleRef, old) ? [] : [invalidField('roleRef', { APIGroup, Kind, Name }, 'cannot change roleRef')];
 }
 
-/** Returns the subjects of one kind, for `kubectl get -o wide`. */
+/** Formats a binding's subjects of one kind as a comma-separated list, for `kubectl get -o wide`. */
 export function subjectsText({ subjects = [] }: Binding, kind: string): string {
   return subjects
     .filter((subject) => subject.kind === kind)

@@ -1,4 +1,7 @@
-/** The status of a ResourceClaim: the devices that it was given, who uses them, and what their drivers report. */
+/**
+ * Validation and defaulting of the status of a ResourceClaim, which holds the allocated devices, their consumers, and
+ * the device status that drivers report.
+ */
 import { type FieldError, duplicateField, forbidden, invalidField, tooLong, tooMany } from '../../field-error.ts';
 import type { resourceV1 as v1 } from '../../object.ts';
 import { deepEqual } from '../../object-rules.ts';
@@ -12,7 +15,10 @@ import { byValue, listErrors } from './device-lists.ts';
 import { bindingErrors, driverErrors, poolErrors, wordErrors } from './device-names.ts';
 
 const reservationsMax = 256;
-/** Those of the classes, and those of the claim. */
+/**
+ * Maximum number of config entries in an allocation, counting both the entries from DeviceClasses and the entries from
+ * the claim.
+ */
 const settingsMax = 64;
 const conditionsMax = 8;
 const addressesMax = 16;
@@ -37,7 +43,10 @@ function idErrors({ driver, pool, device, shareID }: DeviceId, path: string): re
   ];
 }
 
-/** An allocation is checked when it is first written. It never changes afterwards. */
+/**
+ * Validates `status.allocation` of a ResourceClaim. The content is validated when it is first written. After that, the
+ * allocation is immutable.
+ */
 function allocationErrors(allocation: v1.AllocationResult, { spec, status }: v1.ResourceClaim): readonly FieldError[] {
   const path = 'status.allocation';
   if (status?.allocation) return checkImmutable(path, allocation, status.allocation);
@@ -128,7 +137,10 @@ export function claimStatusErrors(claim: v1.ResourceClaim, old: v1.ResourceClaim
   ];
 }
 
-/** Fills in defaults, and drops the reports on devices that are no longer allocated: the scheduler need not know of them. */
+/**
+ * Applies defaults to a status update, and removes the `status.devices` entries of deallocated devices, so that the
+ * scheduler does not have to remove them.
+ */
 export function preparedStatus(claim: v1.ResourceClaim, old: v1.ResourceClaim): v1.ResourceClaim {
   const { allocation, devices: reports, ...status } = claim.status ?? {};
   const results = allocation?.devices?.results?.map(defaultTolerations);

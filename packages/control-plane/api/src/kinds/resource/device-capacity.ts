@@ -1,4 +1,7 @@
-/** A device that several claims share may say in which amounts its capacity is handed out. */
+/**
+ * Validation of capacity request policies. Such a policy restricts the amounts of capacity that a ResourceClaim may
+ * request from a device shared by several claims.
+ */
 import { type FieldError, forbidden, invalidField, requiredField } from '../../field-error.ts';
 import type { resourceV1 as v1 } from '../../object.ts';
 import { addQuantities, formatQuantity, parseQuantity, quantityUnits } from '../../units/quantity.ts';
@@ -9,7 +12,7 @@ const validValuesMax = 10;
 
 interface Amounts {
   readonly capacity: string;
-  /** The amount for a claim that names none. */
+  /** The default amount, used for a claim that does not request a specific amount. */
   readonly usual: string;
 }
 

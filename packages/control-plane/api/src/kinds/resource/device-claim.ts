@@ -1,4 +1,6 @@
-/** Which devices a claim asks for. */
+/**
+ * Defaulting and validation of the spec of a ResourceClaim: its device requests, constraints and driver configuration.
+ */
 import { isRecord } from '@flotilla/base';
 import { type FieldError, invalidField, requiredField, notSupported, tooLong } from '../../field-error.ts';
 import type { resourceV1 as v1 } from '../../object.ts';
@@ -87,11 +89,15 @@ function requestErrors({ name, exactly, firstAvailable = [] }: v1.DeviceRequest,
   ];
 }
 
-/** `gpu`, or `gpu/large` for one of its alternatives. */
+/**
+ * Returns the names by which the requests of a claim can be referenced: `gpu` for a request, and `gpu/large` for one of
+ * its subrequests.
+ */
 export function requestNames({ requests }: v1.DeviceClaim): ReadonlySet<string> {
   return new Set(
     requests.flatMap(({ name, firstAvailable = [] }) => {
-      // A request with too many alternatives is rejected anyway, and each of them would repeat its name.
+      // The list is truncated to limit memory use, because every subrequest name repeats the request's name. A request
+      // with this many subrequests is rejected anyway.
       const alternatives = firstAvailable.slice(0, 4 * alternativesMax);
       return [name, ...alternatives.map((one) => `${name}/${one.name}`)];
     }),
@@ -108,7 +114,7 @@ function referenceListErrors(references: readonly string[] | undefined, path: st
   return listErrors(references, path, (name, at) => referenceErrors(name, at, known), byValue);
 }
 
-/** A JSON object that only the driver understands. */
+/** Validates opaque driver data, which must be a JSON object within the size limit. */
 export function rawErrors(field: string, raw: unknown): readonly FieldError[] {
   if (raw === undefined || raw === null) return [requiredField(field)];
   if (Buffer.byteLength(JSON.stringify(raw)) > rawMaxBytes) return [tooLong(field, rawMaxBytes)];

@@ -1,11 +1,14 @@
-/** The lists of resource.k8s.io all have a maximum size. The items of a longer one are not validated: that may be costly. */
+/**
+ * Validation of lists in the resource.k8s.io group, where every list has a maximum length. The items of a list that is
+ * too long are not validated, because that could be expensive.
+ */
 import { type FieldError, duplicateField, tooMany } from '../../field-error.ts';
 import { checkEach, findRepeatedIndexes } from '../../validation/checks.ts';
 
 interface ListRules<T> {
-  /** Default: 32. */
+  /** Maximum number of items in the list. Default: 32. */
   readonly max?: number;
-  /** The key of an item, if keys must be unique. */
+  /** Returns the key of an item. If set, items with duplicate keys are rejected. */
   readonly keyOf?: (item: T) => string;
 }
 

@@ -1,4 +1,7 @@
-/** How drivers, their pools, and what they say of devices are named. */
+/**
+ * Validation of the names used in dynamic resource allocation: the names of drivers, pools, devices, attributes and
+ * binding conditions.
+ */
 import { type FieldError, invalidField, requiredField, tooLong } from '../../field-error.ts';
 import type { resourceV1 as v1 } from '../../object.ts';
 import { invalidAll } from '../../validation/metadata.ts';
@@ -22,7 +25,7 @@ export function driverErrors(field: string, driver: string): readonly FieldError
   ];
 }
 
-/** One word, as requests, devices and counters are called. */
+/** Validates the name of a request, device or counter, which must be a DNS label. */
 export function wordErrors(field: string, word: string): readonly FieldError[] {
   return invalidAll(field, word, dnsLabelProblems(word));
 }
@@ -35,11 +38,13 @@ export function poolErrors(field: string, pool: string): readonly FieldError[] {
   ];
 }
 
-/** `memory`, or `gpu.example.com/memory`. */
+/**
+ * Validates the name of a device attribute or capacity, with or without a domain: `memory` or `gpu.example.com/memory`.
+ */
 export function attributeErrors(field: string, name: string): readonly FieldError[] {
   const [first = '', second, ...more] = name.split('/');
   if (second === undefined) return invalidAll(field, first, identifierProblems(first));
-  // Kubernetes does not look at a name with several slashes.
+  // A name with several slashes is accepted, because Kubernetes does not validate such names either.
   if (more.length > 0) return [];
   return [
     ...(first === '' ? [invalidField(field, '', 'the domain must not be empty')] : driverErrors(field, first)),
@@ -49,7 +54,7 @@ export function attributeErrors(field: string, name: string): readonly FieldErro
   ];
 }
 
-/** One that names its domain. */
+/** Validates an attribute name that must include its domain, such as `gpu.example.com/memory`. */
 export function fullAttributeErrors(field: string, name: string): readonly FieldError[] {
   const hasDomain = name.includes('/');
   return [
@@ -60,7 +65,10 @@ export function fullAttributeErrors(field: string, name: string): readonly Field
   ];
 }
 
-/** The conditions that say whether a pod may be bound to a device yet, and those that say that it never will. */
+/**
+ * Validates the `bindingConditions` of a device (which must be true before a pod is bound) and its
+ * `bindingFailureConditions` (which signal that binding has failed).
+ */
 export function bindingErrors(
   conditions: Pick<v1.Device, 'bindingConditions' | 'bindingFailureConditions'>,
   path: string,

@@ -1,4 +1,7 @@
-/** Device selectors are CEL expressions. One that does not compile, or might cost too much, is refused. */
+/**
+ * Validation of device selectors, which are CEL expressions. An expression is rejected if it does not compile or if its
+ * estimated cost exceeds the limit.
+ */
 import { compileExpression, isProgram, typeText } from '@flotilla/cel';
 import { deviceScope, deviceSize } from '../../expressions/device.ts';
 import { type FieldError, forbidden, invalidField, requiredField, tooLong } from '../../field-error.ts';

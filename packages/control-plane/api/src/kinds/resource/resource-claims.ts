@@ -1,4 +1,7 @@
-/** ResourceClaims and their templates: pods ask for devices with them. DeviceClasses: what kinds of devices there are to ask for. */
+/**
+ * Defines the ResourceClaim and ResourceClaimTemplate kinds, with which pods request devices, and the DeviceClass kind,
+ * which describes a category of devices that can be requested.
+ */
 import { ageColumn, nameColumn, textColumn } from '../../columns.ts';
 import { defineKind } from '../../registration/define-kind.ts';
 import { forbidden, invalidField } from '../../field-error.ts';
@@ -36,7 +39,10 @@ export const resourceClaims = defineKind<v1.ResourceClaim>({
   model: loadModel('resource/v1', 'ResourceClaim'),
   columns: [
     nameColumn,
-    textColumn({ name: 'State', description: 'Whether it has its devices.' }, stateText),
+    textColumn(
+      { name: 'State', description: 'Whether the claim is pending, allocated, reserved or deleted.' },
+      stateText,
+    ),
     ageColumn,
   ],
   defaults: (object) => ({ ...object, spec: defaultClaim(object.spec) }),
@@ -69,7 +75,8 @@ export const resourceClaimTemplates = defineKind<v1.ResourceClaimTemplate>({
     ...claimErrors(spec.spec, 'spec.spec'),
   ],
   validateUpdate({ spec }, old) {
-    // An empty list is forbidden, but no change.
+    // Empty lists in `spec.metadata` are left out of the immutability check. `extraMetadataErrors` rejects them as
+    // forbidden, but they do not also count as a change.
     const given = Object.entries(spec.metadata).filter(([, value]) => !Array.isArray(value) || value.length > 0);
     const compared = { ...spec, metadata: Object.fromEntries(given) };
     return [...checkImmutable('spec', compared, old.spec), ...extraMetadataErrors(spec)];
@@ -77,7 +84,10 @@ export const resourceClaimTemplates = defineKind<v1.ResourceClaimTemplate>({
   strategy: { deleteAnswer: 'object' },
 });
 
-/** `example.com/gpu`, as containers ask for it; the domains of Kubernetes are its own. */
+/**
+ * Returns true for an extended resource name such as `example.com/gpu`. Names without a domain, or in the
+ * `kubernetes.io` domain, are reserved for Kubernetes.
+ */
 function isExtendedResource(name: string): boolean {
   const domain = name.split('/')[0] ?? '';
   const isOwn = !name.includes('/') || domain === 'kubernetes.io' || domain.endsWith('.kubernetes.io');

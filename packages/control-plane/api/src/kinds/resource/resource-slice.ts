@@ -1,4 +1,4 @@
-/** ResourceSlices: the devices that a driver has, and on which nodes. */
+/** Defines the ResourceSlice kind, in which a driver publishes its devices and the nodes that can access them. */
 import { ageColumn, nameColumn, textColumn } from '../../columns.ts';
 import { defineKind } from '../../registration/define-kind.ts';
 import { type FieldError, invalidField, requiredField, tooLong, tooMany } from '../../field-error.ts';
@@ -21,7 +21,10 @@ import { attributeErrors, bindingErrors, driverErrors, poolErrors, wordErrors } 
 import { devicesShared } from './resource-claims.ts';
 
 const devicesMax = 128;
-/** The most devices with taints, counters or lists: they cost more. */
+/**
+ * Maximum number of devices in a slice if any device has taints, counters or list attributes. The limit is lower
+ * because such devices are more expensive to process.
+ */
 const richDevicesMax = 64;
 const factsMax = 32;
 const valueMaxBytes = 64;
@@ -30,7 +33,7 @@ const counterSetsMax = 8;
 const consumedSetsMax = 2;
 const countersMax = 32;
 
-/** The nodes that can use a slice, or one device of it. */
+/** The fields that select which nodes can access a whole ResourceSlice or a single device. */
 type Place = Pick<v1.ResourceSliceSpec, 'nodeName' | 'nodeSelector' | 'allNodes' | 'perDeviceNodeSelection'>;
 const placeFields = ['nodeName', 'nodeSelector', 'allNodes', 'perDeviceNodeSelection'] as const;
 
@@ -189,7 +192,10 @@ function validateSlice({ spec }: v1.ResourceSlice): readonly FieldError[] {
   ];
 }
 
-/** The time for which a claim tolerates a taint counts from the taint's `timeAdded`. */
+/**
+ * Defaults `timeAdded` of every device taint to the current time. A claim's `tolerationSeconds` are counted from that
+ * timestamp.
+ */
 function defaultTimes(slice: v1.ResourceSlice, now: string): v1.ResourceSlice {
   const timed = (taint: v1.DeviceTaint): v1.DeviceTaint => ({ ...taint, timeAdded: taint.timeAdded ?? now });
   const devices = slice.spec.devices?.map((device) =>
@@ -211,9 +217,9 @@ export const resourceSlices = defineKind<v1.ResourceSlice>({
   },
   columns: [
     nameColumn,
-    textColumn({ name: 'Node', description: 'Where its devices are.' }, ({ spec }) => spec.nodeName ?? ''),
-    textColumn({ name: 'Driver', description: 'Who has them.' }, ({ spec }) => spec.driver),
-    textColumn({ name: 'Pool', description: 'What they belong to.' }, ({ spec }) => spec.pool.name),
+    textColumn({ name: 'Node', description: 'The node that has the devices.' }, ({ spec }) => spec.nodeName ?? ''),
+    textColumn({ name: 'Driver', description: 'The driver that provides the devices.' }, ({ spec }) => spec.driver),
+    textColumn({ name: 'Pool', description: 'The pool that the devices belong to.' }, ({ spec }) => spec.pool.name),
     ageColumn,
   ],
   validate: validateSlice,

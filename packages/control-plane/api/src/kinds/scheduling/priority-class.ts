@@ -1,4 +1,4 @@
-/** PriorityClasses: the priorities of pods. */
+/** Defines the PriorityClass kind, which maps a name to a pod priority. */
 import { ageColumn, booleanColumn, integerColumn, nameColumn, textColumn } from '../../columns.ts';
 import { defineKind } from '../../registration/define-kind.ts';
 import { type FieldError, forbidden } from '../../field-error.ts';
@@ -9,7 +9,7 @@ import { checkImmutable } from '../../validation/metadata.ts';
 import { dnsSubdomainProblems } from '../../validation/names.ts';
 
 export const userPriorityMax = 1_000_000_000;
-/** Kubernetes' own classes have higher values than users may choose. */
+/** The built-in system PriorityClasses and their values, which are above the maximum for user-defined classes. */
 const systemClasses: Readonly<Record<string, number>> = {
   'system-cluster-critical': 2_000_000_000,
   'system-node-critical': 2_000_001_000,
@@ -17,7 +17,7 @@ const systemClasses: Readonly<Record<string, number>> = {
 
 const systemPrefix = 'system-';
 
-/** Says why a class is not one of Kubernetes' own; undefined if it is one. */
+/** Returns the reason why a PriorityClass does not match a built-in system class, or undefined if it matches. */
 function strangeness({ metadata: { name }, value, globalDefault = false }: PriorityClass): string | undefined {
   const known = systemClasses[name];
   if (known === undefined) return `${name} is not a known system priority class`;
@@ -56,14 +56,17 @@ export const priorityClasses = defineKind<PriorityClass>({
   checksNameOnCreateOnly: true,
   columns: [
     nameColumn,
-    integerColumn({ name: 'Value', description: 'More is more urgent.' }, ({ value }) => value),
+    integerColumn(
+      { name: 'Value', description: 'The priority of the pods. A higher value means a higher priority.' },
+      ({ value }) => value,
+    ),
     booleanColumn(
-      { name: 'Global-Default', description: 'Whether pods without a class have it.' },
+      { name: 'Global-Default', description: 'Whether this is the default for pods without a priorityClassName.' },
       ({ globalDefault = false }) => globalDefault,
     ),
     ageColumn,
     textColumn(
-      { name: 'PreemptionPolicy', description: 'Whether its pods may end others.' },
+      { name: 'PreemptionPolicy', description: 'Whether pods of this class may preempt pods of lower priority.' },
       ({ preemptionPolicy = '' }) => preemptionPolicy,
     ),
   ],
@@ -73,6 +76,6 @@ export const priorityClasses = defineKind<PriorityClass>({
     ...(object.value === old.value ? [] : [forbidden('value', 'may not be changed in an update.')]),
     ...checkImmutable('preemptionPolicy', object.preemptionPolicy, old.preemptionPolicy),
   ],
-  // The generation stays at 1.
+  // The generation of a PriorityClass is never incremented, so it stays at 1.
   raisesGeneration: () => false,
 });

@@ -1,4 +1,7 @@
-/** The kinds through which storage drivers and the cluster speak: drivers, their nodes, attachments and capacities. */
+/**
+ * Defines the kinds that CSI storage drivers use: CSIDriver, CSINode, VolumeAttachment, CSIStorageCapacity and
+ * VolumeAttributesClass.
+ */
 import { ageColumn, booleanColumn, integerColumn, joinOrNone, nameColumn, textColumn } from '../../columns.ts';
 import { defineKind } from '../../registration/define-kind.ts';
 import { duplicateField, type FieldError, forbidden, invalidField, requiredField, tooLong } from '../../field-error.ts';
@@ -72,26 +75,29 @@ export const csiDrivers = defineKind<CSIDriver>({
   columns: [
     nameColumn,
     booleanColumn(
-      { name: 'AttachRequired', description: 'Whether volumes are attached first.' },
+      { name: 'AttachRequired', description: 'Whether volumes must be attached before they are mounted.' },
       ({ spec }) => spec.attachRequired ?? true,
     ),
     booleanColumn(
-      { name: 'PodInfoOnMount', description: 'Whether it wants to know the pod.' },
+      {
+        name: 'PodInfoOnMount',
+        description: 'Whether the driver receives information about the pod when it mounts a volume.',
+      },
       ({ spec }) => spec.podInfoOnMount ?? false,
     ),
     booleanColumn(
-      { name: 'StorageCapacity', description: 'Whether it tells how much room there is.' },
+      { name: 'StorageCapacity', description: 'Whether the driver reports its storage capacity.' },
       ({ spec }) => spec.storageCapacity ?? false,
     ),
     textColumn(
-      { name: 'TokenRequests', description: 'For whom the tokens are that it gets.' },
+      { name: 'TokenRequests', description: 'The audiences of the service account tokens that the driver receives.' },
       ({ spec }) => spec.tokenRequests?.map(({ audience }) => audience).join(',') ?? '<unset>',
     ),
     booleanColumn(
-      { name: 'RequiresRepublish', description: 'Whether it is called again and again.' },
+      { name: 'RequiresRepublish', description: 'Whether NodePublishVolume is called periodically.' },
       ({ spec }) => spec.requiresRepublish ?? false,
     ),
-    textColumn({ name: 'Modes', description: 'How long its volumes live.' }, ({ spec }) =>
+    textColumn({ name: 'Modes', description: 'The volume lifecycle modes that the driver supports.' }, ({ spec }) =>
       joinOrNone(spec.volumeLifecycleModes),
     ),
     ageColumn,
@@ -118,14 +124,14 @@ export const csiDrivers = defineKind<CSIDriver>({
   validate: validateDriver,
   validateUpdate: (object, old) => [
     ...validateDriver(object),
-    // Kubernetes' message spells the field like this.
+    // The field path is misspelled (`attachedRequired`) on purpose, to match the error message of Kubernetes.
     ...checkImmutable('spec.attachedRequired', object.spec.attachRequired, old.spec.attachRequired),
     ...checkImmutable('spec.volumeLifecycleModes', object.spec.volumeLifecycleModes, old.spec.volumeLifecycleModes),
   ],
   strategy: {
     allowUnconditionalUpdate: false,
     deleteAnswer: 'object',
-    // Unlike other kinds, a driver has no generation before its first change.
+    // Unlike other kinds, a CSIDriver has no `metadata.generation` until its spec changes for the first time.
     prepareForUpdate: (object, old) =>
       deepEqual(object.spec, old.spec)
         ? object
@@ -160,7 +166,10 @@ function validateCsiNode({ spec }: CSINode): readonly FieldError[] {
   ]);
 }
 
-/** A driver that stays on a node changes only how many volumes it takes there. */
+/**
+ * Rejects changes to the existing driver entries of a CSINode. Only `allocatable`, the volume limit of the driver on
+ * the node, may change.
+ */
 function driverChanges({ spec }: CSINode, old: CSINode): readonly FieldError[] {
   const stored = new Map(old.spec.drivers.map((driver) => [driver.name, driver]));
   return spec.drivers.flatMap((driver) => {
@@ -177,7 +186,10 @@ export const csiNodes = defineKind<CSINode>({
   model: loadModel('storage/v1', 'CSINode'),
   columns: [
     nameColumn,
-    integerColumn({ name: 'Drivers', description: 'Drivers that run on it.' }, ({ spec }) => spec.drivers.length),
+    integerColumn(
+      { name: 'Drivers', description: 'The number of CSI drivers on the node.' },
+      ({ spec }) => spec.drivers.length,
+    ),
     ageColumn,
   ],
   validate: validateCsiNode,
@@ -219,7 +231,8 @@ function validateAttachmentStatus({ status }: VolumeAttachment): readonly FieldE
       const { message = '', errorCode } = status?.[name] ?? {};
       const isLong = Buffer.byteLength(message) > errorMessageMaxBytes;
       return [
-        // Kubernetes names the other limit in this text.
+        // The error quotes the size limit of `attachmentMetadata` instead of the limit of the message, to match the
+        // error in Kubernetes.
         ...(isLong ? [tooLong(`status.${name}.message`, attachmentMetadataMaxBytes)] : []),
         ...checkRange(`status.${name}.errorCode`, errorCode, { min: 0, max: 2 ** 31 - 1 }),
       ];
@@ -238,8 +251,11 @@ export const volumeAttachments = defineKind<VolumeAttachment>({
     nameColumn,
     textColumn({ name: 'Attacher', description: 'The driver.' }, ({ spec }) => spec.attacher),
     textColumn({ name: 'PV', description: 'The volume.' }, ({ spec }) => spec.source.persistentVolumeName ?? ''),
-    textColumn({ name: 'Node', description: 'Where to.' }, ({ spec }) => spec.nodeName),
-    booleanColumn({ name: 'Attached', description: 'Whether it is there.' }, ({ status }) => status?.attached ?? false),
+    textColumn({ name: 'Node', description: 'The node to attach the volume to.' }, ({ spec }) => spec.nodeName),
+    booleanColumn(
+      { name: 'Attached', description: 'Whether the volume is attached.' },
+      ({ status }) => status?.attached ?? false,
+    ),
     ageColumn,
   ],
   validate: validateAttachment,
@@ -270,10 +286,13 @@ export const csiStorageCapacities = defineKind<CSIStorageCapacity>({
   columns: [
     nameColumn,
     textColumn(
-      { name: 'StorageClassName', description: 'Volumes of which class.' },
+      { name: 'StorageClassName', description: 'The StorageClass that the capacity applies to.' },
       ({ storageClassName }) => storageClassName,
     ),
-    textColumn({ name: 'Capacity', description: 'How much room there is.' }, ({ capacity = '<unset>' }) => capacity),
+    textColumn(
+      { name: 'Capacity', description: 'The available storage capacity.' },
+      ({ capacity = '<unset>' }) => capacity,
+    ),
   ],
   validate: validateCapacity,
   validateUpdate: (object, old) => [
@@ -297,7 +316,10 @@ export const volumeAttributesClasses = defineKind<VolumeAttributesClass>({
   model: loadModel('storage/v1', 'VolumeAttributesClass'),
   columns: [
     nameColumn,
-    textColumn({ name: 'DriverName', description: 'The driver that knows it.' }, ({ driverName }) => driverName),
+    textColumn(
+      { name: 'DriverName', description: 'The CSI driver that the class applies to.' },
+      ({ driverName }) => driverName,
+    ),
     ageColumn,
   ],
   validate: validateAttributes,

@@ -1,4 +1,4 @@
-/** Rules for the name and the parameters of a driver in classes of volumes. */
+/** Validation of the driver name and the parameters of a StorageClass or VolumeAttributesClass. */
 import { type FieldError, invalidField, requiredField, tooLong } from '../../field-error.ts';
 import type { StringMap } from '../../object.ts';
 import { requireFormat } from '../../validation/checks.ts';
@@ -7,7 +7,7 @@ import { qualifiedNameProblems } from '../../validation/names.ts';
 const parametersMax = 512;
 const parametersMaxBytes = 256 * 1024;
 
-/** The name of a driver; capital letters count as small ones. */
+/** Validates the name of a storage driver. Uppercase letters are allowed and treated as lowercase. */
 export function driverErrors(field: string, driver: string): readonly FieldError[] {
   return requireFormat(field, driver, (name) => qualifiedNameProblems(name.toLowerCase()));
 }

@@ -1,4 +1,4 @@
-/** StorageClasses: how volumes are made for claims. */
+/** Defines the StorageClass kind, which describes how volumes are provisioned for PersistentVolumeClaims. */
 import { ageColumn, booleanColumn, nameColumn, textColumn } from '../../columns.ts';
 import { defineKind } from '../../registration/define-kind.ts';
 import { duplicateField, type FieldError, requiredField } from '../../field-error.ts';
@@ -12,7 +12,10 @@ import { driverErrors, parameterErrors } from './drivers.ts';
 
 const defaultMark = 'storageclass.kubernetes.io/is-default-class';
 
-/** A term says where volumes may lie: each label stands in a term once, with at least one value. */
+/**
+ * Validates one term of `allowedTopologies`. Each label key may appear only once in a term, and needs at least one
+ * value.
+ */
 function termErrors({ matchLabelExpressions: expressions }: TopologySelectorTerm, path: string): readonly FieldError[] {
   const again = findRepeatedIndexes(expressions, ({ key }) => key);
   return checkEach(expressions, `${path}.matchLabelExpressions`, ({ key, values }, at, index) => {
@@ -28,7 +31,10 @@ function termErrors({ matchLabelExpressions: expressions }: TopologySelectorTerm
   });
 }
 
-/** The same text for two terms that differ only in the order of their labels and values. */
+/**
+ * Returns a canonical string for a topology term, to detect duplicates. The order of the labels and values does not
+ * affect the result.
+ */
 function termText({ matchLabelExpressions: expressions = [] }: TopologySelectorTerm): string {
   return JSON.stringify(expressions.map(({ key, values }) => JSON.stringify([key, values.toSorted()])).toSorted());
 }
@@ -43,7 +49,7 @@ function validateClass(object: StorageClass): readonly FieldError[] {
     ...knownValue('volumeBindingMode', volumeBindingMode, ['Immediate', 'WaitForFirstConsumer']),
     ...checkEach(allowedTopologies, 'allowedTopologies', (term, path, index) => [
       ...termErrors(term, path),
-      // Kubernetes calls an empty term a duplicate too.
+      // An empty term is also reported as a duplicate, as in Kubernetes.
       ...(again.has(index) || !term.matchLabelExpressions ? [duplicateField(`${path}.matchLabelExpressions`, '')] : []),
     ]),
   ];
@@ -64,13 +70,16 @@ export const storageClasses = defineKind<StorageClass>({
       cell: ({ metadata }) =>
         metadata.annotations?.[defaultMark] === 'true' ? `${metadata.name} (default)` : metadata.name,
     },
-    textColumn({ name: 'Provisioner', description: 'Who makes its volumes.' }, ({ provisioner }) => provisioner),
     textColumn(
-      { name: 'ReclaimPolicy', description: 'What becomes of a volume whose claim is gone.' },
+      { name: 'Provisioner', description: 'The provisioner that creates the volumes.' },
+      ({ provisioner }) => provisioner,
+    ),
+    textColumn(
+      { name: 'ReclaimPolicy', description: 'What happens to a volume when its claim is deleted.' },
       ({ reclaimPolicy = '' }) => reclaimPolicy,
     ),
     textColumn(
-      { name: 'VolumeBindingMode', description: 'When volumes are made.' },
+      { name: 'VolumeBindingMode', description: 'When volumes are provisioned and bound.' },
       ({ volumeBindingMode = '' }) => volumeBindingMode,
     ),
     booleanColumn(

@@ -1,6 +1,7 @@
 /**
- * From our schema to the definitions of OpenAPI v2. Kubernetes states no defaults in v2, and its clients refuse a schema with
- * `allOf` or `oneOf`: a leaf that takes more than one type is published as a string.
+ * Converts Flotilla's internal schemas to OpenAPI v2 definitions. As in Kubernetes, v2 definitions declare no defaults.
+ * Kubernetes clients reject `allOf` and `oneOf` in v2, so a scalar that accepts several JSON types is published as a
+ * string.
  */
 import type { Schema } from '../../schema/schema.ts';
 import { type DescribedModel, descriptionField } from '../descriptions.ts';
@@ -9,7 +10,7 @@ import type { PublishedModel } from '../published-models.ts';
 import { isNamedScalar, namedScalars, plainScalars } from '../scalars.ts';
 import type { OpenApiV2Schema } from './shape.ts';
 
-/** The definitions that leaves refer to. */
+/** The definitions of the named scalar types, such as Quantity and Time. */
 export const scalarDefinitions: Readonly<Record<string, OpenApiV2Schema>> = Object.fromEntries(
   Object.values(namedScalars).map(({ name, description, format }) => [
     name,
@@ -36,7 +37,10 @@ function schemaOf(schema: Schema): OpenApiV2Schema {
   }
 }
 
-/** The raw values in the schema of a CustomResourceDefinition, such as `default` and `enum`, may have any type. */
+/**
+ * Like `schemaOf`, but publishes raw values without a type. This is for the schema inside a CustomResourceDefinition,
+ * where values such as `default` and `enum` may have any type.
+ */
 function untypedOf(schema: Schema): OpenApiV2Schema {
   if (schema.type === 'raw') return {};
   if (schema.type === 'list') return { type: 'array', items: untypedOf(schema.items) };

@@ -1,4 +1,4 @@
-/** OpenAPI v2: the one document of `/openapi/v2`, from which kubectl before 1.29 validates. */
+/** Builds the single OpenAPI v2 document served at `/openapi/v2`. kubectl before 1.29 uses it for validation. */
 import type { Kind } from '../../kind.ts';
 import type { Descriptions } from '../descriptions.ts';
 import { protocolModels, publishedInfo, publishedModels } from '../published-models.ts';
@@ -6,7 +6,7 @@ import { toOpenApiV2Definition, scalarDefinitions } from './definitions.ts';
 import { buildOpenApiV2Paths } from './paths.ts';
 import type { OpenApiV2Document } from './shape.ts';
 
-/** The document of all `kinds`. */
+/** Builds the OpenAPI v2 document that describes all `kinds`. */
 export function openApiV2Document(kinds: readonly Kind[], descriptions: Descriptions): OpenApiV2Document {
   const definitions = publishedModels(kinds, descriptions).map(
     (model) => [model.model.name, toOpenApiV2Definition(model)] as const,

@@ -1,4 +1,7 @@
-/** The paths of a kind in OpenAPI v2: a body is one more parameter, and an operation says once which types it takes and gives. */
+/**
+ * Renders the paths of a kind in OpenAPI v2 format. In v2, the request body is a parameter, and each operation lists
+ * its media types in `consumes` and `produces`.
+ */
 import type { Kind } from '../../kind.ts';
 import { pathsIn } from '../dialect.ts';
 import { type Body, type Operation, type Parameter, jsonType, textType } from '../operations.ts';
@@ -38,7 +41,7 @@ function answerOf({ answer }: Operation): Pick<OpenApiV2Response, 'schema'> {
   return { schema: answer === undefined ? { type: 'string' } : definitionReference(answer) };
 }
 
-/** All paths of a kind. */
+/** Returns the OpenAPI v2 path items of a kind, keyed by URL path. */
 export function buildOpenApiV2Paths(kind: Kind): Readonly<Record<string, OpenApiV2PathItem>> {
   return pathsIn({ parameter: parameterOf, request: requestOf, answer: answerOf }, kind);
 }

@@ -1,7 +1,7 @@
-/** The words of OpenAPI v2 (Swagger 2.0) that our documents use. */
+/** Types for the subset of OpenAPI v2 (Swagger 2.0) that Flotilla's documents use. */
 import type { Method } from '../operations.ts';
 
-/** In v2 a `$ref` may have a description and extensions as siblings. */
+/** An OpenAPI v2 schema. In v2, a `$ref` may have a description and extensions as siblings. */
 export interface OpenApiV2Schema {
   readonly $ref?: string;
   readonly description?: string;

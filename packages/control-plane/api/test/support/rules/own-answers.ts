@@ -1,4 +1,7 @@
-/** Answers to the steps of a transcript by this package. */
+/**
+ * Runs the steps of a transcript against this package, so that the results can be compared with the recorded responses
+ * of Kubernetes.
+ */
 import { createManualClock, seededRandomness } from '@flotilla/base';
 import { ApiError, type Kind, type KubeObject, builtinKinds, objectWrite } from '@flotilla/api';
 import type { Answer, Answerer, Json } from './transcript.ts';
@@ -29,7 +32,7 @@ function write(object: Json | KubeObject, stored: KubeObject | undefined, subres
   try {
     const rules = objectWrite(request, { clock, randomness: seededRandomness(1) });
     const made = kind.fromStored(rules.settle(stored, rules.propose(stored)).object);
-    // The uid stands in the labels of a job's pods too.
+    // The UID is replaced throughout the JSON text, because it also appears in the pod template labels of a Job.
     const text = JSON.stringify(made).replaceAll(made.metadata.uid ?? uid, uid);
     return { object: JSON.parse(text) as Json };
   } catch (error) {
@@ -42,7 +45,7 @@ function write(object: Json | KubeObject, stored: KubeObject | undefined, subres
   }
 }
 
-/** An object as somebody has read it from the server. */
+/** Returns the object as a client would have read it from the server, with a resourceVersion. */
 function read(object: Json): KubeObject {
   const { metadata } = object as { readonly metadata: Json };
   return { ...object, metadata: { ...metadata, resourceVersion: '1' } } as unknown as KubeObject;
@@ -60,7 +63,10 @@ export const ownAnswers: Answerer = {
   },
 };
 
-/** `Ready = "0/1"`; wide columns in brackets. Ages depend on when somebody looks. */
+/**
+ * Formats a table cell for a transcript, such as `Ready = "0/1"`. The name of a wide column is put in parentheses. The
+ * values of time columns are omitted, because they depend on the current time.
+ */
 export function cellText(name: string, value: unknown, priority: number): string {
   const shown = /^(?:age|last seen|first seen|duration|created at|last schedule)$/iu.test(name)
     ? ''

@@ -1,4 +1,7 @@
-/** The short forms in which transcripts write long texts, lists and maps. `transcript.ts` explains the forms. */
+/**
+ * Expands and creates the abbreviations that transcripts use for long strings, lists and maps. `transcript.ts`
+ * documents the syntax.
+ */
 
 function numbered(value: unknown, count: number): readonly unknown[] {
   const text = JSON.stringify(value);
@@ -20,7 +23,7 @@ function expandedKeys(key: string): readonly string[] {
   return (stem === undefined ? [key] : numbered(stem, Number(count))).map((one) => expandedText(String(one)));
 }
 
-/** The value with all short forms written out. */
+/** Returns the value with all abbreviations expanded. */
 export function expanded(value: unknown): unknown {
   if (typeof value === 'string') return expandedText(value);
   if (Array.isArray(value)) return expandedList(value);
@@ -30,7 +33,7 @@ export function expanded(value: unknown): unknown {
   );
 }
 
-/** The line with each long run of one letter in its short form. */
+/** Abbreviates each run of 30 or more identical letters in a line, for example as `{a×300}`. */
 export function shortened(line: string): string {
   return line.replaceAll(/([a-z])\1{29,}/gu, (run, letter: string) => `{${letter}×${run.length}}`);
 }

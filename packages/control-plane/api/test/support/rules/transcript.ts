@@ -1,20 +1,22 @@
 /**
- * Transcripts of writes and what Kubernetes answers to them (its own strategies, level 1.36: `kubernetes/` records them). One file a group
- * of kinds, one kind after the other:
+ * Parses, formats and runs transcripts. A transcript is a list of writes, each followed by the answer that Kubernetes
+ * 1.36 gives: either the errors, or the fields that the server sets, one per line. The program in `kubernetes/` records
+ * the answers from Kubernetes' own strategies. Each file covers one group of kinds, one kind after another:
  *
- *     create {"kind":"ReplicaSet",…}     an object, and what the server fills in, a field a line
+ *     create {"kind":"ReplicaSet",…}     creates an object
  *       spec.replicas = 1
- *     with {"spec":{"replicas":-1}}      the same with a change, a merge patch, and why it is refused, or what else is filled in
+ *     with {"spec":{"replicas":-1}}      repeats the create with this merge patch; only new answer lines are listed
  *       spec.replicas: Invalid value: -1: must be greater than or equal to 0
- *     update {…}                         a change of what was created; the answer is what the server makes of what was sent
- *     status {…}                         a change through the status endpoint; likewise `approval`, `ephemeralcontainers` and `resize`
- *     given {…}                          later changes start from the created object with this change, which nobody checks
- *     get {…}                            the columns in which kubectl shows the created object, changed as if somebody had
+ *     update {…}                         updates the created object with this merge patch
+ *     status {…}                         updates the status; likewise `approval`, `ephemeralcontainers` and `resize`
+ *     given {…}                          patches the created object without validation, as the base for later steps
+ *     get {…}                            lists the table columns of the created object with this patch applied
  *
- * Long values have a short form. `{a×300}` in a text is 300 times `a`. `[ITEM,"×33"]` is a list of 33 items, and `{"KEY×33":VALUE}` is a map of
- * 33 entries; a `#` in the item or key is the number of the copy.
+ * Long values can be abbreviated. `{a×300}` in a string means `a` repeated 300 times. `[ITEM,"×33"]` is a list of 33
+ * items, and `{"KEY×33":VALUE}` is a map of 33 entries. A `#` in the item or key is replaced with the index of the
+ * copy.
  *
- * `ours: WHY` begins our own answer where we differ on purpose.
+ * Where Flotilla differs from Kubernetes on purpose, a line `ours: WHY` introduces Flotilla's expected answer.
  */
 import { applyMergePatch } from '@flotilla/api';
 import { expanded, shortened } from './repetition.ts';
@@ -24,7 +26,7 @@ type Subresource = 'status' | 'approval' | 'ephemeralcontainers' | 'resize';
 export type Verb = 'create' | 'with' | 'update' | 'given' | 'get' | Subresource;
 
 export interface Step {
-  /** Comments and empty lines before it. */
+  /** The comment lines and empty lines that precede the step. */
   readonly preface: readonly string[];
   readonly verb: Verb;
   readonly body: Json;
@@ -37,7 +39,7 @@ export type Answer =
   | { readonly problems: readonly string[] }
   | { readonly cells: readonly string[] };
 
-/** The side that answers: this package, or Kubernetes. */
+/** An implementation that transcript steps are run against: either this package or Kubernetes. */
 export interface Answerer {
   create(object: Json): Answer | Promise<Answer>;
   update(object: Json, old: Json, subresource: '' | Subresource): Answer | Promise<Answer>;
@@ -84,11 +86,17 @@ export function formatTranscript(steps: readonly Step[]): string {
   return `${lines.join('\n')}\n`;
 }
 
-/** These fields differ between servers and calls, and say nothing about the rules. */
+/**
+ * Fields that are left out of answers, because they vary between servers and runs and are irrelevant to the rules under
+ * test.
+ */
 const incidental =
   /^metadata\.(?:uid|creationTimestamp|resourceVersion|managedFields|namespace)\b|(?:creationTimestamp|TransitionTime|lastUpdateTime)$/u;
 
-/** `spec.containers[0].image` → `"node"`, for all that is no object or list, or an empty one. */
+/**
+ * Flattens a value into `[path, JSON]` pairs, such as `spec.containers[0].image` and `"node"`. There is one pair for
+ * each scalar, empty object and empty list.
+ */
 function leavesOf(value: unknown, path = ''): readonly (readonly [path: string, value: string])[] {
   if (value === undefined || value === null) return [];
   if (typeof value !== 'object') return [[path, JSON.stringify(value)]];
@@ -98,7 +106,7 @@ function leavesOf(value: unknown, path = ''): readonly (readonly [path: string, 
   return children.length === 0 ? [[path, JSON.stringify(value)]] : children.flatMap(([at, item]) => leavesOf(item, at));
 }
 
-/** Go leaves these out or writes them, as its types happen to be. */
+/** Zero values are ignored in comparisons, because Go either writes or omits them depending on the field's type. */
 const nothing = new Set(['""', '0', 'false', '{}', '[]']);
 
 function differences(sent: Json, made: Json): readonly string[] {
@@ -114,11 +122,14 @@ function differences(sent: Json, made: Json): readonly string[] {
 function linesOf(sent: Json, answer: Answer): readonly string[] {
   if ('cells' in answer) return answer.cells;
   if ('object' in answer) return differences(sent, answer.object);
-  // The lines after the first one are a difference in Go's notation.
+  // Only the first line of each error is kept, because further lines are a diff in Go's notation.
   return [...new Set(answer.problems.map((problem) => problem.split('\n')[0] ?? ''))].toSorted();
 }
 
-/** The answers to all steps. An update starts from what the same answerer created. */
+/**
+ * Runs all steps against an answerer and returns the answer lines of each step. An update starts from the object that
+ * the same answerer created.
+ */
 export async function answersTo(steps: readonly Step[], answerer: Answerer): Promise<readonly (readonly string[])[]> {
   const answers: (readonly string[])[] = [];
   let sent: Json = {};
