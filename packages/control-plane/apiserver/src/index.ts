@@ -1,4 +1,7 @@
-/** The Kubernetes API server: REST and gRPC over one registry. */
+/**
+ * The entry point of the API server package. The server offers the Kubernetes API over REST and gRPC, both backed by
+ * one registry.
+ */
 export { foreseeingKinds, foreseenPod } from './admission/plugins/foreseen-pod.ts';
 export type { ClusterDial } from './egress/dial.ts';
 export { type ApiServerFlags, apiServerOptionTable, apiServerOptions } from './server/flags.ts';

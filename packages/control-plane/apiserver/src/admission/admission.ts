@@ -1,8 +1,9 @@
 /**
- * Admission: checks and changes a write, in addition to authorization (`auth/`) and validation (`@flotilla/api`). It is
- * a list of plugins in Kubernetes' order, which all get the same attributes. Mutating plugins run before the object is
- * validated. Validating plugins run after that, so they see what will be stored. All run on each attempt of a write,
- * right before the transaction, so a write that is retried after a conflict is checked again.
+ * The admission chain, which checks and modifies writes in addition to authorization (`auth/`) and validation
+ * (`@flotilla/api`). It runs a list of plugins in the same order as Kubernetes, and passes all of them the same
+ * attributes. Mutating plugins run before the object is validated. Validating plugins run afterwards, so they see the
+ * object that will be stored. All plugins run on every attempt of a write, right before the transaction, so a write
+ * that is retried after a conflict is checked again.
  */
 import { deepEqual, type GroupResource, type KubeObject } from '@flotilla/api';
 import { Turn } from '../request/turns.ts';
@@ -16,16 +17,26 @@ import {
 } from './plugin.ts';
 
 export interface Admission {
-  /** @throws ApiError of the first plugin that rejects. */
+  /**
+   * Runs each plugin's `screen` check, which looks only at the stored object, before the request body is read.
+   * @throws ApiError from the first plugin that rejects the request.
+   */
   screen(attributes: AdmissionAttributes): void;
-  /** @throws ApiError of the first plugin that rejects. */
+  /**
+   * Runs the mutating plugins and returns the modified object.
+   * @throws ApiError from the first plugin that rejects the request.
+   */
   mutate(attributes: AdmissionAttributes, cluster: ClusterReader): Promise<KubeObject>;
-  /** @throws ApiError of the first plugin that rejects. */
+  /**
+   * Runs the validating plugins.
+   * @throws ApiError from the first plugin that rejects the request.
+   */
   validate(attributes: AdmissionAttributes, cluster: ClusterReader): Promise<void>;
   /**
-   * The caller must call `over` of each reservation when the transaction is over.
-   * @param after the object that the write leaves in the store; undefined when the object is removed.
-   * @throws ApiError of the first plugin that rejects.
+   * Runs the `reserve` hook of each plugin and returns the reservations. The caller must call `over` on each
+   * reservation when the transaction has finished.
+   * @param after the object that the write will store, or undefined if the write removes the object.
+   * @throws ApiError from the first plugin that rejects the request.
    */
   reserve(
     attributes: AdmissionAttributes,
@@ -34,7 +45,7 @@ export interface Admission {
   ): Promise<readonly Reservation[]>;
 }
 
-/** The plugins for one resource, grouped by what they do. */
+/** The plugins that apply to one resource, grouped by the hook that they implement. */
 interface Concerned {
   readonly screening: readonly Hook<'screen'>[];
   readonly mutating: readonly Hook<'mutate'>[];

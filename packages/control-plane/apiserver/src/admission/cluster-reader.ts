@@ -1,9 +1,10 @@
 /**
- * Reads other kinds for admission, from the watch caches: without a request to the store, and without parsing an object
- * twice. What it returns is at least as new as the last write of the same kind through this server.
+ * Gives admission plugins read access to other objects through the watch caches, which avoids store requests and
+ * repeated parsing. The results include at least this server's own last write to the same kind.
  *
- * A cache may allow a request, but never reject it. One plugin may reject an object because another plugin read an
- * outdated cache. So the whole decision is made again if anything that it read turns out to be outdated.
+ * A stale cache may cause a request to be allowed, but must never cause a rejection. One plugin can reject an object
+ * because of stale data that another plugin read. So after a rejection, the whole decision is repeated if any of the
+ * data that it read turns out to be stale.
  */
 import { ApiError, type Kind, type KubeObject, type Resource, type Target } from '@flotilla/api';
 import type { KindCache } from '../cache/kind-cache.ts';
@@ -13,20 +14,25 @@ import { collectionPrefix, objectKey } from '../store/keys.ts';
 import type { ClusterReader } from './plugin.ts';
 
 export interface ClusterReaders {
-  /** Returns a reader for lookups that never lead to a rejection. */
+  /** Returns a reader without the staleness check, for lookups that never cause a request to be rejected. */
   open(signal: AbortSignal): ClusterReader;
   /**
-   * Calls `decision` once or twice.
-   * @throws its ApiError, which then rests on a state that is newer than this call; ServerTimeout when a cache does not get there in time.
+   * Runs `decision` against the caches. If it throws an ApiError after reading stale data, it runs a second time
+   * against up-to-date caches.
+   * @throws ApiError from `decision`, which is then based on state at least as recent as this call, or ServerTimeout if
+   *   a cache does not catch up in time.
    */
   decide<T>(signal: AbortSignal, decision: (cluster: ClusterReader) => Promise<T>): Promise<T>;
-  /** This server has written an object of the resource at this revision. */
+  /**
+   * Records that this server wrote an object of the resource at the given revision, so that later reads wait for that
+   * write.
+   */
   wrote(resource: Resource, revision: number): void;
 }
 
 type Look = (cache: KindCache) => readonly Version[];
 
-/** A question to a cache, and its answer. */
+/** A record of one cache lookup and its result, so that the lookup can be repeated to detect stale data. */
 interface Reading {
   readonly kind: Kind;
   readonly look: Look;
@@ -45,27 +51,31 @@ export function clusterReaders(
   const lastWrite = ({ resource }: Kind): number => written.get(resource) ?? 0;
   const isCurrent = (cache: KindCache, kind: Kind): boolean => cache.isReady && cache.revision >= lastWrite(kind);
 
-  /** Resolves with the cache once it includes this server's own writes. */
+  /** Returns the cache of a kind after waiting until it includes this server's own writes. */
   const current = async (kind: Kind, signal: AbortSignal): Promise<KindCache> => {
     const cache = cacheOf({ kind });
-    // A request that has ended must not be decided from an incomplete cache.
+    // If the wait ends because the request was aborted, this throws instead of returning an incomplete cache.
     if (!isCurrent(cache, kind) && !(await cache.reached(lastWrite(kind), signal))) signal.throwIfAborted();
     return cache;
   };
 
-  /** Resolves with the cache once it includes every write from before this call. */
+  /** Returns the cache of a kind after waiting until it includes every write made before this call, by any server. */
   const newest = async (kind: Kind, signal: AbortSignal): Promise<KindCache> => {
     const cache = cacheOf({ kind });
     await freshness.mustBeNewest(cache, { group: kind.group, resource: kind.plural }, signal);
     return cache;
   };
 
-  /** @param readings collects what a first decision has read. Only such a decision may take a kind for empty without waiting. */
+  /**
+   * Creates a reader that gets its caches from `cacheFor`.
+   * @param readings collects the lookups of a decision's first run. Without it `hasNone` always returns false, because
+   *   its result could not be rechecked.
+   */
   const readerOf = (cacheFor: (kind: Kind) => Promise<KindCache>, readings?: Reading[]): ClusterReader => {
     const read = async <T extends KubeObject>(kind: Kind, look: Look): Promise<readonly T[]> => {
       const versions = look(await cacheFor(kind));
       readings?.push({ kind, look, versions });
-      // The cache of a kind holds objects of that kind.
+      // The cast is safe because the cache of a kind holds only objects of that kind.
       return versions.map((version) => versionToObject(version) as T);
     };
     return {
@@ -108,7 +118,8 @@ export function clusterReaders(
         if (!(error instanceof ApiError)) throw error;
         const areOld = await Promise.all(readings.map((reading) => isOld(reading, signal)));
         if (!areOld.includes(true)) throw error;
-        // The second run may read kinds that the first did not.
+        // The second run waits for the latest state on every read, because it may read kinds that the first run did
+        // not.
         return await decision(readerOf((kind) => newest(kind, signal)));
       }
     },

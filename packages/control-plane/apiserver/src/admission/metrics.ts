@@ -1,12 +1,12 @@
-/** The durations of admission, under kube-apiserver's names: by step, by plugin and by webhook. */
+/** Latency metrics of admission by step, by plugin and by webhook, with the same names as in kube-apiserver. */
 import type { Clock } from '@flotilla/base';
 import type { Distribution, Metrics } from '@flotilla/base/metrics';
 
 export type StepType = 'admit' | 'validate';
 
-/** Times the plugins of one step, which run one after the other. */
+/** Measures the latency of each plugin in one admission step. The plugins run sequentially. */
 export interface StepTimer {
-  /** Ends the time of the previous plugin, which has not rejected. */
+  /** Starts timing `plugin`, and records the previous plugin as having allowed the request. */
   next(plugin: string): void;
   end(outcome: { readonly isRejected: boolean }): void;
 }
@@ -15,7 +15,7 @@ export interface WebhookCall {
   readonly name: string;
   readonly type: StepType;
   readonly operation: string;
-  /** Whether a call that fails rejects the request. */
+  /** Whether a failed webhook call rejects the request (`failurePolicy: Fail`). */
   readonly failsClosed: boolean;
 }
 
@@ -46,7 +46,10 @@ export function admissionMetrics(metrics: Metrics, clock: Clock): AdmissionMetri
     labels,
     buckets: [...buckets, 10, 25],
   });
-  /** The series of the plugins that let a request pass, by step and name: a write passes some twenty. */
+  /**
+   * Cache of the metric series for plugins that allowed a request, by step and plugin name. It avoids a label lookup
+   * for each of the roughly twenty plugins that a write passes through.
+   */
   const passedByStep = new Map<string, Map<string, Distribution>>();
 
   return {

@@ -1,7 +1,7 @@
 /**
- * One plugin of admission, as a row of the list in `plugins/order.ts`: the input that it gets, and what it may do. A plugin reads other
- * kinds through a `ClusterReader` only. That reader answers from caches, and a rejection that was decided on an old state is decided
- * again on a new one (`cluster-reader.ts`), so a plugin need not care how new its answers are.
+ * The interface of an admission plugin: its inputs and its hooks. The plugins are listed in `plugins/order.ts`. A
+ * plugin reads other objects only through a `ClusterReader`, which reads from caches. A rejection based on stale data
+ * is automatically re-evaluated with fresh data (see `cluster-reader.ts`), so plugins do not need to handle staleness.
  */
 import {
   type ApiError,
@@ -19,7 +19,10 @@ import type { Operation } from '@flotilla/etcd-client';
 import type { User } from '../request/user.ts';
 import type { Guard } from '../store/guard.ts';
 
-/** The type of an object that webhooks and policies see. The options of a connection have no metadata. */
+/**
+ * The type of an object that webhooks and policies see. The object is partial because connect options, such as
+ * PodExecOptions, have no metadata.
+ */
 export type ShownType = BodyType<Partial<KubeObject>>;
 
 /** The kind of request that admission checks. */
@@ -27,11 +30,14 @@ export type Subject =
   /** A client's write to a stored object. */
   | { readonly type: 'write' }
   /**
-   * An _order_, which is a body that is never stored: a Binding, an Eviction, a TokenRequest, or the options of a
-   * connection. `object` is that body.
+   * An _order_: a request whose body is never stored, such as a Binding, an Eviction, a TokenRequest, or connect
+   * options like PodExecOptions. `object` is that body.
    */
   | { readonly type: 'order'; readonly bodyType: ShownType }
-  /** A write that carries out an admitted order. Webhooks and policies are not asked again. */
+  /**
+   * The write that results from an already admitted request, such as the pod update for a Binding. Webhooks and
+   * policies are not called again.
+   */
   | { readonly type: 'consequence' };
 
 export interface AdmissionAttributes {
@@ -39,23 +45,23 @@ export interface AdmissionAttributes {
   readonly user: User;
   /** The operation of the request: a binding or an eviction is a CREATE of its subresource. */
   readonly operation: 'CREATE' | 'UPDATE' | 'DELETE' | 'CONNECT';
-  /** Whether a CREATE comes from an update or an apply that found no object. */
+  /** True if the CREATE results from an update or a server-side apply of an object that did not exist. */
   readonly isCreatedByUpdate?: boolean;
   /** The options that the client gave, such as `fieldManager` or `gracePeriodSeconds`. */
   readonly options: object | undefined;
-  /** The kind in the version of the request; `object` and `current` have the stored shape. */
+  /** The kind in the API version of the request. `object` and `current` are in the storage version. */
   readonly kind: Kind;
   readonly resource: GroupResource;
   readonly subresource: string;
-  /** Empty for cluster scope. */
+  /** The namespace of the request. Empty for a cluster-scoped resource. */
   readonly namespace: string;
   readonly name: string;
   readonly dryRun: boolean;
-  /** The object after the write; for a removal, its last state. */
+  /** The object as it will be after the write. For a delete, this is the object's last state. */
   readonly object: KubeObject;
-  /** The object that is stored now; undefined when the request makes a new object. */
+  /** The currently stored object. Undefined if the request creates a new object. */
   readonly current: KubeObject | undefined;
-  /** The state of the two rounds of mutating plugins; undefined for all other plugins. */
+  /** The reinvocation state of the mutating phase. Undefined outside that phase. */
   readonly repeats?: Repeats | undefined;
   /** Adds a `Warning` header to the response. */
   readonly warn: (text: string) => void;
@@ -63,32 +69,49 @@ export interface AdmissionAttributes {
   readonly annotate: (key: string, text: string) => void;
 }
 
-/** The mutating plugins run a second time after a webhook or a policy has changed the object: a container that it added needs defaults too. */
+/**
+ * The state for reinvoking mutating plugins. They run a second time if a webhook or policy changed the object, for
+ * example so that an injected container gets defaults too.
+ */
 export interface Repeats {
   readonly isSecond: boolean;
-  /** Name of a plugin or webhook that asks for a second run → the object as it left it. */
+  /** For each plugin or webhook that requested reinvocation, by name: the object as it was after its first run. */
   readonly left: Map<string, KubeObject>;
 }
 
-/** In the second round, only the webhooks and policies that asked for it run, and only if the object has changed since their first run. */
+/**
+ * Returns true if a mutating webhook or policy should run in this round. All run in the first round. In the second
+ * round, one runs only if it requested reinvocation and the object has changed since its first run.
+ */
 export function isDue(name: string, { object, repeats }: AdmissionAttributes): boolean {
   if (repeats?.isSecond !== true) return true;
   const left = repeats.left.get(name);
   return left !== undefined && !deepEqual(left, object);
 }
 
-/** The other objects of the cluster. What it returns is shared: it must not be changed. */
+/**
+ * Gives admission plugins read access to other objects in the cluster. The returned objects are shared with the cache
+ * and must not be mutated.
+ */
 export interface ClusterReader {
   get<T extends KubeObject>(kind: Kind<T>, name: string, namespace?: string): Promise<T | undefined>;
-  /** @param namespace empty: all of them. */
+  /**
+   * Lists the objects of a kind.
+   * @param namespace the namespace to list. If omitted or empty, all namespaces are listed.
+   */
   list<T extends KubeObject>(kind: Kind<T>, namespace?: string): Promise<readonly T[]>;
-  /** True if it is known without waiting that `list` would find nothing in any namespace. */
+  /**
+   * Returns true if the cache already shows that no object of this kind exists. It never waits, so false can also mean
+   * "unknown".
+   */
   hasNone(kind: Kind): boolean;
 }
 
 /**
- * The namespace whose labels decide about a request. A namespace that the cache lacks must not count as one without labels.
- * @throws ApiError NotFound. Like every rejection, this one is decided again on a newer cache.
+ * Returns a Namespace whose labels an admission decision depends on. A Namespace that is missing from the cache is an
+ * error, because it must not be treated as having no labels.
+ * @throws ApiError NotFound if the Namespace is missing. Like every rejection, this is re-evaluated if the cache was
+ *   stale.
  */
 export async function existingNamespace(cluster: ClusterReader, name: string): Promise<Namespace> {
   const found = await cluster.get(namespaces, name);
@@ -100,37 +123,61 @@ export async function existingNamespace(cluster: ClusterReader, name: string): P
 export interface Reservation {
   readonly guards: readonly Guard[];
   readonly operations: readonly Operation[];
-  /** Called once, when the transaction is over. @param revision the store's revision after it; undefined when nothing was written. */
+  /**
+   * Called once after the transaction has finished.
+   * @param revision the store revision after the transaction, or undefined if nothing was written.
+   */
   over(revision: number | undefined): void;
 }
 
 export interface AdmissionPlugin {
-  /** Kubernetes' name of the plugin. */
+  /** The name of the plugin, which is the same as in Kubernetes if the plugin exists there. */
   readonly name: string;
-  /** The resources that the plugin is asked about, such as `pods` and `ingresses.networking.k8s.io`. Default: all. */
+  /**
+   * The resources that the plugin applies to, such as `pods` or `ingresses.networking.k8s.io`. Default: all resources.
+   */
   readonly resources?: readonly string[];
-  /** The plugin has nothing to do, and is skipped, while there is no object of this kind. */
+  /**
+   * The kind whose objects configure the plugin, such as LimitRange. The plugin is skipped while no object of this kind
+   * exists.
+   */
   readonly configuredBy?: Kind | undefined;
-  /** Whether the plugin is asked about orders too. Default: only about objects that are stored. */
+  /**
+   * Whether the plugin also runs for request bodies that are never stored, such as a Binding or an Eviction. By default
+   * it runs only for stored objects.
+   */
   readonly seesOrders?: boolean;
-  /** Whether the plugin is asked about the pod that a binding writes. Default: no, because the binding was admitted as an order. */
+  /**
+   * Whether the plugin runs for the pod update that results from a Binding. Default: false, because the Binding itself
+   * has already been admitted.
+   */
   readonly seesBoundPods?: boolean;
-  /** Whether the plugin changes objects by webhooks or policies. After such a change, the built-in plugins run a second time. */
+  /**
+   * Whether the plugin runs user-defined webhooks or policies. If such a plugin changes the object, the built-in
+   * mutating plugins run a second time.
+   */
   readonly runsUserRules?: boolean;
   /**
-   * Checks an update by the stored object alone, before the body is read. Otherwise an error about a patch could quote
-   * stored data to a caller who may not see it.
-   * @throws ApiError
+   * Checks an update using only the stored object, before the body is read. Otherwise a patch error could reveal stored
+   * data to a caller who may not see it.
+   * @throws ApiError to reject the request.
    */
   screen?(attributes: AdmissionAttributes): void;
-  /** @returns the changed object. @throws ApiError for an object that may not be written. */
+  /**
+   * The mutating hook. Returns the object with the plugin's changes.
+   * @throws ApiError to reject the request.
+   */
   mutate?(attributes: AdmissionAttributes, cluster: ClusterReader): KubeObject | Promise<KubeObject>;
-  /** @throws ApiError for an object that may not be written. */
+  /**
+   * The validating hook, which sees the object as it will be stored.
+   * @throws ApiError to reject the request.
+   */
   validate?(attributes: AdmissionAttributes, cluster: ClusterReader): void | Promise<void>;
   /**
-   * Runs last, for rules that must be exact, such as quotas.
-   * @param after the object that the write leaves in the store; undefined when the object is removed.
-   * @throws ApiError for an object that may not be written.
+   * The last hook to run. It adds guards and operations to the write's transaction, for rules that must be enforced
+   * exactly, such as quotas.
+   * @param after the object that the write will store, or undefined if the write removes the object.
+   * @throws ApiError to reject the request.
    */
   reserve?(
     attributes: AdmissionAttributes,
@@ -139,31 +186,36 @@ export interface AdmissionPlugin {
   ): Promise<Reservation | undefined>;
 }
 
-/** `pods`, or `ingresses.networking.k8s.io`. */
+/** Formats a resource with its group, such as `ingresses.networking.k8s.io`, or `pods` for the core group. */
 export function qualifiedName({ group, resource }: GroupResource): string {
   return group === '' ? resource : `${resource}.${group}`;
 }
 
-/** Whether a request makes a new object, not a subresource of an existing one. */
+/**
+ * Returns true if the request creates a new object, as opposed to a CREATE on a subresource such as `pods/eviction`.
+ */
 export function isCreation({ operation, subresource }: AdmissionAttributes): boolean {
   return operation === 'CREATE' && subresource === '';
 }
 
-/** The rejection of a plugin, in Kubernetes' words. */
+/** Returns the Forbidden error with which a plugin rejects a request, in the same format as Kubernetes. */
 export function admissionRejection({ resource, name }: AdmissionAttributes, detail: string): ApiError {
   return forbidden(resource, name, detail);
 }
 
-/** A question that some plugins ask the authorizer: whether a user may also do something other than the request itself. */
+/**
+ * An action that a plugin checks with the authorizer, when a request needs a permission beyond that for the request
+ * itself.
+ */
 export interface Action {
   readonly verb: string;
   readonly group: string;
   readonly resource: string;
   readonly subresource?: string;
-  /** Empty for cluster scope. */
+  /** The namespace of the action. Empty for a cluster-scoped action. */
   readonly namespace: string;
   readonly name: string;
-  /** The path, for an action on a path that is no resource; then all other fields except the verb are empty. */
+  /** The URL path, for a non-resource action. If it is set, all other fields except `verb` are empty. */
   readonly path?: string;
 }
 

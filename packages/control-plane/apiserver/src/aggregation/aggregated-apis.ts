@@ -1,6 +1,7 @@
 /**
- * The group versions that other servers serve behind this one. Each API server follows the APIServices in the store and asks the servers
- * behind them by itself, every half minute and when a Service or its endpoints change; the outcome is the condition `Available`.
+ * Tracks the aggregated APIs, which are the group versions that this API server proxies to other servers. Each API
+ * server watches the APIServices and checks their backends itself, every 30 seconds and whenever a Service or its
+ * endpoints change. It writes the result to the APIService's `Available` condition.
  */
 import {
   type APIService,
@@ -33,9 +34,15 @@ import { type AggregationNetwork, type ServerAccess, serverAccess } from './serv
 
 export interface AggregatedApi {
   readonly access: ServerAccess;
-  /** True if its APIService says so, or it answered this server's last check: one peer that can't reach it must not stop all. */
+  /**
+   * True if the APIService is marked `Available`, or if the backend passed this API server's last check. Otherwise one
+   * API server that cannot reach the backend would disable the API on all API servers.
+   */
   readonly isAvailable: boolean;
-  /** Whether its discovery lists the resource, and the subresource unless that is empty. */
+  /**
+   * Returns true if the backend's discovery document lists the resource and, unless `subresource` is empty, the
+   * subresource.
+   */
   lists(asked: { readonly resource: string; readonly subresource: string }): boolean;
 }
 
@@ -43,9 +50,9 @@ export interface AggregatedApis {
   readonly view: ApiView;
   /** Finds an API by the name of its APIService; undefined for an API that this server serves itself. */
   find(name: string): AggregatedApi | undefined;
-  /** The OpenAPI v2 documents of the servers that answer. The same value again for a while. */
+  /** Returns the OpenAPI v2 documents of the aggregated servers that respond. The result is cached for 30 seconds. */
   published(): Promise<readonly PublishedElsewhere[]>;
-  /** Resolves when all APIServices are known that were there at the start. */
+  /** Resolves once the APIServices that existed at startup have been loaded. */
   readonly complete: Promise<void>;
   run(context: WriteContext): Promise<void>;
 }
@@ -69,11 +76,14 @@ interface Followed {
   version: AggregatedVersion;
 }
 
-/** The watch reports changes. This periodic list only recovers from errors. */
+/**
+ * Interval between periodic lists of the APIServices. A watch reports changes, so the periodic list only serves to
+ * recover from errors.
+ */
 const listEveryMs = 300_000;
 const examineEveryMs = 30_000;
 const retryMs = 1_000;
-/** How long documents of other servers are kept. */
+/** How long the OpenAPI documents of aggregated servers are cached. */
 const publishedMs = 30_000;
 const nothing: readonly PublishedElsewhere[] = [];
 
@@ -178,11 +188,14 @@ export function createAggregatedApis(options: AggregationOptions): AggregatedApi
 
 interface Examiner extends AggregationOptions {
   readonly writeAvailability: WriteAvailability;
-  /** Called after a server's `version` was replaced. */
+  /** Called after the `version` (the discovery data) of an aggregated server has changed. */
   readonly onVersionChanged: () => void;
 }
 
-/** Examines a server again and again. */
+/**
+ * Checks the availability of one aggregated server periodically, and whenever a Service or EndpointSlice in its
+ * namespace changes, until the signal is aborted.
+ */
 async function follow(examiner: Examiner, one: Followed, context: WriteContext): Promise<void> {
   const { storeWatch, network, clock, randomness, logger, writeAvailability, onVersionChanged } = examiner;
   const { signal } = context;
@@ -220,7 +233,10 @@ async function follow(examiner: Examiner, one: Followed, context: WriteContext):
   changes.end();
 }
 
-/** A server may be behind several APIServices. */
+/**
+ * Fetches the OpenAPI v2 document of each available aggregated server. A server that backs several APIServices is
+ * queried only once.
+ */
 async function fetchOpenApiDocuments(
   followed: Iterable<Followed>,
   logger: Logger,

@@ -1,6 +1,7 @@
 /**
- * The ConfigMap `extension-apiserver-authentication`, by which aggregated servers learn whose certificates they may trust, and which headers
- * name the user. Several API servers add to it what each of them accepts; certificates that have expired go.
+ * Maintains the ConfigMap `extension-apiserver-authentication`, from which aggregated servers read which CAs to trust
+ * and which request headers identify the user. Each API server merges its own settings into the ConfigMap, and removes
+ * expired certificates.
  */
 import { X509Certificate } from 'node:crypto';
 import type { FrontProxySettings } from '@flotilla/wire';
@@ -10,7 +11,10 @@ export interface AuthenticationSettingsOptions extends Keeping {
   readonly settings: { readonly clientCa?: string | undefined; readonly frontProxy?: FrontProxySettings | undefined };
 }
 
-/** Runs until the context's signal is aborted. */
+/**
+ * Keeps this API server's settings in the ConfigMap `extension-apiserver-authentication`, until the context's signal is
+ * aborted.
+ */
 export function keepAuthenticationSettings(options: AuthenticationSettingsOptions): Promise<void> {
   const wanted = (present: Data): Data => joinedData(present, ownData(options.settings), options.clock.wallMs());
   return keepSystemConfigMap('extension-apiserver-authentication', wanted, options);
@@ -30,7 +34,7 @@ function ownData({ clientCa = '', frontProxy }: AuthenticationSettingsOptions['s
   };
 }
 
-/** `["X-Remote-User"]` */
+/** Formats header names as a JSON list with canonical capitalization, for example `["X-Remote-User"]`. */
 function headerList(names: readonly string[]): string {
   return JSON.stringify(names.map((header) => header.replace(/(?<=^|-)[a-z]/g, (letter) => letter.toUpperCase())));
 }
@@ -47,7 +51,9 @@ function joinedList(present: string, own: string): string {
   return JSON.stringify([...new Set([...textsOf(present), ...textsOf(own)])]);
 }
 
-/** Reads a list of texts. Anything else counts as empty, and this server writes it anew. */
+/**
+ * Parses a JSON list of strings. Any other input is treated as an empty list, so a malformed value gets overwritten.
+ */
 function textsOf(json: string): readonly string[] {
   try {
     const value: unknown = JSON.parse(json);

@@ -15,7 +15,10 @@ import { buildMergePatchWrite } from '../registry/own-writes.ts';
 import type { Registry } from '../registry/registry.ts';
 import type { WriteContext } from '../registry/request.ts';
 
-/** Writes nothing if the condition says this already. */
+/**
+ * Writes the `Available` condition of an APIService, unless the condition already has the same status, reason and
+ * message.
+ */
 export type WriteAvailability = (
   api: APIService,
   verdict: Omit<APIServiceCondition, 'type'>,

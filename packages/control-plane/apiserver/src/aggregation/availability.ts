@@ -1,4 +1,7 @@
-/** Whether an aggregated server can be used, in the words of Kubernetes, and what it serves. */
+/**
+ * Checks whether an aggregated API server is available, and fetches the resources that it serves. The reasons and
+ * messages are the same as in Kubernetes.
+ */
 import {
   type APIService,
   type APIServiceCondition,
@@ -14,7 +17,7 @@ type Verdict = Pick<APIServiceCondition, 'status' | 'reason' | 'message'>;
 
 export interface Findings {
   readonly verdict: Verdict;
-  /** The server's resources of the group version; undefined when it does not answer. */
+  /** The resources that the aggregated server serves in this group version. Undefined if the server is unavailable. */
   readonly resources: readonly ResourceDiscovery[] | undefined;
   /** The URL of the group version's OpenAPI v3 document; undefined when the server has none. */
   readonly openApiUrl: string | undefined;
@@ -26,7 +29,7 @@ const no = (reason: string, message: string): Findings => ({
   openApiUrl: undefined,
 });
 
-/** The paths of a group version begin with it. */
+/** Returns the URL path prefix of a group version, such as `/api/v1` or `/apis/apps/v1`. */
 export function groupVersionPath({ group = '', version = '' }: Pick<APIService['spec'], 'group' | 'version'>): string {
   return group === '' ? `/api/${version}` : `/apis/${group}/${version}`;
 }
@@ -77,7 +80,9 @@ async function answered(spec: APIService['spec'], access: ServerAccess): Promise
   }
 }
 
-/** Not every server has such documents. */
+/**
+ * Returns the URL of a group version's OpenAPI v3 document, or undefined if the aggregated server does not publish one.
+ */
 async function openApiUrlOf(root: string, access: ServerAccess): Promise<string | undefined> {
   const index = await access.ask('/openapi/v3').catch(() => undefined);
   const paths = isRecord(index) ? index['paths'] : undefined;

@@ -1,11 +1,14 @@
-/** OpenAPI v2 is a single document, so the specs of aggregated API servers are merged into ours. */
+/**
+ * Merges the OpenAPI v2 specs of aggregated API servers into this server's spec, because OpenAPI v2 is served as a
+ * single document.
+ */
 import { type OpenApiV2Document, deepEqual } from '@flotilla/api';
 import { isRecord } from '@flotilla/base';
 
 /** The spec of an aggregated API server, and the path prefixes that it serves. */
 export interface PublishedElsewhere {
   readonly document: unknown;
-  /** Such as `/apis/example.com/v1`. */
+  /** The path prefixes of the server's group versions, such as `/apis/example.com/v1`. */
   readonly roots: readonly string[];
 }
 
@@ -38,7 +41,7 @@ function referencesIn(value: unknown): readonly string[] {
   return [...found].map(([, name = '']) => name);
 }
 
-/** The names of all definitions that paths refer to, directly or through others. */
+/** Returns the names of all definitions that the paths reference, directly or through other definitions. */
 function reachable(paths: unknown, document: Json): ReadonlySet<string> {
   const definitions = partOf(document, 'definitions');
   const found = new Set(referencesIn(paths));
@@ -47,8 +50,9 @@ function reachable(paths: unknown, document: Json): ReadonlySet<string> {
 }
 
 /**
- * If two definitions have the same name but differ, the later one is renamed. The apimachinery types are the same
- * everywhere.
+ * Returns the definitions to add from an aggregated server's spec, and a function that rewrites references to them. A
+ * definition is renamed if a different definition already has its name. The apimachinery types are never renamed,
+ * because they are the same in every server.
  */
 function renamed(
   theirs: Json,
@@ -74,7 +78,10 @@ function renamed(
   return { definitions: Object.fromEntries(definitions) as Definitions, rewritten };
 }
 
-/** Adds the empty lists that another server leaves out, because our document always has them. */
+/**
+ * Fills in the empty fields that an aggregated server omits from a path item, because the merged document always
+ * includes them.
+ */
 function pathItem(item: Json): OpenApiV2Document['paths'][string] {
   const empty = { tags: [], description: '', operationId: '', produces: [], consumes: [], schemes: [], parameters: [] };
   const methods = Object.entries(item).map(([method, operation]) => [

@@ -1,6 +1,6 @@
 /**
- * Keeps an APIService for each group version that this server serves itself, with the marks of kube-aggregator. Those without the mark are
- * somebody else's, and stay as they are.
+ * Maintains an APIService for each group version that this API server serves itself, with kube-aggregator's
+ * `automanaged` label. APIServices without that label were created by someone else and are never changed.
  */
 import {
   type APIService,
@@ -35,26 +35,33 @@ export interface OwnApiServicesOptions extends Creating {
 
 const mark = 'kube-aggregator.kubernetes.io/automanaged';
 /**
- * `onstart`: a built-in APIService, repaired only when a server starts. `true`: that of a custom resource, repaired
- * always.
+ * The value of the `automanaged` label. `onstart` marks a built-in APIService, which is repaired only when an API
+ * server starts. `true` marks the APIService of a custom resource, which is repaired continuously.
  */
 type Mark = 'onstart' | 'true';
 
-/** `metrics.k8s.io` is served without an APIService, so that the charts of metrics-server and others can create theirs. */
+/**
+ * The groups for which no APIService is created. `metrics.k8s.io` is among them so that charts such as metrics-server
+ * can create their own APIService for it.
+ */
 const unregisteredGroups: ReadonlySet<string> = new Set([registrationGroup, nodeMetrics.group]);
 
 const lookEveryMs = 300_000;
 const retryMs = 1_000;
 const kind = apiServices as unknown as Kind;
 
-/** Runs until the context's signal is aborted. All definitions of custom resources must be served before. */
+/**
+ * Creates, repairs and deletes the APIServices of locally served group versions until the context's signal is aborted.
+ * Call this only after all existing CustomResourceDefinitions are being served.
+ */
 export async function keepOwnApiServices(options: OwnApiServicesOptions): Promise<void> {
   const { kinds, storeWatch, reader, context, clock, logger } = options;
   const { signal } = context;
   const stored = changesBelow(storeWatch, [apiServices.resource.storagePrefix]);
   let redefined = new AbortController();
   kinds.onReplace(() => redefined.abort());
-  // Undefined in the first round, which repairs every APIService that has the mark.
+  // The desired APIServices of the previous round. Undefined in the first round, which repairs every APIService that
+  // has the `automanaged` label.
   let before: ReadonlyMap<string, APIService> | undefined;
   while (!signal.aborted) {
     redefined = new AbortController();
@@ -103,7 +110,7 @@ function ownApiServices(served: readonly Kind[], now: string): ReadonlyMap<strin
 interface Compared {
   readonly one: APIService;
   readonly wanted: ReadonlyMap<string, APIService>;
-  /** The APIServices at the last look. */
+  /** The desired APIServices of the previous round. Undefined in the first round. */
   readonly before: ReadonlyMap<string, APIService> | undefined;
 }
 
@@ -112,7 +119,7 @@ async function putRight(
   { one, wanted, before }: Compared,
 ): Promise<void> {
   const { name, uid, labels } = one.metadata;
-  // Somebody has put another server in the place of this one.
+  // A user has pointed this APIService at an aggregated server, so it must not be changed.
   if (one.spec.service) return;
   const marked = labels?.[mark];
   if (marked !== 'true' && (marked !== 'onstart' || before)) return;
@@ -122,8 +129,8 @@ async function putRight(
     if (own) {
       if (!deepEqual(one.spec, own.spec))
         await registry.write(buildMergePatchWrite(target, { metadata: { uid }, spec: own.spec }), context);
-      // Another server may learn of a new definition first. So delete only APIServices that this server has served
-      // before.
+      // Another API server may see a new CustomResourceDefinition before this server does. So after the first round,
+      // delete only APIServices that this server served in the previous round.
     } else if (!before || before.has(name)) {
       await registry.delete(target, { preconditions: { uid } }, context);
     }

@@ -1,7 +1,10 @@
-/** The priorities of what this server serves itself: Kubernetes' numbers. */
+/**
+ * The discovery priorities of the groups and versions that this API server serves itself. The numbers are the same as
+ * in Kubernetes.
+ */
 import type { Priority } from '@flotilla/api';
 
-/** Group → its priority, and those of its versions. */
+/** Maps each built-in API group to its group priority and the priorities of its versions. */
 const builtin: Readonly<Record<string, readonly [group: number, versions: Readonly<Record<string, number>>]>> = {
   '': [18_000, { v1: 1 }],
   apps: [17_800, { v1: 15 }],
@@ -23,11 +26,11 @@ const builtin: Readonly<Record<string, readonly [group: number, versions: Readon
   'discovery.k8s.io': [16_200, { v1: 15 }],
   'resource.k8s.io': [16_200, { v1: 21 }],
   'flowcontrol.apiserver.k8s.io': [16_100, { v1: 21 }],
-  // As metrics-server registers it.
+  // These are the priorities that metrics-server uses in its APIService.
   'metrics.k8s.io': [100, { v1beta1: 100 }],
 };
 
-/** It defines the others, has no APIService itself, and comes first. */
+/** The API group of the APIService kind. This group has no APIService itself, and is listed first in discovery. */
 export const registrationGroup = 'apiregistration.k8s.io';
 
 const ofCustomResources: Priority = { group: 1_000, version: 100 };

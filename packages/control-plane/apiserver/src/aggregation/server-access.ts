@@ -1,6 +1,6 @@
 /**
- * How this server speaks with an aggregated one: over TLS, at the address of its Service, as a front proxy. The certificate of the other
- * server must be for `NAME.NAMESPACE.svc`.
+ * Connects this API server to an aggregated API server. It connects over TLS to the address of the server's Service,
+ * and authenticates as a front proxy. The aggregated server's certificate must be valid for `NAME.NAMESPACE.svc`.
  */
 import type { Agent } from 'node:https';
 import type { APIService } from '@flotilla/api';
@@ -12,7 +12,7 @@ import { secureAgent } from '../egress/secure-agent.ts';
 import { serviceAddress } from '../egress/service-address.ts';
 import { namesUser, userHeaders } from './user-headers.ts';
 
-/** The certificate and key, as PEM, that this server shows as a front proxy. */
+/** The client certificate and key, in PEM format, that this API server presents as a front proxy. */
 export interface ProxyCertificate {
   readonly cert: string | undefined;
   readonly key: string | undefined;
@@ -27,9 +27,15 @@ export interface ServerAccess {
   readonly host: string;
   readonly port: number;
   readonly agent: Agent;
-  /** Whether the aggregated server trusts this header when it comes from its front proxy. */
+  /**
+   * Returns true if the header is an identity header, which the aggregated server trusts when it comes from the front
+   * proxy.
+   */
   readonly isBelieved: (header: string) => boolean;
-  /** The JSON at a path, asked for with all rights. @throws OperatingError when there is no good answer in time. */
+  /**
+   * Fetches the JSON at a path of the aggregated server, as a member of `system:masters`.
+   * @throws OperatingError if the request fails or times out.
+   */
   ask(path: string): Promise<unknown>;
   close(): void;
 }
@@ -37,7 +43,10 @@ export interface ServerAccess {
 const self: User = { name: 'system:kube-aggregator', groups: ['system:masters'] };
 const askTimeoutMs = 5_000;
 
-/** @param spec of an APIService with a service. */
+/**
+ * Creates a client for the aggregated server behind an APIService.
+ * @param spec the spec of the APIService, which must have `service` set.
+ */
 export function serverAccess(
   spec: APIService['spec'],
   { dial, reader, certificate, frontProxy }: AggregationNetwork,

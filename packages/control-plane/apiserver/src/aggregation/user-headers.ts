@@ -1,8 +1,8 @@
-/** The headers in which a front proxy tells the server behind it who calls. */
+/** Builds the `X-Remote-*` headers with which a front proxy passes the caller's identity to an aggregated server. */
 import type { FrontProxySettings } from '@flotilla/wire';
 import type { User } from '../request/user.ts';
 
-/** Characters that the name of a header may have; `%` begins an escape. */
+/** The characters that need no escaping in a header name. `%` is excluded because it starts an escape sequence. */
 const plain = /^[!#$&'*+.^_`|~0-9A-Za-z-]$/;
 
 export function userHeaders({ name, uid = '', groups, extra = {} }: User): Readonly<Record<string, string[]>> {
@@ -19,7 +19,10 @@ export function userHeaders({ name, uid = '', groups, extra = {} }: User): Reado
   );
 }
 
-/** Whether a header names the user to aggregated servers. Those servers learn the settings from a ConfigMap. */
+/**
+ * Returns true if aggregated servers read the user's identity from this header. They get the same front proxy settings
+ * from a ConfigMap.
+ */
 export function namesUser(header: string, settings: FrontProxySettings): boolean {
   const { usernameHeaders, uidHeaders, groupHeaders, extraHeaderPrefixes } = settings;
   return (
@@ -37,7 +40,10 @@ function escaped(key: string): string {
     .join('');
 }
 
-/** Node writes each character of a header as one byte. */
+/**
+ * Returns a string with one character for each UTF-8 byte of the value, because Node.js writes each character of a
+ * header as one byte.
+ */
 function inUtf8(value: string): string {
   return Buffer.from(value).toString('latin1');
 }

@@ -1,6 +1,7 @@
 /**
- * Writes the audit log: an event for each stage of a request, in Kubernetes' form. If the policy wants a request in the log, its handler
- * gets an `AuditedRequest`, and reports to it the content and the end of the request.
+ * Writes the audit log, with one event in Kubernetes' format for each stage of a request. If the audit policy selects a
+ * request, the request's handler gets an `AuditedRequest`, to which it reports the request body, the response and the
+ * completion.
  */
 import { randomUUID } from 'node:crypto';
 import { type Status, microTimestamp, parseJson } from '@flotilla/api';
@@ -11,10 +12,10 @@ import type { AuditLog } from './log-file.ts';
 import { type AuditPolicy, type AuditStage, auditDecision } from './policy.ts';
 
 export interface AuditedCall {
-  /** The user whom the credential names; undefined when authentication failed. */
+  /** The authenticated user. Undefined if authentication failed. */
   readonly user: User | undefined;
   readonly attributes: Attributes;
-  /** Such as `v1`; empty for a path that is no resource. */
+  /** The API version of the requested resource, such as `v1`. Empty for a non-resource path. */
   readonly apiVersion: string;
   readonly uri: string;
   readonly sourceIp: string;
@@ -24,31 +25,37 @@ export interface AuditedCall {
 export interface AuditedRequest {
   /** The `auditID` of the request's events. */
   readonly id: string;
-  /** Reports the user as whom the caller acts. */
+  /** Records the user that the caller impersonates. */
   impersonated(user: User): void;
-  /** Reports that authorization has allowed the request, and why, which may be empty. */
+  /** Records that authorization allowed the request. The reason may be empty. */
   allowed(reason: string): void;
-  /** Adds an annotation of a plugin. */
+  /** Adds an audit annotation, for example from an admission plugin. */
   annotate(key: string, text: string): void;
-  /** Takes the body of the request, which need not be valid JSON. */
+  /** Records the request body, which need not be valid JSON. */
   sent(body: string): void;
-  /** Takes a function that returns the answer. It is called only if the policy wants the answer in the log. */
+  /** Records the response object. The `object` function is called only if the audit level is `RequestResponse`. */
   answered(object: () => unknown): void;
-  /** Reports that the head of a stream was sent. */
+  /** Records that the headers of a streaming response were sent (the stage `ResponseStarted`). */
   started(code: number): void;
-  /** @param failure the Status of a rejection. */
+  /**
+   * Writes the final audit event of the request.
+   * @param failure the Status that was returned, if the request failed.
+   */
   complete(code: number, failure?: Status): void;
 }
 
 export interface Auditor {
-  /** @returns undefined for a request that the policy leaves out. */
+  /** Starts auditing a request. Returns undefined if the policy does not log the request. */
   begin(call: AuditedCall): AuditedRequest | undefined;
   close(): Promise<void>;
 }
 
-/** The user of a failed authentication: only rules that name no users and no groups match it. */
+/**
+ * The placeholder user for requests that fail authentication. It matches only policy rules that list no users and no
+ * groups.
+ */
 const nobody: User = { name: '', groups: [] };
-/** No valid name is longer. */
+/** Maximum length of a valid object name. Longer names are truncated in audit events. */
 const nameMaxLength = 253;
 const decisionKey = 'authorization.k8s.io/decision';
 const reasonKey = 'authorization.k8s.io/reason';
@@ -151,13 +158,18 @@ function parsed(body: string): unknown {
   }
 }
 
-/** The name of an object that is to be created stands in the body alone. */
+/**
+ * Returns `metadata.name` of a request body. A create request has the object's name only in its body, not in its path.
+ */
 function nameOf(object: unknown): string {
   const name = isRecord(object) && isRecord(object['metadata']) ? object['metadata']['name'] : undefined;
   return typeof name === 'string' ? name.slice(0, nameMaxLength) : '';
 }
 
-/** The object without `managedFields`, and a list without those of its items. The body of a request may have any shape. */
+/**
+ * Removes `managedFields` from an object, or from each item of a list. Accepts any value, because a request body is not
+ * validated yet.
+ */
 function withoutManagedFields(value: unknown): unknown {
   if (!isRecord(value)) return value;
   const { items } = value;

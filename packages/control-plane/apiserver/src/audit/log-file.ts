@@ -1,6 +1,6 @@
 /**
- * The audit log: one line for each event. Events are collected and written together in the background. A file that
- * grows too large is renamed with a timestamp (rotated), and old files are removed.
+ * Writes the audit log file, with one line for each event. Events are buffered and written in batches in the
+ * background. A file that grows too large is rotated (renamed with a timestamp), and old files are removed.
  */
 import { createReadStream, createWriteStream } from 'node:fs';
 import { type FileHandle, mkdir, open, readdir, rename, rm, stat } from 'node:fs/promises';
@@ -11,13 +11,13 @@ import { createGzip } from 'node:zlib';
 import { type Clock, type Logger, OperatingError, type Timer, errorMessageOf } from '@flotilla/base';
 
 export interface AuditLogOptions {
-  /** `-`: standard output, which is not rotated. */
+  /** The path of the log file. `-` means standard output, which is not rotated. */
   readonly path: string;
-  /** A larger file is rotated; 0: never. */
+  /** The size at which the file is rotated. 0 disables rotation. */
   readonly maxSizeBytes: number;
-  /** Rotated files are removed after this time; 0: never. */
+  /** The age after which rotated files are removed. 0 means no age limit. */
   readonly maxAgeMs: number;
-  /** How many rotated files are kept; 0: all. */
+  /** The number of rotated files to keep. 0 keeps all files. */
   readonly maxBackups: number;
   /** Whether rotated files are compressed. */
   readonly compress: boolean;
@@ -25,16 +25,23 @@ export interface AuditLogOptions {
 
 export interface AuditLog {
   write(line: string): void;
-  /** Writes what is left. */
+  /** Writes the buffered events and closes the file. */
   close(): Promise<void>;
 }
 
 const gatherMs = 100;
-/** Events beyond this many waiting bytes are dropped, to limit memory. The server's own log says how many. */
+/**
+ * Maximum size of the buffered events. Further events are dropped to limit memory use, and the API server logs how many
+ * were dropped.
+ */
 const waitingMaxBytes = 64 * 1024 * 1024;
 const timeInName = /\d{4}-\d\d-\d\dT\d\d-\d\d-\d\d\.\d{3}/u;
 
-/** A server must not start and serve without the log that it was told to keep. @throws OperatingError `INVALID_OPTIONS` */
+/**
+ * Checks that the audit log file can be opened for writing, so that the API server does not start without its
+ * configured audit log.
+ * @throws OperatingError `INVALID_OPTIONS` if the file cannot be opened.
+ */
 export async function checkAuditLog({ path }: AuditLogOptions): Promise<void> {
   try {
     if (path !== '-') await (await openFile(path)).handle.close();
@@ -109,7 +116,10 @@ async function openFile(path: string): Promise<{ handle: FileHandle; size: numbe
   return { handle, size: (await handle.stat()).size };
 }
 
-/** `audit.log` becomes `audit-2026-01-31T12-00-00.000.log`. */
+/**
+ * Rotates the log file and removes old rotated files. For example, `audit.log` is renamed to
+ * `audit-2026-01-31T12-00-00.000.log`.
+ */
 async function setAside(options: AuditLogOptions, nowMs: number): Promise<void> {
   const { path, maxAgeMs, maxBackups, compress } = options;
   const ending = extname(path);
@@ -123,7 +133,8 @@ async function setAside(options: AuditLogOptions, nowMs: number): Promise<void> 
     await pipeline(createReadStream(aside), createGzip(), createWriteStream(`${aside}.gz`, { mode: 0o600 }));
     await rm(aside);
   }
-  // The directory may hold other files whose names begin alike, such as `audit-policy.yaml`.
+  // Match the whole file name, because the directory may contain other files with the same prefix, such as
+  // `audit-policy.yaml`.
   const isAside = (name: string): boolean =>
     [ending, `${ending}.gz`].some((end) => name.replace(timeInName, '') === stem + end) && timeInName.test(name);
   const names = (await readdir(dirname(path))).filter(isAside).toSorted();

@@ -1,4 +1,7 @@
-/** The file of `--audit-policy-file`: which requests are in the audit log, at which stages, and with how much detail. */
+/**
+ * Reads and evaluates the audit policy (`--audit-policy-file`), which selects the requests to log, their stages, and
+ * the level of detail.
+ */
 import { type Schema, boolean, list, oneOf, optional, record, text } from '@flotilla/base/schema';
 import { type Attributes, type ResourceAttributes } from '../request/attributes.ts';
 import type { User } from '../request/user.ts';
@@ -30,7 +33,7 @@ interface AuditRule {
 export interface AuditPolicy {
   readonly omitStages: readonly AuditStage[];
   readonly omitManagedFields: boolean;
-  /** The first rule that matches counts. */
+  /** The policy's rules. The first rule that matches a request applies. */
   readonly rules: readonly AuditRule[];
 }
 
@@ -72,14 +75,19 @@ const schema = record({
   ),
 });
 
-/** @throws OperatingError `INVALID_OPTIONS` */
+/**
+ * Reads and validates an audit policy file.
+ * @throws OperatingError `INVALID_OPTIONS` if the file is unreadable or invalid.
+ */
 export function readAuditPolicy(path: string): Promise<AuditPolicy> {
   return readConfiguration(path, schema);
 }
 
 const nothing: AuditDecision = { level: 'None', omitStages: [], omitManagedFields: false };
 
-/** A request that no rule matches is not logged. */
+/**
+ * Returns how a request is logged, according to the first matching rule. A request that matches no rule is not logged.
+ */
 export function auditDecision(policy: AuditPolicy, user: User, attributes: Attributes): AuditDecision {
   const rule = policy.rules.find((one) => matches(one, user, attributes));
   if (!rule) return nothing;
@@ -108,7 +116,11 @@ function coversPath(rule: string, path: string): boolean {
   return rule.endsWith('*') ? path.startsWith(rule.slice(0, -1)) : rule === path;
 }
 
-/** A rule names `pods`, `pods/log`, `pods/*` for pods and all their subresources, or with an asterisk before the slash one subresource of all. */
+/**
+ * Returns true if a `resources` entry of an audit rule matches the request. A pattern can be `pods`, `pods/log`, or
+ * `pods/*` for pods and all their subresources. An asterisk before the slash matches that subresource of every
+ * resource.
+ */
 function coversResource({ group, resources, resourceNames }: ResourceChoice, asked: ResourceAttributes): boolean {
   if (group !== asked.group) return false;
   if (resourceNames.length > 0 && !resourceNames.includes(asked.name)) return false;

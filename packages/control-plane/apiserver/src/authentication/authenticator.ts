@@ -1,6 +1,6 @@
 /**
- * Authentication. A verified client certificate gives the user (CN) and the groups (O). Otherwise the token
- * authenticators are tried in order on the bearer token, and the first that recognizes it wins. A client without
+ * Authenticates requests. A verified client certificate provides the user (CN) and the groups (O). Otherwise the token
+ * authenticators are tried in order on the bearer token, and the first that accepts the token wins. A client without
  * credentials is anonymous.
  */
 import { createHash } from 'node:crypto';
@@ -12,7 +12,7 @@ import { type User, anonymous, authenticatedUser } from '../request/user.ts';
 import type { Credentials } from './credentials.ts';
 import type { NodeKeyGuard } from './node-identities.ts';
 
-/** An authenticator's result for a token of its type. */
+/** The result of a token authenticator for a token whose format it recognizes. */
 export type TokenVerdict =
   | {
       readonly type: 'known';
@@ -29,7 +29,7 @@ export interface TokenQuestion {
   readonly signal: AbortSignal;
 }
 
-/** Returns undefined for a token of another type. */
+/** Authenticates one type of bearer token. Returns undefined for a token of another type. */
 export type TokenAuthenticator = (
   question: TokenQuestion,
 ) => TokenVerdict | undefined | Promise<TokenVerdict | undefined>;
@@ -46,7 +46,10 @@ export function forThisServer(own: readonly string[], authenticator: TokenAuthen
 export interface Authenticator {
   /** The audiences of this API server. */
   readonly audiences: readonly string[];
-  /** @throws ApiError Unauthorized for an invalid credential. */
+  /**
+   * Returns the user that the credentials identify.
+   * @throws ApiError Unauthorized if the credentials are invalid.
+   */
   authenticate(credentials: Credentials, signal: AbortSignal): User | Promise<User>;
   /** Authenticates a token on behalf of another server (TokenReview). */
   review(question: TokenQuestion): Promise<TokenVerdict>;
@@ -59,7 +62,10 @@ export interface AuthenticatorOptions {
   readonly anonymousAuth: boolean;
   /** The paths that allow anonymous requests. Default: all. */
   readonly anonymousPaths: readonly string[] | undefined;
-  /** Undefined: any valid certificate of a node is accepted. */
+  /**
+   * Rejects node certificates whose keys are revoked or not bound to the node. If undefined, every valid node
+   * certificate is accepted.
+   */
   readonly nodeKeys?: NodeKeyGuard | undefined;
   readonly clock: Clock;
   readonly logger: Logger;
@@ -74,7 +80,10 @@ export function createAuthenticator({
   clock,
   logger,
 }: AuthenticatorOptions): Authenticator {
-  /** An authenticator that fails rejects the token; the remaining ones are still tried. */
+  /**
+   * Runs one token authenticator. An unexpected error is logged and treated as a rejection, so that the remaining
+   * authenticators are still tried.
+   */
   const verdictOf = async (
     authenticator: TokenAuthenticator,
     question: TokenQuestion,
@@ -101,7 +110,7 @@ export function createAuthenticator({
   const userOfToken = async (token: string, signal: AbortSignal): Promise<User> => {
     const verdict = await review({ token, audiences, signal });
     if (verdict.type === 'known') return verdict.user;
-    // The caller must not learn why.
+    // The reason is only logged, because the client must not learn why its token was rejected.
     logger.debug('token rejected', { why: verdict.why });
     throw unauthorized();
   };
@@ -110,7 +119,7 @@ export function createAuthenticator({
     audiences,
     review,
     authenticate({ proxied, certificate, authorization, path }, signal) {
-      // A connection may outlive its certificate.
+      // Expiry is checked on every request, because a connection can stay open after its certificate expires.
       if (certificate && clock.wallMs() > certificate.validUntilMs) throw unauthorized();
       if (proxied) return proxied;
       if (certificate) {
@@ -131,7 +140,10 @@ export function createAuthenticator({
 
 const certifiedUsers = new WeakMap<ClientCertificate, User>();
 
-/** Computed once for each connection. The credential id tells audit logs and admission which certificate was used. */
+/**
+ * Returns the user of a client certificate, cached for each connection. The user's credential id identifies the
+ * certificate in audit logs and admission.
+ */
 function certifiedUser(certificate: ClientCertificate): User {
   const known = certifiedUsers.get(certificate);
   if (known) return known;
@@ -143,12 +155,12 @@ function certifiedUser(certificate: ClientCertificate): User {
   return user;
 }
 
-/** The unverified `iss` claim of a JWT; undefined for any other token. */
+/** Returns the `iss` claim of a JWT without verifying the token. Returns undefined if the token is not a JWT. */
 export function claimedIssuer(token: string): string | undefined {
   try {
     return decodeJwt(token).iss;
   } catch {
-    // Not a JWT: it may belong to another authenticator.
+    // The token is not a JWT, but another authenticator may still accept it.
     return undefined;
   }
 }

@@ -1,6 +1,7 @@
 /**
- * Bootstrap tokens, with which a joining node requests its credentials: `ID.SECRET`, backed by the Secret
- * `bootstrap-token-ID` in kube-system. A token is unknown unless its Secret has all required fields.
+ * Authenticates bootstrap tokens, which a joining node uses to request its credentials. A token has the form
+ * `ID.SECRET` and is backed by the Secret `bootstrap-token-ID` in kube-system. A token is not accepted unless its
+ * Secret has all required fields.
  */
 import { timingSafeEqual } from 'node:crypto';
 import type { Clock } from '@flotilla/base';
@@ -36,7 +37,10 @@ export function bootstrapTokens(objects: KnownObjects, clock: Clock): TokenAuthe
   };
 }
 
-/** The token's user; undefined if the Secret does not validate the token. */
+/**
+ * Returns the user for a bootstrap token. Returns undefined if the token does not match the Secret, has expired, or may
+ * not be used for authentication.
+ */
 function secretUser(secret: Secret, shown: ShownToken, nowMs: number): User | undefined {
   const token = parseBootstrapToken(secret);
   if (!token || secret.metadata.deletionTimestamp !== undefined) return undefined;
@@ -46,7 +50,7 @@ function secretUser(secret: Secret, shown: ShownToken, nowMs: number): User | un
   return authenticatedUser(`system:bootstrap:${token.id}`, [...new Set([defaultGroup, ...extraGroups])].sort());
 }
 
-/** Compares in constant time, for secrets of the same length. */
+/** Returns true if two secrets are equal. The comparison takes constant time if they have the same length. */
 function isSame(own: string, shown: string): boolean {
   const [left, right] = [Buffer.from(own), Buffer.from(shown)];
   return left.length === right.length && timingSafeEqual(left, right);

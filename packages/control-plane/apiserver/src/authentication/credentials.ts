@@ -1,4 +1,4 @@
-/** The credentials of a connection and a request. */
+/** Extracts the credentials from an HTTP request or a gRPC call, and from its TLS connection. */
 import type { TLSSocket } from 'node:tls';
 import { unauthorized } from '@flotilla/api';
 import {
@@ -21,7 +21,11 @@ export interface Credentials {
   readonly path: string | undefined;
 }
 
-/** @throws ApiError Unauthorized for a certificate from an untrusted CA, unless the request has another credential. */
+/**
+ * Extracts the credentials from an HTTP request.
+ * @throws ApiError Unauthorized if the client certificate is from an untrusted CA and the request has no other
+ *   credential.
+ */
 export function requestCredentials(request: HttpRequest, frontProxies: FrontProxies | undefined): Credentials {
   const socket = request.socket as TLSSocket;
   const { authorization } = request.headers;
@@ -33,7 +37,7 @@ export function requestCredentials(request: HttpRequest, frontProxies: FrontProx
   return { proxied, certificate: undefined, authorization, path };
 }
 
-/** A certificate from an untrusted CA is ignored. */
+/** Extracts the credentials from a gRPC call. A client certificate from an untrusted CA is ignored. */
 export function callCredentials(context: CallContext): Credentials {
   return { certificate: context.clientCertificate, authorization: context.metadata('authorization'), path: undefined };
 }

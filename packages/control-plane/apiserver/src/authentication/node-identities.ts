@@ -1,6 +1,7 @@
 /**
- * Enforces node identities (docs/decisions/node-identity.md). A node's certificate counts only while its key is bound
- * to the node's name: as a client of this server, and as the certificate of a kubelet that this server calls.
+ * Enforces node identities (docs/decisions/node-identity.md). A node's certificate is accepted only while its key is
+ * bound to the node's name. This applies both to the client certificate that a node presents to the API server, and to
+ * the serving certificate of a kubelet that the API server calls.
  */
 import { X509Certificate } from 'node:crypto';
 import { type PeerCertificate, type TLSSocket, checkServerIdentity } from 'node:tls';
@@ -27,28 +28,37 @@ import type { KnownObjects } from '../cache/known-objects.ts';
 import { type Version, versionToObject } from '../cache/version.ts';
 import { type User, nodeNameOf } from '../request/user.ts';
 
-/** Refuses some of the valid certificates of nodes. */
+/** Rejects otherwise valid node certificates whose keys are revoked or not bound to the node. */
 export interface NodeKeyGuard {
   /**
-   * Returns any other user than a node as it is.
-   * @throws ApiError Unauthorized for a key that is refused.
+   * Checks the key of a node's client certificate and returns the node's user. A user that is not a node is returned
+   * unchanged.
+   * @throws ApiError Unauthorized if the key is not accepted.
    */
   authenticate(user: User, certificate: ClientCertificate, signal: AbortSignal): User | Promise<User>;
-  /** Closes a node's connection, with its watches and streams, when its key is revoked. */
+  /**
+   * Registers a new connection. If it belongs to a node, the connection is closed, with its watches and streams, when
+   * the node's key is revoked.
+   */
   onConnection(socket: TLSSocket): void;
-  /** The `checkServerIdentity` of connections to kubelets. */
+  /**
+   * Verifies a kubelet's serving certificate. Used as the TLS option `checkServerIdentity` for connections to kubelets.
+   */
   readonly checkKubelet?: (host: string, certificate: PeerCertificate) => Error | undefined;
 }
 
-/** A node's user gets the hash of its key in `extra`. */
+/**
+ * A NodeKeyGuard that accepts only keys that are bound to the node. It adds the key's hash to the `extra` field of the
+ * node's user.
+ */
 export interface NodeIdentities extends NodeKeyGuard {
-  /** Answers from the caches. */
+  /** Returns true if the key is bound to the node for the given use. Reads only from the caches. */
   readonly isBound: (node: string, use: NodeKeyUse, keyHash: string) => boolean;
 }
 
 const keyHashes = new WeakMap<Uint8Array, string>();
 
-/** Computed once for each connection. */
+/** Returns the hash of a certificate's public key, cached for each connection. */
 function keyHashOf(der: Uint8Array | undefined): string {
   if (!der) return 'none';
   const hash = keyHashes.get(der) ?? publicKeyHash(new X509Certificate(der).publicKey);
@@ -74,14 +84,18 @@ export function nodeIdentities(caches: KindCaches, objects: KnownObjects): NodeI
     checkKubelet(host, certificate) {
       const name = String(certificate.subject.CN).replace(/^system:node:/, '');
       const node = isBound(name, 'serving', keyHashOf(certificate.raw)) ? nodeNamed(name) : undefined;
-      // An address may have passed to another node since the certificate was issued.
+      // Also check the node's current addresses, because the address may have moved to another node since the
+      // certificate was issued.
       if (node && nodeAddressKeys(node).includes(nodeAddressKey(host))) return checkServerIdentity(host, certificate);
       return new Error(`its certificate, for node "${name}", does not belong to the node that has this address`);
     },
   };
 }
 
-/** For a cluster without identities: accepts every key that `revokedNodeKeys` does not list. */
+/**
+ * Creates the guard for a cluster that does not enforce node identities. It accepts every key that is not listed in the
+ * ConfigMap `revokedNodeKeys`.
+ */
 export function nodeRevocations(caches: KindCaches, objects: KnownObjects): NodeKeyGuard {
   const accepts = (_node: string, keyHash: string): boolean => {
     const list = objects.find({ kind: configMaps, ...revokedNodeKeys }) as ConfigMap | undefined;
@@ -93,14 +107,17 @@ export function nodeRevocations(caches: KindCaches, objects: KnownObjects): Node
 interface ClientRules {
   readonly caches: KindCaches;
   readonly objects: KnownObjects;
-  /** Answers from the caches of ConfigMaps and Nodes. */
+  /** Returns true if the node may authenticate with this key. Reads only from the ConfigMap and Node caches. */
   readonly accepts: (node: string, keyHash: string) => boolean;
   readonly userOf: (user: User, keyHash: string) => User;
 }
 
 function guardClients({ caches, objects, accepts, userOf }: ClientRules): NodeKeyGuard {
   const connections = new Map<TLSSocket, { readonly node: string; readonly certificate: ClientCertificate }>();
-  /** A connection that was never accepted stays open, so that its client gets its 401. */
+  /**
+   * The certificates that have been accepted at least once. Only their connections are closed on revocation. Other
+   * connections stay open so that the client can receive its 401 response.
+   */
   const accepted = new WeakSet<ClientCertificate>();
   onRevocations(caches, (changed) => {
     for (const [socket, { node, certificate }] of connections) {
@@ -133,10 +150,14 @@ function guardClients({ caches, objects, accepts, userOf }: ClientRules): NodeKe
   };
 }
 
-/** Calls `check` with the name of a node whose keys may have been revoked, or with undefined if any node's may. */
+/**
+ * Watches for changes that may revoke node keys. Calls `check` with the name of the affected node, or with undefined if
+ * any node may be affected.
+ */
 function onRevocations(caches: KindCaches, check: (node: string | undefined) => void): void {
   const metadataOf = (version: Version) => versionToObject(version).metadata;
-  // Deferred until both caches have all changes of this turn.
+  // Defer the check to a microtask, so that the Node and ConfigMap caches have both applied the current batch of
+  // changes.
   const later = (node: string | undefined): void => queueMicrotask(() => check(node));
   caches.of(nodes.resource).follow({
     onState: () => later(undefined),

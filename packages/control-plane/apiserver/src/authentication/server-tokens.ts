@@ -1,4 +1,7 @@
-/** Server tokens: `ID.SECRET`, backed by the Secret `server-token-ID` in kube-system. `rest/server-keys.ts` serves their users. */
+/**
+ * Authenticates server tokens, which a joining server exchanges for the cluster's key files at the endpoint in
+ * `rest/server-keys.ts`. A token has the form `ID.SECRET` and is backed by the Secret `server-token-ID` in kube-system.
+ */
 import { type Secret, secrets, serverTokenHash, parseServerToken, serverTokens } from '@flotilla/api';
 import type { Clock } from '@flotilla/base';
 import type { KnownObjects } from '../cache/known-objects.ts';
@@ -16,7 +19,7 @@ export function serverTokenUsers(objects: KnownObjects, clock: Clock): TokenAuth
   return async ({ token, audiences, signal }) => {
     const [, id] = serverTokens.form.exec(token) ?? [];
     if (id === undefined) return undefined;
-    // Never from a stale cache: the token may just have been revoked.
+    // Always wait for the Secret cache to catch up first, because the token may just have been revoked.
     await objects.renew([secrets], signal);
     const secret = findServerToken(objects, id);
     const known = secret && parseServerToken(secret);

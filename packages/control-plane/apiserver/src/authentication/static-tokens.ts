@@ -1,6 +1,6 @@
 /**
- * The static token file (`--token-auth-file`): CSV lines `token,user,uid[,"group1,group2"]`. Tokens are stored and
- * compared as digests, to prevent timing attacks.
+ * Authenticates tokens from the static token file (`--token-auth-file`), which has CSV lines of the form
+ * `token,user,uid[,"group1,group2"]`. Tokens are stored and compared as digests, to prevent timing attacks.
  */
 import { createHash } from 'node:crypto';
 import { OperatingError } from '@flotilla/base';
@@ -8,12 +8,15 @@ import { type User, authenticatedUser } from '../request/user.ts';
 import type { TokenAuthenticator } from './authenticator.ts';
 
 export interface TokenFile {
-  /** For messages. */
+  /** The path of the file. It is only used in error messages. */
   readonly path: string;
   readonly text: string;
 }
 
-/** @throws OperatingError `INVALID_TOKEN_FILE`, naming the line. */
+/**
+ * Parses a static token file and returns an authenticator for its tokens.
+ * @throws OperatingError `INVALID_TOKEN_FILE`, with the line number, if a line is malformed.
+ */
 export function staticTokens({ path, text }: TokenFile): TokenAuthenticator {
   const users = new Map<string, User>();
   for (const [index, line] of text.split('\n').entries()) {

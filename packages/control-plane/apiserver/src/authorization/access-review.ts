@@ -3,14 +3,19 @@ import type { LabelOperator } from '@flotilla/api';
 import type { Attributes, ResourceAttributes } from '../request/attributes.ts';
 import type { User } from '../request/user.ts';
 
-/** The spec as CEL expressions see it: every string field is present, even if empty. */
+/**
+ * Returns the SubjectAccessReview spec as CEL expressions see it: every string field is present, even if it is empty.
+ */
 export function wholeQuestion({ name: user, uid = '', groups, extra = {} }: User, attributes: Attributes): unknown {
   const who = { user, uid, groups, extra };
   if (attributes.type === 'path') return { ...who, ...toAccessReviewAttributes(attributes) };
   return { ...who, resourceAttributes: { ...namesIn(attributes), ...selectorsIn(attributes) } };
 }
 
-/** The resource or non-resource attributes of a SubjectAccessReview spec. */
+/**
+ * Converts request attributes to the `resourceAttributes` or `nonResourceAttributes` field of a SubjectAccessReview
+ * spec.
+ */
 export function toAccessReviewAttributes(attributes: Attributes): Readonly<Record<string, unknown>> {
   if (attributes.type === 'resource') return { resourceAttributes: resourceQuestion(attributes) };
   return { nonResourceAttributes: { path: attributes.path, verb: attributes.verb } };
@@ -23,7 +28,10 @@ const operators: Readonly<Partial<Record<LabelOperator, string>>> = {
   missing: 'DoesNotExist',
 };
 
-/** Selectors only narrow a request, so those that a review cannot express are omitted. */
+/**
+ * Builds the `resourceAttributes` of a SubjectAccessReview. Selector requirements that a review cannot express are
+ * omitted, which is safe because selectors only narrow a request.
+ */
 function resourceQuestion(attributes: ResourceAttributes): unknown {
   const asked = Object.entries(namesIn(attributes)).filter(([, value]) => value !== '');
   return { ...Object.fromEntries(asked), ...selectorsIn(attributes) };

@@ -11,8 +11,9 @@ import type { User } from '../request/user.ts';
 import type { Authorizer } from './authorizer.ts';
 
 /**
- * @returns the reason for allowing the request; may be empty.
- * @throws ApiError Forbidden, or InternalError if an authorizer failed.
+ * Authorizes a request.
+ * @returns the reason for allowing the request, which may be empty.
+ * @throws ApiError Forbidden if the request is not allowed, or InternalError if an authorizer failed.
  */
 export async function authorize(
   authorizer: Authorizer,
@@ -22,7 +23,8 @@ export async function authorize(
 ): Promise<string> {
   const { verdict, reason, problem } = await authorizer.allows(user, attributes, signal);
   if (verdict === 'allowed') return reason;
-  // No authorizer has denied the request, so a retry may succeed.
+  // An authorizer failed and none denied the request. Return an internal error instead of Forbidden, because a retry
+  // may succeed.
   if (problem !== undefined) throw internalError(problem);
   const why = reason === '' ? '' : `: ${reason}`;
   if (attributes.type === 'resource') throw forbiddenResource(user, attributes, why);

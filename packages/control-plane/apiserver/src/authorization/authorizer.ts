@@ -1,7 +1,8 @@
 /**
- * Authorization. The modes are consulted in order: the first that allows or denies wins, and a request that none allows
- * is forbidden. A stale cache may allow a request, but never reject it: before a rejection, the modes that depend on
- * stored objects wait for their caches to catch up with the request, and decide again.
+ * Authorizes requests. The authorization modes are consulted in order. The first mode that allows or denies a request
+ * decides, and a request that no mode allows is forbidden. A stale cache may allow a request, but never causes a
+ * rejection: before a request is rejected, the modes that depend on stored objects wait for their caches to catch up
+ * and then decide again.
  */
 import type { Kind } from '@flotilla/api';
 import type { Attributes } from '../request/attributes.ts';
@@ -10,9 +11,9 @@ import type { User } from '../request/user.ts';
 import type { Rule } from './rules.ts';
 
 export interface Decision {
-  /** `unknown`: the mode has no opinion. */
+  /** The outcome of the decision. `unknown` means that the authorization mode has no opinion. */
   readonly verdict: 'allowed' | 'denied' | 'unknown';
-  /** May be empty. */
+  /** A human-readable reason for the decision. May be empty. */
   readonly reason: string;
   /** The evaluation error, if any. */
   readonly problem?: string;
@@ -28,14 +29,23 @@ export interface AuthorizationMode {
   /** The kinds that the mode's decisions depend on. */
   readonly kinds: readonly Kind[];
   decide(user: User, attributes: Attributes): Decision | Promise<Decision>;
-  /** @param namespace empty for cluster-wide rules. */
+  /**
+   * Returns the rules that this mode grants to a user.
+   * @param namespace the namespace to list rules for. Empty for cluster-wide rules only.
+   */
   rulesFor(user: User, namespace: string): UserRules;
 }
 
 export interface Authorizer {
-  /** Synchronous if the cached roles and bindings allow the action. */
+  /**
+   * Decides whether a user may perform an action. Returns synchronously if the cached roles and bindings allow the
+   * action.
+   */
   allows(user: User, attributes: Attributes, signal?: AbortSignal): Decision | Promise<Decision>;
-  /** All rules that apply to a user in a namespace, at least as fresh as the call. */
+  /**
+   * Returns all rules that apply to a user in a namespace. It first waits for the caches to catch up, so the result
+   * includes all changes made before the call.
+   */
   rulesFor(user: User, namespace: string, signal?: AbortSignal): Promise<UserRules>;
 }
 
@@ -84,7 +94,8 @@ export function createAuthorizer({ modes, objects, ready }: AuthorizerOptions): 
 }
 
 /**
- * A mode that depends on no stored objects is consulted once per request: fresher caches would not change its decision.
+ * Wraps a mode that depends on no stored objects so that it is consulted only once per request. Refreshing the caches
+ * would not change its decision.
  */
 function answeredOnce(mode: AuthorizationMode): AuthorizationMode {
   if (mode.kinds.length > 0) return mode;
@@ -92,7 +103,10 @@ function answeredOnce(mode: AuthorizationMode): AuthorizationMode {
   return { ...mode, decide: (user, attributes) => (decision ??= mode.decide(user, attributes)) };
 }
 
-/** The decision of the first mode that allows or denies. Without one, the reason lists the reasons of all modes. */
+/**
+ * Returns the decision of the first mode that allows or denies the request. If no mode has an opinion, returns
+ * `unknown` with the combined reasons of all modes.
+ */
 function firstDecision(
   modes: readonly AuthorizationMode[],
   user: User,

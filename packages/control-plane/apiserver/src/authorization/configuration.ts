@@ -14,7 +14,7 @@ import type { AccessWebhookSettings } from './webhook.ts';
 
 const longestTimeoutMs = 30_000;
 
-/** Milliseconds. */
+/** Parses a duration such as `5s` into milliseconds. */
 const duration: Schema<number> = (value, path, report) => {
   const ms = typeof value === 'string' ? durationMs(value) : undefined;
   if (ms === undefined) report(path, 'must be a duration such as 5s or 10m');
@@ -49,14 +49,17 @@ const schema = record({
   authorizers: list(
     record({
       type: oneOf(modeNames),
-      name: text(/^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$/u, 'a name of small letters, digits, - and .'),
+      name: text(/^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$/u, 'a name that consists of lowercase letters, digits, - and .'),
       webhook: optional<ReturnType<typeof webhook> | undefined>(webhook, undefined),
     }),
     { min: 1, max: 100 },
   ),
 });
 
-/** @throws OperatingError `INVALID_OPTIONS` */
+/**
+ * Reads an AuthorizationConfiguration file and returns its authorizers in order.
+ * @throws OperatingError `INVALID_OPTIONS` if the file is unreadable or invalid.
+ */
 export async function readAuthorizers(file: string): Promise<readonly AuthorizerChoice[]> {
   const { authorizers } = await readConfiguration(file, schema);
   const choices: AuthorizerChoice[] = [];
@@ -64,10 +67,13 @@ export async function readAuthorizers(file: string): Promise<readonly Authorizer
   for (const { type, name, webhook: settings } of authorizers) {
     // Only the Webhook type may appear more than once.
     const key = type === 'Webhook' ? `Webhook ${name}` : type;
-    if (seen.has(key)) throw invalidConfiguration(file, `the authorizer ${JSON.stringify(key)} is there twice`);
+    if (seen.has(key)) throw invalidConfiguration(file, `the authorizer ${JSON.stringify(key)} is listed twice`);
     seen.add(key);
     if ((type === 'Webhook') !== (settings !== undefined)) {
-      throw invalidConfiguration(file, `authorizer ${name}: \`webhook\` is for the type Webhook, which needs it`);
+      throw invalidConfiguration(
+        file,
+        `authorizer ${name}: \`webhook\` is required for the type Webhook, and not allowed for other types`,
+      );
     }
     choices.push(type === 'Webhook' ? { mode: type, webhook: await webhookOf(file, settings) } : { mode: type });
   }

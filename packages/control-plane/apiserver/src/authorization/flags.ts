@@ -1,4 +1,4 @@
-/** The `--authorization-*` flags. */
+/** Defines the `--authorization-*` flags and converts them to a list of authorizers. */
 import { type OptionTable, type OptionValues, durationMs, durationProblem } from '@flotilla/base';
 import { webhookSettings } from '../egress/review-webhook.ts';
 import { readAuthorizers } from './configuration.ts';
@@ -46,7 +46,7 @@ export const authorizationOptionTable = {
 
 type Flags = OptionValues<typeof authorizationOptionTable>;
 
-/** Adds every error in the flags to `problems`. */
+/** Returns the authorizers that the flags select, in order. Appends every error in the flags to `problems`. */
 export async function authorizerChoices(flags: Flags, problems: string[]): Promise<readonly AuthorizerChoice[]> {
   const file = flags['authorization-config'];
   if (file !== undefined) {
@@ -69,7 +69,7 @@ export async function authorizerChoices(flags: Flags, problems: string[]): Promi
   });
 }
 
-/** Undefined if no webhook is configured. */
+/** Builds the authorization webhook settings from the flags. Returns undefined if no webhook is configured. */
 async function accessWebhookSettings(flags: Flags, problems: string[]): Promise<AccessWebhookSettings | undefined> {
   const file = flags['authorization-webhook-config-file'];
   const hasWebhookMode = flags['authorization-mode'].includes('Webhook');

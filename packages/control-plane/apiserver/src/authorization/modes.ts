@@ -1,4 +1,6 @@
-/** The authorization modes, under Kubernetes' names. */
+/**
+ * Creates the authorization modes that `--authorization-mode` can select. They have the same names as in Kubernetes.
+ */
 import { pods } from '@flotilla/api';
 import type { Clock, Logger, Randomness } from '@flotilla/base';
 import type { KindCaches } from '../cache/kind-caches.ts';

@@ -1,7 +1,8 @@
 /**
- * The authorizer that comes with node identities. It denies everything to a key that is no longer bound, which a
- * kubelet may ask about in a SubjectAccessReview. And it lets a node leave: deleting its Node or its identity revokes
- * its keys, so unlike in Kubernetes it can't shed taints by registering again.
+ * The authorizer that is enabled together with node identities. It denies every request from a node key that is no
+ * longer bound, which matters when a kubelet checks such a key with a SubjectAccessReview. It also allows a node to
+ * leave the cluster by deleting its own Node or identity ConfigMap. Kubernetes forbids that, because the node could
+ * drop its taints by registering again. Here it is safe, because the deletion revokes the node's keys.
  */
 import { configMaps, nodeKeyExtra, nodeOfIdentity, nodes } from '@flotilla/api';
 import { type ResourceAttributes, groupResource } from '../request/attributes.ts';

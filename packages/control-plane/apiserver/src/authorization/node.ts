@@ -1,7 +1,7 @@
 /**
  * The Node authorizer. A kubelet may read only the Secrets, ConfigMaps, PVCs, PVs and ServiceAccounts that the pods on
- * its node use, which limits the damage of a compromised node. The NodeRestriction admission plugin limits its writes
- * to its own objects.
+ * its node use, which limits the damage that a compromised node can do. Separately, the NodeRestriction admission
+ * plugin limits a kubelet's writes to its own objects.
  */
 import {
   type NamedObjects,
@@ -29,7 +29,7 @@ import { type Rule, ruleAllows } from './rules.ts';
 export interface NodeModeOptions {
   readonly pods: KindCache;
   readonly objects: KnownObjects;
-  /** The rules that every kubelet has. */
+  /** The static RBAC rules that apply to every kubelet. */
   readonly rules: readonly Rule[];
 }
 
@@ -61,7 +61,7 @@ export function nodeMode(options: NodeModeOptions): AuthorizationMode {
   };
 }
 
-/** Functions that tell, from the caches, whether the pods on a node refer to an object. */
+/** Returns functions that check, using the caches, whether the pods on a node reference an object. */
 function nodeRelations(options: NodeModeOptions) {
   const { objects } = options;
   const podsOn = (node: string): readonly Pod[] =>
@@ -90,7 +90,10 @@ function nodeRelations(options: NodeModeOptions) {
   return { named, claims, found, mounts, unlocks };
 }
 
-/** Allows the given verbs on a single object that is related to the node. */
+/**
+ * Returns a check that allows the given verbs on a single named object, if `relates` finds that the object is related
+ * to the node.
+ */
 function single(
   verbs: readonly string[],
   relates: (node: string, at: ResourceAttributes) => boolean,
@@ -115,7 +118,9 @@ function selects({ fieldSelector = [] }: ResourceAttributes, label: string, node
   return fieldSelector.some((one) => one.label === label && one.equal && one.value === node);
 }
 
-/** The rule for each resource, by `resource.group`. */
+/**
+ * Returns the authorization check for each resource that needs more than the static rules, keyed by `resource.group`.
+ */
 function createJudges({
   named,
   claims,
@@ -144,7 +149,8 @@ function createJudges({
     configmaps: single(read, (node, { namespace, name }) =>
       named(node, namespace, (names) => names.configMaps.has(name)),
     ),
-    // Beyond Kubernetes: our kubelet needs the Pod Security level before it runs a host program.
+    // Unlike in Kubernetes, a kubelet may get the namespaces of its pods, because it checks the Pod Security level
+    // before it runs a host program.
     namespaces: (node, at) => (at.verb === 'get' ? namespaceOfPod(node, at) : unknown),
     persistentvolumeclaims: (node, at) => (at.subresource === 'status' ? claimStatus : claim)(node, at),
     persistentvolumes: single(['get'], (node, { name }) => mounts(node, found(persistentVolumes, name))),
@@ -160,7 +166,7 @@ function createJudges({
       if (!own.includes(verb)) return not('can only get, create, update, patch, or delete a node lease');
       if (namespace !== 'kube-node-lease')
         return not('can only access leases in the "kube-node-lease" system namespace');
-      // The name of an object that is being created is in its body: admission checks it there.
+      // A create request has the Lease's name only in its body, so admission checks the name instead.
       if (verb === 'create' || name === node) return allowed;
       return not('can only access node lease with the same name as the requesting node');
     },
@@ -205,7 +211,7 @@ function createJudges({
   };
 }
 
-/** `namespace/name` of the Secrets that a kubelet needs to mount a PV. */
+/** Returns the Secrets that a kubelet needs to mount a PersistentVolume, each as `namespace/name`. */
 function secretsOfDisk(volume: PersistentVolume | undefined, claimNamespace: string): ReadonlySet<string> {
   if (!volume) return new Set();
   const { azureFile, csi, cephfs, cinder, flexVolume, iscsi, rbd, scaleIO, storageos } = volume.spec;

@@ -30,7 +30,9 @@ export function rbacMode(roleIndex: RoleIndex): AuthorizationMode {
   };
 }
 
-/** Building the reason's text takes longer than the decision, so the decision is cached for each grant. */
+/**
+ * Caches the "allowed" decision of each grant, because formatting its reason takes longer than evaluating the rules.
+ */
 const decisions = new WeakMap<Grant, Decision>();
 
 function allowedBy(grant: Grant): Decision {

@@ -28,20 +28,22 @@ export interface Grant {
 
 export interface RoleIndex {
   /**
-   * Calls `see` with each grant of a user and the rules of its role, until `see` returns true.
-   * @param namespace empty for cluster-wide grants only.
+   * Calls `see` with each of a user's grants and the rules of the granted role, until `see` returns true. `rules` is
+   * undefined if the role does not exist.
+   * @param namespace the namespace whose grants are visited in addition to the cluster-wide grants. Empty for
+   *   cluster-wide grants only.
    */
   visit(user: User, namespace: string, see: (rules: readonly Rule[] | undefined, grant: Grant) => boolean): void;
 }
 
 export const roleKinds: readonly Kind[] = [clusterRoles, roles, clusterRoleBindings, roleBindings];
 
-/** Grants by subject, and by the key of their binding. */
+/** Grants, indexed first by subject and then by the storage key of their binding. */
 type Grants = Map<string, Map<string, Grant>>;
 
 export function createRoleIndex(caches: KindCaches): RoleIndex {
   const rulesOfRoles = new Map<string, readonly Rule[]>();
-  /** Grants by namespace; those of the empty namespace are cluster-wide. */
+  /** The grants of each namespace. Cluster-wide grants are stored under the empty string. */
   const grants = new Map<string, Grants>();
 
   const roleTold = (key: string, role: ClusterRole | Role | undefined): void => {
@@ -96,13 +98,18 @@ export function createRoleIndex(caches: KindCaches): RoleIndex {
   };
 }
 
-/** ServiceAccounts are indexed as users. Their namespace defaults to the binding's. */
+/**
+ * Returns the index key of a binding's subject. A ServiceAccount is indexed under its user name, and its namespace
+ * defaults to the binding's namespace.
+ */
 function subjectKey({ kind, name, namespace }: rbacV1.Subject, bindingNamespace: string): string {
   if (kind !== 'ServiceAccount') return `${kind}/${name}`;
   return `User/${accountUserName({ namespace: namespace || bindingNamespace, name })}`;
 }
 
-/** Reports every object of the kinds when it is created, changed or removed. */
+/**
+ * Calls `tell` with the new and the old object whenever an object of one of the kinds is created, changed or deleted.
+ */
 function follow<T extends KubeObject>(
   caches: KindCaches,
   kinds: readonly { readonly resource: Kind['resource'] }[],

@@ -1,10 +1,13 @@
-/** Policy rules: whether a rule allows an action, and whether some rules cover others. */
+/** Evaluates RBAC policy rules: whether a rule allows an action, and whether one set of rules covers another. */
 import type { rbacV1 } from '@flotilla/api';
 import { type Attributes, qualifiedResource } from '../request/attributes.ts';
 
 export type Rule = rbacV1.PolicyRule;
 
-/** True if a rule's list has the value, or a wildcard that matches it. */
+/**
+ * For each field of a rule, a function that returns true if the field's list contains a value or a wildcard that
+ * matches the value.
+ */
 const covers: Readonly<Record<keyof Rule, (list: readonly string[], value: string) => boolean>> = {
   verbs: lists,
   apiGroups: lists,
@@ -28,7 +31,10 @@ function lists(list: readonly string[], value: string): boolean {
   return list.includes(value) || list.includes('*');
 }
 
-/** `*` means all resources and subresources. `*` before a slash means this subresource of all resources. */
+/**
+ * Returns true if a rule's `resources` list matches a resource. `*` matches all resources and subresources. `*` before
+ * a slash matches that subresource of every resource.
+ */
 function coversResource(list: readonly string[], resource: string): boolean {
   if (lists(list, resource)) return true;
   const slash = resource.indexOf('/');
@@ -40,9 +46,9 @@ function coversPath(rule: string, path: string): boolean {
 }
 
 /**
- * The actions that `wanted` allows and `own` does not, as rules with one verb and one target each. They are yielded
- * lazily, because their number is the product of the lengths of a rule's lists.
- * @param spend is called with the number of comparisons before they are made, and may throw.
+ * Yields the actions that `wanted` allows and `own` does not, as rules with one verb and one target each. The rules are
+ * yielded lazily, because their number is the product of the lengths of a rule's lists.
+ * @param spend called with the cost of each comparison before it is made. It may throw to stop the search.
  */
 export function* missingRules(
   own: readonly Rule[],
@@ -56,7 +62,10 @@ export function* missingRules(
       return covers[field](list, value);
     });
   };
-  /** Each target of a rule, with the own rules that also match it. */
+  /**
+   * Yields each target (resource, named object or URL) of a rule, together with the rules in `own` that match that
+   * target.
+   */
   function* things(rule: Rule): Generator<readonly [Omit<Rule, 'verbs'>, readonly Rule[]], void> {
     const { apiGroups = [], resources = [], resourceNames = [], nonResourceURLs = [] } = rule;
     for (const group of apiGroups) {
@@ -97,7 +106,7 @@ export function ruleTexts(rules: readonly Rule[]): readonly string[] {
   return [...verbsOf].map(([thing, verbs]) => `{${thing}, Verbs:${quotedList(verbs)}}`).sort();
 }
 
-/** A list as Go prints it. */
+/** Formats a list of strings like Go's `%q`, for example `["a" "b"]`. */
 export function quotedList(list: readonly string[]): string {
   return `[${list.map((text) => JSON.stringify(text)).join(' ')}]`;
 }

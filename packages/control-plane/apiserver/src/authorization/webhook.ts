@@ -1,4 +1,7 @@
-/** The Webhook authorizer. By default it has no opinion if the webhook is unreachable. */
+/**
+ * The Webhook authorizer sends a SubjectAccessReview to an external webhook. By default, the authorizer has no opinion
+ * if the webhook is unreachable.
+ */
 import { type Logger, createTtlCache, errorMessageOf } from '@flotilla/base';
 import { readAccessReview } from '@flotilla/api';
 import type { Program } from '@flotilla/cel';
@@ -12,7 +15,7 @@ import { toAccessReviewAttributes, wholeQuestion } from './access-review.ts';
 export interface AccessWebhookSettings extends ReviewWebhookSettings {
   /** How long an "authorized" response is cached. */
   readonly authorizedTtlMs: number;
-  /** How long any other response is cached. */
+  /** How long a response that does not allow the request is cached. */
   readonly unauthorizedTtlMs: number;
   /** Match conditions: the webhook is called only if all are true. */
   readonly conditions?: readonly Program[];
@@ -27,7 +30,10 @@ interface Status {
 }
 
 const rememberedMax = 8_192;
-/** Longer reviews are not cached: the client controls their length, and could exhaust memory. */
+/**
+ * Maximum length of the request attributes of a cached review. Longer reviews are not cached, because the client
+ * controls their length and could exhaust memory.
+ */
 const rememberedMaxLength = 10_000;
 
 export function webhookMode(
@@ -56,7 +62,7 @@ export function webhookMode(
       const spec = {
         ...question,
         user: name,
-        // The API versions have different names for this field.
+        // This field is called `groups` in v1 and `group` in v1beta1.
         [settings.version === 'v1' ? 'groups' : 'group']: groups,
         ...(extra && { extra }),
         ...(uid !== undefined && { uid }),
@@ -81,7 +87,8 @@ function decisionOf({ allowed = false, denied = false, reason = '' }: Status): D
 }
 
 /**
- * Evaluates the match conditions. False if any is false, even if others fail; a problem if one fails and none is false.
+ * Evaluates the webhook's match conditions. Returns false if any condition is false, even if others fail. Otherwise
+ * returns the errors if a condition fails, and true if all conditions are true.
  */
 function matches(
   conditions: readonly Program[],

@@ -1,7 +1,8 @@
 /**
- * Reconciles the Service `default/kubernetes`, through which pods reach the API servers. Each server holds a leased key
- * in the store while it is ready, and derives the Service's endpoints from all such keys. A dead server drops out when its lease expires.
- * The endpoints are never empty: if no server is ready, one that can still write names itself.
+ * Reconciles the Service `default/kubernetes`, through which pods reach the API servers. While an API server is ready,
+ * it holds a key with a lease in the store, and it derives the Service's endpoints from all such keys. A dead server is
+ * removed when its lease expires. The endpoints are never empty: if no server is ready, a server that can still write
+ * lists its own address.
  */
 import { randomUUID } from 'node:crypto';
 import { type KubeObject, type Service, applyPatchType, isReason } from '@flotilla/api';
@@ -21,12 +22,12 @@ export interface AdvertisedAddress {
 
 export interface AdvertiseOptions {
   readonly own: AdvertisedAddress;
-  /** The checks of `/readyz`. */
+  /** The readiness checks of `/readyz`. The server is an endpoint only while all of them pass. */
   readonly readiness: Readonly<Record<string, HealthCheck>>;
   readonly registry: Registry;
   readonly client: EtcdClient;
   readonly storeWatch: StoreWatch;
-  /** The Service CIDR. This Service gets its first address. */
+  /** The Service CIDR. The `kubernetes` Service gets the first address in this range. */
   readonly range: AddressRange;
   readonly context: WriteContext;
   readonly clock: Clock;
@@ -37,16 +38,19 @@ const name = 'kubernetes';
 const namespace = 'default';
 const portName = 'https';
 const keyPrefix = '/flotilla/apiservers/';
-/** The same as in kube-apiserver. */
+/** The TTL of the lease on an API server's key. kube-apiserver uses the same value. */
 const keyTtlSeconds = 15;
-/** Resync period, which reverts changes by others. */
+/** Interval between periodic reconciliations, which revert changes that others made to the Service. */
 const repairEveryMs = 60_000;
 const retryMs = 5_000;
 const readinessEveryMs = 5_000;
-/** Requests may be refused until the next check passes. */
+/**
+ * Interval between readiness checks while the server is not ready. It is short because clients' requests may be refused
+ * until a check passes.
+ */
 const unreadyEveryMs = 500;
 
-/** Runs until the context's signal is aborted. */
+/** Advertises this API server as an endpoint of the `kubernetes` Service, until the context's signal is aborted. */
 export async function advertiseServer(options: AdvertiseOptions): Promise<void> {
   await allEnded([keepPresence(options), keepService(options)]);
 }
@@ -70,7 +74,10 @@ async function keepService(options: AdvertiseOptions): Promise<void> {
   changes.end();
 }
 
-/** Holds this server's key while its checks pass. Each may take the store client's whole timeout, so that a slow server stays. */
+/**
+ * Keeps this server's key in the store while its readiness checks pass. Each check may take the store client's full
+ * timeout, so that a server that is merely slow is not removed.
+ */
 async function keepPresence(options: AdvertiseOptions): Promise<void> {
   const { readiness, context, clock, logger } = options;
   const { signal } = context;
@@ -80,11 +87,14 @@ async function keepPresence(options: AdvertiseOptions): Promise<void> {
     try {
       for (const check of Object.values(readiness)) await check(signal);
       await presence.ensure();
-      if (!wasReady) logger.info('this server is an endpoint of the kubernetes Service again');
+      if (!wasReady)
+        logger.info('this server is ready again and was added back to the endpoints of the kubernetes Service');
       wasReady = true;
     } catch (error) {
       if (wasReady && !signal.aborted)
-        logger.warn('this server is not ready, and leaves the kubernetes Service', { reason: errorMessageOf(error) });
+        logger.warn('this server is not ready; removing it from the endpoints of the kubernetes Service', {
+          reason: errorMessageOf(error),
+        });
       wasReady = false;
       await presence.end();
     }
@@ -114,13 +124,16 @@ function createPresence({ client, own }: AdvertiseOptions): Presence {
       const held = lease;
       lease = undefined;
       await held?.close();
-      // The store may be unreachable; the key then expires with its lease.
+      // Errors are ignored because the store may be unreachable. The key is then removed when its lease expires.
       if (held) await client.lease.revoke(held.id).catch(() => undefined);
     },
   };
 }
 
-/** Returns each address once, in a fixed order. Several servers may share the address of a load balancer. */
+/**
+ * Returns the addresses of the ready API servers, sorted and without duplicates. Duplicates occur when several servers
+ * advertise the address of one load balancer.
+ */
 async function readyServers({ client, context: { signal } }: AdvertiseOptions): Promise<readonly AdvertisedAddress[]> {
   const { kvs } = await client.kv.range(prefixRange(keyPrefix), { signal });
   const values = new Set(kvs.map(({ value }) => Buffer.from(value).toString()));
@@ -131,7 +144,8 @@ async function writeService(options: AdvertiseOptions, servers: readonly Adverti
   const { own, range } = options;
   const clusterIP = range.at(0);
   await removeMisplaced(options, clusterIP);
-  // All endpoints of a slice have the same ports, so servers on another port are left out while this server runs.
+  // All endpoints of an EndpointSlice share the same ports, so API servers that listen on a different port than this
+  // server are omitted.
   const addresses = servers.filter(({ port }) => port === own.port).map(({ address }) => address);
   await apply(options, 'services', {
     apiVersion: 'v1',

@@ -1,6 +1,7 @@
 /**
- * Reconciles the default roles and bindings: creates them, and restores removed rules and subjects. Additions are kept.
- * An object with the annotation `autoupdate: "false"` is left alone. Several servers may do this concurrently.
+ * Reconciles the default RBAC roles and bindings. Missing objects are created, and removed rules and subjects are
+ * restored. Rules and subjects that users added are kept, and an object with the annotation `autoupdate: "false"` is
+ * not changed. Several API servers may reconcile concurrently.
  */
 import {
   type ClusterRole,
@@ -88,7 +89,10 @@ function bindingObjects(): readonly Wanted[] {
   ];
 }
 
-/** The rules and subjects that the present object lacks; undefined when nothing is to be added. */
+/**
+ * Returns a patch that adds the default rules and subjects that an existing role or binding lacks. Returns undefined if
+ * nothing needs to be added.
+ */
 function additions({ object }: Wanted, present: RbacObject): Partial<RbacObject> | undefined {
   if (present.metadata.annotations?.[autoupdate] === 'false') return undefined;
   // Most roles are unmodified, and an equality check is much faster than a coverage check.
@@ -133,7 +137,7 @@ export async function keepBootstrapRoles(keeping: RoleKeeping, context: WriteCon
           context,
         );
       } catch (error) {
-        // Another server was faster.
+        // AlreadyExists means that another API server created the object first.
         if (!isReason(error, 'AlreadyExists')) throw error;
       }
     }),

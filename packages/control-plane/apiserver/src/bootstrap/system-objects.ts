@@ -1,4 +1,7 @@
-/** The objects that every cluster has. Each server creates them at startup, possibly concurrently with others. */
+/**
+ * Creates the system namespaces and PriorityClasses that every cluster has. Each API server does this at startup,
+ * possibly concurrently with other servers.
+ */
 import { type Kind, type KubeObject, isReason, namespaces, priorityClasses } from '@flotilla/api';
 import { errorMessageOf, sleep } from '@flotilla/base';
 import { changesBelow } from '../cache/store-watch.ts';
@@ -8,7 +11,7 @@ import type { WriteContext } from '../registry/request.ts';
 import type { Keeping } from '../registry/system-config-map.ts';
 
 const namespaceNames = ['default', 'kube-system', 'kube-public', 'kube-node-lease'];
-/** As in kube-apiserver. */
+/** Interval between checks that the system namespaces exist. kube-apiserver uses the same value. */
 const resyncMs = 60_000;
 
 const classes = [
@@ -34,7 +37,10 @@ export async function createSystemObjects(registry: Registry, context: WriteCont
   ]);
 }
 
-/** Creates a system namespace again after its deletion: no node has a Lease without `kube-node-lease`. Runs until the context's signal is aborted. */
+/**
+ * Recreates a system namespace if it is deleted, because the cluster depends on it: for example, nodes cannot have
+ * Leases without `kube-node-lease`. Runs until the context's signal is aborted.
+ */
 export async function keepSystemNamespaces(keeping: Keeping): Promise<void> {
   const { registry, storeWatch, reader, context, clock, logger } = keeping;
   const { signal } = context;
@@ -53,7 +59,10 @@ export async function keepSystemNamespaces(keeping: Keeping): Promise<void> {
   changes.end();
 }
 
-/** @param object cluster-scoped, without apiVersion and kind. */
+/**
+ * Creates an object unless it already exists.
+ * @param object a cluster-scoped object, without `apiVersion` and `kind`.
+ */
 export async function createIfMissing<T extends KubeObject>(
   registry: Registry,
   { apiVersion, kind: type }: Kind<T>,

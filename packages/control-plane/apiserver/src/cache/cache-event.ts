@@ -1,22 +1,23 @@
 /**
- * A change of one object, kept in the event window, and what a watcher with a selection makes of it.
+ * Defines the watch cache's record of a change to one object. The event that a watcher receives depends on whether its
+ * selector matched the object before and after the change:
  *
- * | selected before | selected now | the watcher sees            |
- * | --------------- | ------------ | --------------------------- |
- * | no              | yes          | ADDED                       |
- * | yes             | yes          | MODIFIED                    |
- * | yes             | no, deleted  | DELETED with the last state |
- * | no              | no           | nothing                     |
+ * | matched before | matches now    | the watcher receives        |
+ * | -------------- | -------------- | --------------------------- |
+ * | no             | yes            | ADDED                       |
+ * | yes            | yes            | MODIFIED                    |
+ * | yes            | no, or deleted | DELETED with the last state |
+ * | no             | no             | nothing                     |
  */
 import { type Version, departedVersion } from './version.ts';
 
 export type Selects = (version: Version) => boolean;
 
-/** A change, as a watcher gets it. */
+/** A watch event as it is delivered to one watcher. */
 export interface WatchItem {
   readonly type: 'ADDED' | 'MODIFIED' | 'DELETED';
   readonly version: Version;
-  /** The version that a modified object had before. */
+  /** For a MODIFIED event, the version of the object before the change. */
   readonly previous?: Version | undefined;
 }
 
@@ -32,13 +33,19 @@ export class CacheEvent {
     this.current = current;
   }
 
-  /** The last state at this event's revision; made once for all watchers. */
+  /**
+   * Returns the object for a DELETED event: its last state, with this event's revision. The result is computed once and
+   * shared by all watchers.
+   */
   departed(last: Version): Version {
     this.#departed ??= departedVersion(last, this.revision);
     return this.#departed;
   }
 
-  /** Returns the change as a watcher with this selector sees it. */
+  /**
+   * Returns the watch event that a watcher with this selector receives for the change, or undefined if it receives
+   * none.
+   */
   seenBy(selects: Selects): WatchItem | undefined {
     const { previous, current } = this;
     const before = previous !== undefined && selects(previous);

@@ -1,11 +1,11 @@
-/** The resource that all versions of a custom resource share in the server's cache. */
+/** Maps each API version of a custom resource to one shared resource, so that all versions use the same watch cache. */
 import type { Resource } from '@flotilla/api';
 
 const merged = new WeakMap<Resource, Resource>();
 
 /**
- * The resource whose rules the cache uses for its objects: that of the storage version. Each version of a custom resource may offer its own
- * fields to selectors; the cache has the values of all.
+ * Returns the resource definition that the watch cache uses for a resource. For a custom resource, this is the storage
+ * version extended with the selectable fields of all versions, because each version may declare different ones.
  */
 export function cachedResource(resource: Resource): Resource {
   const [stored] = resource.versions;

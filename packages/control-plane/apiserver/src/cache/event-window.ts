@@ -1,34 +1,37 @@
 /**
- * The recent events of a kind, bounded in number, bytes and age. A watch may begin at any revision from `start` on: all events
- * after it are here.
+ * The event window stores the recent events of a kind, limited by count, size and age. A watch can start at any
+ * revision from `start` onward, because the window contains all later events.
  */
 import type { Clock } from '@flotilla/base';
 import type { CacheEvent } from './cache-event.ts';
 import { sizeOfVersion } from './packed-version.ts';
 
 export interface WindowLimits {
-  /** The most events that are kept. */
+  /** Maximum number of events in the window. */
   readonly capacity: number;
-  /** The most bytes of memory that the events may hold on to. */
+  /** Maximum memory, in bytes, that the events in the window may retain. */
   readonly maxBytes: number;
-  /** Older events are dropped with the next one, or when `expire` is called. */
+  /** Maximum age of an event. Older events are dropped when the next event is pushed or `expire` is called. */
   readonly maxAgeMs: number;
 }
 
 export interface WindowOptions {
   readonly limits: WindowLimits;
   readonly clock: Clock;
-  /** Gets each event once, when it is no longer in the newest eighth of the window. It returns an equal one that is cheaper to keep. */
+  /**
+   * Called once for each event, when the event is no longer in the newest eighth of the window. Returns an equivalent
+   * event that uses less memory.
+   */
   readonly onAged: (event: CacheEvent) => CacheEvent;
 }
 
 export interface EventWindow {
-  /** Events with a greater revision are all here. */
+  /** The revision at which the window starts. The window contains every event with a greater revision. */
   readonly start: number;
   push(event: CacheEvent): void;
-  /** Drops what has become too old. */
+  /** Drops the events that are older than `maxAgeMs`. */
   expire(): void;
-  /** Events with a revision greater than `revision`, oldest first; only for `revision >= start`. */
+  /** Returns the events with a revision greater than `revision`, oldest first. Requires `revision >= start`. */
   after(revision: number): readonly CacheEvent[];
 }
 
@@ -37,18 +40,24 @@ interface Entry {
   readonly sinceMs: number;
 }
 
-/** An event holds on to the previous version. The newest version is in the cache anyway, so it is not counted. */
+/**
+ * Returns the memory that an event retains, which is the size of the object's previous version. The new version is not
+ * counted, because the cache stores it anyway.
+ */
 function bytesOf({ previous }: CacheEvent): number {
   return previous ? sizeOfVersion(previous) : 0;
 }
 
-/** @param start the revision of the list that the window follows. */
+/**
+ * Creates an empty event window.
+ * @param start the revision of the list that the events follow.
+ */
 export function createEventWindow({ limits, clock, onAged }: WindowOptions, start: number): EventWindow {
   const { capacity, maxBytes, maxAgeMs } = limits;
-  /** Undefined where an event was dropped. */
+  /** The events, oldest first. The slots of dropped events, which are those before `head`, are undefined. */
   let entries: (Entry | undefined)[] = [];
   let head = 0;
-  /** The entries before this one have aged. It is never before `head`. */
+  /** The index of the first entry that has not been passed to `onAged` yet. It is never less than `head`. */
   let young = 0;
   let bytes = 0;
 
@@ -63,7 +72,10 @@ export function createEventWindow({ limits, clock, onAged }: WindowOptions, star
     return entries.length - head > capacity || bytes > maxBytes || clock.monotonicMs() - sinceMs > maxAgeMs;
   };
 
-  /** Drop all events of a revision together. Otherwise a watch from the revision before would miss some of them. */
+  /**
+   * Drops all events of the oldest revision together. Otherwise a watch that starts at the preceding revision would
+   * miss some of them.
+   */
   const dropOldest = ({ event: { revision } }: Entry): void => {
     start = revision;
     for (let entry = entries[head]; entry?.event.revision === revision; entry = entries[head]) {

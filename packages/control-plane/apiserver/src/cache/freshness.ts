@@ -1,25 +1,37 @@
-/** Consistent reads from the watch cache: waits until the cache is as fresh as a read requires. */
+/** Implements consistent reads from the watch cache, by waiting until the cache is as fresh as a read requires. */
 import { type GroupResource, resourceVersionTooLarge, serverTimeout } from '@flotilla/api';
 import { timeoutSignal } from '@flotilla/base';
 import type { EtcdClient } from '@flotilla/etcd-client';
 import type { KindCache } from './kind-cache.ts';
 
-/** How long a read waits for the cache; the same as in kube-apiserver. */
+/** How long a read waits for the cache to catch up. kube-apiserver uses the same value. */
 const waitMs = 3_000;
 
 export interface Freshness {
-  /** Resolves false if the cache did not catch up in time: read from the store instead. */
+  /**
+   * Waits until the cache has reached the store's current revision. Resolves to false on timeout, in which case the
+   * caller should read from the store.
+   */
   newest(cache: KindCache, signal: AbortSignal): Promise<boolean>;
-  /** @throws ApiError Timeout with cause ResourceVersionTooLarge. */
+  /**
+   * Waits until the cache has reached `revision`.
+   * @throws ApiError Timeout, with the cause ResourceVersionTooLarge, if the cache does not catch up in time.
+   */
   notOlderThan(cache: KindCache, revision: number, signal: AbortSignal): Promise<void>;
-  /** Like `newest`, for callers that cannot fall back to the store. @throws ApiError ServerTimeout. */
+  /**
+   * Waits until the cache has reached the store's current revision, for callers that cannot fall back to the store.
+   * @throws ApiError ServerTimeout if the cache does not catch up in time.
+   */
   mustBeNewest(cache: KindCache, resource: GroupResource, signal: AbortSignal): Promise<void>;
 }
 
-/** @param freshRevision returns a store revision that is read after the call. */
+/**
+ * Creates the functions that wait for a watch cache to catch up.
+ * @param freshRevision returns the store's current revision, from a read that starts after the call.
+ */
 export function createFreshness(freshRevision: () => Promise<number>): Freshness {
   const reached = async (cache: KindCache, revision: number, signal: AbortSignal): Promise<boolean> => {
-    // The initial list of a large collection is slow.
+    // Wait for the initial load without the `waitMs` timeout, because listing a large collection is slow.
     if (!(await cache.loaded(signal))) return false;
     if (cache.revision >= revision) return true;
     return cache.reached(revision, AbortSignal.any([signal, timeoutSignal(waitMs)]));
@@ -39,12 +51,16 @@ export function createFreshness(freshRevision: () => Promise<number>): Freshness
   };
 }
 
-/** Any key will do: only the response's revision matters. */
+/**
+ * The key that is read to get the store's current revision. Any key would work, because only the revision in the
+ * response is used.
+ */
 const healthKey = '/registry/health';
 
 /**
- * Reads the store's current revision. Callers share reads, but only those that start after their call, so the result
- * covers every write that was acknowledged before it. Any number of callers cost at most two consecutive reads.
+ * Returns a function that reads the store's current revision. Concurrent callers share a read, but only one that starts
+ * after their call, so the result covers every write that was acknowledged before the call. Any number of concurrent
+ * callers cause at most two consecutive reads.
  */
 export function createFreshRevision(client: EtcdClient): () => Promise<number> {
   let running: Promise<number> | undefined;
@@ -67,7 +83,7 @@ export function createFreshRevision(client: EtcdClient): () => Promise<number> {
   return () => {
     if (next) return next;
     if (!running) {
-      // The read is sent after the running code has finished, so that its other callers can share it.
+      // Start the read in a microtask, so that other calls from the currently running code can share it.
       next = Promise.resolve().then(start);
       return next;
     }

@@ -1,6 +1,7 @@
 /**
- * Each kubelet lists and watches its own Node and its own pods. These indexes keep the cost of that independent of the
- * size of the cluster: a list reads only one node's objects, and an event is offered only to watchers that may want it.
+ * Indexes cached objects by node, and watchers by name and node. Each kubelet lists and watches its own Node and its
+ * own pods, and the indexes make the cost of that independent of the cluster's size: a list reads only one node's
+ * objects, and an event is offered only to watchers that may match it.
  */
 import type { CacheEvent } from './cache-event.ts';
 import type { Version } from './version.ts';
@@ -9,7 +10,7 @@ import type { Watcher } from './watcher.ts';
 /** The values that a field selector requires of the indexed fields. */
 export interface IndexedValues {
   readonly name?: string | undefined;
-  /** Never empty: unscheduled pods are not indexed. */
+  /** The required `spec.nodeName`. It is never the empty string, because unscheduled pods are not indexed. */
   readonly nodeName?: string | undefined;
 }
 
@@ -17,7 +18,7 @@ export function nodeNameField(version: Version | undefined): string | undefined 
   return version?.fields['spec.nodeName'] || undefined;
 }
 
-/** Sets by key. Nothing is kept under the key `undefined`. */
+/** A map from each key to a set of values. Values that are added under the key `undefined` are ignored. */
 export class MultiMap<T> {
   readonly #sets = new Map<string | undefined, Set<T>>();
 
@@ -41,10 +42,13 @@ export class MultiMap<T> {
 
 export class IndexedWatchers {
   readonly #byName = new MultiMap<Watcher>();
-  /** Those that require neither a name nor a node are under the empty key. */
+  /**
+   * Watchers by the node name that they select. Watchers that select neither an object name nor a node are stored under
+   * the empty string.
+   */
   readonly #byNode = new MultiMap<Watcher>();
 
-  /** The watcher stays until it ends. */
+  /** Adds a watcher to the index. It is removed automatically when it ends. */
   add(watcher: Watcher, { name, nodeName = '' }: IndexedValues): void {
     const [index, key] = name === undefined ? [this.#byNode, nodeName] : [this.#byName, name];
     index.add(key, watcher);

@@ -1,14 +1,15 @@
 /**
- * The watch cache of one resource: its present objects, in the store's order, and the window of its recent events. It loads
- * when it is first used and follows the store watch from then on.
+ * The watch cache of one resource. It contains the current objects, in the store's key order, and a window of recent
+ * events. It is loaded on first use and then updated from the store watch.
  *
- * Loading meets the watch like this. The subscription comes first, so every change after it is either in the list that is
- * read next (its revision is not above the list's) or waits in `pending`:
+ * The cache subscribes to the store watch before it lists the objects. So every later change is either already in the
+ * list (its revision is not greater than the list's) or is buffered in `pending` and applied afterwards:
  *
  *     subscribed at 10, list read at 14, changes 12, 13, 15 arrive meanwhile
- *     -> the list holds 12 and 13; they are dropped; 15 is applied on top
+ *     -> the list includes 12 and 13, so they are dropped; 15 is applied on top
  *
- * Invariants: `objects` is the store's state of the prefix at `revision`; the window holds every event after its start.
+ * Invariants: `objects` equals the store's contents under the prefix at `revision`, and the window contains every event
+ * after its start revision.
  */
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { type Clock, InFlightMap, type Logger, markHandled, errorMessageOf, unlessAborted } from '@flotilla/base';
@@ -33,17 +34,20 @@ export interface KindCacheOptions {
   readonly clock: Clock;
   /** Limits of the events kept for watches that start in the past. */
   readonly window: WindowLimits;
-  /** Limits of the events that wait for one watcher. */
+  /** Limits of each watcher's queue of undelivered events. */
   readonly queue: QueueLimits;
 }
 
 export interface WatchStart extends IndexedValues {
-  /** Keys that the watcher may see begin with this. */
+  /** The watcher receives only objects whose storage key has this prefix. */
   readonly prefix: string;
   readonly selects: Selects;
-  /** Start after this revision, from the window; absent: with the present state. */
+  /**
+   * The revision after which the watch starts, replaying events from the window. If absent, the watch starts with the
+   * current objects.
+   */
   readonly after?: number;
-  /** After the present state, a bookmark that says so. */
+  /** If true, a bookmark marks the end of the initial events. */
   readonly markInitialEnd?: boolean;
 }
 
@@ -51,9 +55,9 @@ interface ListBounds extends Pick<IndexedValues, 'nodeName'> {
   readonly limit?: number;
 }
 
-/** A listener that is told of each change in the same turn in which reads begin to show it. */
+/** A listener that is notified of each change to the cache synchronously, as soon as the change is visible to reads. */
 export interface Follower {
-  /** The cache was loaded or reloaded: these versions replace all earlier ones. */
+  /** Called when the cache has been loaded or reloaded. The given object versions replace all earlier ones. */
   onState(versions: Iterable<Version>): void;
   onEvent(event: CacheEvent): void;
 }
@@ -68,17 +72,26 @@ export class KindCache implements Subscriber {
   #objects = new Map<string, Version>();
   /** Keys whose current value cannot be decoded as an object. */
   readonly #unreadable = new Set<string>();
-  /** The objects that this server is writing, by key, until the store reports a change there. */
+  /**
+   * The objects that this server is currently writing, by key. An entry is removed when the store watch reports a
+   * change to its key.
+   */
   readonly #drafts = new InFlightMap<string, Draft>();
-  /** In a larger collection, versions are packed as their events age. */
+  /**
+   * The number of objects up to which nothing is packed (delta-compressed). In a larger collection, object versions are
+   * packed as their events age.
+   */
   readonly #unpackedMax: number;
   readonly #pack = createPacker();
-  /** A version is in two events, and is packed once. */
+  /**
+   * Maps an object version to its packed form. Each version appears in two events, as `current` and as `previous`, and
+   * must be packed only once.
+   */
   readonly #packed = new WeakMap<Version, Version>();
   #keys = new SortedKeys();
   #byNode = new MultiMap<Version>();
   #loadRevision = 0;
-  /** Changes that arrive while the list is read; undefined once it is there. */
+  /** Buffers the changes that arrive while the objects are being listed. Undefined when no load is in progress. */
   #pending: StoreChange[] | undefined;
   #loading: Promise<void> | undefined;
   #unsubscribe: (() => void) | undefined;
@@ -98,7 +111,10 @@ export class KindCache implements Subscriber {
     });
   }
 
-  /** Loads on the first call; every later one waits for a load that is under way. */
+  /**
+   * Resolves when the cache is loaded. The first call starts the load, and later calls wait for a load that is in
+   * progress.
+   */
   async ready(): Promise<void> {
     this.#unsubscribe ??= this.#options.storeWatch.subscribe(this.#options.resource.storagePrefix, this);
     if (this.#loadRevision === 0 || this.#pending) this.#loading ??= this.#load();
@@ -110,12 +126,12 @@ export class KindCache implements Subscriber {
     return this.#loadRevision > 0 && !this.#pending;
   }
 
-  /** The store's revision that the present state is of. */
+  /** The store revision that the cache's current contents reflect. */
   get revision(): number {
     return Math.max(this.#loadRevision, this.#options.storeWatch.revision);
   }
 
-  /** Watches may start at this revision or later. */
+  /** The oldest revision at which a watch can start. */
   get windowStart(): number {
     return this.#recent.start;
   }
@@ -124,7 +140,10 @@ export class KindCache implements Subscriber {
     return this.#objects.size;
   }
 
-  /** Resolves true once reads can be answered, false when the signal is aborted first: the store may never answer. */
+  /**
+   * Waits until the cache is loaded and resolves to true. Resolves to false if the signal is aborted first, for example
+   * because the store does not respond.
+   */
   async loaded(signal: AbortSignal): Promise<boolean> {
     try {
       if (!this.isReady) await unlessAborted(this.ready(), signal);
@@ -134,7 +153,10 @@ export class KindCache implements Subscriber {
     return this.isReady;
   }
 
-  /** Resolves true once the state is at `revision` or later, false when the signal is aborted first. */
+  /**
+   * Waits until the cache has reached `revision` and resolves to true. Resolves to false if the signal is aborted
+   * first.
+   */
   async reached(revision: number, signal: AbortSignal): Promise<boolean> {
     if (!(await this.loaded(signal))) return false;
     if (this.revision >= revision) return true;
@@ -145,17 +167,24 @@ export class KindCache implements Subscriber {
     return this.#objects.get(key);
   }
 
-  /** Whether there is something at the key that can't be read: then the object is not absent. */
+  /**
+   * Returns true if the store has a value at this key that cannot be decoded. Such an object must not be reported as
+   * absent.
+   */
   isUnreadable(key: string): boolean {
     return this.#unreadable.has(key);
   }
 
-  /** How many stored values below a prefix can't be read, and so are missing from lists. */
+  /**
+   * Returns the number of stored values under a prefix that cannot be decoded, and are therefore missing from lists.
+   */
   countUnreadable(prefix: string): number {
     return [...this.#unreadable].filter((key) => key.startsWith(prefix)).length;
   }
 
-  /** The present versions below a prefix that are selected, in the store's order; only the first `limit`. */
+  /**
+   * Returns the cached objects under a prefix that match `selects`, in the store's key order, up to `limit` objects.
+   */
   list(prefix: string, selects: Selects, { limit = Infinity, nodeName }: ListBounds = {}): Version[] {
     if (nodeName !== undefined) {
       const selected = [...this.onNode(nodeName)].filter(
@@ -174,23 +203,29 @@ export class KindCache implements Subscriber {
     return versions;
   }
 
-  /** The present versions with this `spec.nodeName`, in no particular order. */
+  /** Returns the cached objects with this `spec.nodeName`, in no particular order. */
   onNode(nodeName: string): Iterable<Version> {
     return this.#byNode.get(nodeName);
   }
 
-  /** The number of objects below a prefix. */
+  /** Returns the number of cached objects under a key prefix. */
   count(prefix: string): number {
     return [...this.#keys.below(prefix)].reduce((sum, { length }) => sum + length, 0);
   }
 
-  /** Tells the follower the present state, if there is one, and each change from now on. */
+  /**
+   * Registers a follower. It receives the current objects immediately if the cache is loaded, and then every later
+   * change.
+   */
   follow(follower: Follower): void {
     this.#followers.push(follower);
     if (this.isReady) follower.onState(this.#objects.values());
   }
 
-  /** Announces a write, so that its event needs no parsing. The writer must call `forget` when the draft was not written. */
+  /**
+   * Registers an object that this server is about to write, so that the resulting watch event does not have to be
+   * parsed. The writer must call `forget` if the write fails.
+   */
   expect(draft: Draft): void {
     if (this.isReady) this.#drafts.set(draft.key, draft);
   }
@@ -204,12 +239,12 @@ export class KindCache implements Subscriber {
     return this.#recent.reachBack(revision);
   }
 
-  /** Frees what the window has held for too long. */
+  /** Drops the events that have exceeded the window's maximum age. */
   expire(): void {
     this.#recent.expire();
   }
 
-  /** The caller has checked that `after` lies in the window. */
+  /** Starts a watch. The caller must have checked that `start.after` is within the event window. */
   watch(start: WatchStart): Watcher {
     const { prefix, after } = start;
     const selects: Selects = (version) => version.key.startsWith(prefix) && start.selects(version);
@@ -232,7 +267,8 @@ export class KindCache implements Subscriber {
     this.#watchers.end();
     this.#drafts.clear();
     this.#pending = [];
-    // Readers wait for this promise and see its failure; the next reader tries again.
+    // Discard the old load and start a new one. If the new load fails, waiting readers get its error, and the next
+    // reader starts another load.
     this.#loading = undefined;
     this.ready().catch((error: unknown) => {
       this.#options.logger.warn('failed to sync a watch cache', {
@@ -242,7 +278,7 @@ export class KindCache implements Subscriber {
     });
   }
 
-  /** Ends all watchers; the cache is not used any more. */
+  /** Ends all watchers and unsubscribes from the store watch. The cache must not be used afterwards. */
   close(): void {
     this.#unsubscribe?.();
     this.#watchers.end();
@@ -264,7 +300,8 @@ export class KindCache implements Subscriber {
   async #load(): Promise<void> {
     this.#pending ??= [];
     try {
-      // Changes between a list and a later start of the watch would be seen by neither.
+      // Wait until the store watch is established before listing. Otherwise changes between the list and the start of
+      // the watch would be missed.
       await this.#options.storeWatch.standing;
       const { objects, revision } = await this.#read();
       this.#objects = objects;
@@ -294,7 +331,8 @@ export class KindCache implements Subscriber {
       const last = page.more ? page.kvs.at(-1) : undefined;
       const next = last && readPage(`${decodeStoreKey(last)}\0`, revision);
       if (next) {
-        // Let the request leave, so that the store reads the next page while this one is decoded.
+        // Yield to the event loop so that the request is sent, and the store reads the next page while this page is
+        // decoded.
         markHandled(next);
         await nextTurn();
       }
@@ -333,7 +371,10 @@ export class KindCache implements Subscriber {
     return new CacheEvent(revision, previous && this.#packVersion(previous), current && this.#packVersion(current));
   }
 
-  /** If it is the present version, the packed one takes its place. */
+  /**
+   * Returns the packed form of an object version. If the version is the object's current one, it is also replaced in
+   * the cache.
+   */
   #packVersion(version: Version): Version {
     const packed = this.#packed.get(version) ?? this.#pack(version);
     if (packed === version) return version;

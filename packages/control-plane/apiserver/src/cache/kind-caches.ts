@@ -1,4 +1,4 @@
-/** The watch caches of all resources, each made when it is first asked for. */
+/** Manages the watch caches of all resources. Each cache is created on first use. */
 import type { LiveKinds, Resource } from '@flotilla/api';
 import { cachedResource } from './cached-resource.ts';
 import { KindCache, type KindCacheOptions } from './kind-cache.ts';
@@ -9,13 +9,19 @@ export interface KindCaches {
   close(): void;
 }
 
-/** How often caches drop old events. New events drop them too, but a kind may have none. */
+/**
+ * Interval at which the caches drop expired events. Pushing a new event also drops them, but a kind may receive no new
+ * events.
+ */
 const expireEveryMs = 60_000;
 
-/** @param options everything that a cache needs but its resource. */
+/**
+ * Creates the set of watch caches.
+ * @param options the options that all caches share.
+ */
 export function createKindCaches(kinds: LiveKinds, options: Omit<KindCacheOptions, 'resource'>): KindCaches {
   const caches = new Map<Resource, KindCache>();
-  /** Custom resources come and go: the cache of one that is not served any more ends, and its watchers with it. */
+  /** Closes the caches of custom resources that are no longer served, which also ends their watchers. */
   const dropUnserved = (): void => {
     const served = new Set(kinds.current.kinds.map(({ resource }) => cachedResource(resource)));
     for (const [resource, cache] of caches) {

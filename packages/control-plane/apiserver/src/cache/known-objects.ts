@@ -1,6 +1,6 @@
 /**
- * Cached lookups for authentication and authorization. A stale cache may grant access, but never deny it: a missing
- * object is looked up again once the caches have caught up with the request.
+ * Provides cached object lookups for authentication and authorization. A stale cache may grant access, but must never
+ * deny it, so callers look up a missing object again after the caches have caught up with the store.
  */
 import { ApiError, type Kind, type KubeObject, serviceUnavailable } from '@flotilla/api';
 import { errorMessageOf } from '@flotilla/base';
@@ -11,15 +11,22 @@ import { objectKey } from '../store/keys.ts';
 
 export interface ObjectPlace {
   readonly kind: Kind;
-  /** Empty for cluster scope. */
+  /** The object's namespace. Empty for a cluster-scoped object. */
   readonly namespace: string;
   readonly name: string;
 }
 
 export interface KnownObjects {
-  /** The cached object, possibly stale. Undefined if it is absent or the cache has not synced. */
+  /**
+   * Returns the cached object, which may be stale. Returns undefined if the object is not in the cache or the cache has
+   * not synced.
+   */
   find(place: ObjectPlace): KubeObject | undefined;
-  /** Resolves when the caches reflect every write before this call. @throws ApiError ServerTimeout, ServiceUnavailable. */
+  /**
+   * Waits until the caches of these kinds reflect every write that completed before this call.
+   * @throws ApiError ServerTimeout if a cache does not catch up in time, or ServiceUnavailable if the store cannot be
+   *   read.
+   */
   renew(kinds: readonly Kind[], signal: AbortSignal): Promise<void>;
 }
 
@@ -36,7 +43,8 @@ export function knownObjects(caches: KindCaches, freshness: Freshness): KnownObj
           freshness.mustBeNewest(caches.of(resource), { group: resource.group, resource: resource.plural }, signal),
         ),
       ).catch((error: unknown) => {
-        // An authenticator that fails in any other way answers 401, and a valid credential must not be rejected for a slow store.
+        // Convert the error to an ApiError. Any other error in an authenticator results in a 401, and a valid
+        // credential must not be rejected because the store is slow.
         throw error instanceof ApiError
           ? error
           : serviceUnavailable(`the store did not answer: ${errorMessageOf(error)}`);

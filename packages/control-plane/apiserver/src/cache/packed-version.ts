@@ -1,11 +1,12 @@
 /**
- * Keeps the versions of a large collection in a fifth of their memory. Objects of one kind differ in a few names, addresses and times, so
- * a packed version has only the differences from a base. JSON is cut at its quotes, and compared with a base of as many pieces:
+ * Packs (delta-compresses) the cached objects of a large collection to about a fifth of their size. Objects of one kind
+ * differ only in a few names, addresses and timestamps, so a packed version stores only its differences from a base
+ * object. The JSON is split at its double quotes and compared with a base that has the same number of pieces:
  *
  *     base     {"name":"web-1","phase":"Running"}
  *     version  {"name":"web-2","phase":"Running"}     packed: 3"web-2
  *
- * Any bytes come back as they were; only the gain depends on their being JSON.
+ * Packing is lossless for any bytes. Only the compression ratio depends on the bytes being JSON.
  */
 import { createBoundedMap } from '@flotilla/base';
 import type { Version } from './version.ts';
@@ -20,7 +21,10 @@ interface Base {
 }
 
 const separator = '"';
-/** A version that would keep more than this share of its size stays as it is, and becomes a base. */
+/**
+ * Maximum ratio of packed size to original size. A version that compresses less than this stays unpacked and becomes
+ * the new base.
+ */
 const packedShareMax = 0.4;
 const basesMax = 64;
 const versionMaxBytes = 64 * 1024;
@@ -33,7 +37,7 @@ class PackedVersion implements Version {
   readonly fields: Version['fields'];
   readonly size: number;
   readonly #base: Base;
-  /** The index and the text of each piece that differs. */
+  /** The index and text of each piece that differs from the base, joined by `separator`. */
   readonly #changes: string;
 
   constructor({ key, revision, apiVersion, labels, fields, bytes }: Version, base: Base, changes: string) {
@@ -62,12 +66,15 @@ class PackedVersion implements Version {
   }
 }
 
-/** The length of a version's bytes. A packed version is not unpacked for it. */
+/** Returns the unpacked size of an object version in bytes, without unpacking it. */
 export function sizeOfVersion(version: Version): number {
   return version instanceof PackedVersion ? version.size : version.bytes.length;
 }
 
-/** Returns a function that packs the versions of one kind, where that pays. */
+/**
+ * Returns a function that packs the object versions of one kind. It returns a version unchanged if packing would not
+ * save enough memory.
+ */
 export function createPacker(): (version: Version) => Version {
   const bases = createBoundedMap<number, Base>(basesMax);
   return (version) => {

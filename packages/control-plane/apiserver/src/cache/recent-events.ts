@@ -1,7 +1,7 @@
 /**
- * The recent events of a kind, for watches that begin in the past. The window grows with each change. When a watch
- * begins before the window, older events are read from the store, as far as the store has them and the window has capacity.
- * So a server that has just started can continue the watches of its predecessor.
+ * Stores the recent events of a kind, for watches that start at a past revision. Each change is appended to the event
+ * window. If a watch starts before the window, older events are read from the store, provided that the store still has
+ * them and the window has capacity. This lets clients resume their watches on an API server that has just started.
  */
 import { type Logger, OperatingError, errorMessageOf, timeoutSignal } from '@flotilla/base';
 import { CompactedError, type EtcdClient, type KeyValue, type WatchEvent, allKeys } from '@flotilla/etcd-client';
@@ -14,11 +14,14 @@ export interface RecentEventsOptions extends WindowOptions {
   readonly logger: Logger;
   /** The prefix of the kind's keys. */
   readonly prefix: string;
-  /** Undefined for a value that is no object. */
+  /** Decodes a stored value. Returns undefined if the value is not a valid object. */
   readonly decode: (kv: KeyValue) => Version | undefined;
 }
 
-/** How far behind the window the store's history is read, in revisions of the whole store: beyond that, a list costs less. */
+/**
+ * Maximum number of store revisions before the window that are read from the store's history. Beyond that, it is
+ * cheaper for the client to relist.
+ */
 const historyRevisionsMax = 5_000;
 const historyTimeoutMs = 10_000;
 
@@ -27,7 +30,7 @@ export class RecentEvents {
   #window: EventWindow;
   /** Events before this revision cannot be fetched: the store has compacted them, or the window is full. */
   #reachable = 0;
-  /** The oldest revision that a watch waits for, and that no read covers yet. */
+  /** The oldest revision that a watch is waiting for and that no history read covers yet. */
   #wanted = Infinity;
   #reading: Promise<void> | undefined;
 
@@ -36,12 +39,12 @@ export class RecentEvents {
     this.#window = this.#windowFrom(0);
   }
 
-  /** Watches may start at this revision or later. */
+  /** The oldest revision at which a watch can start. */
   get start(): number {
     return this.#window.start;
   }
 
-  /** Begins anew after a list of this revision. */
+  /** Discards all events and starts a new window at `revision`, after the cache was reloaded at that revision. */
   restart(revision: number): void {
     this.#window = this.#windowFrom(revision);
     this.#reachable = 0;
@@ -51,17 +54,20 @@ export class RecentEvents {
     this.#window.push(event);
   }
 
-  /** Frees what has been held for too long. */
+  /** Drops the events that have exceeded the window's maximum age. */
   expire(): void {
     this.#window.expire();
   }
 
-  /** Events with a greater revision, oldest first; only for `revision >= start`. */
+  /** Returns the events with a revision greater than `revision`, oldest first. Requires `revision >= start`. */
   after(revision: number): readonly CacheEvent[] {
     return this.#window.after(revision);
   }
 
-  /** Resolves when the window reaches back to `revision`, or cannot; check `start`. All callers share one read. */
+  /**
+   * Tries to extend the window back to `revision` by reading the store's history. Check `start` afterwards to see
+   * whether that succeeded. Concurrent callers share one read.
+   */
   async reachBack(revision: number): Promise<void> {
     while (revision < this.start && revision >= Math.max(this.#reachable, this.start - historyRevisionsMax)) {
       this.#wanted = Math.min(this.#wanted, revision);
@@ -76,7 +82,10 @@ export class RecentEvents {
     return createEventWindow(this.#options, revision);
   }
 
-  /** Either the window begins at the wanted revision afterwards, or `#reachable` lies behind that. */
+  /**
+   * Extends the window back to the revision `#wanted`. If that is impossible, sets `#reachable` to a later revision so
+   * that callers stop retrying.
+   */
   async #lengthen(): Promise<void> {
     const after = this.#wanted;
     this.#wanted = Infinity;
@@ -84,9 +93,10 @@ export class RecentEvents {
     const { start } = recent;
     try {
       const longer = await this.#read(after, start);
-      // The cache was reloaded meanwhile. The waiting callers ask again.
+      // The cache was reloaded during the read, so discard the result. The loop in `reachBack` retries.
       if (this.#window !== recent) return;
-      // A full window has dropped events meanwhile: there would be a gap.
+      // Use the older events only if the current window dropped no events during the read. Otherwise there would be a
+      // gap between the two.
       if (recent.start === start) {
         for (const event of recent.after(start)) longer.push(event);
         this.#window = longer;
@@ -115,20 +125,21 @@ export class RecentEvents {
 }
 
 interface HistoryRange {
-  /** Ends with a slash. */
+  /** The key prefix to read changes for. It ends with a slash. */
   readonly prefix: string;
-  /** Changes after this revision, */
+  /** The start of the revision range, exclusive. */
   readonly after: number;
-  /** and up to this one. */
+  /** The end of the revision range, inclusive. */
   readonly upTo: number;
 }
 
 /**
- * Changes that were made before a cache was loaded, from the store's own history. All keys are watched, whatever prefix is
- * asked for: each revision of the store then shows itself by an event, so the reader knows when it has everything. (A progress
- * report would tell as much on new versions of etcd only.)
- * Each with what the key held before, in order.
- * @throws CompactedError when the store has forgotten some of them, OperatingError `ETCD_TIMEOUT` when the signal was aborted.
+ * Yields past changes under a prefix from the store's history, in order, each with the key's previous value.
+ *
+ * It watches all keys regardless of the prefix, so that every store revision produces an event and the end of the range
+ * can be detected. (Progress notifications would serve the same purpose, but only on recent versions of etcd.)
+ * @throws CompactedError if the store has compacted part of the range.
+ * @throws OperatingError `ETCD_TIMEOUT` if the signal is aborted.
  */
 async function* changesBetween(
   client: EtcdClient,

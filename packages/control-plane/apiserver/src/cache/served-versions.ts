@@ -1,6 +1,7 @@
 /**
- * Converts cached objects to the version of a request. Objects of built-in kinds are converted when they are encoded. Custom resources are
- * converted here, because a webhook may have to do it: it is called once for a whole list, and once for all watchers.
+ * Converts cached custom resources to the API version of a request. This happens here because it may need a conversion
+ * webhook, which is called once for a whole list and once for all watchers. Objects of built-in kinds are instead
+ * converted when they are encoded.
  */
 import type { Kind, KubeObject } from '@flotilla/api';
 import { CacheEvent, type Selects } from './cache-event.ts';
@@ -47,7 +48,9 @@ async function convertedOutputs(kind: Kind, outputs: readonly WatchOutput[]): Pr
   });
 }
 
-/** Converts watch events to the version of `kind`, for a selector on fields of that version. */
+/**
+ * Converts watch events to the API version of `kind`, and then filters them with a selector on fields of that version.
+ */
 export async function* selectedOutputs(
   kind: Kind,
   batches: AsyncIterable<readonly WatchOutput[]>,
@@ -75,12 +78,18 @@ export async function servedObject(kind: Kind, object: KubeObject): Promise<Kube
   return (await kind.conversion.served([object], kind))[0] ?? object;
 }
 
-/** A written custom resource as a reader will see it: a field that the write has cleared may have a default. */
+/**
+ * Returns a custom resource that was just written, as a later read would return it. This matters because a field that
+ * the write cleared may get a default on read.
+ */
 export async function rereadAsServed(kind: Kind, stored: KubeObject): Promise<KubeObject> {
   return servedObject(kind, kind.conversion?.read(stored) ?? stored);
 }
 
-/** Runs synchronous code that needs conversions. */
+/**
+ * Runs the synchronous function `compute`, which may need version conversions of a custom resource. The result may be a
+ * promise, because a conversion may call a webhook.
+ */
 export function withConversions<T>({ conversion }: Kind, compute: () => T): T | Promise<T> {
   return conversion ? conversion.during(compute) : compute();
 }

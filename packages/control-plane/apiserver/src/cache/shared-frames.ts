@@ -1,14 +1,20 @@
 /**
- * Encodes a change once for all watchers that want it in the same form. A frame is kept only until the watchers that wait now have had
- * their turn: the cache never holds an object twice.
+ * Encodes a watch event once for all watchers that request the same encoding. An encoded frame is kept only until the
+ * currently waiting watchers have been served, so that the cache does not retain a second copy of each object.
  */
 import type { Version } from './version.ts';
 import { queueWake } from './wake-queue.ts';
 
-/** Replaced and not cleared, for the reason given at `InFlightMap`. */
+/**
+ * The encoded frames, by object version and encoding. The map is replaced instead of cleared, for the reason that is
+ * documented at `InFlightMap`.
+ */
 let frames = new Map<Version, Map<string, Buffer>>();
 
-/** @param form names everything but the version that the frame depends on. */
+/**
+ * Returns the encoded frame for an object version, calling `encode` only if no other watcher has encoded it yet.
+ * @param form a key that identifies everything other than the object version that affects the encoding.
+ */
 export function sharedFrame(version: Version, form: string, encode: () => Buffer): Buffer {
   const forms = frames.get(version) ?? new Map<string, Buffer>();
   const known = forms.get(form);

@@ -1,13 +1,16 @@
 /**
- * The keys of a cache in the store's order, so that the keys of one namespace follow each other. They lie in blocks: in one long array,
- * each new key would move half of all others.
+ * Stores the keys of a watch cache in the store's order, so that the keys of one namespace are adjacent. The keys are
+ * split into blocks, because inserting into one long array would move half of all keys on average.
  *
- * Invariant: there is at least one block, and only a single block may be empty.
+ * Invariant: there is at least one block, and a block may be empty only if it is the only block.
  */
 
 const blockMax = 512;
 
-/** The first of `count` positions that is not `isBelow`; `count` when all are. */
+/**
+ * Finds by binary search the first position below `count` for which `isBelow` is false. Returns `count` if there is
+ * none.
+ */
 function lowerBound(count: number, isBelow: (position: number) => boolean): number {
   let low = 0;
   let high = count;
@@ -28,7 +31,7 @@ interface Place {
 export class SortedKeys {
   readonly #blocks: string[][] = [[]];
 
-  /** Adds a key that is not there yet. */
+  /** Inserts a key. The key must not be present already. */
   add(key: string): void {
     const { index, block, position } = this.#placeOf(key);
     block.splice(position, 0, key);
@@ -41,7 +44,10 @@ export class SortedKeys {
     if (block.length === 0 && this.#blocks.length > 1) this.#blocks.splice(index, 1);
   }
 
-  /** The keys that begin with `prefix`, in order, in one array for each block. No key may be added or deleted meanwhile. */
+  /**
+   * Yields the keys that begin with `prefix`, in order, as one array for each block. No key may be added or deleted
+   * during the iteration.
+   */
   *below(prefix: string): Generator<readonly string[], void> {
     const [first, last] = [this.#placeOf(prefix), this.#placeOf(`${prefix}\u{10ffff}`)];
     for (let index = first.index; index <= last.index; index++) {
@@ -54,7 +60,9 @@ export class SortedKeys {
     }
   }
 
-  /** The place of the first key that is not less than `key`, or the end of the last block. */
+  /**
+   * Returns the location of the first key that is not less than `key`, or the end of the last block if there is none.
+   */
   #placeOf(key: string): Place {
     const blocks = this.#blocks;
     const index = lowerBound(blocks.length - 1, (at) => (blocks[at]?.at(-1) ?? '') < key);

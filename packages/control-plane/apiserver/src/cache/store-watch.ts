@@ -1,10 +1,11 @@
 /**
- * The one watch on the store, over all its keys. Every change of any key passes here, in order of revision, so the
- * position of the watch is the store's own revision: once the watch has reached a revision that was read from the
- * store, the caches hold every change up to it. No progress request is needed, and no version of etcd has to be trusted
- * to answer one in order.
+ * The API server's single watch on the store, which covers all keys and feeds all watch caches. Because it receives
+ * every change in revision order, its position is the store's own revision: once the watch has reached a revision that
+ * was read from the store, the caches contain every change up to that revision. This avoids progress requests, which
+ * some versions of etcd answer out of order.
  *
- * Invariant: `revision` rises only after all changes up to it were handed to their subscribers, in the same turn.
+ * Invariant: `revision` advances only after all changes up to it have been delivered to their subscribers, and in the
+ * same event loop iteration.
  */
 import { type Logger, assert } from '@flotilla/base';
 import { type EtcdClient, CompactedError, type KeyValue, type WatchBatch, allKeys } from '@flotilla/etcd-client';
@@ -14,23 +15,29 @@ export interface StoreChange {
   readonly type: 'put' | 'delete';
   readonly key: string;
   readonly revision: number;
-  /** The new version of a put; a delete's has only key and revision. */
+  /** The key-value pair after a put. For a delete, only its key and revision are set. */
   readonly kv: KeyValue;
 }
 
 export interface Subscriber {
-  /** Changes below the subscriber's prefix, in order. Called synchronously; must not throw. */
+  /** Receives the changes under the subscriber's prefix, in order. It is called synchronously and must not throw. */
   onChanges(changes: readonly StoreChange[]): void;
-  /** Changes were missed (the store compacted them while it could not be reached): load everything anew. */
+  /**
+   * Called when changes were missed because the store compacted them while it was unreachable. The subscriber must
+   * reload its state.
+   */
   onLost(): void;
 }
 
 export interface StoreWatch {
-  /** Everything up to this revision was handed out. */
+  /** The revision up to which all changes have been delivered to subscribers. */
   readonly revision: number;
-  /** Hands out the changes below `prefix` until the returned function is called. */
+  /** Delivers the changes under `prefix` to the subscriber. Returns a function that unsubscribes. */
   subscribe(prefix: string, subscriber: Subscriber): () => void;
-  /** Resolves true once `revision` is reached, false when the signal is aborted first. */
+  /**
+   * Waits until the watch has reached `revision` and resolves to true. Resolves to false if the signal is aborted
+   * first.
+   */
   reached(revision: number, signal: AbortSignal): Promise<boolean>;
   /** Resolves when the watch is first established. */
   readonly standing: Promise<void>;
@@ -41,7 +48,7 @@ interface Waiter {
   readonly resolve: () => void;
 }
 
-/** Runs until the signal is aborted. @returns the watch, and the loop that feeds it. */
+/** Creates the store watch. Its `run` method receives changes from the store until the signal is aborted. */
 export function createStoreWatch(
   client: EtcdClient,
   logger: Logger,
@@ -79,7 +86,8 @@ export function createStoreWatch(
   const take = (batch: WatchBatch, missed: boolean): void => {
     switch (batch.type) {
       case 'created':
-        // With a start revision nothing is known yet of what lies between it and the store's revision.
+        // Advance only if the watch starts at the store's current revision. A resumed watch has not yet received the
+        // events between its start revision and `batch.revision`.
         if (revision === 0 || missed) advance(batch.revision);
         if (missed) for (const set of subscriptions.values()) for (const subscriber of set) subscriber.onLost();
         announceStanding();
@@ -87,7 +95,8 @@ export function createStoreWatch(
       case 'events':
         return handOut(batch);
       case 'progress':
-        // Early versions of etcd report progress ahead of events; every revision comes with an event here anyway.
+        // Progress notifications are ignored because older etcd versions send them ahead of the events. They are not
+        // needed, because this watch gets an event for every revision.
         return;
     }
   };
@@ -145,7 +154,10 @@ export function decodeStoreKey({ key }: KeyValue): string {
   return (Buffer.isBuffer(key) ? key : Buffer.from(key)).toString();
 }
 
-/** The subscribers of all prefixes of a key: prefixes end in a slash, so each slash is looked up once. */
+/**
+ * Returns the subscribers whose prefix matches a key. Prefixes end with a slash, so one lookup for each slash in the
+ * key is enough.
+ */
 function subscribersOf(subscriptions: ReadonlyMap<string, ReadonlySet<Subscriber>>, key: string): Subscriber[] {
   const found: Subscriber[] = [];
   for (let slash = key.indexOf('/', 1); slash >= 0; slash = key.indexOf('/', slash + 1)) {
@@ -156,12 +168,15 @@ function subscribersOf(subscriptions: ReadonlyMap<string, ReadonlySet<Subscriber
 }
 
 export interface StoreChanges {
-  /** Aborted by the next change. */
+  /** Returns a signal that is aborted by the next change. */
   next(): AbortSignal;
   end(): void;
 }
 
-/** Tells loops that something changed in the store. A loop takes the signal before it reads, so it misses no change. */
+/**
+ * Lets a reconcile loop wait for changes under the given key prefixes. The loop must call `next` before it reads the
+ * state, so that it misses no change.
+ */
 export function changesBelow(storeWatch: StoreWatch, prefixes: readonly string[]): StoreChanges {
   let changed = new AbortController();
   const wake = (): void => changed.abort();

@@ -1,4 +1,6 @@
-/** Objects as writers see them: parsed, with their revision. */
+/**
+ * Reads objects from the store or the cache in the form that write operations need: parsed, and with their revision.
+ */
 import { type KubeObject, type Resource, deepEqual } from '@flotilla/api';
 import type { EtcdClient } from '@flotilla/etcd-client';
 import type { KindCache } from './kind-cache.ts';
@@ -8,7 +10,10 @@ import type { DecryptedKeyValue } from '../store/decrypted.ts';
 export interface StoredObject {
   readonly object: KubeObject;
   readonly revision: number;
-  /** True if a write would now use another format or encryption key; undefined if unknown. */
+  /**
+   * True if rewriting the object would store it in a different format or with a different encryption key. Undefined if
+   * that is unknown.
+   */
   readonly isOutdated: boolean | undefined;
 }
 
@@ -23,7 +28,7 @@ export function storedObject(resource: Resource, kv: DecryptedKeyValue): StoredO
   };
 }
 
-/** Reads the newest version. */
+/** Reads the current version of an object directly from the store. Returns undefined if the object does not exist. */
 export async function readStored(
   client: EtcdClient,
   resource: Resource,
@@ -34,7 +39,10 @@ export async function readStored(
   return kvs[0] && storedObject(resource, kvs[0]);
 }
 
-/** Returns the cached object, if the cache has synced. It may be stale, which the write's compare detects. */
+/**
+ * Returns the cached object, or undefined if it is absent or the cache has not synced. The object may be stale, in
+ * which case the revision compare in the write's transaction fails.
+ */
 export function readCached(cache: KindCache, key: string): StoredObject | undefined {
   const version = cache.isReady ? cache.get(key) : undefined;
   return version && { object: parseVersion(version), revision: version.revision, isOutdated: version.isOutdated };

@@ -1,6 +1,7 @@
 /**
- * One version of an object as the cache holds it: its JSON once, as bytes outside the JavaScript heap, and beside them
- * only what selectors look at. Code that needs other fields parses the bytes.
+ * Defines `Version`, the watch cache's representation of one revision of an object. The object's JSON is stored once,
+ * as bytes outside the JavaScript heap. Only the labels and fields that selectors use are kept in parsed form, and code
+ * that needs other fields parses the bytes.
  */
 import { type KubeObject, type Resource, fromKubeApiserver, isProtobuf, objectJson } from '@flotilla/api';
 import { checkDecrypted } from '../store/decrypted.ts';
@@ -12,18 +13,24 @@ export interface Version {
   readonly revision: number;
   /** The API version of `bytes`. */
   readonly apiVersion: string;
-  /** The object's JSON, resourceVersion included. A packed version makes it anew for each read. */
+  /**
+   * The object's JSON, including its resourceVersion. A packed (delta-compressed) version rebuilds these bytes on every
+   * access.
+   */
   readonly bytes: Buffer;
   readonly labels: Readonly<Record<string, string>>;
-  /** Values of the field labels that selectors of this kind may name. */
+  /** The values of the fields that field selectors support for this kind, by field label. */
   readonly fields: Readonly<Record<string, string>>;
-  /** As in `DecryptedKeyValue`. */
+  /**
+   * True if rewriting the object would store it in a different format or with a different encryption key. Copied from
+   * `DecryptedKeyValue`.
+   */
   readonly isOutdated?: boolean;
 }
 
 /**
- * Returns the text's bytes in memory of their own: a slice of a shared pool would keep the whole pool alive for as long as the version
- * lives.
+ * Encodes a string into a Buffer with its own allocation. A slice of Node's shared buffer pool would keep the whole
+ * pool alive for as long as the object is cached.
  */
 function ownBytes(text: string): Buffer {
   const bytes = Buffer.allocUnsafeSlow(Buffer.byteLength(text));
@@ -33,7 +40,7 @@ function ownBytes(text: string): Buffer {
 
 const noLabels: Readonly<Record<string, string>> = {};
 
-/** The object, as a new value at each call. */
+/** Parses a cached version into an object. Each call returns a new copy. */
 export function parseVersion(version: Version): KubeObject {
   return JSON.parse(version.bytes.toString()) as KubeObject;
 }
@@ -41,8 +48,8 @@ export function parseVersion(version: Version): KubeObject {
 const parsed = new WeakMap<Version, KubeObject>();
 
 /**
- * The object, parsed once for all users of this version. It stays in memory as long as the version, and nobody may
- * change it.
+ * Returns the parsed object of a cached version. The object is parsed once, shared by all callers and kept for as long
+ * as the version exists, so callers must not modify it.
  */
 export function versionToObject(version: Version): KubeObject {
   const object = parsed.get(version) ?? parseVersion(version);
@@ -50,7 +57,7 @@ export function versionToObject(version: Version): KubeObject {
   return object;
 }
 
-/** The same object with the resourceVersion that its position in the store gives it. */
+/** Returns a copy of the object whose resourceVersion is the given store revision. */
 export function withRevision<T extends KubeObject>(object: T, revision: number): T {
   return { ...object, metadata: { ...object.metadata, resourceVersion: String(revision) } };
 }
@@ -59,17 +66,26 @@ export function createObjectVersion(resource: Resource, key: string, object: Kub
   return { key, revision, ...contentOf(resource, withRevision(object, revision)) };
 }
 
-/** The version that a value of the store is. @throws as `decodeStored`. */
+/**
+ * Decodes a value from the store into a cache version.
+ * @throws if the value cannot be decoded, like `decodeStored`.
+ */
 export function storedVersion(resource: Resource, key: string, value: Uint8Array, revision: number): Version {
   const object = currentObject(resource, value);
   if (needsConversion(resource)) return createObjectVersion(resource, key, object, revision);
   return versionOfValue(resource, key, { value, object }, revision);
 }
 
-/** A custom resource may be read as a value that differs from the stored one, for example by defaults. */
+/**
+ * Returns true for a custom resource. Its served form may differ from the stored value, for example because of
+ * defaults.
+ */
 const needsConversion = ({ versions }: Resource): boolean => versions[0]?.conversion !== undefined;
 
-/** @param object the value, parsed. */
+/**
+ * Builds a cache version from a stored value, without serializing the object again if that can be avoided.
+ * @param object the parsed form of `value`.
+ */
 function versionOfValue(
   resource: Resource,
   key: string,
@@ -82,11 +98,14 @@ function versionOfValue(
   return { key, revision, apiVersion, labels, fields, bytes };
 }
 
-/** An object on its way into the store. Its JSON is written once, for the store, the cache and the answer, and nobody parses it. */
+/**
+ * An object that is about to be written to the store. It is serialized once, and that JSON is reused for the store, the
+ * cache and the response without being parsed again.
+ */
 export interface Draft {
   readonly key: string;
   readonly value: Buffer;
-  /** Returns the version that the value is at this revision of the store. */
+  /** Returns the cache version of the draft, given the store revision at which it was written. */
   at(revision: number): Version;
 }
 
@@ -104,12 +123,14 @@ export function createDraft(resource: Resource, key: string, written: KubeObject
 const lineFeed = 0x0a;
 
 /**
- * The JSON of a stored object with its resourceVersion, without writing the object anew: a definition of a custom resource may have a hundred
- * kilobytes, and a cluster a thousand of them.
+ * Inserts the resourceVersion into the JSON of a stored object without serializing the object again. This matters
+ * because a CustomResourceDefinition can be a hundred kilobytes in size, and a cluster can have a thousand of them.
  *
- *     {"apiVersion":"v1","kind":"Pod","metadata":{"name":…  →  {"apiVersion":"v1","kind":"Pod","metadata":{"resourceVersion":"7","name":…
+ *     {"apiVersion":"v1","kind":"Pod","metadata":{"name":… →
+ *     {"apiVersion":"v1","kind":"Pod","metadata":{"resourceVersion":"7","name":…
  *
- * @returns undefined for a value that does not begin like this, or has several lines: another writer may have stored it.
+ * @returns undefined if the value does not begin like this or has several lines, which can happen if another program
+ *   stored it.
  */
 function bytesWithRevision(value: Uint8Array, object: KubeObject, revision: number): Buffer | undefined {
   const { apiVersion, kind, metadata } = object;
@@ -124,12 +145,12 @@ function bytesWithRevision(value: Uint8Array, object: KubeObject, revision: numb
   return bytes;
 }
 
-/** An object that is answered and was never stored. */
+/** Builds a version for an object that is returned in a response but was never stored. */
 export function answeredVersion(resource: Resource, object: KubeObject): Version {
   return { key: object.metadata.name, revision: 0, ...contentOf(resource, object) };
 }
 
-/** The same version of the object in another version of its resource. */
+/** Returns a copy of a cache version whose content is `object`, the same object converted to another API version. */
 export function translatedVersion(resource: Resource, version: Version, object: KubeObject): Version {
   return { ...version, ...contentOf(resource, object) };
 }
@@ -148,20 +169,23 @@ function selectedOf(resource: Resource, object: KubeObject): Pick<Version, 'apiV
 const openingBrace = 0x7b;
 
 /**
- * Reads a value of the store, be it ours or kube-apiserver's.
- * @throws if it is no object with a name; OperatingError when it is encrypted.
+ * Decodes a value from the store that was written either by Flotilla or by kube-apiserver.
+ * @throws OperatingError if the value is still encrypted, or another error if it is not an object with a name.
  */
 export function decodeStored(value: Uint8Array): KubeObject {
   if (value[0] !== openingBrace) checkDecrypted(value);
   const bytes = Buffer.from(value.buffer, value.byteOffset, value.byteLength);
-  // Go ends its JSON with a line feed.
+  // A trailing line feed identifies JSON that kube-apiserver wrote, because Go's JSON encoder appends one.
   const isForeign = bytes.at(-1) === lineFeed || isProtobuf(bytes);
   const object = isForeign ? fromKubeApiserver(bytes) : (JSON.parse(bytes.toString()) as KubeObject);
   if (typeof object.metadata.name !== 'string') throw new TypeError('a stored object has no metadata.name');
   return object;
 }
 
-/** Returns undefined if a value can't be decoded. The watch cache reports such values; other readers just skip them. */
+/**
+ * Returns the result of `decode`, or undefined if it throws. The watch cache logs undecodable values, so other readers
+ * can skip them silently.
+ */
 export function ifDecodable<T>(decode: () => T): T | undefined {
   try {
     return decode();
@@ -170,18 +194,24 @@ export function ifDecodable<T>(decode: () => T): T | undefined {
   }
 }
 
-/** The objects among these values. */
+/** Decodes stored values into objects, skipping values that cannot be decoded. */
 export function decodableObjects(kvs: readonly { readonly value: Uint8Array }[]): readonly KubeObject[] {
   return kvs.flatMap(({ value }) => ifDecodable(() => decodeStored(value)) ?? []);
 }
 
-/** A value of the store as the server sees it: a custom resource as its definition is now. */
+/**
+ * Decodes a value from the store. A custom resource is also adjusted to its current CustomResourceDefinition, for
+ * example by applying defaults.
+ */
 export function currentObject({ versions }: Resource, value: Uint8Array): KubeObject {
   const object = decodeStored(value);
   return versions[0]?.conversion?.read(object) ?? object;
 }
 
-/** Returns the stored form of an object: all but the resourceVersion, which is the key's mod revision. */
+/**
+ * Serializes an object for the store. The resourceVersion is omitted, because it is derived from the key's mod
+ * revision.
+ */
 export function encodeStored(object: KubeObject): Buffer {
   return Buffer.from(JSON.stringify(withoutRevision(object)));
 }
@@ -193,7 +223,10 @@ function withoutRevision(object: KubeObject): KubeObject {
     : { ...object, metadata: { ...metadata, resourceVersion: undefined } };
 }
 
-/** The last state of an object at the revision of its deletion, or of the write by which it left a selection. */
+/**
+ * Returns the object for a DELETED event: its last state, with the revision of the deletion or of the write after which
+ * it stopped matching a selector.
+ */
 export function departedVersion(last: Version, revision: number): Version {
   const bytes = ownBytes(JSON.stringify(withRevision(parseVersion(last), revision)));
   return { ...last, revision, bytes };

@@ -1,21 +1,28 @@
 /**
- * The watchers that have something to send, in order of arrival. A write to a socket is expensive whatever its size,
- * and one change may go to thousands of sockets. So each turn of the event loop wakes only some of the watchers.
- * Requests are served in between, and their changes join the batches of the watchers that still wait.
+ * A FIFO queue of the watchers that have events to send. A socket write is expensive regardless of its size, and one
+ * change may go to thousands of sockets. So each event loop iteration wakes only some of the watchers. Requests are
+ * served in between, and their changes are added to the batches of the watchers that are still queued.
  *
- * The servers of a process share this queue on purpose: it divides the turns of their one event loop, and reads no clock. It holds
- * at most one entry for each watcher, each wait for bookmarks and `shared-frames.ts`. Events stay in the watchers' own bounded queues.
+ * All API servers in a process deliberately share this queue, because it schedules their common event loop and uses no
+ * clock. It holds at most one entry for each watcher, one for each pending wait for bookmarks, and one for
+ * `shared-frames.ts`. The events themselves stay in each watcher's bounded queue.
  */
 import { atTurnEnd } from '@flotilla/base';
 
-/** So many writes take about a millisecond. */
+/**
+ * Minimum number of watchers that are woken in one event loop iteration. This many socket writes take about a
+ * millisecond.
+ */
 const leastPerTurn = 16;
-/** A long queue moves faster, so that a server whose turns are slow still reaches every watcher soon. */
+/**
+ * The fraction of the queue that is woken in one event loop iteration. A long queue therefore drains faster, so that
+ * even a busy server reaches every watcher soon.
+ */
 const sharePerTurn = 1 / 8;
 
 const waiting: (() => void)[] = [];
 
-/** Calls back at the end of a turn, after all that were queued before. */
+/** Queues a callback. Callbacks run in FIFO order, at the end of this or a later event loop iteration. */
 export function queueWake(wake: () => void): void {
   if (waiting.push(wake) === 1) atTurnEnd(wakeSome);
 }

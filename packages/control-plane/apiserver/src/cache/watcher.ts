@@ -1,15 +1,16 @@
 /**
- * One watcher of a cache: the versions it starts with, then the events as they come, in batches of whatever is there. Its
- * queue is bounded; a watcher that lets it fill up is ended, and its client watches again from the last version it saw.
+ * A single watch on a watch cache. It delivers the initial objects and then the later events, batching the events that
+ * are queued. The queue is bounded: if it fills up, the watcher is ended, and its client must watch again from the last
+ * resourceVersion that it received.
  */
 import type { CacheEvent, Selects, WatchItem } from './cache-event.ts';
 import { queueWake } from './wake-queue.ts';
 
-/** A point up to which the watcher has been told everything. */
+/** A watch event which states that the watcher has received all events up to a revision. */
 export interface Bookmark {
   readonly type: 'BOOKMARK';
   readonly revision: number;
-  /** The first one after the initial events of a streaming list. */
+  /** True for the bookmark that marks the end of the initial events of a streaming list. */
   readonly initialEventsEnd: boolean;
 }
 
@@ -17,13 +18,13 @@ export type WatchOutput = WatchItem | Bookmark;
 
 /** The limits of a watcher's queue. */
 export interface QueueLimits {
-  /** The most events. */
+  /** Maximum number of queued events. */
   readonly capacity: number;
-  /** The most bytes of objects; a single larger one still passes. */
+  /** Maximum total size of the queued objects. A single object that exceeds this limit is still delivered. */
   readonly maxBytes: number;
 }
 
-/** The most events in a batch, so that a message on the wire stays moderate in size. */
+/** Maximum number of events in one batch, which keeps each network message moderate in size. */
 export const batchMax = 128;
 
 export class Watcher implements AsyncIterableIterator<readonly WatchOutput[]> {
@@ -32,8 +33,8 @@ export class Watcher implements AsyncIterableIterator<readonly WatchOutput[]> {
   readonly #limits: QueueLimits;
   readonly #onEnd: (() => void)[] = [];
   /**
-   * The initial versions, and later the queue as of the reader's last visit. Items before `#takenFrom` were already
-   * delivered.
+   * The items that are being delivered to the reader: first the initial objects, and later the contents taken from
+   * `#queue`. Items before `#takenFrom` have already been delivered.
    */
   #taken: readonly WatchOutput[];
   #takenFrom = 0;
@@ -43,7 +44,10 @@ export class Watcher implements AsyncIterableIterator<readonly WatchOutput[]> {
   #isWaking = false;
   #wake: () => void = () => undefined;
 
-  /** @param after events up to this revision are not for this watcher. */
+  /**
+   * Creates a watcher.
+   * @param after events up to and including this revision are ignored.
+   */
   constructor(options: { selects: Selects; after: number; initial: readonly WatchOutput[]; limits: QueueLimits }) {
     this.#selects = options.selects;
     this.#after = options.after;
@@ -51,7 +55,7 @@ export class Watcher implements AsyncIterableIterator<readonly WatchOutput[]> {
     this.#limits = options.limits;
   }
 
-  /** Calls back once, when the watcher takes no more events. */
+  /** Registers a callback that is called once, when the watcher stops accepting events. */
   onEnd(callback: () => void): void {
     this.#onEnd.push(callback);
   }
@@ -62,13 +66,13 @@ export class Watcher implements AsyncIterableIterator<readonly WatchOutput[]> {
     if (item) this.#push(item);
   }
 
-  /** Queues a bookmark: the watcher has got every event up to `revision`. */
+  /** Queues a bookmark, which states that the watcher has received every event up to `revision`. */
   bookmark(revision: number): void {
     if (revision < this.#after) return;
     this.#push({ type: 'BOOKMARK', revision, initialEventsEnd: false });
   }
 
-  /** Ends after what is queued. */
+  /** Stops accepting events. The reader still receives the events that are already queued. */
   end(): void {
     this.#hasEnded = true;
     for (const callback of this.#onEnd.splice(0)) callback();
@@ -84,7 +88,10 @@ export class Watcher implements AsyncIterableIterator<readonly WatchOutput[]> {
     this.#wakeSoon();
   }
 
-  /** All events that come until the watcher's turn leave in one batch. */
+  /**
+   * Schedules the reader to be woken through the shared wake queue. All events that arrive until then are delivered
+   * together.
+   */
   #wakeSoon(): void {
     if (this.#isWaking) return;
     this.#isWaking = true;
@@ -94,7 +101,10 @@ export class Watcher implements AsyncIterableIterator<readonly WatchOutput[]> {
     });
   }
 
-  /** Written by hand: each layer of generators costs several promises for each event and watcher. */
+  /**
+   * Returns the next batch of events. This is not a generator, because each layer of async generators allocates several
+   * promises for each event and watcher.
+   */
   async next(): Promise<IteratorResult<readonly WatchOutput[], undefined>> {
     while (this.#taken.length === 0) {
       if (this.#queue.length > 0) this.#takeQueue();
@@ -104,7 +114,7 @@ export class Watcher implements AsyncIterableIterator<readonly WatchOutput[]> {
     return { done: false, value: this.#nextBatch() };
   }
 
-  /** The reader leaves. */
+  /** Ends the watcher when the reader stops iterating. */
   return(): Promise<IteratorResult<never, undefined>> {
     this.end();
     return Promise.resolve({ done: true, value: undefined });
@@ -124,7 +134,7 @@ export class Watcher implements AsyncIterableIterator<readonly WatchOutput[]> {
     const batch = this.#taken.slice(this.#takenFrom, this.#takenFrom + batchMax);
     this.#takenFrom += batch.length;
     if (this.#takenFrom === this.#taken.length) {
-      // A long-running watch must not keep its initial versions in memory.
+      // Release the delivered items, so that a long-running watch does not keep its initial objects in memory.
       this.#taken = [];
       this.#takenFrom = 0;
     }

@@ -1,4 +1,7 @@
-/** Cuts `managedFields`, which are a third of a pod, out of an object's JSON without parsing it. */
+/**
+ * Removes `managedFields` from an object's JSON without parsing it. They account for about a third of the size of a
+ * pod.
+ */
 
 const field = Buffer.from('"managedFields":[');
 const quote = 0x22;
@@ -6,12 +9,15 @@ const comma = 0x2c;
 const backslash = 0x5c;
 const [openingBracket, closingBracket, openingBrace, closingBrace] = [0x5b, 0x5d, 0x7b, 0x7d];
 
-/** Returns the JSON unchanged unless it is compact, and has the field in `metadata`, which is its first object. */
+/**
+ * Returns the JSON without `metadata.managedFields`. The JSON is returned unchanged unless it has no whitespace and
+ * `metadata` is its first nested object.
+ */
 export function withoutManagedFields(json: Buffer): Buffer {
   const start = json.indexOf(field);
   if (start < 0 || !isInMetadata(json, start)) return json;
   const end = closingOf(json, start + field.length, json.length) + 1;
-  // One of the commas beside the field goes with it.
+  // Also remove one adjacent comma, so that the result is valid JSON.
   const [from, to] = json[start - 1] === comma ? [start - 1, end] : [start, json[end] === comma ? end + 1 : end];
   const rest = Buffer.allocUnsafe(json.length - (to - from));
   json.copy(rest, json.copy(rest, 0, 0, from), to);
@@ -20,14 +26,20 @@ export function withoutManagedFields(json: Buffer): Buffer {
 
 const metadataField = Buffer.from('"metadata":{');
 
-/** A template, or a custom resource anywhere, may have a field of that name too. */
+/**
+ * Returns true if a position is inside the top-level `metadata`. A pod template, or any part of a custom resource, may
+ * also have a field named `managedFields`.
+ */
 function isInMetadata(json: Buffer, position: number): boolean {
   const content = json.indexOf(openingBrace, 1) + 1;
   const isMetadata = json.indexOf(metadataField) + metadataField.length === content;
   return isMetadata && closingOf(json, content, position) === position;
 }
 
-/** The position of the bracket that closes what was opened before `start`, or `limit` if it does not come before that. */
+/**
+ * Returns the position of the bracket or brace that closes the array or object containing `start`. Returns `limit` if
+ * it is not closed before that position.
+ */
 function closingOf(json: Buffer, start: number, limit: number): number {
   let depth = 1;
   for (let at = start; at < limit; at++) {

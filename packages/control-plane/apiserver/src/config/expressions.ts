@@ -1,10 +1,13 @@
-/** CEL expressions in the authentication and authorization configuration files. */
+/** Compiles and evaluates the CEL expressions in the authentication and authorization configuration files. */
 import { type Schema, text } from '@flotilla/base/schema';
 import { type Program, type Scope, type Value, compileExpression, isProgram } from '@flotilla/cel';
 
 const someText = text(/\S/u, 'an expression');
 
-/** @param kinds the types that the expression may have, such as `bool` */
+/**
+ * Returns a schema that compiles a CEL expression from a configuration file and checks its result type.
+ * @param kinds the allowed result types, such as `bool`.
+ */
 export function celExpressionSchema(scope: Scope, kinds: readonly string[]): Schema<Program | undefined> {
   return (value, path, report) => {
     const source = someText(value, path, report);
@@ -16,7 +19,10 @@ export function celExpressionSchema(scope: Scope, kinds: readonly string[]): Sch
   };
 }
 
-/** Evaluates an expression with one variable. @throws Error if it fails. */
+/**
+ * Evaluates a CEL expression that has one variable.
+ * @throws Error if the evaluation fails.
+ */
 export function evaluateWithVariable(program: Program, name: string, variable: Value): Value {
   const { value } = program.evaluate((asked) => (asked === name ? variable : undefined));
   const isFailure = typeof value === 'object' && value !== null && 'kind' in value && value.kind === 'failure';

@@ -5,7 +5,11 @@ import { OperatingError, errorCodeOf, errorMessageOf } from '@flotilla/base';
 import { type Problem, type Schema, pathText } from '@flotilla/base/schema';
 import { parse } from 'yaml';
 
-/** @throws OperatingError `INVALID_OPTIONS`, with the path and all validation errors. */
+/**
+ * Reads a YAML or JSON configuration file and validates it against a schema.
+ * @throws OperatingError `INVALID_OPTIONS`, with the path and all validation errors, if the file is unreadable or
+ *   invalid.
+ */
 export async function readConfiguration<T>(path: string, schema: Schema<T>): Promise<T> {
   let document: unknown;
   try {
@@ -14,14 +18,17 @@ export async function readConfiguration<T>(path: string, schema: Schema<T>): Pro
     throw invalidConfiguration(
       path,
       errorCodeOf(error) === 'ENOENT'
-        ? `there is no file ${resolve(path)}: write it, or take its flag away`
+        ? `there is no file ${resolve(path)}: create it, or remove the flag that refers to it`
         : errorMessageOf(error),
     );
   }
   return checkedConfiguration(path, document, schema);
 }
 
-/** A part of such a file, or all of it. @throws OperatingError `INVALID_OPTIONS` */
+/**
+ * Validates a parsed configuration file, or a part of one, against a schema.
+ * @throws OperatingError `INVALID_OPTIONS` if the document is invalid.
+ */
 export function checkedConfiguration<T>(path: string, document: unknown, schema: Schema<T>): T {
   const problems: Problem[] = [];
   const configuration = schema(document, [], (at, message) => problems.push({ path: at, message }));
@@ -35,7 +42,10 @@ export function invalidConfiguration(path: string, message: string): OperatingEr
 
 export interface FlagFiles {
   readonly problems: string[];
-  /** Returns undefined if the flag is unset, or if the file cannot be read, which is recorded as a problem. */
+  /**
+   * Reads the file that a flag names. Returns undefined if the flag is unset, or if the file cannot be read, in which
+   * case the error is added to `problems`.
+   */
   read(flag: string, path: string | undefined): Promise<string | undefined>;
 }
 

@@ -1,4 +1,7 @@
-/** Custom resources at run time: the server watches their definitions, serves them, and writes their status. */
+/**
+ * Starts the components that serve custom resources. They watch the CustomResourceDefinitions, serve the resources that
+ * these define, and update each definition's status.
+ */
 import type { Clock, Logger, TaskGroup } from '@flotilla/base';
 import type { Metrics } from '@flotilla/base/metrics';
 import { type ConversionOf, type LiveKinds, plainConversion, serviceUnavailable, unknownResource } from '@flotilla/api';
@@ -10,11 +13,12 @@ import { expireMetricsOfRemovedResources } from './metrics-expiry.ts';
 import { type AskWebhook, webhookConversion } from './webhook-conversion.ts';
 
 export interface CustomResources {
-  /** Resolves when all definitions that were there at the start are served. */
+  /** Resolves once all CustomResourceDefinitions that existed at startup are served. */
   readonly complete: Promise<void>;
   /**
-   * The error of a request for a resource that is not served. While the definitions are still being read, the server does not know whether
-   * the resource exists. It must not say that it doesn't, because a client could act on that.
+   * Returns the error for a request for a resource that is not served. While the CustomResourceDefinitions are still
+   * loading, this is ServiceUnavailable instead of NotFound, because the resource may exist and a client could act on a
+   * false NotFound.
    */
   missing(): Error;
 }
@@ -28,7 +32,7 @@ export function serveCustomResources(options: {
   readonly logger: Logger;
   readonly metrics: Metrics;
   readonly tasks: TaskGroup;
-  /** The context of writes that the server makes by itself. */
+  /** The request context for the API server's own writes. */
   readonly context: WriteContext;
   readonly askWebhook: AskWebhook;
 }): CustomResources {

@@ -1,7 +1,8 @@
 /**
- * Keeps the status of definitions: their accepted names, whether they are served, and the progress of their deletion.
- * Every API server does so. They see the same definitions in the same order, and each waits for the outcome of one
- * decision before the next: so all give a name to the same definition.
+ * Maintains the status of CustomResourceDefinitions: their accepted names, whether they are established, and the
+ * progress of their deletion. Every API server runs this controller. All servers see the same definitions in the same
+ * order and finish one status update before starting the next, so they all grant a contested name to the same
+ * definition.
  */
 import { type Clock, type Logger, type TaskGroup, errorMessageOf, sleep } from '@flotilla/base';
 import { type Metrics, workQueueMetrics } from '@flotilla/base/metrics';
@@ -36,21 +37,27 @@ export interface StatusOptions {
 }
 
 const retryMs = 1_000;
-/** Kubernetes' name for the queue that does most of this work. */
+/**
+ * The queue name that is reported in the work queue metrics. It is the name of the Kubernetes queue that does most of
+ * the same work.
+ */
 const queueName = 'crd_naming_condition_controller';
 
 export interface StatusKeeper {
-  /** To be called with the names of definitions that have changed or gone. */
+  /**
+   * Queues the named CustomResourceDefinitions for reconciliation. Call it when definitions have changed or been
+   * deleted.
+   */
   look(names: readonly string[]): void;
 }
 
 export function keepStatuses(options: StatusOptions): StatusKeeper {
   const { definitions, clock, logger, tasks, context } = options;
   const { signal } = context;
-  /** Name → the time since which it waits. */
+  /** The work queue. It maps the name of each queued definition to the time at which it was queued. */
   const waiting = new Map<string, number>();
   const ending = new Set<string>();
-  /** The time at which the current definition was taken; undefined while idle. */
+  /** The time at which processing of the current definition started. Undefined while the worker is idle. */
   let takenMs: number | undefined;
   const queues = workQueueMetrics(options.metrics);
   const observer = queues.observer(queueName);
@@ -102,7 +109,10 @@ export function keepStatuses(options: StatusOptions): StatusKeeper {
     freed(name);
   };
 
-  /** Names may have become free for others that wait for them. */
+  /**
+   * Requeues the definitions in the same group whose names were rejected, because the conflicting names may now be
+   * free.
+   */
   const freed = (name: string): void => {
     for (const definition of neighboursOf(definitions, name)) {
       const isRejected = definition.status?.conditions.some(
@@ -141,7 +151,10 @@ export function keepStatuses(options: StatusOptions): StatusKeeper {
   };
 }
 
-/** Another writer may have been faster. The watch then brings the newer version, which is handled next. */
+/**
+ * Patches the status of a definition and returns the updated definition. Returns undefined if the definition was
+ * deleted or another writer changed it first. The watch then delivers the newer version, which is reconciled next.
+ */
 async function writeStatus(
   { registry, definitions, context }: StatusOptions,
   { metadata }: CustomResourceDefinition,
@@ -175,8 +188,9 @@ async function writeStatus(
 }
 
 /**
- * Deletes all objects, waits until the last one is gone, and lets the definition go. Another server may be faster, and a client may then make a
- * new definition of the same name. The objects of the new definition lie under the same keys, and must stay.
+ * Finalizes a CustomResourceDefinition: deletes all of its objects, waits until they are gone, and removes the cleanup
+ * finalizer. Another API server may finish first, and a client may then create a new definition with the same name. The
+ * new definition's objects use the same storage keys and must not be deleted.
  */
 async function endDefinition(options: StatusOptions, definition: CustomResourceDefinition): Promise<void> {
   const { registry, definitions, clock, conversionOf } = options;
@@ -193,7 +207,7 @@ async function endDefinition(options: StatusOptions, definition: CustomResourceD
     await writeStatus(options, definition, { status });
     await removeAll(options, definition, kind);
   }
-  // No event restarts this work while it runs, so a write that hit a conflict is repeated here.
+  // Retry in a loop after a conflict, because watch events do not restart a finalization that is already running.
   for (;;) {
     const newest = await stillEnding(options, definition);
     if (!newest) return;
@@ -204,7 +218,10 @@ async function endDefinition(options: StatusOptions, definition: CustomResourceD
   }
 }
 
-/** The definition as the store has it now; undefined when its objects need no cleanup any more. */
+/**
+ * Reads the definition again and returns it if it still has the cleanup finalizer. Returns undefined if it was
+ * finalized, deleted or replaced.
+ */
 async function stillEnding(
   { registry, context }: StatusOptions,
   { metadata: { name, uid } }: CustomResourceDefinition,
@@ -221,13 +238,15 @@ async function stillEnding(
 
 async function removeAll(options: StatusOptions, definition: CustomResourceDefinition, kind: Kind): Promise<void> {
   const { registry } = options;
-  // Admission has allowed the deletion of the definition. The webhooks of its objects may have gone with their operator.
+  // Skip admission for these deletions. Admission already allowed the deletion of the definition, and the webhooks for
+  // its objects may have been removed together with their operator.
   const context = { ...options.context, isConsequence: true };
   const { allowWatchBookmarks: _, timeoutSeconds: _timeout, ...selection } = wholeWatch;
   const all = { ...selection, resourceVersionMatch: '', sendInitialEvents: undefined, limit: 0, continue: '' };
   do {
     const { versions } = await registry.list({ kind, namespace: '', name: '' }, all, context);
-    // The listed objects are those of this definition only if the definition is still there after the list.
+    // Check after listing that the definition still exists. Otherwise the listed objects could belong to a new
+    // definition with the same name.
     if (!(await stillEnding(options, definition))) return;
     for (const version of versions) {
       const { name, namespace = '', uid = '' } = parseVersion(version).metadata;
@@ -240,7 +259,7 @@ async function removeAll(options: StatusOptions, definition: CustomResourceDefin
   } while (!(await isEmptied(registry, kind, context)));
 }
 
-/** Waits until nothing is left; false when the watch has ended before. */
+/** Waits until all objects of a kind are deleted and returns true. Returns false if the watch ends first. */
 async function isEmptied(registry: Registry, kind: Kind, context: WriteContext): Promise<boolean> {
   const left = new Set<string>();
   let isInitial = true;
@@ -256,7 +275,9 @@ async function isEmptied(registry: Registry, kind: Kind, context: WriteContext):
   return false;
 }
 
-/** The other definitions of the same group. A definition's name is `plural.group`. */
+/**
+ * Returns the other CustomResourceDefinitions in the same API group. A definition's name has the form `plural.group`.
+ */
 function neighboursOf({ known }: StatusOptions['definitions'], name: string): readonly CustomResourceDefinition[] {
   const suffix = name.slice(name.indexOf('.'));
   return [...known.keys()]

@@ -1,6 +1,7 @@
 /**
- * Keeps the registry of kinds up to date with the definitions of custom resources. Each API server watches them in the store, so all
- * servers serve the same resources within moments. Paths, discovery, OpenAPI, REST and gRPC all read this registry.
+ * Keeps the kind registry in sync with the CustomResourceDefinitions. Each API server watches the definitions in the
+ * store, so all servers serve the same resources after a short delay. Routing, discovery, OpenAPI, REST and gRPC all
+ * read this registry.
  */
 import { type Clock, type Logger, errorMessageOf, sleep, unlessAborted } from '@flotilla/base';
 import {
@@ -22,9 +23,9 @@ import type { WatchOutput } from '../cache/watcher.ts';
 import type { Registry } from '../registry/registry.ts';
 import type { RequestContext } from '../registry/request.ts';
 
-/** A definition as it was last seen, and the kinds that follow from it. */
+/** The latest observed state of a CustomResourceDefinition, and the kinds that are built from it. */
 export interface Known extends DefinitionSource {
-  /** All settings that the kinds depend on, as a text. */
+  /** A fingerprint of the definition. The kinds are rebuilt only if it changes. */
   readonly shape: string;
   readonly kinds: readonly Kind[];
 }
@@ -34,7 +35,10 @@ export interface Definitions {
   /** Resolves when all definitions that existed at the start are served. */
   readonly complete: Promise<void>;
   readonly isComplete: boolean;
-  /** Takes a definition that this server has just written, before the watch reports it: the next decision needs it. */
+  /**
+   * Records a definition that this server has just written, without waiting for the watch event, because the next
+   * status update depends on it.
+   */
   learn(definition: CustomResourceDefinition): void;
   run(context: RequestContext): Promise<void>;
 }
@@ -64,11 +68,14 @@ export const wholeWatch = {
 
 const retryMs = 500;
 
-/** The settings that the kinds depend on. Other changes of a definition affect neither the kinds nor the watches on their objects. */
+/**
+ * Returns a fingerprint of the parts of a definition that its kinds depend on. Other changes affect neither the kinds
+ * nor the watches on their objects.
+ */
 function shapeOf(definition: CustomResourceDefinition): string {
   const { metadata, status } = definition;
-  // The start of a deletion raises the generation too. Watches must survive that, to report the deletion of each
-  // object.
+  // Ignore the generation increase that starting a deletion causes. Otherwise the watches would be closed before they
+  // report the deletion of each object.
   const generation = (metadata.generation ?? 0) - Number(isTerminating(definition));
   return JSON.stringify([metadata.uid, generation, status?.acceptedNames, isServed(definition)]);
 }
@@ -122,14 +129,15 @@ export function followDefinitions({
   const follow = async (context: RequestContext): Promise<void> => {
     let changed = new Set<string>();
     let isInitial = true;
-    // A cache that waits for the store ignores the caller's signal.
+    // `unlessAborted` is needed because a cache that is waiting for the store ignores the caller's signal.
     const watch = await unlessAborted(registry.watch(everyDefinition, wholeWatch, context), context.signal);
     for await (const outputs of watch) {
       for (const output of outputs) {
         if (output.type !== 'BOOKMARK') changed.add(take(output));
         else if (output.initialEventsEnd) {
           isInitial = false;
-          // Definitions may have been removed while the watch was interrupted.
+          // Forget the definitions that are missing from the initial events, because they were deleted while the watch
+          // was interrupted.
           const gone = [...known.keys()].filter((name) => !changed.has(name));
           for (const name of gone) known.delete(name);
           changed = new Set([...changed, ...gone]);
@@ -173,13 +181,16 @@ export function followDefinitions({
   };
 }
 
-/** The order of kinds: by group, then the best version first, then by plural. */
+/** Compares kinds for sorting: by group, then by version with the preferred version first, then by plural name. */
 function byPlace(a: Kind, b: Kind): number {
   if (a.group !== b.group) return a.group < b.group ? -1 : 1;
   return byVersion(a.version, b.version) || (a.plural < b.plural ? -1 : 1);
 }
 
-/** A definition can't take a place from a built-in kind, nor from another definition. */
+/**
+ * Drops the custom kinds whose plural or kind name is already used in the same group version, by a built-in kind or an
+ * earlier custom kind.
+ */
 function withoutClashes(builtin: readonly Kind[], custom: readonly Kind[]): readonly Kind[] {
   const placesOf = ({ apiVersion, plural, kind }: Kind): readonly string[] => [
     `${apiVersion}/${plural}`,
@@ -195,8 +206,9 @@ function withoutClashes(builtin: readonly Kind[], custom: readonly Kind[]): read
 }
 
 /**
- * A definition can name the group and plural of a built-in resource, and with them that resource's keys in the store.
- * Such a definition is not served, and deleting it deletes no objects: the objects under its keys are not its own.
+ * Returns true if a definition has the group and plural of a built-in resource, and would therefore share its storage
+ * keys. Such a definition is not served, and deleting it deletes no objects, because the objects under those keys are
+ * built-in ones.
  */
 export function overlapsBuiltIn({ spec }: CustomResourceDefinition, kinds: readonly Kind[]): boolean {
   return kinds.some(

@@ -1,15 +1,19 @@
 /**
- * Conversions by a webhook for code that can't wait, such as server-side apply. That code is stopped at a conversion that is missing, and
- * runs again when the webhook has answered. Each run has its own answers, so concurrent writes do not displace each other's.
+ * Makes webhook conversions available to synchronous code, such as server-side apply. When that code needs a conversion
+ * that is not available yet, it is aborted with an exception and run again after the webhook has responded. Each
+ * operation keeps its own conversion results, so concurrent writes do not interfere with each other.
  */
 import type { Conversion, Kind, KubeObject } from '@flotilla/api';
 
 type Convert = (objects: readonly KubeObject[], kind: Kind) => Promise<readonly KubeObject[]>;
 
-/** A key names the wanted version and the content of the object. */
+/** The results of conversions, keyed by the target API version and the JSON of the object. */
 type Outcomes = Map<string, PromiseSettledResult<readonly KubeObject[]>>;
 
-/** A version needs the objects before and after a write, and four more for the fields that an apply gives up. */
+/**
+ * Maximum number of conversions that one write needs for each API version: the objects before and after the write, and
+ * four more for pruning the fields that an apply no longer owns.
+ */
 const conversionsPerVersionMax = 6;
 
 class ConversionNeeded extends Error {
@@ -29,7 +33,7 @@ export function synchronousConversions(
   convert: Convert,
   versions: readonly Kind[],
 ): Pick<Conversion, 'now' | 'during'> {
-  /** The outcomes of the function that is running; undefined between two runs. */
+  /** The conversion results of the function that is currently running. Undefined while no function is running. */
   let outcomesOfRun: Outcomes | undefined;
 
   const runWith = <T>(outcomes: Outcomes, compute: () => T): T => {

@@ -1,6 +1,7 @@
 /**
- * Conversion by a webhook (`ConversionReview`). It gets the objects of a list together, up to 1 MiB in one question,
- * and may change anything but what identifies an object: in the metadata, it may change only labels and annotations.
+ * Converts custom resources by calling a conversion webhook (`ConversionReview`). The objects of a list are sent in
+ * batches of up to 1 MiB. The webhook may change anything except the object's identity: in the metadata, it may change
+ * only labels and annotations.
  */
 import { randomUUID } from 'node:crypto';
 import { isRecord, errorMessageOf } from '@flotilla/base';
@@ -16,19 +17,25 @@ import {
 } from '@flotilla/api';
 import { synchronousConversions } from './synchronous-conversions.ts';
 
-/** Posts a review to the webhook of a definition. */
+/** Posts a ConversionReview to the conversion webhook of a CustomResourceDefinition. */
 export type AskWebhook = (
   client: NonNullable<NonNullable<CustomResourceConversion['webhook']>['clientConfig']>,
   review: unknown,
 ) => Promise<unknown>;
 
-/** The size of the objects in one question. */
+/** Maximum total size of the objects in one request to the webhook. */
 const questionMaxBytes = 1024 * 1024;
-/** A converted object may be much larger than it was: webhooks keep in annotations what a version has no fields for. */
+/**
+ * Maximum size of the webhook's response. A converted object can be much larger than the original, because webhooks
+ * store the fields that the target version lacks in annotations.
+ */
 export const conversionAnswerMaxBytes = 16 * questionMaxBytes;
 const reviewVersions = ['v1', 'v1beta1'];
 
-/** @param versions of the resource, the storage version first. */
+/**
+ * Creates the conversion of a custom resource that uses a webhook.
+ * @param versions all versions of the resource, with the storage version first.
+ */
 export function webhookConversion(
   { webhook }: CustomResourceConversion,
   versions: readonly Kind[],
@@ -84,7 +91,10 @@ export function webhookConversion(
   };
 }
 
-/** The objects in their order, in groups that fit one question. A larger object is a group of its own. */
+/**
+ * Splits the objects, in order, into batches that each fit into one webhook request. An object that exceeds the size
+ * limit is sent alone.
+ */
 function* questionsOf(objects: readonly KubeObject[]): Generator<readonly KubeObject[], void> {
   let question: KubeObject[] = [];
   let bytes = 0;
@@ -100,7 +110,10 @@ function* questionsOf(objects: readonly KubeObject[]): Generator<readonly KubeOb
   yield question;
 }
 
-/** @throws Error with the words of the standard. */
+/**
+ * Validates a ConversionReview response and returns its converted objects.
+ * @throws Error with Kubernetes' message if the response is invalid or reports a failure.
+ */
 function convertedObjects(
   answer: unknown,
   { uid, version }: { readonly uid: string; readonly version: string },
@@ -123,7 +136,10 @@ function convertedObjects(
   return Array.isArray(objects) ? (objects as readonly unknown[]) : [];
 }
 
-/** The object with the metadata that it had, or what is wrong with it. */
+/**
+ * Validates one converted object. Returns the object with its original metadata restored (except labels and
+ * annotations), or an error message if it is invalid.
+ */
 function checked(
   answer: unknown,
   { original, kind }: { readonly original: KubeObject; readonly kind: Kind },

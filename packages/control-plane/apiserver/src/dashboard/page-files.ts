@@ -1,4 +1,7 @@
-/** The files of the dashboard, below `/dashboard/`. They hold nothing of the cluster: the page asks the API, with its user's rights. */
+/**
+ * Serves the dashboard's static files under `/dashboard/`. They contain no cluster data, because the page calls the API
+ * with its user's credentials.
+ */
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { errorCodeOf } from '@flotilla/base';
@@ -9,7 +12,7 @@ export const pageRoot = '/dashboard/';
 
 export interface Dashboard {
   readonly directory: string;
-  /** Resolves with undefined while the add-on is enabled. */
+  /** Resolves to a message that explains why the dashboard is unavailable, or to undefined if the add-on is enabled. */
   readonly whyDisabled: () => Promise<string | undefined>;
 }
 
@@ -20,11 +23,14 @@ const mediaTypes = new Map([
   ['svg', 'image/svg+xml'],
 ]);
 
-/** The page loads from this server alone, and no other page may frame it. The terminal and the editor write styles of their own. */
+/**
+ * The dashboard's Content-Security-Policy. The page may load resources only from this server and may not be framed.
+ * Inline styles are allowed because the terminal and the editor need them.
+ */
 const policy =
   "default-src 'self'; style-src 'self' 'unsafe-inline'; object-src 'none'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'";
 
-/** Answers a request for a path below `pageRoot`; undefined where the directory has no such file. */
+/** Serves the file for a path under `pageRoot`. Returns undefined if the dashboard has no such file. */
 export async function pageFile({ directory, whyDisabled }: Dashboard, exchange: Exchange): Promise<Answer | undefined> {
   const problem = await whyDisabled();
   if (problem !== undefined)

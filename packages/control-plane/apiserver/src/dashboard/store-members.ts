@@ -1,9 +1,9 @@
-/** Asks each member of the store how it is doing. */
+/** Collects the status of each store member for the dashboard. */
 import type { StoreMember, StoreMembers } from '@flotilla/api';
 import { errorMessageOf } from '@flotilla/base';
 import type { EtcdClient, MemberStatus } from '@flotilla/etcd-client';
 
-/** A member that takes longer counts as down. */
+/** Timeout for a member's status request. A member that does not respond in time is shown as down. */
 const timeoutMs = 2_000;
 
 export async function storeMembers(client: EtcdClient, signal: AbortSignal): Promise<StoreMembers> {

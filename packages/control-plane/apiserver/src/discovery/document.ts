@@ -1,4 +1,4 @@
-/** A published document: its body, and the ETag with which clients cache it. */
+/** Builds and serves static documents, such as discovery and OpenAPI, with an ETag so that clients can cache them. */
 import { createHash } from 'node:crypto';
 import process from 'node:process';
 import { gitVersion, kubernetesVersion } from '@flotilla/api';
@@ -23,7 +23,7 @@ export function documentAnswer({ body, etag }: Document, { request }: Exchange, 
   return { code: 200, headers, body };
 }
 
-/** `/version`: the Kubernetes version that this server reports to clients. */
+/** The response of `/version`, with the Kubernetes version that this server reports to clients. */
 export const versionInfo = {
   major: String(kubernetesVersion.major),
   minor: String(kubernetesVersion.minor),

@@ -1,4 +1,7 @@
-/** Discovery and OpenAPI: documents that follow from the kinds, made once, with ETags for the clients' caches. */
+/**
+ * Serves the discovery and OpenAPI documents. They are generated once from the served kinds, and have ETags so that
+ * clients can cache them.
+ */
 import {
   type KindRegistry,
   type LiveKinds,
@@ -21,7 +24,7 @@ import { type OpenApiV3, createOpenApiV3 } from './openapi-v3.ts';
 const aggregatedVersions = ['v2', 'v2beta1'];
 
 export interface Documents {
-  /** Undefined for a path that is no document. */
+  /** Serves a discovery or OpenAPI document. Returns undefined for any other path. */
   answer(exchange: Exchange): Answer | Promise<Answer> | undefined;
 }
 
@@ -32,14 +35,18 @@ function isAggregated({ parameters: { g, v, as } }: MediaType): boolean {
 export interface DocumentsOptions {
   readonly kinds: LiveKinds;
   readonly aggregated: Pick<AggregatedApis, 'view' | 'published'>;
-  /** Host and port, for old clients. */
+  /** Returns this server's `host:port`, which legacy discovery reports to old clients. */
   readonly address: () => string;
 }
 
-/** The documents as of now: made anew when the kinds, or what other servers serve, have changed. */
+/**
+ * Returns a function that returns the current documents. They are regenerated when the served kinds or the aggregated
+ * APIs have changed.
+ */
 export function liveDocuments(options: DocumentsOptions): () => Documents {
   const { kinds, aggregated } = options;
-  // These take longer to make, and do not depend on other servers.
+  // The OpenAPI documents are slow to generate, so they are rebuilt only when the kinds change and not when an
+  // aggregated API changes.
   const openApi = derivedFromKinds(kinds, (registry) => ({
     v2: createOpenApiV2(registry.kinds),
     v3: createOpenApiV3(registry.kinds),

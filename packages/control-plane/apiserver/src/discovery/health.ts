@@ -1,4 +1,7 @@
-/** `/healthz`, `/livez`, `/readyz`: `ok`, a list with `?verbose`, or one check by its own path. */
+/**
+ * Serves `/healthz`, `/livez` and `/readyz`. The response is `ok`, or a list of all checks with `?verbose`. Each check
+ * also has its own subpath.
+ */
 import { errorMessageOf, timeoutSignal } from '@flotilla/base';
 import { type CheckResult, createHealthMetrics } from '@flotilla/base/metrics';
 import { type Answer, type Exchange, textAnswer } from '../http/exchange.ts';
@@ -7,16 +10,19 @@ import { type Answer, type Exchange, textAnswer } from '../http/exchange.ts';
 export type HealthCheck = (signal: AbortSignal) => Promise<void> | void;
 
 export interface Health {
-  /** Undefined for a path that is not about health. */
+  /** Serves a health endpoint. Returns undefined for any other path. */
   answer(exchange: Exchange): Promise<Answer> | undefined;
-  /** The text of `/metrics/slis`. */
+  /** Returns the response body of `/metrics/slis`. */
   slis(): Promise<string>;
 }
 
-/** A store that takes longer than this is not ready, milliseconds. */
+/** Timeout of the health checks. If the store takes longer to respond, the API server is reported as not ready. */
 const checkMs = 2_000;
 
-/** @param readiness what must hold beside being alive, by name. */
+/**
+ * Creates the handler of the health endpoints.
+ * @param readiness the checks, by name, that `/readyz` and `/healthz` run in addition to the liveness check.
+ */
 export function createHealth(readiness: Readonly<Record<string, HealthCheck>>): Health {
   const alive: Readonly<Record<string, HealthCheck>> = { ping: () => undefined };
   const checksOf: Readonly<Record<string, Readonly<Record<string, HealthCheck>>>> = {
@@ -52,7 +58,7 @@ function pick(
   return check && { [name]: check };
 }
 
-/** Runs all at once, none longer than a bound. */
+/** Runs all checks concurrently, with a timeout of `checkMs`, and returns their results. */
 export function runChecks(checks: Readonly<Record<string, HealthCheck>>, signal: AbortSignal): Promise<CheckResult[]> {
   const limited = AbortSignal.any([signal, timeoutSignal(checkMs)]);
   return Promise.all(

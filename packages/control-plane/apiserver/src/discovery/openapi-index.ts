@@ -1,13 +1,14 @@
 /**
- * The index of OpenAPI v3. It has the hash of each document, and the documents of a thousand definitions take seconds to make. So a hash is
- * kept while the kinds of its group version stay the same, and other requests are served between two documents.
+ * Builds the OpenAPI v3 index, which contains the hash of each group version's document. Generating the documents for a
+ * thousand CustomResourceDefinitions takes seconds. So each hash is cached until the kinds of its group version change,
+ * and the event loop can serve other requests between two documents.
  */
 import { setImmediate } from 'node:timers/promises';
 import { type Kind, loadDescriptions, openApiDocument, openApiHash, openApiPath } from '@flotilla/api';
 
 export type IndexPaths = Readonly<Record<string, { readonly serverRelativeURL: string }>>;
 
-/** The key is the first kind of a group version. */
+/** The cached document hash of each group version, keyed by the first kind in that group version. */
 const known = new WeakMap<Kind, { readonly members: readonly Kind[]; readonly hash: string }>();
 
 function knownHash(first: Kind, members: readonly Kind[]): string | undefined {

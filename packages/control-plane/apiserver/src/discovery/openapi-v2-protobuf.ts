@@ -1,6 +1,6 @@
 /**
- * The protobuf form of an OpenAPI v2 document. It mirrors the JSON word by word: maps are lists of names and values in the
- * order of the JSON, extensions are carried as the YAML (here: JSON) of their values.
+ * Encodes an OpenAPI v2 document as protobuf. The structure mirrors the JSON: maps become lists of name-value pairs in
+ * the same order, and the value of each extension is embedded as YAML (written as JSON, which is valid YAML).
  */
 import type {
   OpenApiV2Document,
@@ -14,7 +14,10 @@ import { openapi } from '@flotilla/wire/openapi';
 
 const { v2 } = openapi;
 
-/** Only what it is made of; protobufjs' own types also ask for what decoding adds. */
+/**
+ * The input type of a protobuf message's `encode`. It is used instead of protobufjs' message types, which also require
+ * the members that decoding adds.
+ */
 type Message<T> = T extends { encode(message: infer M, ...rest: never): unknown } ? M : never;
 type Named<T> = { readonly name: string; readonly value: T }[];
 
@@ -90,10 +93,16 @@ function response({ description, schema: body }: OpenApiV2Response): Message<typ
   return { description, ...(body && { schema: { schema: schema(body) } }) };
 }
 
-/** protobufjs rejects messages that are nested 100 deep, and a level of a schema takes up to three. */
+/**
+ * Maximum nesting depth of an encoded schema. protobufjs rejects messages that are nested 100 deep, and each schema
+ * level uses up to three message levels.
+ */
 const schemaDepthMax = 28;
 
-/** A schema that is nested too deeply accepts any value: one definition must not break the whole document. */
+/**
+ * Converts a schema to its protobuf message. A part that is nested too deeply is replaced by an empty schema, which
+ * accepts any value, so that one CustomResourceDefinition cannot break the whole document.
+ */
 function schema(source: OpenApiV2Schema, depth = 0): Message<typeof v2.Schema> {
   if (depth > schemaDepthMax) return {};
   const inner = (part: OpenApiV2Schema): Message<typeof v2.Schema> => schema(part, depth + 1);

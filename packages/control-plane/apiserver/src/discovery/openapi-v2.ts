@@ -1,6 +1,6 @@
 /**
- * `/openapi/v2`: one document about everything, as JSON or as protobuf, made when first asked for. kubectl before 1.29
- * validates from it; newer ones ask for it only where v3 tells them nothing.
+ * Serves `/openapi/v2`, a single document that describes all APIs, as JSON or protobuf. It is generated on the first
+ * request. kubectl before 1.29 uses it for validation, and newer versions request it only as a fallback for OpenAPI v3.
  */
 import { type Kind, type OpenApiV2Document, loadDescriptions, notAcceptable, openApiV2Document } from '@flotilla/api';
 import { type Answer, type Exchange, jsonType } from '../http/exchange.ts';
@@ -8,14 +8,21 @@ import { type MediaType, isJson, parseAccept } from '../http/negotiate.ts';
 import { type Document, documentAnswer, createDocument, jsonDocument } from './document.ts';
 import { type PublishedElsewhere, mergedOpenApiV2 } from '../aggregation/merged-openapi-v2.ts';
 
-/** Clients ask with `@`, which is not valid in a media type, or with a dot; kube-apiserver answers both with a dot. */
+/**
+ * The protobuf media types that clients request. The older spelling contains `@`, which is not valid in a media type.
+ * Like kube-apiserver, this server always responds with the dot spelling.
+ */
 const askedProtobufTypes = [
   'application/com.github.proto-openapi.spec.v2@v1.0+protobuf',
   'application/com.github.proto-openapi.spec.v2.v1.0+protobuf',
 ];
 const protobufType = 'application/com.github.proto-openapi.spec.v2.v1.0+protobuf';
 
-/** @param elsewhere what aggregated servers publish: the same value again while nothing has changed. */
+/**
+ * Serves the OpenAPI v2 document.
+ * @param elsewhere the specs of the aggregated servers. Pass the same array while they are unchanged, because a
+ *   different array regenerates the document.
+ */
 export type OpenApiV2 = (exchange: Exchange, elsewhere: readonly PublishedElsewhere[]) => Promise<Answer>;
 
 export function createOpenApiV2(kinds: readonly Kind[]): OpenApiV2 {

@@ -1,4 +1,7 @@
-/** `/openapi/v3` and the document of each group and version below it, made when first asked for. */
+/**
+ * Serves the OpenAPI v3 index at `/openapi/v3` and the document of each group version under it. Each document is
+ * generated on its first request.
+ */
 import {
   type Kind,
   apiVersionOf,
@@ -13,15 +16,21 @@ import type { Answer, Exchange } from '../http/exchange.ts';
 import { type Document, documentAnswer, jsonDocument } from './document.ts';
 import { type IndexPaths, indexPaths } from './openapi-index.ts';
 
-/** @param path without a slash at its end. */
+/**
+ * Serves the OpenAPI v3 index or the document of one group version.
+ * @param path the request path, without a trailing slash.
+ */
 export type OpenApiV3 = (exchange: Exchange, path: string, aggregated: readonly AggregatedVersion[]) => Promise<Answer>;
 
 interface TaggedDocument extends Document {
-  /** Names the content in the document's URL. */
+  /** The content hash that is used in the `hash` query parameter of the document's URL. */
   readonly hash: string;
 }
 
-/** Documents of aggregated servers are in the index, and those servers answer for them. */
+/**
+ * Creates the OpenAPI v3 handler. The index also lists the documents of aggregated servers, but those servers serve the
+ * documents themselves.
+ */
 export function createOpenApiV3(kinds: readonly Kind[]): OpenApiV3 {
   let index: Promise<IndexPaths> | undefined;
   const documents = new Map<string, TaggedDocument>();

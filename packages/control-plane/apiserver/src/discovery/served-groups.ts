@@ -1,4 +1,6 @@
-/** The groups of `/apis`: those of the kinds and those that other servers serve, in the order of their priorities. */
+/**
+ * Builds the list of API groups for `/apis` from the locally served kinds and the aggregated APIs, sorted by priority.
+ */
 import {
   type GroupDiscovery,
   type Kind,

@@ -1,4 +1,7 @@
-/** A question over HTTP whose answer is JSON. Each one has a connection of its own; the time and the size of an answer are bounded. */
+/**
+ * Sends an HTTP request and parses the JSON response. Each request uses a new connection, and has a timeout and a limit
+ * on the response size.
+ */
 import { request as httpRequest, type IncomingMessage } from 'node:http';
 import { request as httpsRequest } from 'node:https';
 import { isIP } from 'node:net';
@@ -16,15 +19,15 @@ import {
   readBytes,
 } from '@flotilla/base';
 
-/** PEM. */
+/** The TLS settings of a request. Certificates and keys are in PEM format. */
 export interface ClientTls {
-  /** The authorities that the server's certificate is verified with. Default: those of the system. */
+  /** The CA bundle that verifies the server's certificate. Default: the system's root CAs. */
   readonly ca?: string | undefined;
   readonly cert?: string | undefined;
   readonly key?: string | undefined;
-  /** The name in the server's certificate. Default: the host of the URL. */
+  /** The name that the server's certificate must be valid for. Default: the host of the URL. */
   readonly serverName?: string | undefined;
-  /** False: a server is trusted whose certificate can't be verified. Default: true. */
+  /** If false, the server's certificate is not verified. Default: true. */
   readonly rejectUnauthorized?: boolean;
 }
 
@@ -32,21 +35,21 @@ export interface JsonQuestion {
   readonly method: 'GET' | 'POST';
   readonly url: URL;
   readonly headers?: Readonly<Record<string, string>>;
-  /** Sent as JSON. */
+  /** The request body, which is sent as JSON. */
   readonly body?: unknown;
   readonly tls?: ClientTls;
-  /** Default: a TCP connection to the host of the URL. */
+  /** Opens the connection for the request. Default: a TCP connection to the host of the URL. */
   readonly connect?: () => Promise<Duplex>;
   readonly timeoutMs: number;
-  /** Larger answers are rejected. Default: 3 MiB. */
+  /** Maximum size of the response body. A larger response fails the request. Default: 3 MiB. */
   readonly answerMaxBytes?: number | undefined;
 }
 
 const defaultAnswerMaxBytes = 3 * 1024 * 1024;
-/** As much of an error's body as client-go quotes. */
+/** Maximum length of the response body that is quoted in an error message. client-go uses the same limit. */
 const errorTextMaxLength = 2048;
 
-/** An answer with an error code. The message is Kubernetes' own. */
+/** The error for a response with a non-2xx status code. Its message is the same as in Kubernetes. */
 class ErrorAnswer extends Error {
   readonly status: number;
 
@@ -64,8 +67,9 @@ function rejectionText(status: number, body: string): string {
 }
 
 /**
- * @throws OperatingError with Kubernetes' message when there is no good answer in time: `SERVER_IN_TROUBLE` where the same question
- * may soon have one, `NO_ANSWER` otherwise.
+ * Sends an HTTP request and returns the parsed JSON response.
+ * @throws OperatingError with Kubernetes' message if the request fails or times out. The code is `SERVER_IN_TROUBLE` if
+ *   a retry may succeed, and `NO_ANSWER` otherwise.
  */
 export async function askJson(question: JsonQuestion): Promise<unknown> {
   const { method, url, timeoutMs } = question;
@@ -100,7 +104,7 @@ function addressOf(url: URL): { readonly host: string; readonly port: number } {
   return { host: hostOf(url), port: Number(url.port || (url.protocol === 'http:' ? 80 : 443)) };
 }
 
-/** Without the brackets of an IPv6 address. */
+/** Returns the host of a URL, without the brackets around an IPv6 address. */
 function hostOf(url: URL): string {
   return url.hostname.replace(/^\[(.*)\]$/u, '$1');
 }
@@ -110,14 +114,16 @@ function secured(plain: Duplex, { url, tls = {} }: JsonQuestion): Duplex {
   const socket = connectTls({
     socket: underHttps(plain),
     rejectUnauthorized,
-    // As Go does: the bundle of a webhook may have the webhook's own certificate, without its authority's.
+    // Like Go, trust any certificate in the CA bundle, because a webhook's bundle may contain only the webhook's own
+    // certificate and not its CA's.
     allowPartialTrustChain: true,
     ...(isIP(serverName) === 0 ? { servername: serverName } : { host: serverName }),
     ...(ca !== undefined && { ca }),
     ...(cert !== undefined && { cert }),
     ...(key !== undefined && { key }),
   });
-  // The caller gets the error from the request. The connection may fail once more after the request has ended.
+  // Socket errors reach the caller through the request. This listener prevents a crash if the socket emits another
+  // error after the request has ended.
   socket.on('error', () => undefined);
   return socket;
 }

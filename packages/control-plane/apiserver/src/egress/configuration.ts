@@ -1,4 +1,7 @@
-/** The file of `--egress-selector-config-file`: Kubernetes' EgressSelectorConfiguration, for the connections into the cluster's network. */
+/**
+ * Reads the EgressSelectorConfiguration of `--egress-selector-config-file`, which determines how the API server
+ * connects to the cluster network.
+ */
 import { readFile } from 'node:fs/promises';
 import { type OperatingError, errorMessageOf } from '@flotilla/base';
 import { type Schema, list, oneOf, optional, record, text } from '@flotilla/base/schema';
@@ -54,7 +57,11 @@ const schema: Schema<Configuration> = record({
   ),
 });
 
-/** The way that a file chooses. @throws OperatingError `INVALID_OPTIONS` */
+/**
+ * Reads an EgressSelectorConfiguration and returns the dial function that it selects: direct, or through an HTTP
+ * CONNECT proxy.
+ * @throws OperatingError `INVALID_OPTIONS` if the file is unreadable or invalid.
+ */
 export async function readEgress(path: string): Promise<ClusterDial> {
   const invalid = (message: string): OperatingError => invalidConfiguration(path, message);
   const { egressSelections } = await readConfiguration(path, schema);

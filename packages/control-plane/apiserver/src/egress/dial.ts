@@ -10,7 +10,10 @@ import { type DialTarget, dialTcp, timeoutSignal } from '@flotilla/base';
 /** Opens a connection into the cluster network. Rejects if it cannot connect. */
 export type ClusterDial = (target: DialTarget) => Promise<Duplex>;
 
-/** As in Kubernetes. The kernel would try for more than two minutes. */
+/**
+ * Timeout for opening a TCP connection, the same as in Kubernetes. Without it, the kernel would keep trying for more
+ * than two minutes.
+ */
 const dialTimeoutMs = 30_000;
 
 export const dialDirect: ClusterDial = (target) => {
@@ -21,7 +24,10 @@ export const dialDirect: ClusterDial = (target) => {
   });
 };
 
-/** PEM. Without a CA, the system's CAs are used. Without a certificate, none is sent. */
+/**
+ * The TLS settings for connecting to the egress proxy, in PEM format. Without `ca`, the system's root CAs are used.
+ * Without `cert`, no client certificate is sent.
+ */
 export interface ProxyTls {
   readonly ca?: string;
   readonly cert?: string;

@@ -1,4 +1,7 @@
-/** Sends JSON to a webhook at a URL or a service of the cluster. TLS certificates are verified with the CA bundle of the call. */
+/**
+ * Posts JSON to a webhook that is addressed by a URL or by a Service in the cluster. The webhook's TLS certificate is
+ * verified with the `caBundle` of its client configuration.
+ */
 import type { Duplex } from 'node:stream';
 import type { admissionregistrationV1 as v1, Kind, KubeObject } from '@flotilla/api';
 import { askJson } from './ask-json.ts';
@@ -18,7 +21,7 @@ export interface WebhookCall {
   readonly client: v1.WebhookClientConfig;
   readonly body: unknown;
   readonly timeoutSeconds: number;
-  /** Default: that of `askJson`. */
+  /** Maximum size of the response body. Default: the default of `askJson` (3 MiB). */
   readonly answerMaxBytes?: number;
 }
 
@@ -36,7 +39,10 @@ function placeOf({ url, service }: v1.WebhookClientConfig, { dial, reader }: Web
   };
 }
 
-/** @throws OperatingError with Kubernetes' message when there is no answer, or not in time. */
+/**
+ * Posts a JSON body to a webhook and returns the parsed response.
+ * @throws OperatingError with Kubernetes' message if the call fails or times out.
+ */
 export function postJson(
   { client, body, timeoutSeconds, answerMaxBytes }: WebhookCall,
   network: WebhookNetwork,

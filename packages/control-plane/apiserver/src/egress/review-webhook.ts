@@ -1,4 +1,7 @@
-/** A webhook outside of the cluster that answers reviews. A kubeconfig names it. Temporary failures are retried. */
+/**
+ * A client for an external webhook that handles TokenReviews or SubjectAccessReviews. The webhook is configured with a
+ * kubeconfig file. Temporary failures are retried.
+ */
 import { type Clock, type Randomness, errorCodeOf, createBackoff, errorMessageOf, sleep } from '@flotilla/base';
 import { type KubeconfigOptions, loadKubeconfig } from '@flotilla/base/kubeconfig';
 import { askJson } from './ask-json.ts';
@@ -8,9 +11,9 @@ export type ReviewVersion = (typeof reviewVersions)[number];
 
 export interface ReviewWebhookSettings {
   readonly server: KubeconfigOptions;
-  /** The version of reviews that the webhook understands. */
+  /** The API version of the reviews that are sent to the webhook. */
   readonly version: ReviewVersion;
-  /** How long one answer may take. Default: 30 s. */
+  /** Timeout of each request to the webhook. Default: 30 s. */
   readonly timeoutMs?: number;
 }
 
@@ -27,7 +30,10 @@ export interface Waiting {
 const attempts = 5;
 const defaultTimeoutMs = 30_000;
 
-/** Resolves with the status of the review. @throws Error that says why there is none. */
+/**
+ * Sends a review with the given spec to the webhook, and resolves to the `status` of the response.
+ * @throws Error if the call fails or the response is invalid.
+ */
 export type AskReview = (spec: unknown) => Promise<Readonly<Record<string, unknown>>>;
 
 export function reviewWebhook(
@@ -58,7 +64,10 @@ export function reviewWebhook(
   };
 }
 
-/** @throws Error for an answer that is no such review. */
+/**
+ * Returns the `status` of a review response.
+ * @throws Error if the response does not have the expected apiVersion and kind.
+ */
 function statusOf(answer: unknown, expected: string): Readonly<Record<string, unknown>> {
   const { apiVersion = '', kind = '', status } = (answer ?? {}) as Readonly<Record<string, unknown>>;
   const got = `${String(apiVersion)}, Kind=${String(kind)}`;
@@ -70,13 +79,13 @@ export interface WebhookFlags {
   /** The path of the kubeconfig. */
   readonly file: string;
   readonly version: string;
-  /** For messages, such as `authentication webhook`. */
+  /** The name of the webhook in error messages, such as `authentication webhook`. */
   readonly role: string;
 }
 
 /**
- * The settings that the flags of both webhooks share: a kubeconfig, and the version of reviews.
- * Returns undefined when the flags are wrong, and adds the error to the problems.
+ * Loads the settings that the authentication and authorization webhooks have in common: a kubeconfig and the review API
+ * version. If they are invalid, appends the error to `problems` and returns undefined.
  */
 export async function webhookSettings(
   { file, version, role }: WebhookFlags,

@@ -1,4 +1,4 @@
-/** Requests over TLS to servers in the cluster's network, over connections that stay open between requests. */
+/** Creates an HTTPS agent for servers in the cluster network, which keeps connections open between requests. */
 import { Agent, type RequestOptions } from 'node:https';
 import { PassThrough } from 'node:stream';
 import { type ConnectionOptions, createSecureContext } from 'node:tls';
@@ -8,23 +8,24 @@ import type { ClusterDial } from './dial.ts';
 /** An idle connection is closed after this time. Otherwise the server might close it just as a request is sent. */
 const idleMaxMs = 30_000;
 
-/** PEM. */
+/** The TLS settings of the agent. Certificates and keys are in PEM format. */
 export interface AgentTls {
   readonly ca?: string | undefined;
   readonly cert?: string | undefined;
   readonly key?: string | undefined;
-  /** False: a server is trusted whose certificate can't be verified. Default: true. */
+  /** If false, the server's certificate is not verified. Default: true. */
   readonly rejectUnauthorized?: boolean;
-  /** Replaces the check of the server's name. */
+  /** A custom check of the server's certificate, which replaces the default host name check. */
   readonly checkServerIdentity?: ConnectionOptions['checkServerIdentity'];
-  /** 0: no session is resumed. Default: 100. */
+  /** Maximum number of cached TLS sessions. 0 disables session resumption. Default: 100. */
   readonly maxCachedSessions?: number;
 }
 
 export function secureAgent(tls: AgentTls, dial: ClusterDial): Agent {
   const { ca, cert, key, checkServerIdentity, rejectUnauthorized = true, maxCachedSessions = 100 } = tls;
   const agent = new Agent({ keepAlive: true, timeout: idleMaxMs, rejectUnauthorized, maxCachedSessions });
-  // Made once: to read keys and certificates costs more than the rest of a connection.
+  // Create the TLS context once, because parsing keys and certificates costs more than the rest of a connection's
+  // setup.
   const secureContext = createSecureContext({
     ...(ca !== undefined && { ca }),
     ...(cert !== undefined && { cert }),

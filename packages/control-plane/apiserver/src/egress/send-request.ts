@@ -1,19 +1,22 @@
-/** Sends a request over a connection pool. A server may close an idle connection just as it is reused. */
+/**
+ * Sends an HTTP request over a connection pool, and retries it if the server closed the idle connection just as it was
+ * reused.
+ */
 import type { ClientRequest, IncomingMessage } from 'node:http';
 import type { Duplex } from 'node:stream';
 import { errorCodeOf, limitInterimResponses } from '@flotilla/base';
 
 export interface Answered {
   readonly response: IncomingMessage;
-  /** The connection to the other server, when that server changes the protocol. */
+  /** The raw connection. Set only if the server upgraded the protocol (101 Switching Protocols). */
   readonly connection?: Duplex;
 }
 
 /**
- * Like Go's client, retries a safe request without a body if a reused connection closes before the response. Each retry uses up
- * an idle connection, so there are few.
- * @param open creates the request, once for each attempt
- * @param writeBody ends the first attempt. Default: without a body.
+ * Sends a request and returns the response. Like Go's client, it retries a safe request without a body if a reused
+ * connection closes before the response. Each retry consumes one idle connection, which limits the number of retries.
+ * @param open creates the request. It is called once for each attempt.
+ * @param writeBody writes the body of the first attempt and ends the request. Default: sends no body.
  */
 export async function sendRequest(
   open: () => ClientRequest,
@@ -37,7 +40,10 @@ export async function sendRequest(
   }
 }
 
-/** An upgrade is not: a WebSocket's GET may have started a command. */
+/**
+ * Returns true if a request can safely be sent again. An upgrade request cannot, because a WebSocket GET may already
+ * have started a command.
+ */
 function isReplayable(call: ClientRequest): boolean {
   const hasBody = call.hasHeader('transfer-encoding') || Number(call.getHeader('content-length') ?? 0) > 0;
   return (

@@ -1,4 +1,7 @@
-/** Finds an address of a service in the cluster: one of its ready endpoints. So the API server needs no service proxy. */
+/**
+ * Resolves a Service to the address of one of its ready endpoints, so that the API server does not depend on a service
+ * proxy.
+ */
 import { type Kind, type KubeObject, endpointSlices, services } from '@flotilla/api';
 import { type DialTarget, OperatingError } from '@flotilla/base';
 
@@ -13,7 +16,11 @@ interface Reader {
   list<T extends KubeObject>(kind: Kind<T>, namespace?: string): Promise<readonly T[]>;
 }
 
-/** @throws OperatingError `SERVICE_UNREACHABLE` with Kubernetes' texts. */
+/**
+ * Returns the address of a random ready endpoint of a Service port, or the external name of an ExternalName Service.
+ * @throws OperatingError `SERVICE_UNREACHABLE`, with Kubernetes' message, if the Service, the port or a ready endpoint
+ *   is missing.
+ */
 export async function serviceAddress(reader: Reader, { namespace, name, port }: ServicePort): Promise<DialTarget> {
   const unreachable = (detail: string): OperatingError => new OperatingError('SERVICE_UNREACHABLE', detail);
   const service = await reader.get(services, name, namespace);

@@ -1,10 +1,10 @@
 /**
- * Follows all elections for `/flotilla/elections`: the store's own, the fenced ones, and those that use only a Lease
- * object. Each API server keeps their history in its memory.
+ * Monitors all leader elections for the `/flotilla/elections` endpoint: the store's Raft election, fenced elections,
+ * and elections that use only a Lease object. Each API server keeps the history of leaders in memory.
  *
- * A dead leader holds its election until its lease expires. So the API server that sees a keep-alive stream break writes
- * a mark to the store, and the server at which the holder reconnects deletes that mark. Marks only inform people: no
- * election and no fence depends on them.
+ * A dead leader remains the holder of its election until its lease expires. To show this earlier, an API server that
+ * sees a keep-alive stream break writes a "disconnected" marker key to the store, and the server to which the holder
+ * reconnects deletes the marker. The markers are informational only: no election and no fence depends on them.
  */
 import { type ElectionReport, type Lease, builtinElections, leases } from '@flotilla/api';
 import { type Clock, type Logger, errorMessageOf, sleep } from '@flotilla/base';
@@ -34,14 +34,23 @@ export interface ElectionMonitorOptions {
 
 const leasesPrefix = leases.resource.storagePrefix;
 const nodeLeasesPrefix = `${leasesPrefix}kube-node-lease/`;
-/** All Lease objects except the nodes' heartbeats. `0` is the character after the slash. */
+/**
+ * The key ranges that cover all Lease objects except those in `kube-node-lease`. Replacing a prefix's final slash with
+ * `0`, the next ASCII character, gives the end of its range.
+ */
 const leaseRanges = [
   { key: leasesPrefix, rangeEnd: nodeLeasesPrefix },
   { key: nodeLeasesPrefix.replace(/\/$/, '0'), rangeEnd: leasesPrefix.replace(/\/$/, '0') },
 ];
-/** Changes within this time are read together, which also keeps the reads out of the way of a failover. */
+/**
+ * Delay between a change and the next read of the elections. It batches changes, and keeps the reads from competing
+ * with a failover.
+ */
 const gatherMs = 200;
-/** The store does not announce a new leader, so its term is checked this often while Lease objects are being renewed. */
+/**
+ * Interval at which the store's Raft term is checked while Lease objects are being renewed. Polling is needed because
+ * the store does not announce a new leader.
+ */
 const termCheckMs = 5_000;
 
 export class ElectionMonitor {
@@ -50,7 +59,10 @@ export class ElectionMonitor {
   #historyRevision = 0;
   #storeLeader: Holder | undefined;
   #termCheckedMs = -Infinity;
-  /** Key of a Lease object → when this server saw its last write. The holder's clock may differ from ours. */
+  /**
+   * The time at which this server saw the last write to each Lease object, by storage key. It is used instead of
+   * `renewTime`, because the holder's clock may differ from this server's.
+   */
   readonly #renewedMs = new Map<string, number>();
   #marks: ReadonlySet<string> = new Set();
   /** The keep-alive streams that are open on this server. */
@@ -61,7 +73,10 @@ export class ElectionMonitor {
     this.#options = options;
   }
 
-  /** Reads the elections from the store. @throws OperatingError if the store does not answer */
+  /**
+   * Reads the current state of all elections from the store.
+   * @throws OperatingError if the store does not respond.
+   */
   async report(signal: AbortSignal): Promise<ElectionReport> {
     await this.#refresh(signal);
     const rank = (method: string): number => Number(method !== 'raft');
@@ -69,7 +84,7 @@ export class ElectionMonitor {
     return { elections: elections.sort((a, b) => rank(a.method) - rank(b.method) || a.name.localeCompare(b.name)) };
   }
 
-  /** Notes that a keep-alive stream serves this lease. Call the returned function when the stream ends. */
+  /** Registers an open keep-alive stream for a lease. Call the returned function when the stream ends. */
   noteStream(lease: bigint): (ending: { readonly isBroken: boolean }) => void {
     const stream = { lease };
     this.#streams.add(stream);
@@ -77,7 +92,7 @@ export class ElectionMonitor {
     return ({ isBroken }) => {
       this.#streams.delete(stream);
       if (!isBroken || [...this.#streams].some((other) => other.lease === lease)) return;
-      // This fails if the holder has revoked its lease, and then there is nothing to mark.
+      // The put fails if the holder has revoked its lease, in which case no marker is needed.
       this.#options.client.kv.put({ key: disconnectedKey(lease), lease }).catch((error: unknown) => {
         this.#options.logger.debug('failed to mark a lease as disconnected', { error: errorMessageOf(error) });
       });
@@ -114,7 +129,7 @@ export class ElectionMonitor {
     for (const end of ends) end();
   }
 
-  /** Returns true if the change may have given an election another holder. */
+  /** Records a change to a Lease object. Returns true if the holder of an election may have changed. */
   #noteLease({ type, key, kv }: StoreChange): boolean {
     if (key.startsWith(nodeLeasesPrefix)) return false;
     if (type === 'delete') {
@@ -156,14 +171,17 @@ export class ElectionMonitor {
       }),
     ]);
     const unfenced = leaseObjects.map(({ holder }) => holder).filter(({ name }) => !fencedNames.has(name));
-    // A concurrent refresh may have recorded a later state.
+    // Discard this result if a concurrent refresh has already recorded a later revision.
     if (keys.header.revision < this.#historyRevision) return;
     this.#historyRevision = keys.header.revision;
     const all = [...holders.filter((holder) => holder !== undefined), ...unfenced];
     this.#history = recordHolders(this.#history, all, clock.wallMs());
   }
 
-  /** Deletes the marks of leases that have a stream on this server, and returns the other marks. */
+  /**
+   * Deletes the "disconnected" markers of the leases that have a keep-alive stream on this server, and returns the
+   * remaining markers.
+   */
   async #unmarkConnected(marks: Set<string>, signal: AbortSignal): Promise<ReadonlySet<string>> {
     for (const key of [...this.#streams].map(({ lease }) => disconnectedKey(lease))) {
       if (marks.delete(key)) await this.#options.client.kv.deleteRange({ key }, { signal });
@@ -171,7 +189,7 @@ export class ElectionMonitor {
     return marks;
   }
 
-  /** Returns undefined for a Lease that is no election, or that can't be decoded. */
+  /** Decodes a stored Lease. Returns undefined if it cannot be decoded, or is a heartbeat Lease and not an election. */
   #parseLease(kv: KeyValue): Lease | undefined {
     try {
       const lease = storedObject(leases.resource, kv).object as Lease;
@@ -192,7 +210,10 @@ export class ElectionMonitor {
     return { lease, holder: leaseHolder(lease, ageMs / 1000) };
   }
 
-  /** @param line the candidates of one election, oldest first */
+  /**
+   * Returns the holder and state of a fenced election.
+   * @param line the candidates of the election, oldest first.
+   */
   async #fencedHolder(
     line: readonly Candidacy[],
     mirror: Lease | undefined,
@@ -202,7 +223,7 @@ export class ElectionMonitor {
     if (!first) return undefined;
     const isDisconnected = ({ lease }: Candidacy): boolean => this.#marks.has(disconnectedKey(lease));
     const { ttlSeconds, grantedTtlSeconds } = await this.#options.client.lease.timeToLive(first.lease, { signal });
-    // The store answers -1 for a lease that has just expired.
+    // The store returns a TTL of -1 for a lease that has just expired.
     const secondsSinceRenewal = ttlSeconds < 0 ? Infinity : grantedTtlSeconds - ttlSeconds;
     const times = { durationSeconds: grantedTtlSeconds, secondsSinceRenewal };
     return {
@@ -217,8 +238,8 @@ export class ElectionMonitor {
   }
 
   /**
-   * @param term the term of a linearizable read, which shows that the leader of that term was alive
-   * @returns undefined if the store does not name its leader
+   * Returns the store's Raft leader, or undefined if no member reports a leader for the term.
+   * @param term the Raft term from a linearizable read, which proves that the leader of that term was alive.
    */
   async #findStoreLeader(term: number, signal: AbortSignal): Promise<Holder | undefined> {
     const { client, logger } = this.#options;
@@ -226,7 +247,7 @@ export class ElectionMonitor {
     const limits = { timeoutMs: 2_000, signal };
     const askForLeader = async (endpoint: string): Promise<bigint> => {
       const { leader, raftTerm } = await client.maintenance.status(endpoint, limits);
-      if (leader === 0n || raftTerm !== term) throw new Error(`${endpoint} knows no leader of term ${term}`);
+      if (leader === 0n || raftTerm !== term) throw new Error(`${endpoint} reports no leader for term ${term}`);
       return leader;
     };
     try {
@@ -246,7 +267,7 @@ export class ElectionMonitor {
 function parseCandidacy(kv: KeyValue): Candidacy | undefined {
   const parts = parseCandidateKey(decodeStoreKey(kv));
   if (!parts) return undefined;
-  // A candidate's proposal may be empty, or any bytes.
+  // The candidate's value is arbitrary bytes and may be empty, so truncate it and fall back to the lease id.
   const identity = Buffer.from(kv.value.subarray(0, 253)).toString() || `lease ${parts.lease}`;
   return { election: parts.name, identity, lease: kv.lease, createRevision: kv.createRevision };
 }

@@ -1,14 +1,20 @@
 /**
- * Fences: the proof, checked inside the write's own transaction, that the writer still leads.
+ * Implements fencing for leader elections. A fence proves that the writer is still the leader, and is checked inside
+ * the write's own transaction.
  *
- * The rule. A write with a fence happens only if, at that revision of the store,
+ * A write with a fence succeeds only if, at that revision of the store:
  *   1. the fence's key exists with the fence's create revision,
  *   2. the election's last recorded winner has that create revision, so the key is the leader's, and
- *   3. the key's lease was granted by the writer's own identity. A controller's ServiceAccount writes for the controller manager.
- * A write of a built-in component or an add-on without a fence happens only if its identity stands in no election (no key below its
- * campaigns prefix). Any other identity may be shared, as by a controller on a laptop and kubectl, so it may always write without a fence.
- * Under impersonation the writer is the authenticated user, and without a fence the rule applies to both users.
- * Both rules are compares, so they hold on every API server, and also when the write would change nothing.
+ *   3. the key's lease was granted to the writer's identity. A controller's ServiceAccount counts as the controller
+ *      manager.
+ *
+ * A write without a fence by a built-in component or an add-on succeeds only if its identity is not a candidate in any
+ * election (it has no key under its campaigns prefix). Any other identity may always write without a fence, because it
+ * may be shared, for example by kubectl and a controller on a laptop.
+ *
+ * With impersonation, the writer is the authenticated user, and the rule for writes without a fence applies to both
+ * users. Both rules are transaction compares, so they hold on every API server, and also for a write that changes
+ * nothing.
  */
 import { type GroupResource, badRequest, forbidden, leaderFenced } from '@flotilla/api';
 import { decodeUtf8, memoizeRecent } from '@flotilla/base';
@@ -18,19 +24,22 @@ import { type Requester, electionIdentity } from '../request/user.ts';
 import type { Guard } from '../store/guard.ts';
 import { campaignsPrefix, lastWinnerKey, leaseOwnerKey, parseCandidateKey } from './keys.ts';
 
-/** The fence that a leader's write carries. */
+/** The fencing token that a leader sends with each write: its candidate key and that key's create revision. */
 export interface Fence {
   readonly key: string;
   readonly createRevision: number;
 }
 
-/** The written object, for error messages. */
+/** Identifies the object that is being written. It is only used in error messages. */
 export interface FencedWrite {
   readonly resource: GroupResource;
   readonly name: string;
 }
 
-/** @throws ApiError BadRequest if the fence's key is not a candidate's key. */
+/**
+ * Returns the transaction guards that enforce the fencing rules for a write.
+ * @throws ApiError BadRequest if the fence's key is not a candidate key.
+ */
 export function fenceGuards(requester: Requester, fence: Fence | undefined, write: FencedWrite): readonly Guard[] {
   const identity = electionIdentity(requester);
   if (fence) return [leads(controllerAccounts.has(identity) ? controllerManager : identity, fence, write)];
@@ -38,12 +47,18 @@ export function fenceGuards(requester: Requester, fence: Fence | undefined, writ
   return users.filter(isBuiltInCandidate).map((user) => campaignsNowhere(user, write));
 }
 
-/** True for the users of the scheduler, the controller manager and the add-ons, which no other program shares. */
+/**
+ * Returns true for the user names of the scheduler, the controller manager and the add-ons. No other program shares
+ * these identities.
+ */
 function isBuiltInCandidate(user: string): boolean {
   return user === controllerManager || user === 'system:kube-scheduler' || user.startsWith('flotilla:');
 }
 
-/** The keys of a fence, encoded once for all writes of its term. */
+/**
+ * Returns the store keys that are needed to check a fence. The result is cached, because all writes in a leader's term
+ * use the same keys.
+ */
 const candidateAt = memoizeRecent(64, (key: string) => {
   const candidate = parseCandidateKey(key);
   if (!candidate) throw badRequest(`the fence's key ${JSON.stringify(key)} is not the key of a candidate`);

@@ -1,13 +1,13 @@
-/** Decides from the store's contents who holds each election, and keeps the history of holders. */
+/** Derives the current holder of each leader election from the store's contents, and keeps a history of holders. */
 import { type ElectionChange, type ElectionStatus, type Lease, isBuiltinElection } from '@flotilla/api';
 
-/** An election at one moment. */
+/** The state of one election at one point in time. */
 export type Holder = Omit<ElectionStatus, 'changes'> & {
-  /** When the holder took over, if the store records it. RFC 3339. */
+  /** The time at which the holder became the leader, in RFC 3339 format. Undefined if the store does not record it. */
   readonly since?: string | undefined;
 };
 
-/** A key below `/flotilla/elections/`. */
+/** One candidate in a fenced election, parsed from its key under `/flotilla/elections/`. */
 export interface Candidacy {
   readonly election: string;
   readonly identity: string;
@@ -20,15 +20,24 @@ export interface LeaseTimes {
   readonly secondsSinceRenewal: number;
 }
 
-/** A fenced leader repeats `spec.renewTime` in this annotation of its Lease object. */
+/**
+ * The annotation that identifies the Lease object of a fenced election. The leader sets it to the same value as
+ * `spec.renewTime`.
+ */
 const fencedRenewal = 'flotilla.dev/fenced-renew-time';
-/** A user can end elections much faster than they leave the list. */
+/**
+ * Maximum number of ended elections that stay in the list. The limit is needed because a user can create and end
+ * elections much faster than they expire from the list.
+ */
 const maxGoneListed = 1024;
 const maxChanges = 5;
-/** A user's election is listed for this long after it became vacant. */
+/** How long an election that is not built in stays in the list after it becomes vacant. */
 const vacantListedMs = 600_000;
 
-/** Leaders renew at least every third of their lease. The extra second covers the store's rounding. */
+/**
+ * Returns true if a leader has not renewed its lease for more than half of its duration. Leaders normally renew every
+ * third of the duration or sooner. The extra second allows for the store's rounding.
+ */
 function isOverdue({ durationSeconds, secondsSinceRenewal }: LeaseTimes): boolean {
   return secondsSinceRenewal > durationSeconds / 2 + 1;
 }
@@ -38,7 +47,10 @@ export function fencedState(lease: LeaseTimes & { readonly isDisconnected: boole
   return isOverdue(lease) ? 'overdue' : 'leading';
 }
 
-/** The labels of the Leases by which API servers and multicluster hubs say that they are alive. Each of them has its own. */
+/**
+ * The labels that mark a Lease as the heartbeat of an API server or a multicluster hub. Each instance has its own
+ * Lease, so these are not elections.
+ */
 const heartbeatLabels = ['apiserver.kubernetes.io/identity', 'flotilla.dev/hub'];
 
 export function isHeartbeatLease({ metadata }: Lease): boolean {
@@ -49,12 +61,15 @@ export function electionNameOfLease({ metadata: { namespace, name } }: Lease): s
   return namespace === 'kube-system' ? (name ?? '') : `${namespace}/${name}`;
 }
 
-/** The Lease object of a fenced election only mirrors its key, and keeps the last holder's name when the key is gone. */
+/**
+ * Returns true if a Lease object only mirrors a fenced election. Such a Lease is not authoritative: it still names the
+ * last holder after the holder's key is deleted.
+ */
 export function mirrorsFencedElection({ metadata, spec }: Lease): boolean {
   return spec?.renewTime !== undefined && metadata.annotations?.[fencedRenewal] === spec.renewTime;
 }
 
-/** Returns the holder of an election that has a Lease object, but no candidate's key. */
+/** Returns the holder of an election that has a Lease object but no candidate keys. */
 export function leaseHolder(lease: Lease, secondsSinceRenewal: number): Holder {
   const name = electionNameOfLease(lease);
   if (mirrorsFencedElection(lease)) return { ...vacancy(name, 'fenced'), candidates: 0 };
@@ -69,13 +84,16 @@ function vacancy(name: string, method: Holder['method']): Holder {
   return { name, method, holder: '', state: 'vacant', term: 0 };
 }
 
-/** Election name → its status. */
+/** The status of each election, by election name. */
 export type ElectionHistory = ReadonlyMap<string, ElectionStatus>;
 
-/** Returns the history after one more look at all elections. An election that is not among `holders` has become vacant. */
+/**
+ * Returns the history updated with the current holders of all elections. An election that is missing from `holders` is
+ * recorded as vacant.
+ */
 export function recordHolders(history: ElectionHistory, holders: readonly Holder[], nowMs: number): ElectionHistory {
   const present = new Set(holders.map(({ name }) => name));
-  // Those that were present at the last look come first.
+  // The history lists the elections from the previous refresh first, so the limit drops those that ended longest ago.
   const gone = [...history.values()].filter(({ name }) => !present.has(name)).slice(0, maxGoneListed);
   const statuses = [...holders, ...gone.map(({ name, method }) => vacancy(name, method))].map(
     ({ since, ...holder }): ElectionStatus => ({

@@ -1,13 +1,14 @@
 /**
- * The keys of elections in the store. The first four kinds of key are attached to the lease, so they vanish together with
- * it. The last one stays, so that the next winner learns who led before it. `limits.ts` bounds them all.
+ * Defines the store keys that leader elections use. The first four types of key are attached to the candidate's lease,
+ * so they are deleted with it. The last type persists, so that the next winner can find out who was the previous
+ * leader. `limits.ts` limits the number of all these keys.
  *
- * | key                                              | value    | says                                |
+ * | key                                              | value    | meaning                             |
  * | ------------------------------------------------ | -------- | ----------------------------------- |
- * | `/flotilla/leases/<lease>`                       | identity | who granted the lease               |
- * | `/flotilla/grants/<identity>/<lease>`            | empty    | which leases an identity has        |
+ * | `/flotilla/leases/<lease>`                       | identity | the owner of the lease              |
+ * | `/flotilla/grants/<identity>/<lease>`            | empty    | the leases of an identity           |
  * | `/flotilla/elections/<name>/<lease>`             | proposal | a candidate; the oldest one leads   |
- * | `/flotilla/campaigns/<identity>/<name>/<lease>`  | empty    | which elections an identity is in   |
+ * | `/flotilla/campaigns/<identity>/<name>/<lease>`  | empty    | the elections an identity is in     |
  * | `/flotilla/leaders/<name>`                       | revision | the last winner's create revision   |
  */
 import { RpcError, StatusCode } from '@flotilla/wire';
@@ -18,12 +19,16 @@ export const disconnectedPrefix = '/flotilla/disconnected/';
 
 const namePattern = /^[A-Za-z0-9]([A-Za-z0-9._-]{0,251}[A-Za-z0-9])?$/;
 
-/** A lease id as etcd's election keys write it. */
+/** Formats a lease id in unsigned hexadecimal, as in etcd's election keys. */
 export function leaseHex(lease: bigint): string {
   return BigInt.asUintN(64, lease).toString(16);
 }
 
-/** @throws RpcError INVALID_ARGUMENT for a name that could reach beyond its own directory. */
+/**
+ * Decodes and validates an election name.
+ * @throws RpcError INVALID_ARGUMENT if the name is invalid, for example if a slash would let it address keys outside
+ *   its own prefix.
+ */
 export function electionName(bytes: Uint8Array): string {
   const name = Buffer.from(bytes).toString();
   if (namePattern.test(name)) return name;
@@ -45,7 +50,10 @@ export function lastWinnerKey(name: string): string {
   return lastWinnersPrefix + name;
 }
 
-/** Exists, attached to the lease, while the lease's keep-alive stream is broken (see election-monitor.ts). */
+/**
+ * Returns the key of the marker that exists while a lease's keep-alive stream is broken. The key is attached to the
+ * lease (see election-monitor.ts).
+ */
 export function disconnectedKey(lease: bigint): string {
   return disconnectedPrefix + leaseHex(lease);
 }
@@ -58,7 +66,7 @@ export function grantsPrefix(identity: string): string {
   return `/flotilla/grants/${encodeURIComponent(identity)}/`;
 }
 
-/** Identities are free text: the separator must not appear in them. */
+/** Returns the key prefix of an identity's candidacies. The identity is URL-encoded because it may contain a slash. */
 export function campaignsPrefix(identity: string): string {
   return `/flotilla/campaigns/${encodeURIComponent(identity)}/`;
 }
@@ -67,7 +75,7 @@ export function campaignKey(identity: string, name: string, lease: bigint): stri
   return `${campaignsPrefix(identity)}${name}/${leaseHex(lease)}`;
 }
 
-/** The parts of a candidate's key, or undefined for any other key. */
+/** Splits a candidate key into the election name and the lease id. Returns undefined for any other key. */
 export function parseCandidateKey(key: string): { readonly name: string; readonly lease: string } | undefined {
   const match = /^\/flotilla\/elections\/([^/]+)\/([0-9a-f]+)$/.exec(key);
   return match?.[1] === undefined || match[2] === undefined ? undefined : { name: match[1], lease: match[2] };

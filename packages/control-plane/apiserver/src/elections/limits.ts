@@ -1,7 +1,8 @@
 /**
- * Bounds what candidates keep in the store. These keys are no API objects, so no ResourceQuota counts them.
+ * Limits the data that election candidates can keep in the store. Election keys are not API objects, so no
+ * ResourceQuota applies to them.
  *
- * The numbers are per user. The ServiceAccounts of a namespace count as one user.
+ * The limits apply per user. All ServiceAccounts of a namespace count as one user.
  */
 import { type EtcdClient, prefixRange } from '@flotilla/etcd-client';
 import { RpcError, StatusCode } from '@flotilla/wire';
@@ -9,18 +10,18 @@ import { decodeStoreKey } from '../cache/store-watch.ts';
 import { electionPrefix, electionsPrefix, lastWinnersPrefix, parseCandidateKey } from './keys.ts';
 import { limitedName } from '../request/user.ts';
 
-/** A longer TTL is shortened, and the response says so. */
+/** Maximum TTL of a lease. A longer requested TTL is capped, and the response contains the TTL that was granted. */
 export const maxTtlSeconds = 3600;
 /** The maximum number of a user's leases, and also of the user's candidacies. */
 export const maxPerUser = 256;
 const valueMaxBytes = 4096;
-/** The number of elections without candidates whose last winner is remembered. */
+/** Maximum number of elections without candidates for which the record of the last winner is kept. */
 const maxVacantRecords = 1024;
 const parallelDeletions = 512;
 
 /**
- * Returns the key prefix that covers all identities that share a limit with this one.
- * @param prefixOf returns the prefix of one identity's keys, which ends with a slash
+ * Returns the key prefix that covers all identities that share a limit with the given identity.
+ * @param prefixOf returns the prefix of one identity's keys, which ends with a slash.
  */
 export function sharedPrefix(identity: string, prefixOf: (identity: string) => string): string {
   const shared = limitedName(identity);
@@ -35,7 +36,10 @@ export function tooMany(what: 'leases' | 'candidacies', identity: string): RpcEr
   );
 }
 
-/** @throws RpcError INVALID_ARGUMENT if a candidate's value is too large. */
+/**
+ * Checks the size of a candidate's value.
+ * @throws RpcError INVALID_ARGUMENT if the value is too large.
+ */
 export function checkValue({ length }: Uint8Array): void {
   if (length <= valueMaxBytes) return;
   throw new RpcError(
@@ -45,8 +49,9 @@ export function checkValue({ length }: Uint8Array): void {
 }
 
 /**
- * Deletes the oldest records of last winners in elections without candidates, beyond their limit. No fence depends on such a
- * record. Without it, a former leader that wins again can't tell that nobody led in between, and begins a new term.
+ * Deletes the oldest last-winner records of elections without candidates, keeping at most `maxVacantRecords`. No fence
+ * depends on such a record. If it is missing, a former leader that wins again cannot tell that there was no other
+ * leader in between, and starts a new term.
  */
 export async function pruneLastWinners({ kv }: EtcdClient, signal: AbortSignal): Promise<void> {
   const { count } = await kv.range({ ...prefixRange(lastWinnersPrefix), countOnly: true }, { signal });

@@ -1,16 +1,22 @@
-/** The file of `--encryption-provider-config`: which resources are encrypted in the store, and with what. */
+/**
+ * Reads the EncryptionConfiguration of `--encryption-provider-config`, which selects the resources that are encrypted
+ * in the store and the providers that encrypt them.
+ */
 import { type Schema, list, optional, record, text } from '@flotilla/base/schema';
 import { invalidConfiguration, readConfiguration } from '../config/files.ts';
 import { type NamedSecret, type Provider, aesCbc, aesGcm, identity, createSecretboxProvider } from './providers.ts';
 
 export interface EncryptionRule {
-  /** `secrets`, `deployments.apps`, `*.apps`, or `*.*` for all. */
+  /**
+   * The resources that the rule applies to, such as `secrets`, `deployments.apps`, `*.apps`, or `*.*` for all
+   * resources.
+   */
   readonly resources: readonly string[];
-  /** The first provider encrypts. All providers are tried for decryption. */
+  /** The rule's encryption providers. The first one encrypts new values, and all of them are tried for decryption. */
   readonly providers: readonly Provider[];
 }
 
-/** The first rule that names a resource counts. */
+/** The encryption rules in order. The first rule that matches a resource applies. */
 export type EncryptionRules = readonly EncryptionRule[];
 
 interface Keys {
@@ -62,7 +68,10 @@ const schema = record({
   ),
 });
 
-/** @throws OperatingError `INVALID_OPTIONS` */
+/**
+ * Reads and validates an EncryptionConfiguration file.
+ * @throws OperatingError `INVALID_OPTIONS` if the file is unreadable or invalid.
+ */
 export async function readEncryption(path: string): Promise<EncryptionRules> {
   const { resources } = await readConfiguration(path, schema);
   const named = resources.flatMap(({ resources: names }) => names);
@@ -77,7 +86,10 @@ export async function readEncryption(path: string): Promise<EncryptionRules> {
   }));
 }
 
-/** Whether a name of the configuration stands for `secrets` or `deployments.apps`. `*.` means all resources of the core group. */
+/**
+ * Returns true if a name or wildcard from the configuration matches a resource such as `secrets` or `deployments.apps`.
+ * `*.` matches all resources of the core group.
+ */
 export function standsFor(name: string, resource: string): boolean {
   const group = resource.split('.').slice(1).join('.');
   return name === resource || name === `*.${group}` || name === '*.*';

@@ -20,10 +20,13 @@ import { type DecryptedKeyValue, unexpectedPlaintext } from '../store/decrypted.
 import { type EncryptionRules, standsFor } from './configuration.ts';
 import type { Provider } from './providers.ts';
 
-/** Prefix of a resource's keys → its providers. */
+/** Maps the storage key prefix of each encrypted resource to its providers. */
 type Chains = ReadonlyMap<string, readonly Provider[]>;
 
-/** @param rules returns the current rules, which may change at any time. */
+/**
+ * Wraps a store client so that it encrypts and decrypts the configured resources.
+ * @param rules returns the current encryption rules, which may change at any time.
+ */
 export function encryptingClient(
   client: EtcdClient,
   rules: () => EncryptionRules,
@@ -108,7 +111,10 @@ function chainsOf(rules: EncryptionRules, { kinds }: KindRegistry): Chains {
   return chains;
 }
 
-/** Prefixes end in a slash, and have two to four of them: `/registry/services/specs/`. */
+/**
+ * Returns the providers for a store key, or undefined if its resource is not encrypted. A resource's prefix ends with a
+ * slash and contains two to four slashes, as in `/registry/services/specs/`.
+ */
 function chainOf(chains: Chains, etcdKey: string): readonly Provider[] | undefined {
   let slash = etcdKey.indexOf('/', 1);
   for (let depth = 0; depth < 3 && slash > 0; depth++) {
@@ -125,8 +131,8 @@ function encrypt(provider: Provider, value: BytesLike, etcdKey: string): Uint8Ar
 }
 
 /**
- * A value that no provider accepts stays unreadable, even if it is plaintext. Its reader then fails, naming the missing
- * provider.
+ * Decrypts a stored value with the first provider that accepts it. If none does, the value is left unreadable, even if
+ * it is plaintext, so that decoding it fails with an error that names the missing provider.
  */
 function decrypt(chain: readonly Provider[], kv: KeyValue, etcdKey: string): DecryptedKeyValue {
   const value = Buffer.from(kv.value.buffer, kv.value.byteOffset, kv.value.byteLength);

@@ -9,9 +9,16 @@ import { xsalsa20poly1305 } from '@noble/ciphers/salsa';
 export interface Provider {
   /** The prefix of the provider's values; empty for `identity`. */
   readonly prefix: string;
-  /** @param etcdKey the key under which the value is stored. */
+  /**
+   * Encrypts a value. The result does not include the prefix.
+   * @param etcdKey the key under which the value is stored.
+   */
   encrypt(plaintext: Uint8Array, etcdKey: string): Uint8Array;
-  /** @param ciphertext the value without the prefix. @throws Error for a value that this provider did not encrypt. */
+  /**
+   * Decrypts a value.
+   * @param ciphertext the stored value without the prefix.
+   * @throws Error if this provider did not encrypt the value.
+   */
   decrypt(ciphertext: Uint8Array, etcdKey: string): Uint8Array;
 }
 
@@ -20,7 +27,7 @@ export interface NamedSecret {
   readonly secret: Buffer;
 }
 
-/** Stores plaintext. */
+/** The `identity` provider, which stores values unencrypted. */
 export const identity: Provider = {
   prefix: '',
   encrypt: (plaintext) => plaintext,
@@ -30,7 +37,10 @@ export const identity: Provider = {
 const nonceBytes = 12;
 const tagBytes = 16;
 
-/** Uses a random nonce for each value, so keys should be rotated after about 200,000 writes. */
+/**
+ * Creates an AES-GCM provider. It uses a random nonce for each value, so keys should be rotated after about 200,000
+ * writes.
+ */
 export function aesGcm({ name, secret }: NamedSecret): Provider {
   const algorithm = `aes-${secret.length * 8}-gcm` as 'aes-256-gcm';
   return {
@@ -56,7 +66,9 @@ export function aesGcm({ name, secret }: NamedSecret): Provider {
 
 const blockBytes = 16;
 
-/** Only for stores that already have such values: it is not authenticated. */
+/**
+ * Creates an AES-CBC provider. CBC is not authenticated, so use it only for stores that already contain such values.
+ */
 export function aesCbc({ name, secret }: NamedSecret): Provider {
   const algorithm = `aes-${secret.length * 8}-cbc`;
   return {
@@ -75,7 +87,7 @@ export function aesCbc({ name, secret }: NamedSecret): Provider {
 
 const boxNonceBytes = 24;
 
-/** XSalsa20 and Poly1305. It does not authenticate the etcd key. */
+/** Creates a secretbox provider (XSalsa20 and Poly1305). Unlike AES-GCM, it does not authenticate the etcd key. */
 export function createSecretboxProvider({ name, secret }: NamedSecret): Provider {
   return {
     prefix: `k8s:enc:secretbox:v1:${name}:`,

@@ -1,15 +1,16 @@
 /**
- * The filter chain that every request passes, over REST and gRPC alike, in kube-apiserver's order:
+ * The filter chain that every REST and gRPC request passes through, in the same order as in kube-apiserver:
  *
  *     [handshake pacing] → [lockstep] → authentication → audit → impersonation →
  *     [heartbeat batching] → [priority and fairness] → [node pacing] → authorization → (handler) → metrics
  *
- * The steps in brackets can make a request wait, and belong to the server's `FlowControl`. kube-apiserver has only priority and
- * fairness. Handshake pacing applies to a new connection, and the lockstep to REST; both come before this file's code.
+ * The steps in brackets can delay a request and are part of the server's `FlowControl`. Of those steps, kube-apiserver
+ * has only priority and fairness. Handshake pacing applies to new connections and the lockstep to REST requests, and
+ * both run before the code in this file.
  *
- * A *call* is one HTTP request or one gRPC call. It carries one API request, or a batch of them (such as `CreateMany`).
- * Authentication, impersonation and the seat belong to the call; audit, authorization and metrics to each request.
- * What differs between the protocols is behind `CallHead` and `RequestResolver`.
+ * A *call* is one HTTP request or one gRPC call. It carries one API request or a batch of them (such as `CreateMany`).
+ * Authentication, impersonation and the flow control seat are handled once per call. Audit, authorization and metrics
+ * are handled per request. `CallHead` and `RequestResolver` hide the differences between the two protocols.
  */
 import type { Status } from '@flotilla/api';
 import type { Clock } from '@flotilla/base';
@@ -30,7 +31,7 @@ import type { RequestMetrics } from './metrics.ts';
 
 export interface Filters {
   readonly authenticator: Authenticator;
-  /** Undefined if there is no audit log. */
+  /** Writes the audit log. Undefined if auditing is disabled. */
   readonly auditor: Auditor | undefined;
   readonly flow: FlowControl;
   readonly authorizer: Authorizer;
@@ -38,41 +39,53 @@ export interface Filters {
   readonly clock: Clock;
 }
 
-/** The facts about a call that come from its connection and headers. */
+/** The information about a call that is available from its connection and headers. */
 export interface CallHead {
   /** The HTTP method. */
   readonly method: string;
   /** Aborted when the client disconnects. */
   readonly signal: AbortSignal;
-  /** Undefined unless the call has an `Impersonate-*` header. */
+  /** The request headers for impersonation. Undefined unless the call has an `Impersonate-*` header. */
   readonly impersonation: DistinctHeaders | undefined;
-  /** @throws ApiError to reject the call as unauthenticated. */
+  /**
+   * Extracts the client's credentials.
+   * @throws ApiError if the call must be rejected as unauthenticated.
+   */
   credentials(): Credentials;
   source(): Pick<AuditedCall, 'sourceIp' | 'userAgent'>;
 }
 
 export interface RequestResolver<Info extends RequestInfo> {
-  /** Called after authentication. @throws ApiError for a request that the server does not serve. */
+  /**
+   * Determines the verb and target of the request. It is called after authentication.
+   * @throws ApiError if the server does not serve the request.
+   */
   resolve(): Info;
-  /** Describes the request for the audit log. @param info undefined if the request failed before it was resolved. */
+  /**
+   * Describes the request for the audit log.
+   * @param info the resolved request, or undefined if the request failed before it was resolved.
+   */
   describe(info: Info | undefined): Pick<AuditedCall, 'attributes' | 'apiVersion' | 'uri'>;
 }
 
 /** A request that has passed all filters. */
 export interface Authorized<Info> extends Requester {
   readonly info: Info;
-  /** Undefined if the request is not audited. */
+  /** The request's audit record. Undefined if the request is not audited. */
   readonly audited: AuditedRequest | undefined;
 }
 
-/** The state that the requests of one call share. Its owner must `close` it. */
+/**
+ * The filter state that all API requests in one HTTP request or gRPC call share. The creator must call `close` when the
+ * call ends.
+ */
 export class FilteredCall {
   readonly filters: Filters;
   readonly head: CallHead;
   readonly startedMs: number;
-  /** Called when the call starts to queue for its seat. */
+  /** Called just before the call requests a flow control seat, for which it may have to queue. */
   onQueued: (() => void) | undefined;
-  /** How long it waited for its seat. */
+  /** How long the call waited for its flow control seat. */
   queuedMs = 0;
   #caller: User | Promise<User> | undefined;
   #user: User | Promise<User> | undefined;
@@ -85,7 +98,10 @@ export class FilteredCall {
     this.startedMs = filters.clock.monotonicMs();
   }
 
-  /** Synchronous for a client certificate. @throws ApiError Unauthorized. */
+  /**
+   * Authenticates the call once and returns the user. Returns synchronously for a client certificate.
+   * @throws ApiError Unauthorized if the credentials are invalid.
+   */
   authenticate(): User | Promise<User> {
     if (this.#caller) return this.#caller;
     const { authenticator, metrics, clock } = this.filters;
@@ -94,12 +110,15 @@ export class FilteredCall {
     return (this.#caller = authenticator.authenticate(credentials, this.head.signal));
   }
 
-  /** The caller, if it was authenticated synchronously. */
+  /** The authenticated user, if authentication has completed synchronously. Otherwise undefined. */
   get certifiedCaller(): User | undefined {
     return this.#caller instanceof Promise ? undefined : this.#caller;
   }
 
-  /** The user that the call runs as. @throws ApiError Forbidden, BadRequest. */
+  /**
+   * Returns the user that the call runs as: the impersonated user, or the caller if there are no impersonation headers.
+   * @throws ApiError Forbidden if the impersonation is not allowed, or BadRequest if the headers are invalid.
+   */
   impersonate(caller: User): User | Promise<User> {
     const { impersonation, signal } = this.head;
     if (!impersonation) return caller;
@@ -110,7 +129,10 @@ export class FilteredCall {
     return this.#seat;
   }
 
-  /** @throws ApiError TooManyRequests. */
+  /**
+   * Waits for a seat from API Priority and Fairness.
+   * @throws ApiError TooManyRequests if the request is rejected.
+   */
   async takeSeat(user: User, { attributes, isMutating, width }: RequestInfo): Promise<void> {
     this.onQueued?.();
     const { flow, clock } = this.filters;
@@ -120,16 +142,22 @@ export class FilteredCall {
     if (this.#isClosed) this.#seat.leave();
   }
 
-  /** Releases the seat: the response has been sent, or the client is gone. */
+  /** Releases the flow control seat. Call it after the response has been sent or the client has disconnected. */
   close(): void {
     this.#isClosed = true;
     this.#seat?.leave();
   }
 }
 
-/** One API request in the chain. Its owner must `complete` it, whether it passes or not. */
+/**
+ * One API request on its way through the filter chain. The creator must call `complete`, even if a filter rejects the
+ * request.
+ */
 export class FilteredRequest<Info extends RequestInfo> {
-  /** For the metrics; set before `complete` by the owner of a response that is no stream. */
+  /**
+   * The size of the response, for the metrics. For a non-streaming response, the creator sets it before calling
+   * `complete`.
+   */
   responseBytes: number | undefined;
   readonly #call: FilteredCall;
   readonly #resolver: RequestResolver<Info>;
@@ -148,7 +176,10 @@ export class FilteredRequest<Info extends RequestInfo> {
     this.#caller = call.certifiedCaller;
   }
 
-  /** Runs the filters. @throws ApiError of the filter that rejects the request. */
+  /**
+   * Runs the filters and returns the authorized request.
+   * @throws ApiError if a filter rejects the request.
+   */
   async run(): Promise<Authorized<Info>> {
     const { filters, head } = this.#call;
     const request = this.#seated ?? (await this.#runUntilSeated());
@@ -160,7 +191,10 @@ export class FilteredRequest<Info extends RequestInfo> {
     return request;
   }
 
-  /** Runs the filters before authorization. The first request of a batch does so to get the seat for all. */
+  /**
+   * Runs only the filters that come before authorization. The first request of a batch calls this to get the flow
+   * control seat for the whole batch.
+   */
   async queue(): Promise<void> {
     this.#seated = await this.#runUntilSeated();
   }
@@ -180,7 +214,10 @@ export class FilteredRequest<Info extends RequestInfo> {
     return { user, impersonator, info, audited };
   }
 
-  /** Begins the audit record on first use, with what is known of the request by then. */
+  /**
+   * The request's audit record, or undefined if the request is not audited. The record is started on first access, with
+   * the information that is available at that point.
+   */
   get audited(): AuditedRequest | undefined {
     if (this.#isAuditBegun) return this.#audited;
     this.#isAuditBegun = true;
@@ -193,7 +230,10 @@ export class FilteredRequest<Info extends RequestInfo> {
     return this.#audited;
   }
 
-  /** Records the outcome in the audit log and the metrics. Only the first outcome counts. @param code an HTTP status. */
+  /**
+   * Records the outcome in the audit log and the metrics. Calls after the first are ignored.
+   * @param code the HTTP status code.
+   */
   complete(code: number, failure?: Status): void {
     if (this.#isComplete) return;
     this.#isComplete = true;

@@ -1,4 +1,7 @@
-/** Impersonation (`kubectl --as`): a user needs the verb `impersonate` for each name, group and other attribute that it assumes. */
+/**
+ * Implements impersonation (`kubectl --as`). The caller needs the `impersonate` verb for the user name and for each
+ * group, UID and extra value that it impersonates.
+ */
 import { badRequest } from '@flotilla/api';
 import { type DistinctHeaders, headerExtra } from '@flotilla/wire';
 import type { ResourceAttributes } from '../request/attributes.ts';
@@ -9,12 +12,18 @@ import { type User, accountGroups, accountOfUserName, anonymous } from '../reque
 const authenticatedGroup = 'system:authenticated';
 const unauthenticatedGroup = 'system:unauthenticated';
 
-/** @param name in lower case. */
+/**
+ * Returns true for an `Impersonate-*` header.
+ * @param name the header name in lowercase.
+ */
 export function isImpersonationHeader(name: string): boolean {
   return name.startsWith('impersonate-');
 }
 
-/** The user that the headers name, if the caller may impersonate it. @throws ApiError Forbidden, BadRequest. */
+/**
+ * Authorizes the impersonation that the headers request, and returns the impersonated user.
+ * @throws ApiError Forbidden if the caller lacks a permission, or BadRequest if the headers name no user.
+ */
 export async function impersonate(
   authorizer: Authorizer,
   caller: User,

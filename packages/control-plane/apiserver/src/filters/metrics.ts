@@ -1,8 +1,9 @@
 /**
- * The metrics of requests, under kube-apiserver's names and labels. A gRPC call counts as the same request over REST.
+ * Records request metrics with kube-apiserver's names and labels. A gRPC call is counted like the equivalent REST
+ * request.
  *
- * No label value is the client's choice. A request that is rejected by a filter is only counted, so that an anonymous
- * client can't create histograms.
+ * Clients cannot choose arbitrary label values. A request that a filter rejects only increments counters, so that an
+ * anonymous client cannot create histogram series.
  */
 import type { Status } from '@flotilla/api';
 import type { Metrics, Tally } from '@flotilla/base/metrics';
@@ -11,22 +12,25 @@ import type { PathAttributes, RequestInfo, ResourceAttributes } from '../request
 export interface CompletedRequest {
   /** The HTTP method. */
   readonly method: string;
-  /** Undefined if the request failed before it was resolved. */
+  /** The resolved verb and target. Undefined if the request failed before it was resolved. */
   readonly info: RequestInfo | undefined;
   readonly isAuthorized: boolean;
   readonly code: number;
   readonly failure: Status | undefined;
   readonly seconds: number;
-  /** The part of `seconds` in which it waited for a seat. */
+  /** The part of `seconds` that the request spent waiting for a flow control seat. */
   readonly queuedSeconds: number;
-  /** Undefined for a stream. */
+  /** The size of the response body. Undefined for a streaming response. */
   readonly responseBytes: number | undefined;
 }
 
 export interface RequestMetrics {
-  /** @param remainingMs the time until the client's certificate expires */
+  /**
+   * Records the remaining lifetime of a request's client certificate.
+   * @param remainingMs the time until the certificate expires.
+   */
   certified(remainingMs: number): void;
-  /** The gauge that counts this long-running request while it lasts. */
+  /** Returns the gauge that counts active long-running requests with this request's labels. */
   longRunning(method: string, info: RequestInfo): Tally;
   completed(request: CompletedRequest): void;
 }
@@ -108,7 +112,10 @@ export function createRequestMetrics(metrics: Metrics): RequestMetrics {
   };
 }
 
-/** A 429 of a handler is a refused eviction, and a 504 with a cause is a resourceVersion from the future. */
+/**
+ * Returns true if the server throttled the request or timed it out. A 429 after authorization is a rejected eviction,
+ * and a 504 with causes reports a resourceVersion that is too large, so neither counts.
+ */
 function isTerminated({ code, isAuthorized, failure }: CompletedRequest): boolean {
   return code === 429 ? !isAuthorized : code === 504 && failure?.details?.causes === undefined;
 }
@@ -150,7 +157,10 @@ function knownMethod(method: string): string | undefined {
   return methods.has(method) ? method : undefined;
 }
 
-/** As in kube-apiserver, a few paths are named by the label `subresource`, some of them without their slash. */
+/**
+ * Returns the metric labels of a non-resource request. As in kube-apiserver, a few well-known paths are reported in the
+ * `subresource` label, some of them without the leading slash.
+ */
 function pathLabels(method: string, { verb, path }: PathAttributes, { isLongRunning }: RequestInfo): LabelValues {
   const [named = '', relative = named] = namedPaths.exec(path) ?? [];
   const known = isLongRunning ? 'CONNECT' : (knownMethod(verb.toUpperCase()) ?? knownMethod(method) ?? 'other');

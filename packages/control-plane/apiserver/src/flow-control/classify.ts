@@ -1,6 +1,6 @@
 /**
- * Finds a request's flow. The first matching schema gives its priority level, and the value that separates its flow
- * from others.
+ * Classifies a request into a flow for API Priority and Fairness. The first matching FlowSchema determines the priority
+ * level and the flow distinguisher.
  */
 import type { FlowSchema, flowcontrolV1 } from '@flotilla/api';
 import { type Attributes, type ResourceAttributes, qualifiedResource } from '../request/attributes.ts';
@@ -8,13 +8,20 @@ import { type User, limitedName } from '../request/user.ts';
 
 export interface Flow {
   readonly schema: FlowSchema;
-  /** Separates the flows of one schema: requests with different values wait in different queues. */
+  /**
+   * The user name or namespace that separates the flows of one FlowSchema. Requests with different values are assigned
+   * to different queues.
+   */
   readonly distinguisher: string;
 }
 
 export type Classify = (user: User, attributes: Attributes) => Flow | undefined;
 
-/** @param schemas in any order; those of less precedence are asked first, then by name. */
+/**
+ * Returns a function that finds the flow of a request.
+ * @param schemas the FlowSchemas in any order. They are tried in ascending order of `matchingPrecedence`, and then by
+ *   name.
+ */
 export function createFlowClassifier(schemas: readonly FlowSchema[]): Classify {
   const ordered = schemas.toSorted(({ spec: a, metadata: { name } }, { spec: b, metadata: { name: other } }) => {
     return a.matchingPrecedence - b.matchingPrecedence || (name < other ? -1 : 1);
@@ -72,7 +79,8 @@ function coversResource(rule: ResourceRule, attributes: ResourceAttributes): boo
   const { verb, group, resource, namespace } = attributes;
   if (!listed(rule.verbs, verb) || !listed(rule.apiGroups, group)) return false;
   if (!listed(rule.resources, qualifiedResource(attributes))) return false;
-  // For authorization a Namespace object lies in its own namespace. For flow control it has cluster scope.
+  // Authorization treats a Namespace object as being in its own namespace, but flow control treats it as
+  // cluster-scoped.
   if (namespace === '' || resource === 'namespaces') return rule.clusterScope === true;
   return listed(rule.namespaces, namespace);
 }

@@ -1,6 +1,7 @@
 /**
- * Configures flow control from the stored objects, and maintains the default objects: missing ones are created, and
- * those marked for automatic update are repaired. The defaults apply until the objects have been read.
+ * Configures flow control from the stored FlowSchemas and PriorityLevelConfigurations, and maintains the default ones.
+ * Missing defaults are created, and those marked for automatic update are repaired. The built-in defaults apply until
+ * the stored objects have been read.
  */
 import {
   type FlowSchema,
@@ -36,7 +37,7 @@ export interface FlowConfigurationOptions {
 
 const retryMs = 5_000;
 
-/** Runs until the context's signal is aborted. */
+/** Keeps flow control in sync with the stored configuration objects, until the context's signal is aborted. */
 export async function followFlowConfiguration(options: FlowConfigurationOptions): Promise<void> {
   const { control, caches, storeWatch, context, clock, logger } = options;
   const { signal } = context;
@@ -76,11 +77,14 @@ function aborted(signal: AbortSignal): Promise<void> {
 async function present<T extends KubeObject>(caches: KindCaches, { resource }: Kind<T>): Promise<readonly T[]> {
   const cache = caches.of(resource as unknown as Kind['resource']);
   await cache.ready();
-  // The cache of a kind holds objects of that kind.
+  // The cast is safe because a kind's cache contains only objects of that kind.
   return cache.list(resource.storagePrefix, () => true).map((version) => parseVersion(version) as T);
 }
 
-/** Other servers make the same writes, so a later server finds them already done. */
+/**
+ * Performs the writes. AlreadyExists and NotFound are ignored, because other API servers make the same writes
+ * concurrently.
+ */
 async function keep({ registry, context }: FlowConfigurationOptions, writes: readonly Write[]): Promise<void> {
   await Promise.all(
     writes.map((write) =>
@@ -109,7 +113,10 @@ function repairs<T extends Configured>(kind: Kind<T>, wanted: readonly T[], stor
 
 const danglingManager = 'api-priority-and-fairness-config-consumer-v1';
 
-/** A schema's status says whether its priority level exists. */
+/**
+ * Returns the writes that update each FlowSchema's `Dangling` condition, which reports whether its priority level is
+ * missing.
+ */
 function danglingMarks(
   schemas: readonly FlowSchema[],
   levels: readonly PriorityLevelConfiguration[],

@@ -1,4 +1,7 @@
-/** The priority levels and flow schemas that every cluster has, with Kubernetes' own names and figures. */
+/**
+ * The default PriorityLevelConfigurations and FlowSchemas of every cluster, with the same names and values as in
+ * Kubernetes.
+ */
 import {
   type FlowSchema,
   type PriorityLevelConfiguration,
@@ -9,7 +12,10 @@ import {
 
 type FlowSubject = flowcontrolV1.Subject;
 
-/** Objects with this annotation, and the value `true`, are kept as they are here. */
+/**
+ * If this annotation is `true` on a default object, the API server resets the object's spec to the default in this
+ * file.
+ */
 export const autoUpdateAnnotation = 'apf.kubernetes.io/autoupdate-spec';
 
 const metadataOf = (name: string) => ({ name, annotations: { [autoUpdateAnnotation]: 'true' } });
@@ -17,7 +23,7 @@ const metadataOf = (name: string) => ({ name, annotations: { [autoUpdateAnnotati
 interface Queueing {
   readonly shares: number;
   readonly lendable: number;
-  /** Absent: a request that finds no free seat is rejected. */
+  /** The number of queues and the shuffle sharding hand size. If absent, a request is rejected when no seat is free. */
   readonly queues?: readonly [queues: number, handSize: number];
 }
 
@@ -75,7 +81,7 @@ interface Schema {
   readonly precedence: number;
   readonly by?: 'ByUser' | 'ByNamespace';
   readonly subjects: readonly FlowSubject[];
-  /** All requests by default. */
+  /** The requests that the FlowSchema matches. Default: all requests. */
   readonly of?: Omit<Rule, 'subjects'>;
 }
 
@@ -98,7 +104,8 @@ const manager = 'system:kube-controller-manager';
 const scheduler = 'system:kube-scheduler';
 
 /**
- * These two are maintained whatever their annotation says: without them some requests would match no priority level.
+ * Returns true for the `exempt` and `catch-all` objects. They are maintained regardless of their annotation, because
+ * without them some requests would match no priority level.
  */
 export function isMandatory({ metadata }: PriorityLevelConfiguration | FlowSchema): boolean {
   return metadata.name === 'exempt' || metadata.name === 'catch-all';

@@ -1,10 +1,11 @@
 /**
- * Priority and fairness: flow schemas sort requests into priority levels. Each level has its share of the seats, so the requests of one
- * level can't block the other levels. Within a level, flows wait in fair queues. A level lends unused seats to others, up to its own
- * limit, and gets them back when the requests on them end.
+ * Implements API Priority and Fairness. FlowSchemas assign requests to priority levels. Each level has its own share of
+ * the seats (the concurrency limit), so the requests of one level cannot block other levels. Within a level, flows wait
+ * in fair queues. A level lends unused seats to other levels, up to its lending limit, and gets them back when the
+ * borrowing requests finish.
  *
- * If the flows of a level are separated by user, one user gets only a part of its seats: a client that sends half a request, or reads no
- * answers, must not take them all.
+ * If a level's flows are distinguished by user, one user may occupy only a part of its seats. Otherwise a client that
+ * sends incomplete requests or does not read its responses could occupy all of them.
  */
 import type { FlowSchema, PriorityLevelConfiguration } from '@flotilla/api';
 import type { Clock } from '@flotilla/base';
@@ -28,30 +29,39 @@ export interface FlowRequest {
   readonly width: number;
 }
 
-/** Everything that makes the requests of one server wait. Two servers of a process share none of it. */
+/**
+ * All mechanisms that can delay the requests of one API server. API servers in the same process do not share this
+ * state.
+ */
 export interface FlowControl {
   readonly heartbeats: HeartbeatBatcher;
   readonly pacer: TurnPacer;
-  /** Waits for a seat if there is none. @throws ApiError TooManyRequests. */
+  /**
+   * Acquires a seat for a request, queuing the request if no seat is free.
+   * @throws ApiError TooManyRequests if the request is rejected.
+   */
   enter(request: FlowRequest, signal: AbortSignal): Seat | Promise<Seat>;
-  /** Applies a new configuration. Running and waiting requests keep their places. */
+  /** Applies a new configuration. Running requests keep their seats, and queued requests stay queued. */
   configure(levels: readonly PriorityLevelConfiguration[], schemas: readonly FlowSchema[]): void;
   readonly levels: Iterable<PriorityLevel>;
 }
 
 export interface FlowControlOptions {
-  /** Seats of all levels together. */
+  /** The total number of seats (the server's concurrency limit), which all priority levels share. */
   readonly seats: number;
-  /** How long a request waits for a seat, milliseconds. */
+  /** Maximum time that a request waits for a seat before it is rejected. */
   readonly maxWaitMs: number;
   readonly clock: Clock;
   readonly metrics?: Metrics;
 }
 
-/** Bytes of answers that may wait for the clients of one level. A single answer may be larger. */
+/**
+ * Maximum total size of the responses that the clients of one priority level have not read yet. A single response may
+ * exceed this limit.
+ */
 const heldMaxBytes = 256 * 1024 * 1024;
 const userShare = 0.25;
-/** The assumed duration of a request that has not ended yet. */
+/** The duration that fair queuing assumes for a request until it finishes and its real duration is known. */
 const expectedMs = 5;
 
 export function createFlowControl(options: FlowControlOptions): FlowControl {
@@ -75,7 +85,8 @@ export function createFlowControl(options: FlowControlOptions): FlowControl {
     return {
       headers: headersOf(flow, level),
       hold(bytes) {
-        // The client has gone while its request was served, and nothing would release these bytes.
+        // The seat was already released because the client disconnected. Do not count the bytes, because nothing would
+        // release them.
         if (!isTaken) return;
         if (!mayHold(level, flow, owner, bytes)) throw rejection(flow, 'concurrency-limit');
         held += bytes;
@@ -109,9 +120,9 @@ export function createFlowControl(options: FlowControlOptions): FlowControl {
       const level = flow && levels.get(flow.schema.spec.priorityLevelConfiguration.name);
       if (!flow || !level) throw tooMany();
       if (level.isExempt) {
-        // Exempt levels have no limit of their own, but the server's memory is limited. The limit applies to each user
-        // separately. Health checks have none: anybody may send them, even under the same name as the probes that need
-        // the answer.
+        // Exempt levels have no configured limit, but the server's memory is finite, so each user is limited to the
+        // server's total number of seats. Non-resource requests such as health checks are not limited, because anybody
+        // could otherwise use up the limit under the same user name as the real probes.
         const own = level.takenBy.get(limitedName(request.user.name)) ?? 0;
         if (request.attributes.type === 'resource' && own >= seats) throw rejection(flow, 'concurrency-limit');
         return seatIn(level, flow, request);
@@ -138,7 +149,10 @@ interface Seating extends Pick<FlowControlOptions, 'clock' | 'maxWaitMs'>, Pick<
   rejection(flow: Flow, reason: RejectionReason): Error;
 }
 
-/** Queues a request at its level. @throws ApiError TooManyRequests if the queue is full, the wait too long or the client gone. */
+/**
+ * Queues a request at its priority level and resolves with its seat.
+ * @throws ApiError TooManyRequests if the queue is full, the wait times out or the client disconnects.
+ */
 function waitForSeat(
   seating: Seating,
   level: PriorityLevel,
@@ -175,19 +189,26 @@ function waitForSeat(
     if (!leave) giveUp(level.line.limits.queueLengthLimit === 0 ? 'concurrency-limit' : 'queue-full');
     else if (signal.aborted) cancel();
     else signal.addEventListener('abort', cancel, { once: true });
-    // The others may wait only because their users have their share, and may not free a seat for a long time.
+    // Dispatch now if this request can start. The requests ahead of it may be blocked only by their per-user limits,
+    // and it could be a long time until a released seat triggers a dispatch.
     if (leave && waiting.mayBegin() && fits(level, request.width)) letIn();
   });
 }
 
-/** Whether a user may take more seats of a level: one user gets only a part of them, but always one request. */
+/**
+ * Returns true if a user may occupy `width` more seats of a level. If flows are distinguished by user, a user gets at
+ * most `userShare` of the level's seats, but can always run one request.
+ */
 function mayHave(level: PriorityLevel, { schema }: Flow, user: User, width: number): boolean {
   if (schema.spec.distinguisherMethod?.type !== 'ByUser') return true;
   const own = level.takenBy.get(limitedName(user.name)) ?? 0;
   return own === 0 || own + width <= Math.max(1, Math.floor(level.nominal * userShare));
 }
 
-/** A user whose answers stay unread gets only half of the level's bytes, if the flows are distinguished by user. */
+/**
+ * Returns true if a level may buffer `bytes` more of unread responses for a user. If flows are distinguished by user,
+ * one user may use at most half of the level's limit.
+ */
 function mayHold(level: PriorityLevel, { schema }: Flow, owner: string, bytes: number): boolean {
   const fits = (held: number, maxBytes: number): boolean => held === 0 || held + bytes <= maxBytes;
   const isByUser = schema.spec.distinguisherMethod?.type === 'ByUser';

@@ -1,16 +1,20 @@
 /**
- * Gathers the Lease renewals of a large cluster. 5,000 nodes send one every 2 ms. Served one by one, each would wake the store, its disk,
- * its peers and every watcher, and that costs several times as much as the write itself. So once they come faster than `busyCount` in a
- * period, they wait for its end and are served together. A node has tens of seconds to renew its Lease.
+ * Batches the node Lease renewals of a large cluster. With 5,000 nodes, one renewal arrives every 2 ms. Served
+ * individually, each would wake the store, its disk, its peers and every watcher, which costs several times as much as
+ * the write itself. So when more than `busyCount` renewals arrive in one period, they wait until the period ends and
+ * are served together. The delay is harmless, because a node has tens of seconds to renew its Lease.
  *
- * Bound: `maxWaitingHeartbeats` in a period. Further renewals do not wait, and go on to priority and fairness at once.
+ * At most `maxWaitingHeartbeats` renewals wait in each period. Further renewals go directly to priority and fairness.
  */
 import type { Clock } from '@flotilla/base';
 import type { Attributes } from '../request/attributes.ts';
 
 const periodMs = 100;
 const busyCount = 5;
-/** Twenty times what 5,000 nodes send in a period. A larger batch would save nothing more. */
+/**
+ * Maximum number of renewals that wait in one period. This is twenty times what 5,000 nodes send in a period, and a
+ * larger batch would not save more work.
+ */
 const maxWaitingHeartbeats = 1_000;
 
 interface Period {
@@ -25,17 +29,20 @@ export function isHeartbeat(attributes: Attributes): boolean {
   return attributes.namespace === 'kube-node-lease' && attributes.resource === 'leases' && attributes.verb === 'update';
 }
 
-/** Gathers the renewals that reach one server. */
+/** Batches the node Lease renewals that reach one API server. */
 export class HeartbeatBatcher {
   readonly #clock: Clock;
-  /** Undefined while no renewals arrive, so that an idle server has no timer. */
+  /** The current batching period. Undefined while no renewals arrive, so that an idle server runs no timer. */
   #period: Period | undefined;
 
   constructor(clock: Clock) {
     this.#clock = clock;
   }
 
-  /** Counts a renewal. Returns a promise if it has to wait. */
+  /**
+   * Counts a Lease renewal. Returns a promise to await if the renewal must wait for the end of the period, and
+   * otherwise undefined.
+   */
   gather(): Promise<void> | undefined {
     const period = (this.#period ??= this.#beginPeriod({ followsBusyOne: false }));
     const isBusy = ++period.count > busyCount || period.followsBusyOne;

@@ -1,4 +1,7 @@
-/** The priority levels of one server: how they share its seats, and which of them a request belongs to. */
+/**
+ * Manages the priority levels of one API server. It divides the server's seats among the levels and classifies requests
+ * into them.
+ */
 import type { FlowSchema, PriorityLevelConfiguration } from '@flotilla/api';
 import { type Classify, createFlowClassifier } from './classify.ts';
 import { defaultLevels, defaultSchemas, isMandatory } from './defaults.ts';
@@ -8,15 +11,21 @@ export interface LevelSet {
   /** The priority levels, by name. */
   readonly levels: ReadonlyMap<string, PriorityLevel>;
   readonly classify: Classify;
-  /** Replaces the configuration, but keeps the mandatory objects. Call `letIn` afterwards. */
+  /**
+   * Replaces the configuration, adding the mandatory levels and FlowSchemas if they are missing. Call `letIn`
+   * afterwards.
+   */
   configure(levels: readonly PriorityLevelConfiguration[], schemas: readonly FlowSchema[]): void;
-  /** Whether the level can have so many more seats, of its own or borrowed. */
+  /** Returns true if the level can occupy `width` more seats, either its own or borrowed from other levels. */
   fits(level: PriorityLevel, width: number): boolean;
-  /** Begins the waiting requests for which there are seats now. */
+  /** Starts the queued requests for which seats are now available. */
   letIn(): void;
 }
 
-/** Starts with the default configuration. @param seats of all levels together */
+/**
+ * Creates the priority levels with the default configuration.
+ * @param seats the total number of seats, which all levels share.
+ */
 export function createLevelSet(seats: number): LevelSet {
   const levels = new Map<string, PriorityLevel>();
   let classify: Classify = () => undefined;

@@ -1,4 +1,4 @@
-/** The metrics of priority and fairness, under kube-apiserver's names. */
+/** Defines the metrics of API Priority and Fairness, with the same names as in kube-apiserver. */
 import { type Metrics, buildGauge } from '@flotilla/base/metrics';
 import type { PriorityLevel } from './priority-level.ts';
 

@@ -1,26 +1,34 @@
 /**
- * Keeps the turns of the event loop short when thousands of nodes return at once. Seats limit concurrency, but all requests
- * share one thread. So each turn begins one TLS handshake and a few requests of nodes, and others are served in between.
+ * Keeps event loop iterations short when thousands of nodes reconnect at once. Flow control seats limit concurrency,
+ * but all requests share one thread. So each iteration starts only one TLS handshake and a few node requests, and other
+ * clients are served in between.
  *
- * A client is not authenticated before its handshake, and behind a load balancer all share an address. But all instances of a
- * program send a ClientHello of the same size, so the sizes take turns, and kubectl does not wait behind our kubelets. This
- * is no defense against an attacker, who can send any size. Within a size the order is LIFO: the oldest are about to time out.
+ * Before its handshake, a client is not authenticated, and behind a load balancer all clients have the same address.
+ * However, all instances of a program send a ClientHello of the same size. So handshakes are grouped by that size and
+ * the groups are served round-robin, which keeps kubectl from waiting behind all the kubelets. This is no defense
+ * against an attacker, who can send any size. Within a group the order is LIFO, because the oldest handshakes are about
+ * to time out.
  *
- * Bounds, for each server:
- * - `maxRequests` requests of nodes wait. If another arrives, the oldest begin early. Pacing never rejects a request: the seats do.
- * - `maxHandshakes` handshakes wait, each for at most `tlsHandshakeTimeoutMs`. If another arrives, the oldest connection of the
- *   most frequent size is closed, and its client retries.
- * - The lockstep holds the requests of one turn until that turn ends, on a single promise.
+ * Limits, for each API server:
+ * - At most `maxRequests` node requests wait. If another arrives, the oldest ones start early. Only priority and
+ *   fairness rejects requests, never pacing.
+ * - At most `maxHandshakes` handshakes wait, each for at most `tlsHandshakeTimeoutMs`. If another arrives, the oldest
+ *   connection of the largest group is closed, and its client retries.
+ * - `inLockstep` delays the requests of one iteration until that iteration ends, using a single promise.
  */
 import type { Server, Socket } from 'node:net';
 import { type Clock, atTurnEnd, tlsHandshakeTimeoutMs } from '@flotilla/base';
 
 const leastRequestsPerTurn = 8;
-/** A long queue moves faster, so that Leases are renewed even if other work makes the turns slow. */
+/**
+ * The fraction of the queued node requests that start in one event loop iteration. A long queue therefore drains
+ * faster, so that Leases are renewed even if other work slows the event loop.
+ */
 const requestSharePerTurn = 1 / 64;
 /**
- * Node accepts one connection per turn, and the kernel's backlog is FIFO. So paced work pauses while connections arrive, but only
- * in every other period of this length: a flood must not stop it.
+ * Paced work pauses while new connections arrive, because Node.js accepts only one connection per event loop iteration
+ * from the kernel's FIFO backlog. It pauses only in every other period of this length, so that a connection flood
+ * cannot stop it completely.
  */
 const acceptPeriodMs = 100;
 
@@ -29,7 +37,7 @@ export interface PacingLimits {
   readonly maxHandshakes: number;
 }
 
-/** Four for each of 5,000 nodes. */
+/** The default limits allow four waiting requests and four waiting handshakes for each of 5,000 nodes. */
 const defaultLimits: PacingLimits = { maxRequests: 20_000, maxHandshakes: 20_000 };
 
 interface Handshake {
@@ -38,12 +46,15 @@ interface Handshake {
   drop(): void;
 }
 
-/** Paces the work of one server. */
+/** Spreads the TLS handshakes and node requests of one API server over event loop iterations. */
 export class TurnPacer {
   readonly #clock: Clock;
   readonly #limits: PacingLimits;
   readonly #requests: (() => void)[] = [];
-  /** A stack for each size of ClientHello, in the order of their turns. None is empty. */
+  /**
+   * The waiting handshakes, as one stack for each ClientHello size. The map's order is the round-robin order. Empty
+   * stacks are removed.
+   */
   readonly #handshakes = new Map<number, Handshake[]>();
   #handshakeCount = 0;
   #isScheduled = false;
@@ -56,8 +67,9 @@ export class TurnPacer {
   }
 
   /**
-   * Resolves at the end of the turn, for all of its requests at once. Each `await` then lets the others take the same step, so the
-   * processor finds that step's code in its caches. A write runs through far more code than they hold.
+   * Resolves at the end of the current event loop iteration, for all requests that arrived in it. These requests then
+   * advance together, one `await` at a time, so each step's code stays in the CPU caches. The whole write path is far
+   * too large for those caches.
    */
   inLockstep(): Promise<void> {
     return (this.#turnEnd ??= new Promise((resolve) => {
@@ -77,7 +89,10 @@ export class TurnPacer {
     });
   }
 
-  /** Takes over the `connection` listeners that the TLS server has now. */
+  /**
+   * Wraps the TLS server's current `connection` listeners, so that each new connection is queued before its handshake
+   * starts.
+   */
   paceHandshakes(server: Server): void {
     const listeners = server.listeners('connection') as ((this: Server, socket: Socket) => void)[];
     server.removeAllListeners('connection').on('connection', (socket: Socket) => {
@@ -111,7 +126,7 @@ export class TurnPacer {
     this.#schedule();
   }
 
-  /** Does nothing if the handshake has begun. */
+  /** Removes a handshake from the queue. Does nothing if the handshake has already started. */
   #withdrawHandshake(size: number, handshake: Handshake): void {
     const stack = this.#handshakes.get(size) ?? [];
     const index = stack.indexOf(handshake);

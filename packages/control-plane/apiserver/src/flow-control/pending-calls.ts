@@ -1,21 +1,26 @@
 /**
- * Limits the gRPC calls whose message is still arriving. A call cannot be classified before that, and its client may
- * never finish sending. Such a client must not block others, so nodes and the control plane have pools of their own, and
- * each user gets only a share of a pool.
+ * Limits the number of gRPC calls whose request message has not fully arrived. Flow control cannot classify such a call
+ * yet, and its client may never finish sending. To keep such a client from blocking others, nodes and the control plane
+ * have separate pools, and each user gets only a share of a pool.
  */
 import { type User, accountOfUserName, limitedName } from '../request/user.ts';
 import { tooMany } from './seat.ts';
 
 export interface PendingCalls {
   /**
-   * @param caller a promise while the caller's token is being verified
+   * Counts a new pending call.
+   * @param caller the user, or a promise of the user while the token is being verified.
    * @returns an idempotent function that removes the call.
-   * @throws ApiError TooManyRequests.
+   * @throws ApiError TooManyRequests if the pool or the user's share of it is full.
    */
   add(caller: User | Promise<User>): () => void;
 }
 
-/** A tenant can call as its user, as its ServiceAccounts and anonymously, and then still leaves a share to the others. */
+/**
+ * Maximum number of pending calls in each pool (`all`) and for each user (`each`). A tenant that calls as its user, as
+ * its ServiceAccounts and anonymously uses three of the four shares of `others`, which leaves one share for everyone
+ * else.
+ */
 const limits = {
   nodes: { all: 400, each: 40 },
   controlPlane: { all: 800, each: 400 },
@@ -57,7 +62,8 @@ export function createPendingCalls(): PendingCalls {
         change((keys = others), 1);
       };
       const remove = (): void => moveTo([]);
-      // From then on the call counts only against its own user: stalled calls with ever new tokens must not fill a pool.
+      // Once the token is verified, count the call only against its user and not against a pool. Otherwise stalled
+      // calls that each use a new token could fill a pool.
       if (caller instanceof Promise) caller.then((user) => moveTo(keysOf(poolOf(user), user.name).slice(1)), remove);
       return remove;
     },

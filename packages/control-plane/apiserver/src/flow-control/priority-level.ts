@@ -1,4 +1,7 @@
-/** One priority level: its seats, the part of them that other levels may borrow, and the requests that wait for a seat. */
+/**
+ * Tracks the state of one priority level: its seats, how many of them other levels may borrow, and the requests that
+ * are queued for a seat.
+ */
 import type { PriorityLevelConfiguration } from '@flotilla/api';
 import { type QueueLimits, WaitingLine } from './waiting-line.ts';
 
@@ -6,18 +9,18 @@ const nobodyWaits: QueueLimits = { queues: 1, handSize: 1, queueLengthLimit: 0 }
 
 export class PriorityLevel {
   readonly name: string;
-  /** The level's own seats. */
+  /** The level's nominal number of seats, computed from its concurrency shares. */
   nominal = 0;
-  /** The own seats that no other level can borrow. */
+  /** The number of nominal seats that other levels cannot borrow. */
   guaranteed = 0;
-  /** The most seats that the level can have, with borrowed ones. */
+  /** Maximum number of seats that the level can occupy, including borrowed seats. */
   most = 0;
   taken = 0;
-  /** Bytes of answers that its clients have not taken yet. */
+  /** The total size of the responses that this level's clients have not read yet. */
   heldBytes = 0;
-  /** Those bytes by user. */
+  /** The size in bytes of the unread responses of each user. */
   readonly heldBy = new Map<string, number>();
-  /** Seats by user. */
+  /** The number of seats that each user occupies. */
   readonly takenBy = new Map<string, number>();
   readonly line = new WaitingLine(nobodyWaits);
   #configuration: PriorityLevelConfiguration;
@@ -28,7 +31,7 @@ export class PriorityLevel {
     this.configure(configuration);
   }
 
-  /** Running and waiting requests stay. */
+  /** Applies a new configuration. Requests that are running or queued are not affected. */
   configure(configuration: PriorityLevelConfiguration): void {
     this.#configuration = configuration;
     this.line.limits = configuration.spec.limited?.limitResponse?.queuing ?? nobodyWaits;
@@ -51,7 +54,11 @@ export class PriorityLevel {
     return (limited ?? exempt)?.nominalConcurrencyShares ?? 0;
   }
 
-  /** @param seats the seats of all levels together. @param shares the shares of all levels together. */
+  /**
+   * Computes the level's seat limits from its share of the server's seats.
+   * @param seats the total number of seats of the server.
+   * @param shares the sum of the shares of all levels.
+   */
   allocate({ seats, shares }: { readonly seats: number; readonly shares: number }): void {
     const { limited, exempt } = this.#configuration.spec;
     this.nominal = shares === 0 ? 0 : Math.ceil((seats * this.shares) / shares);

@@ -1,11 +1,15 @@
 /**
- * A request holds its seat until its response has been sent. So slow uploads count, and so do responses that the client
- * does not read.
+ * Defines a flow control seat, and estimates how many seats a request needs. A request occupies its seat until its
+ * response has been sent, which includes the time of a slow upload and the time in which the client does not read the
+ * response.
  */
 import { type ApiError, tooManyRequests } from '@flotilla/api';
 
 export interface Seat {
-  /** Accounts for response bytes that are buffered until the client reads them. @throws ApiError TooManyRequests. */
+  /**
+   * Accounts for response bytes that are buffered until the client reads them.
+   * @throws ApiError TooManyRequests if too many bytes are already buffered.
+   */
   hold(bytes: number): void;
   leave(): void;
   /** The response headers that identify the FlowSchema and priority level; undefined until these objects are stored. */
@@ -16,15 +20,18 @@ export function tooMany(): ApiError {
   return tooManyRequests('Too many requests, please try again later.', 1);
 }
 
-// Work estimation: expensive requests take several seats.
+// Maximum number of seats that one expensive request can occupy.
 
 const most = 10;
 
-/** As in Kubernetes, a list takes one seat for this many objects that it must scan. */
+/** The number of scanned objects for which a list request occupies one seat, as in Kubernetes. */
 const objectsPerSeat = 100;
 const creationsPerSeat = 20;
 
-/** @param limit the page size; 0 for no limit. */
+/**
+ * Returns the number of seats that a list request occupies.
+ * @param limit the page size, or 0 for no limit.
+ */
 export function listWidth(objects: number, limit: number): number {
   return seatsFor(limit > 0 ? Math.min(limit, objects) : objects, objectsPerSeat);
 }

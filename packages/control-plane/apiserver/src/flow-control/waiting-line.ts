@@ -1,22 +1,22 @@
 /**
- * The requests of one priority level that wait for a seat, in fair queues: the next one comes from the queue whose
- * requests have had the least work done. A queue that was empty restarts at the position of the others, so idle time
- * earns no credit.
+ * Implements fair queuing for the requests of one priority level that wait for a seat. The next request is taken from
+ * the queue that has received the least service. A queue that was empty restarts at the same amount of service as the
+ * active queues, so idle time earns no credit.
  */
 
 export interface Waiting {
   /** Identifies the request's flow. */
   readonly flow: string;
-  /** Seats that it takes. */
+  /** The number of seats that the request needs. */
   readonly width: number;
-  /** Whether its user may have more seats. */
+  /** Returns true if the request's user is below its per-user seat limit. */
   mayBegin(): boolean;
-  /** Called once, when it may begin. */
+  /** Called once, when the request is dequeued to start. */
   begin(queue: Queue): void;
 }
 
 export interface Queue {
-  /** The work done for this queue's requests: seats times milliseconds. */
+  /** The service that this queue has received, in seats multiplied by milliseconds. */
   work: number;
   readonly requests: Waiting[];
 }
@@ -24,16 +24,16 @@ export interface Queue {
 export interface QueueLimits {
   readonly queues: number;
   readonly handSize: number;
-  /** 0: requests are never queued. */
+  /** Maximum number of requests in one queue. 0 means that requests are never queued. */
   readonly queueLengthLimit: number;
 }
 
 export class WaitingLine {
   limits: QueueLimits;
   length = 0;
-  /** Made when they are first used. */
+  /** The queues, by index. Each queue is created on first use. */
   readonly #queues = new Map<number, Queue>();
-  /** The work of the queue that was served last. */
+  /** The virtual time of fair queuing: the `work` of the queue that was served last. */
   #position = 0;
 
   constructor(limits: QueueLimits) {
@@ -41,8 +41,8 @@ export class WaitingLine {
   }
 
   /**
-   * Joins the shortest queue of the flow's hand. @returns a function that leaves the queue; undefined when that queue
-   * is full.
+   * Adds a request to the shortest of the queues that shuffle sharding assigns to its flow.
+   * @returns a function that removes the request from the queue, or undefined if that queue is full.
    */
   join(request: Waiting): (() => void) | undefined {
     const lengthOf = (index: number): number => this.#queues.get(index)?.requests.length ?? 0;
@@ -63,7 +63,7 @@ export class WaitingLine {
     };
   }
 
-  /** Starts the next request that is allowed to start. @returns false when there is none. */
+  /** Starts the next request for which `mayBegin` is true. Returns false if there is no such request. */
   beginNext(mayBegin: (request: Waiting) => boolean): boolean {
     let next: Queue | undefined;
     for (const queue of this.#queues.values()) {
@@ -80,9 +80,9 @@ export class WaitingLine {
 }
 
 /**
- * Shuffle sharding: each flow gets a small set of queues (its _hand_), computed from its name. Two flows seldom have
- * the same hand, so a busy flow fills only its own queues, and other flows nearly always have a free one.
- * @returns `handSize` different numbers below `queues`, always the same for the same flow.
+ * Returns the queues that shuffle sharding assigns to a flow (its _hand_): `handSize` distinct indexes below `queues`,
+ * derived from the flow's name. Two flows rarely have the same hand, so a busy flow fills only its own queues and other
+ * flows almost always have a free queue.
  */
 function handOf(
   flow: string,
@@ -94,14 +94,14 @@ function handOf(
   return [...hand];
 }
 
-/** FNV-1a. */
+/** Returns the 32-bit FNV-1a hash of a string. */
 function hashOf(text: string): number {
   let hash = 0x811c9dc5;
   for (let index = 0; index < text.length; index++) hash = Math.imul(hash ^ text.charCodeAt(index), 0x01000193);
   return hash >>> 0;
 }
 
-/** SplitMix32: evenly spread from any start. */
+/** Returns a SplitMix32 pseudorandom number generator, whose output is evenly distributed for any seed. */
 function numbersFrom(seed: number): () => number {
   let state = seed;
   return () => {

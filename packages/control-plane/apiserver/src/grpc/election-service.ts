@@ -1,7 +1,7 @@
 /**
- * `flotilla.v1.Election`: etcd's election API, implemented on the store. A candidate's key is under the election's
- * prefix and is attached to one of the caller's leases; the oldest candidate leads. A second key records that the
- * identity is a candidate, so that its unfenced writes are rejected (see fence.ts).
+ * The gRPC service `flotilla.v1.Election`, which implements etcd's election API on the store. Each candidate has a key
+ * under the election's prefix, attached to one of the caller's leases, and the oldest candidate is the leader. A second
+ * key records that the caller's identity is a candidate, so that its unfenced writes can be rejected (see fence.ts).
  */
 import { decodeUtf8 } from '@flotilla/base';
 import { type EtcdClient, type KeyValue, type RangeResponse, prefixRange } from '@flotilla/etcd-client';
@@ -63,7 +63,7 @@ export function electionHandlers(options: ElectionOptions): Handlers<typeof flot
         const createRevision = await enter(client, candidate, request.value, context);
         const elected = await awaitElection(options, candidate, createRevision, context);
         if (!elected) {
-          // The caller left while waiting. Withdraw its key, so that an absent candidate cannot become leader.
+          // The caller disconnected while waiting. Delete its key, so that an absent candidate cannot become leader.
           await withdraw(client, candidate, createRevision);
           throw new RpcError(StatusCode.CANCELLED, 'context canceled');
         }
@@ -128,7 +128,10 @@ function candidateOf(identity: string, nameBytes: Uint8Array, lease: bigint): Ca
   return { identity, name, lease, key: candidateKey(name, lease) };
 }
 
-/** @throws RpcError INVALID_ARGUMENT for a key that is not the candidate's own. */
+/**
+ * Validates the leader key in a request, and returns its candidate and create revision.
+ * @throws RpcError INVALID_ARGUMENT if the leader key is missing or does not match its election name and lease.
+ */
 function leaderKeyOf(
   leader: v3electionpb.ILeaderKey | null | undefined,
   identity: string,
@@ -143,8 +146,8 @@ function leaderKeyOf(
 }
 
 /**
- * Puts the candidate's key, or finds it there from an earlier call.
- * @returns its create revision.
+ * Creates the candidate's key, or reuses it if an earlier call created it.
+ * @returns the key's create revision.
  * @throws RpcError RESOURCE_EXHAUSTED if the identity has too many candidacies.
  */
 async function enter(
@@ -154,7 +157,8 @@ async function enter(
   context: CallContext,
 ): Promise<number> {
   const { key, lease, identity, name } = candidate;
-  // A caller that leaves does not interrupt this, or a candidacy beyond the limit could stay.
+  // This transaction ignores the caller's cancellation. Otherwise a candidacy over the limit could be created and never
+  // withdrawn.
   const { header, succeeded, responses } = await storeCall(() =>
     client.kv.txn({
       compare: [{ key, target: 'createRevision', result: 'equal', operand: 0 }],
@@ -212,8 +216,9 @@ async function awaitElection(
 }
 
 /**
- * Makes the fence of the oldest candidate valid. No fence is valid without this record, so the records list everyone who could write.
- * @returns the create revision of the previous winner's key, or 0
+ * Records the oldest candidate as the election's winner, which makes its fence valid. No fence is valid without this
+ * record, so every leader that was able to write has been recorded.
+ * @returns the create revision of the previous winner's key, or 0 if there is none.
  */
 async function recordWinner(client: EtcdClient, { name, key }: Candidate, createRevision: number): Promise<number> {
   const record = lastWinnerKey(name);
@@ -269,8 +274,9 @@ function wireKeyValue(kv: KeyValue): NonNullable<v3electionpb.ILeaderResponse['k
 }
 
 /**
- * Yields at once, and again whenever something below the prefix changed since the last yield; ends with the signal.
- * A caller that reads the store after each yield misses no state, because the subscription precedes the first read.
+ * Yields immediately, and again whenever a key under the prefix has changed since the last yield, until the signal is
+ * aborted. A caller that reads the store after each yield misses no change, because the subscription starts before the
+ * first read.
  */
 async function* prefixChanges(storeWatch: StoreWatch, prefix: string, signal: AbortSignal): AsyncGenerator<void, void> {
   let changed = true;

@@ -1,4 +1,7 @@
-/** API errors over gRPC: the Status goes into a trailer as JSON, and the gRPC code is the closest match for its reason. */
+/**
+ * Converts API errors to gRPC errors. The Kubernetes Status is sent as JSON in a trailer, and the gRPC code is the
+ * closest match for its reason.
+ */
 import { ApiError, type Status, type StatusReason } from '@flotilla/api';
 import { RpcError, StatusCode, type Trailers } from '@flotilla/wire';
 import { toFailure, plainFailure } from '../request/failure.ts';
@@ -27,7 +30,10 @@ const codeOfReason: Readonly<Record<StatusReason, StatusCode>> = {
   Timeout: StatusCode.DEADLINE_EXCEEDED,
 };
 
-/** The RpcError of a failed call. @param onBug called for errors that are bugs in this server. */
+/**
+ * Converts an error that a handler threw to an RpcError.
+ * @param onBug called for errors that are bugs in this server.
+ */
 export function toRpcError(thrown: unknown, onBug: (error: unknown) => void): RpcError {
   if (thrown instanceof RpcError) return thrown;
   const { error, isBug } = toFailure(thrown);
@@ -37,7 +43,10 @@ export function toRpcError(thrown: unknown, onBug: (error: unknown) => void): Rp
   return new RpcError(code, error.message, { trailers, cause: error });
 }
 
-/** For the errors of leases and elections, which have no Status of their own. Default: 500. */
+/**
+ * Maps gRPC codes to HTTP status codes for lease and election errors, which carry no Kubernetes Status. Codes that are
+ * not listed map to 500.
+ */
 const httpStatusOfCode: Readonly<Partial<Record<StatusCode, number>>> = {
   [StatusCode.CANCELLED]: 499,
   // etcd's code for "not leader" and "no leader".
@@ -52,7 +61,10 @@ const httpStatusOfCode: Readonly<Partial<Record<StatusCode, number>>> = {
   [StatusCode.UNAVAILABLE]: 503,
 };
 
-/** The Status of anything that a handler throws. For an error from `toRpcError` it is the one in the trailer. */
+/**
+ * Converts any error that a handler throws to a Kubernetes Status. For an error from `toRpcError`, this is the Status
+ * in its trailer.
+ */
 export function errorToStatus(thrown: unknown): Status {
   if (!(thrown instanceof RpcError)) return toFailure(thrown).error.status;
   if (thrown.cause instanceof ApiError) return thrown.cause.status;

@@ -22,14 +22,19 @@ import { toRpcError, errorToStatus } from './errors.ts';
 type Admit = NonNullable<RpcServerOptions['admit']>;
 type Metadata = Parameters<Admit>[2];
 
-/** The non-resource URL and verb that a call is authorized as. Such calls take no seat. */
+/**
+ * The verb and non-resource URL that a gRPC call is authorized against. Such calls do not occupy a flow control seat.
+ */
 export interface NonResourceRequest {
   readonly verb: string;
   readonly path: string;
   readonly isLongRunning?: boolean;
 }
 
-/** The methods whose calls take a seat. Streams and elections take none, because they mostly wait. */
+/**
+ * The gRPC methods whose calls occupy a flow control seat. Streams and election calls are exempt, because they spend
+ * most of their time waiting.
+ */
 const seated: ReadonlySet<Method> = new Set<Method>([
   resourcesService.Get,
   resourcesService.List,
@@ -54,13 +59,19 @@ export class FilteredCalls {
   readonly #pending = createPendingCalls();
   readonly #open = new WeakMap<CallContext, OpenCall>();
 
-  /** @param onBug called for errors that are bugs in this server. */
+  /**
+   * Creates the filter runner for a gRPC server.
+   * @param onBug called for errors that are bugs in this server.
+   */
   constructor(filters: Filters, onBug: (error: unknown) => void) {
     this.#filters = filters;
     this.#onBug = onBug;
   }
 
-  /** The gRPC server's hook for the headers of a call. */
+  /**
+   * The hook that the gRPC server calls when the headers of a call arrive. It starts authentication, and returns a
+   * function to call when the call ends.
+   */
   readonly admit: Admit = (context, method, metadata) => {
     const call = new FilteredCall(this.#filters, headOf(context, metadata));
     this.#open.set(context, { call, method });
@@ -71,7 +82,8 @@ export class FilteredCalls {
     };
     try {
       const caller = call.authenticate();
-      // Recorded here, because the handler is not called unless the client sends its message.
+      // Record an authentication failure here, because the handler is never called if the client does not send its
+      // message.
       if (caller instanceof Promise) caller.catch(reject);
       if (!seated.has(method)) return () => call.close();
       const release = this.#pending.add(caller);
@@ -85,32 +97,41 @@ export class FilteredCalls {
     }
   };
 
-  /** The call, once it is authenticated. @throws RpcError UNAUTHENTICATED, which `admit` has recorded. */
+  /**
+   * Waits until the call is authenticated and returns it.
+   * @throws RpcError UNAUTHENTICATED if authentication failed. `admit` has already recorded that failure.
+   */
   async authenticated(context: CallContext): Promise<FilteredCall> {
     const { call } = this.#opened(context);
     try {
       await call.authenticate();
       return call;
     } catch (error) {
-      // A bug was logged by `admit`.
+      // Do not report a bug here, because `admit` has already logged it.
       throw toRpcError(error, () => undefined);
     }
   }
 
-  /** Completes a request that has failed. @returns the error for the client. */
+  /** Records a failed request in the audit log and the metrics, and returns the error to send to the client. */
   fail(request: FilteredRequest<RequestInfo>, error: unknown): RpcError {
     const status = errorToStatus(error);
     request.complete(status.code ?? 500, status);
     return toRpcError(error, this.#onBug);
   }
 
-  /** Like `fail`, for a stream: cancellation is the usual way for a client to end one, and counts as success. */
+  /**
+   * Records a failed streaming request and returns the error to send to the client. Cancellation is recorded as a
+   * success, because it is how clients normally end a stream.
+   */
   failStream(request: FilteredRequest<RequestInfo>, error: unknown, context: CallContext): RpcError {
     if (context.signal.aborted) request.complete(200);
     return this.fail(request, error);
   }
 
-  /** Serves a unary call that addresses no resource. @throws RpcError. */
+  /**
+   * Runs a unary non-resource call through the filters and then calls `handle`.
+   * @throws RpcError if a filter rejects the call or the handler fails.
+   */
   async unary<T>(
     context: CallContext,
     as: NonResourceRequest,
@@ -126,7 +147,10 @@ export class FilteredCalls {
     }
   }
 
-  /** Serves a streaming call that addresses no resource. @throws RpcError. */
+  /**
+   * Runs a streaming non-resource call through the filters and then yields the responses of `handle`.
+   * @throws RpcError if a filter rejects the call or the handler fails.
+   */
   async *stream<T>(
     context: CallContext,
     as: NonResourceRequest,

@@ -45,14 +45,16 @@ export function leaseHandlers(
 
     LeaseKeepAlive: (requests, context) =>
       calls.stream(context, permission, async function* (requester) {
-        // A lease's owner never changes, and an id is not reused while its stream is open.
+        // The leases whose ownership this stream has verified. One check is enough, because a lease's owner never
+        // changes and its id is not reused while the stream is open.
         const own = new Map<bigint, ReturnType<ElectionMonitor['noteStream']>>();
         try {
           for await (const request of requests) {
             const id = toId(request.ID);
             if (!own.has(id) && (await ownsLease(client, id, electionIdentity(requester), context)))
               own.set(id, monitor.noteStream(id));
-            // Nobody has more live leases, so one of these has ended. If the oldest lives, its next renewal adds it again.
+            // No user can have more than `maxPerUser` live leases, so beyond that some entries have expired. Forget the
+            // oldest entry. If that lease is still alive, its next renewal adds it again.
             for (const [oldest, noteEnd] of own) {
               if (own.size <= maxPerUser) break;
               own.delete(oldest);
@@ -84,7 +86,8 @@ export function leaseHandlers(
 }
 
 /**
- * Grants a lease and records its owner. A caller that leaves does not interrupt this, or it could leave uncounted leases behind.
+ * Grants a lease and records its owner. It ignores the caller's cancellation, because stopping halfway could leave a
+ * lease that is not counted against the limit.
  * @throws RpcError RESOURCE_EXHAUSTED if the identity has too many leases.
  */
 async function grant(
@@ -96,7 +99,7 @@ async function grant(
   if ((await client.kv.range(counted)).count >= maxPerUser) throw tooMany('leases', identity);
   const wanted = { ttlSeconds: Math.min(clampInteger(request.TTL), maxTtlSeconds), id: toId(request.ID) };
   const { header, id: lease, ttlSeconds } = await client.lease.grant(wanted);
-  // Concurrent calls have all passed the first count, so the transaction counts again.
+  // Count again inside the transaction, because concurrent calls may all have passed the first check.
   const { responses } = await client.kv.txn({
     success: [
       { type: 'range', ...counted },
@@ -120,7 +123,10 @@ async function renew(
   return { header: toWireHeader(header), ID: fromId(id), TTL: ttlSeconds };
 }
 
-/** False if there is no such lease. @throws RpcError PERMISSION_DENIED if another identity owns it. */
+/**
+ * Returns true if the identity owns the lease, and false if the lease does not exist.
+ * @throws RpcError PERMISSION_DENIED if another identity owns the lease.
+ */
 async function ownsLease(client: EtcdClient, id: bigint, identity: string, context: CallContext): Promise<boolean> {
   try {
     await checkOwner(client, id, identity, context);
@@ -132,8 +138,9 @@ async function ownsLease(client: EtcdClient, id: bigint, identity: string, conte
 }
 
 /**
- * @throws RpcError NOT_FOUND for a lease that was not granted through this API, PERMISSION_DENIED if another identity
- * owns it.
+ * Checks that the identity owns the lease, and returns the store's response header.
+ * @throws RpcError NOT_FOUND if the lease does not exist or was not granted through this API, or PERMISSION_DENIED if
+ *   another identity owns it.
  */
 export async function checkOwner(
   client: EtcdClient,

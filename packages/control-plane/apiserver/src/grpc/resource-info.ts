@@ -1,4 +1,7 @@
-/** Resolves the reference in a `flotilla.v1.Resources` message to what the filters and the handler need. */
+/**
+ * Resolves the resource reference in a `flotilla.v1.Resources` message to the request attributes and the target that
+ * the filters and the handler need.
+ */
 import {
   type Kind,
   type Target,
@@ -38,13 +41,20 @@ export interface ResourceInfo extends RequestInfo {
 
 export interface ServedResources {
   readonly registry: Registry;
-  /** The error for a resource that is not served. */
+  /** Returns the error for a request for a resource that is not served. */
   missing(): Error;
-  /** Whether an APIService gives this group version to another server, which is reached only over REST. */
+  /**
+   * Returns true if an APIService delegates this group version to an aggregated server. Such APIs are available only
+   * over REST.
+   */
   isAggregated(api: { readonly group: string; readonly version: string }): boolean;
 }
 
-/** @param width the seats to take, for all verbs but `list`. */
+/**
+ * Creates the resolver for one `flotilla.v1.Resources` request.
+ * @param width the number of flow control seats that the request occupies. It is ignored for `list`, whose width
+ *   depends on the number of objects.
+ */
 export function resourceResolver(
   served: ServedResources,
   verb: RequestVerb,
@@ -56,7 +66,8 @@ export function resourceResolver(
       const { target, subresource } = locate(served, message.ref);
       if (!servesVerb(target.kind, subresource, verb)) throw methodNotAllowed(groupResourceOf(target), verb);
       const { field_selector: fieldSelector = '', label_selector: labelSelector = '' } = message;
-      // These calls ignore the name in their reference. Access to the object of that name must not open the whole collection.
+      // These verbs act on the whole collection, so the name is cleared before authorization. Otherwise permission for
+      // one named object would grant access to the collection.
       const isCollection = verb === 'list' || verb === 'watch' || (verb === 'create' && subresource === '');
       const addressed = isCollection ? { ...target, name: '' } : target;
       return {
@@ -79,13 +90,17 @@ export function resourceResolver(
   };
 }
 
-/** @throws ApiError NotFound for a kind or subresource that is not served, BadRequest for an invalid reference. */
+/**
+ * Resolves a resource reference to its target and subresource.
+ * @throws ApiError NotFound if the kind or subresource is not served, or BadRequest if the reference is invalid.
+ */
 function locate(
   { registry, missing, isAggregated }: ServedResources,
   ref: Ref,
 ): Pick<ResourceInfo, 'target' | 'subresource'> {
   const { group, version, resource, subresource, namespace, name } = partsOf(ref);
-  // Also for a group that this server could serve itself. On this error, Flotilla's client repeats the call over REST.
+  // Reject an aggregated API even if this server could serve the group itself. On this error, Flotilla's client repeats
+  // the call over REST.
   if (isAggregated({ group, version })) throw unknownResource();
   const kind = registry.kinds.current.byResource({ group, version, resource });
   if (!kind) throw missing();
@@ -118,7 +133,7 @@ function unresolvedAttributes(verb: RequestVerb, ref: Ref): RequestAttributes {
   return { type: 'resource', verb, ...partsOf(ref) };
 }
 
-/** The path of the same request over REST, which is how the audit log shows a call. */
+/** Returns the path of the equivalent REST request, which the audit log shows for a gRPC call. */
 function restPath(attributes: RequestAttributes, kind: Kind | undefined): string {
   const { group, version = '', resource, subresource, namespace, name } = attributes;
   const scope = kind?.namespaced !== false && namespace !== '' ? ['namespaces', namespace] : [];

@@ -1,5 +1,6 @@
 /**
- * `flotilla.v1.Resources`: the registry's verbs over gRPC, with the same objects, options and errors as over REST.
+ * The gRPC service `flotilla.v1.Resources`, which offers the API verbs with the same objects, options and errors as the
+ * REST API.
  */
 import { setMaxListeners } from 'node:events';
 import {
@@ -49,7 +50,7 @@ export interface ResourcesService extends ServedResources {
   namedGroups(): readonly GroupDiscovery[];
   /** Sends a bookmark at this revision or later to each gRPC watch of a user. */
   bookmarkWatches(user: string, revision: number, signal: AbortSignal): Promise<void>;
-  /** Timeout of every call but a watch. */
+  /** The timeout of every call except watches. */
   readonly requestTimeoutMs: number;
 }
 
@@ -86,7 +87,7 @@ interface ResourceCall extends Authorized<ResourceInfo> {
 }
 
 interface Result<Response> {
-  /** The HTTP status of the same request over REST, for the audit log and the metrics. Default: 200. */
+  /** The HTTP status that the equivalent REST request would return, for the audit log and the metrics. Default: 200. */
   readonly code?: number;
   readonly response: Response;
   /** The size of the objects that a read returns. */
@@ -144,7 +145,10 @@ async function withTimeout<T>(
   }
 }
 
-/** Runs a request through the filters and its handler. @throws RpcError. */
+/**
+ * Runs a request through the filters and its handler, and returns the response.
+ * @throws RpcError if the request is rejected, fails or times out.
+ */
 async function serve<Response>(
   { calls }: ResourcesService,
   request: FilteredRequest<ResourceInfo>,
@@ -205,14 +209,20 @@ async function list(
   };
 }
 
-/** Tells the caller that its idle caches are as new as the list, which it could otherwise learn only from new watches. */
+/**
+ * Serves a list and then sends a bookmark to each of the caller's gRPC watches. This shows the caller that its idle
+ * caches are as fresh as the list, without restarting its watches.
+ */
 const listWithBookmarks: typeof list = async (service, message, call) => {
   const result = await list(service, message, call);
   await service.bookmarkWatches(electionIdentity(call), Number(result.response.resource_version), call.signal);
   return result;
 };
 
-/** Does not use `calls.stream`: a second generator would add promises to each event of each watcher. */
+/**
+ * Serves a Watch call. It does not use `calls.stream`, because a second generator would allocate more promises for each
+ * event of each watcher.
+ */
 async function* watch(
   service: ResourcesService,
   message: flotilla.v1.WatchRequest,
@@ -239,7 +249,7 @@ async function* watch(
     const nextPauseMs = pacer(message.coalesce_ms);
     for await (const outputs of batches) {
       yield watchResponse(message, info.target, outputs);
-      // After a full batch, more is waiting.
+      // Do not pause after a full batch, because more events are probably queued.
       const pauseMs = outputs.length < batchMax ? nextPauseMs() : 0;
       if (pauseMs > 0) await sleep(systemClock, pauseMs, context.signal);
     }
@@ -250,11 +260,14 @@ async function* watch(
   }
 }
 
-/** The responses that a watch gets without a pause, after it was quiet. */
+/** The number of responses that a watch may send without pausing after it has been idle. */
 const responsesBurst = 20;
 const coalesceMaxMs = 1000;
 
-/** A token bucket. Each call takes a token, and returns the time until the next one. */
+/**
+ * Creates a token bucket that limits the response rate of a watch. Each call of the returned function takes a token,
+ * and returns the milliseconds until the next token is available.
+ */
 function pacer(coalesceMs: number): () => number {
   const intervalMs = Math.min(coalesceMs, coalesceMaxMs);
   let dueMs = -Infinity;
@@ -299,7 +312,7 @@ async function write(
 ): ObjectResult {
   const { target, subresource } = call.info;
   call.audited?.sent(body);
-  // Components set a field manager. For other clients it is the user name.
+  // Flotilla's components always set a field manager. For other clients, it defaults to the user name.
   const fieldManager = message.field_manager || call.user.name;
   const force = message.force ?? false;
   const { answer, json, isNew } = await dispatch.write(
@@ -329,7 +342,10 @@ interface Batch<Message> {
   readonly messages: readonly Message[];
 }
 
-/** Each write succeeds or fails by itself. The call fails as a whole only if it gets no seat. @throws RpcError. */
+/**
+ * Serves a batch of writes. Each write succeeds or fails independently.
+ * @throws RpcError if the batch is invalid or is rejected before authorization, for example by flow control.
+ */
 async function writeMany<Message extends ResourceMessage>(
   service: ResourcesService,
   { verb, handle, messages }: Batch<Message>,
@@ -342,14 +358,16 @@ async function writeMany<Message extends ResourceMessage>(
   const first = requestOf(head);
   try {
     checkBatch(messages);
-    // One seat serves all: they address the same resource, so they have the same priority level.
+    // One flow control seat covers the whole batch, because all writes address the same resource and so have the same
+    // priority level.
     await first.queue();
   } catch (error) {
     throw service.calls.fail(first, error);
   }
-  // The transaction of each write listens to the signal.
+  // Disable the listener limit warning, because each write's transaction adds a listener to this signal.
   setMaxListeners(0, timed.signal);
-  // All start in the same turn, so their transactions reach the store together and share a record of its log.
+  // Start all writes in the same event loop iteration, so that their transactions reach the store together and share
+  // one log record.
   const outcomes = messages.map((message, index) =>
     serve(service, index === 0 ? first : requestOf(message), timed, (call) => handle(service, message, call)).catch(
       (error: unknown) => ({ rejection: Buffer.from(JSON.stringify(errorToStatus(error))) }),
@@ -358,7 +376,10 @@ async function writeMany<Message extends ResourceMessage>(
   return { outcomes: await Promise.all(outcomes) };
 }
 
-/** @throws ApiError BadRequest for writes that cannot share a call. */
+/**
+ * Checks that the writes can be sent in one call.
+ * @throws ApiError BadRequest if there are too many writes, or if they address different resources.
+ */
 function checkBatch(messages: readonly ResourceMessage[]): void {
   if (messages.length > batchMaxSize) throw badRequest(`one call writes at most ${batchMaxSize} objects`);
   const resources = messages.map(({ ref }) => `${ref?.group ?? ''}/${ref?.resource ?? ''}/${ref?.subresource ?? ''}`);
@@ -380,7 +401,7 @@ function writeContext(message: WriteMessage, { user, impersonator, signal, audit
     fence: fenceOf(message.fence),
     dryRun: message.dry_run ?? false,
     options: givenOptions({ fieldManager: message.field_manager, fieldValidation: message.field_validation }),
-    // Warnings are for people, and gRPC is for components. So the body is not checked for warnings.
+    // `Warn` is treated as `Ignore`, because warnings are meant for people and the gRPC API is used by components.
     fieldValidation: fieldValidation === 'Warn' ? 'Ignore' : fieldValidation,
     warn: () => undefined,
     isQuiet: true,
@@ -410,7 +431,10 @@ function bytesFor(message: ReadMessage, kind: Kind, version: Version): Buffer {
   return message.omit_managed_fields ? withoutManagedFields(bytes) : bytes;
 }
 
-/** Each event is encoded as a response of its own: concatenated protobuf responses form one longer response. */
+/**
+ * Encodes a batch of watch events. Each event is encoded as a separate response and the bytes are concatenated, which
+ * protobuf decodes as one response with all events.
+ */
 function watchResponse(message: ReadMessage, { kind }: Target, outputs: readonly WatchOutput[]): Encoded {
   return new Encoded(Buffer.concat(outputs.map((output) => encodedOutput(message, kind, output))));
 }

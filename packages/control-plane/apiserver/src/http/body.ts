@@ -1,4 +1,4 @@
-/** Reads a request's body, bounded. */
+/** Reads the body of an HTTP request, up to a size limit, and converts it to JSON text. */
 import { errorMessageOf, ByteCollector } from '@flotilla/base';
 import {
   type Codec,
@@ -15,12 +15,15 @@ import { type Exchange, jsonType } from './exchange.ts';
 import { protobuf, yaml } from './format.ts';
 import { jsonOfYaml } from './yaml.ts';
 
-/** As in kube-apiserver. */
+/** Maximum size of a request body. kube-apiserver uses the same limit. */
 const bodyMaxBytes = 3 * 1024 * 1024;
 
-/** @throws ApiError RequestEntityTooLarge; what is left of the body is then not read. */
+/**
+ * Reads the whole body of a request.
+ * @throws ApiError RequestEntityTooLarge if the body exceeds the limit. The rest of the body is then left unread.
+ */
 export function readBody(request: HttpRequest): Promise<Buffer> {
-  // Events cost a fraction of a stream's async iterator.
+  // Use stream events, because they are much cheaper than the stream's async iterator.
   return new Promise((resolve, reject) => {
     const tooLarge = (): void => reject(requestEntityTooLarge(`limit is ${bodyMaxBytes}`));
     if (Number(request.headers['content-length'] ?? 0) > bodyMaxBytes) return tooLarge();
@@ -41,10 +44,10 @@ export function readBody(request: HttpRequest): Promise<Buffer> {
 }
 
 /**
- * The JSON text of a body that holds an object, as JSON, as YAML or in Kubernetes' protobuf. One without a content type is taken for
- * JSON.
- * @param codec of the object's type, which may have no protobuf.
- * @throws ApiError UnsupportedMediaType, BadRequest.
+ * Reads a request body that contains an object in JSON, YAML or Kubernetes' protobuf, and returns it as JSON text. A
+ * body without a content type is treated as JSON.
+ * @param codec the codec of the object's type, which determines whether protobuf is supported.
+ * @throws ApiError UnsupportedMediaType for any other content type, or BadRequest if the body cannot be converted.
  */
 export async function readObject(
   contentType: string | undefined,
@@ -63,13 +66,19 @@ export async function readObject(
   throw unsupportedMediaType([jsonType, yaml.contentType, ...(isCompiled ? [protobuf.contentType] : [])]);
 }
 
-/** The JSON text of a patch. An applied configuration may come as YAML. @throws ApiError BadRequest. */
+/**
+ * Reads a patch and returns it as JSON text. A server-side apply patch may be YAML.
+ * @throws ApiError BadRequest if the YAML is invalid.
+ */
 export async function readPatch(contentType: string, { readBody: read }: Pick<Exchange, 'readBody'>): Promise<string> {
   const body = await read();
   return contentType.startsWith(applyPatchType) ? converted(body, yamlText) : body.toString();
 }
 
-/** A large body takes long to convert, so other requests get a turn before it is decoded. */
+/**
+ * Converts a body to JSON text. If the conversion takes long, it yields to the event loop afterwards, so that other
+ * requests can run before the JSON is decoded.
+ */
 async function converted(body: Buffer, toJson: (body: Buffer) => string | Promise<string>): Promise<string> {
   const turn = new Turn();
   const text = await toJson(body);

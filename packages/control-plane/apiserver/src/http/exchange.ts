@@ -1,4 +1,4 @@
-/** One request as handlers see it, and what they answer. */
+/** Defines the request that HTTP handlers receive (`Exchange`) and the responses that they return. */
 import type { HttpRequest } from '@flotilla/wire';
 import type { AuditedRequest } from '../audit/auditor.ts';
 import type { Requester } from '../request/user.ts';
@@ -7,33 +7,36 @@ export interface Exchange extends Requester {
   readonly request: HttpRequest;
   readonly method: string;
   readonly url: URL;
-  /** Takes the facts about the request for the audit log; undefined where the request is not logged. */
+  /** The request's audit record. Undefined if the request is not audited. */
   readonly audited: AuditedRequest | undefined;
-  /** Aborted when the client goes away, its time is over, or the server stops. */
+  /** Aborted when the client disconnects, the request times out, or the server stops. */
   readonly signal: AbortSignal;
-  /** @throws ApiError RequestEntityTooLarge. */
+  /**
+   * Reads the request body.
+   * @throws ApiError RequestEntityTooLarge if the body exceeds the size limit.
+   */
   readBody(): Promise<Buffer>;
 }
 
 export type Headers = Readonly<Record<string, string | readonly string[]>>;
 
-/** A body that is made from cached objects while it is sent, so it takes no memory of its own. */
+/** A response body that is generated from cached objects while it is sent, so that it needs no buffer of its own. */
 export interface Parts {
   readonly size: number;
   parts(): Iterable<Buffer>;
 }
 
-/** The buffers of an array are sent together, without being copied into one. */
+/** A response body. An array of buffers is sent in order, without being concatenated first. */
 export type Body = Buffer | string | readonly Buffer[] | Parts;
 
-/** A whole answer. */
+/** A complete, non-streaming HTTP response. */
 export interface Answer {
   readonly code: number;
   readonly headers: Headers;
   readonly body: Body;
 }
 
-/** A streamed answer: each chunk is sent at once. */
+/** A streaming HTTP response. Each chunk is sent as soon as it is available. */
 export interface StreamAnswer {
   readonly code: number;
   readonly headers: Headers;
@@ -46,7 +49,10 @@ export function jsonAnswer(code: number, value: unknown, headers: Headers = {}):
   return { code, headers: { 'content-type': jsonType, ...headers }, body: JSON.stringify(value) };
 }
 
-/** Kubernetes ends the JSON of an API object with a newline, but not that of other documents, such as `/version`. */
+/**
+ * Serializes an API object as JSON with a trailing newline, as Kubernetes does. Other documents, such as `/version`,
+ * have no trailing newline.
+ */
 export const apiObjectJson = (value: unknown): string => `${JSON.stringify(value)}\n`;
 
 export function apiObjectAnswer(value: unknown, headers: Headers = {}): Answer {

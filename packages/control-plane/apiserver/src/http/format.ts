@@ -1,10 +1,10 @@
-/** The encodings of objects that clients may ask for. */
+/** Defines the response encodings that clients can request: JSON, YAML and protobuf. */
 import { encodeProtobuf, encodeWatchFrame, hasProtobuf, objectJson } from '@flotilla/api';
 import { jsonType } from './exchange.ts';
 
 const protobufType = 'application/vnd.kubernetes.protobuf';
 
-/** An object, a list, a table, a Status. */
+/** Any value with an apiVersion and kind, such as an object, a list, a Table or a Status. */
 export interface Typed {
   readonly apiVersion?: string | undefined;
   readonly kind?: string | undefined;
@@ -14,10 +14,10 @@ export interface Format {
   readonly contentType: string;
   /** The content type of a watch. */
   readonly streamType: string;
-  /** Whether values of this type have such an encoding. */
+  /** Returns true if values of this apiVersion and kind can be encoded in this format. */
   has(type: Typed): boolean;
   encode(value: Typed): Buffer | string;
-  /** One change that a watch reports. */
+  /** Encodes one watch event. */
   frame(type: string, value: Typed): Buffer;
 }
 

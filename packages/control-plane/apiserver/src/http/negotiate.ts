@@ -1,8 +1,11 @@
-/** The `Accept` header: in which shape and which encoding the client wants objects. */
+/**
+ * Negotiates the response format from the `Accept` header: the shape (full objects, a Table, or metadata only) and the
+ * encoding.
+ */
 import { type Kind, notAcceptable } from '@flotilla/api';
 import { type Format, json, protobuf, yaml } from './format.ts';
 
-/** `metadata`: PartialObjectMetadata instead of whole objects. */
+/** The form in which objects are returned: in full, as a Table, or as PartialObjectMetadata. */
 export type Shape = 'object' | 'table' | 'metadata';
 
 export interface Negotiated {
@@ -15,7 +18,10 @@ export interface MediaType {
   readonly parameters: Readonly<Record<string, string>>;
 }
 
-/** Returns the types by weight, and then in the client's order. A client that says nothing takes anything. */
+/**
+ * Parses an `Accept` header into media types, sorted by weight (`q`) and then in the client's order. A missing header
+ * accepts any type.
+ */
 export function parseAccept(header: string | undefined): readonly MediaType[] {
   const accepted = (header || '*/*').split(',').map((entry) => {
     const [type = '', ...parameters] = entry.split(';').map((part) => part.trim());
@@ -39,7 +45,10 @@ export function isJson({ type }: MediaType): boolean {
 
 const plainJson: Negotiated = { shape: 'object', format: json };
 
-/** Chooses the format that the client prefers among those that can be made. @throws ApiError NotAcceptable when there is none. */
+/**
+ * Chooses the client's most preferred format among those that the kind supports.
+ * @throws ApiError NotAcceptable if the kind supports none of them.
+ */
 export function negotiateResponseFormat(header: string | undefined, kind: Kind): Negotiated {
   if (header === undefined || header === json.contentType) return plainJson;
   for (const accepted of parseAccept(header)) {
@@ -52,7 +61,10 @@ export function negotiateResponseFormat(header: string | undefined, kind: Kind):
   );
 }
 
-/** A failure is told in JSON, which all of Kubernetes' clients read, unless the client takes protobuf and no JSON. */
+/**
+ * Chooses the format of an error response. It is JSON, which all Kubernetes clients can read, unless the client accepts
+ * protobuf but not JSON.
+ */
 export function failureFormat(header: string | undefined): Format {
   const formats = parseAccept(header).map(formatOf);
   return formats.includes(protobuf) && !formats.includes(json) ? protobuf : json;
@@ -66,7 +78,7 @@ function formatOf(accepted: MediaType): Format | undefined {
 const metaVersion = 'meta.k8s.io/v1';
 const shapeKinds = { table: 'Table', metadata: 'PartialObjectMetadata' } as const;
 
-/** Whether objects of a kind have such an encoding in a shape. */
+/** Returns true if objects of a kind can be encoded in the given format and shape. */
 function isWritten(format: Format, shape: Shape, kind: Kind): boolean {
   if (shape === 'object') return format !== protobuf || (kind.codec.isCompiled && format.has(kind));
   return format.has({ apiVersion: metaVersion, kind: shapeKinds[shape] });

@@ -1,4 +1,7 @@
-/** Query parameters, typed. A value that can't be read is the client's mistake and is told as such. */
+/**
+ * Parses query parameters into typed request options. An invalid value results in a client error (BadRequest or
+ * Invalid).
+ */
 import { durationMs } from '@flotilla/base';
 import {
   type DeleteOptions,
@@ -22,7 +25,10 @@ function integer(query: URLSearchParams, name: string): number | undefined {
   throw badRequest(`the query parameter ${name} must be a whole number, not ${JSON.stringify(text)}`);
 }
 
-/** The time that the client allows its request, milliseconds; Infinity when it names none. @throws ApiError BadRequest. */
+/**
+ * Returns the `timeout` query parameter in milliseconds, or Infinity if it is absent or zero.
+ * @throws ApiError BadRequest if it is not a valid duration.
+ */
 export function parseTimeoutMs(query: URLSearchParams): number {
   const text = query.get('timeout') ?? '';
   const timeoutMs = text === '' ? 0 : durationMs(text);
@@ -47,7 +53,10 @@ export function parseListOptions(query: URLSearchParams): ListOptions {
   };
 }
 
-/** @param name of an object that is watched by its own path. */
+/**
+ * Parses the query parameters of a watch.
+ * @param name the object name from the request path, which is added to the field selector. Empty for a collection.
+ */
 export function parseWatchOptions(query: URLSearchParams, name: string): WatchOptions {
   const { limit: _, continue: __, ...options } = parseListOptions(query);
   const selectors = [options.fieldSelector, name === '' ? '' : `metadata.name=${name.replaceAll(/[\\,=]/gu, '\\$&')}`];
@@ -66,7 +75,7 @@ export function parseIncludeObject(query: URLSearchParams): IncludeObject {
 
 export function parseFieldValidation(text: string | null): FieldValidation {
   switch (text ?? '') {
-    // Kubernetes' default since 1.27.
+    // `Warn` has been Kubernetes' default since 1.27.
     case '':
     case 'Warn':
       return 'Warn';
@@ -84,9 +93,9 @@ export function parseFieldValidation(text: string | null): FieldValidation {
 const fieldManagerMaxLength = 128;
 
 /**
- * Returns the field manager of a write: from the query, or else the user agent without its version. An apply must name
- * it in the query.
- * @throws ApiError Invalid.
+ * Returns the field manager and the `force` flag of a write. The manager comes from the `fieldManager` query parameter,
+ * or else from the user agent without its version. Server-side apply has no such fallback.
+ * @throws ApiError Invalid if the manager is too long or contains unprintable characters.
  */
 export function parseFieldManagement({ request, url }: Pick<Exchange, 'request' | 'url'>): {
   readonly fieldManager: string;
@@ -106,7 +115,10 @@ export function parseFieldManagement({ request, url }: Pick<Exchange, 'request' 
   return { fieldManager: client.replaceAll(/\p{C}/gu, '').slice(0, fieldManagerMaxLength) || 'unknown', force };
 }
 
-/** @throws ApiError Invalid for anything but `All`. */
+/**
+ * Returns true if the request has the `dryRun` query parameter.
+ * @throws ApiError Invalid for any value other than `All`.
+ */
 export function parseDryRun(query: URLSearchParams): boolean {
   const values = query.getAll('dryRun');
   for (const value of values) {
@@ -117,7 +129,7 @@ export function parseDryRun(query: URLSearchParams): boolean {
   return values.length > 0;
 }
 
-/** Reads the options in the query of a DELETE; the body wins. */
+/** Merges the delete options in the query with those in the request body. The body takes precedence. */
 export function parseDeleteQuery(query: URLSearchParams, body: DeleteOptions): DeleteOptions {
   const gracePeriodSeconds = integer(query, 'gracePeriodSeconds');
   const propagationPolicy = query.get('propagationPolicy') ?? undefined;

@@ -1,4 +1,4 @@
-/** Objects, lists and watch events as bytes, in the shape and the encoding that were negotiated. */
+/** Encodes objects, lists and watch events in the negotiated shape and format. */
 import {
   type IncludeObject,
   type Kind,
@@ -19,14 +19,17 @@ import type { Negotiated } from './negotiate.ts';
 
 export interface Rendering extends Negotiated {
   readonly kind: Kind;
-  /** Empty for the objects themselves. */
+  /** The requested subresource. Empty for the main resource. */
   readonly subresource: string;
   readonly includeObject: IncludeObject;
-  /** Tells the time for the ages in tables: a watch may last for hours. */
+  /** Returns the current time, for the ages in tables. It is a function because a watch may last for hours. */
   readonly nowMs: () => number;
 }
 
-/** An object of the rendering's kind. @param bytes its JSON, where it is at hand. */
+/**
+ * Encodes a single object as a response body.
+ * @param bytes the object's JSON, if it is already available. It is sent unchanged when the client wants plain JSON.
+ */
 export function renderObject(rendering: Rendering, objectOf: () => KubeObject, bytes?: Buffer): Body {
   if (bytes && rendering.shape === 'object' && rendering.format === json) return [bytes, newline];
   const object = objectOf();
@@ -34,7 +37,10 @@ export function renderObject(rendering: Rendering, objectOf: () => KubeObject, b
   return rendering.format.encode(shaped(rendering, object, { resourceVersion }, true));
 }
 
-/** A list of objects as JSON takes their bytes as the cache holds them. */
+/**
+ * Encodes a list result as a response body. For plain JSON, the cached bytes of the objects are sent without being
+ * parsed.
+ */
 export function renderList(rendering: Rendering, list: ListResult): Body {
   const { kind, shape, format } = rendering;
   const metadata = listMeta(list);
@@ -65,7 +71,7 @@ export function renderList(rendering: Rendering, list: ListResult): Body {
   };
 }
 
-/** A list of objects of the rendering's kind. */
+/** Encodes parsed objects as a list or a Table. */
 export function renderObjects(rendering: Rendering, objects: readonly KubeObject[], metadata: ListMeta): Body {
   const { kind, shape, format } = rendering;
   if (shape === 'table') return format.encode(table(rendering, objects, metadata, true));
@@ -88,7 +94,7 @@ const comma = Buffer.from(',');
 const listEnd = Buffer.from(']}\n');
 const newline = Buffer.from('\n');
 
-/** The cache holds objects as they are stored; other versions are made when they are asked for. */
+/** Parses a cached object and converts it from the storage version to the API version of `kind`. */
 export function objectIn(kind: Kind, version: Version): KubeObject {
   return kind.fromStored(parseVersion(version));
 }
@@ -101,7 +107,10 @@ const headOf = (type: WatchItem['type']): Buffer => Buffer.from(`{"type":"${type
 const heads = { ADDED: headOf('ADDED'), MODIFIED: headOf('MODIFIED'), DELETED: headOf('DELETED') };
 const eventEnd = Buffer.from('}\n');
 
-/** A change that a watch reports, in pieces. Only the first table of a stream names its columns. */
+/**
+ * Encodes one watch event as a list of buffers. For tables, only the first event of a stream includes the column
+ * definitions.
+ */
 export function renderWatchOutput(rendering: Rendering, output: WatchOutput, isFirst: boolean): readonly Buffer[] {
   const { kind, shape, format } = rendering;
   if (output.type === 'BOOKMARK') return [format.frame(output.type, bookmarkObject(rendering, output, isFirst))];
@@ -111,12 +120,16 @@ export function renderWatchOutput(rendering: Rendering, output: WatchOutput, isF
   const resourceVersion = String(version.revision);
   const frame = (): Buffer =>
     format.frame(type, shaped(rendering, objectIn(kind, version), { resourceVersion }, isFirst));
-  // A table depends on its stream: on what its rows include, and on whether it is the first.
+  // A Table frame cannot be shared between watchers, because it depends on the watch's `includeObject` option and on
+  // whether it is the first event.
   if (shape === 'table') return [frame()];
   return [sharedFrame(version, `${type} ${shape} ${kind.apiVersion} ${format.contentType}`, frame)];
 }
 
-/** Has nothing but a resourceVersion. */
+/**
+ * Builds the object of a BOOKMARK event. It contains only a resourceVersion, and an annotation if it ends the initial
+ * events.
+ */
 export function bookmarkObject(
   rendering: Omit<Rendering, 'format'>,
   { revision, initialEventsEnd }: Extract<WatchOutput, { type: 'BOOKMARK' }>,

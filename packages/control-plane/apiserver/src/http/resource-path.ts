@@ -1,10 +1,10 @@
 /**
- * The paths of resources:
+ * Parses the URL paths of resources, which have these forms:
  *
  *     /api/v1/pods                          /apis/apps/v1/namespaces/a/deployments/web/scale
- *     /api/v1/namespaces/a/pods/web-1/log   /api/v1/namespaces/a          (the namespace itself)
- *     /api/v1/nodes/n/proxy/metrics         (what follows `proxy` is another server's)
- *     /api/v1/watch/namespaces/a/pods       (the old form of `?watch=true`)
+ *     /api/v1/namespaces/a/pods/web-1/log   /api/v1/namespaces/a          (the Namespace object)
+ *     /api/v1/nodes/n/proxy/metrics         (the part after `proxy` is the target's path)
+ *     /api/v1/watch/namespaces/a/pods       (the legacy form of `?watch=true`)
  */
 import type { Kind, KindRegistry } from '@flotilla/api';
 
@@ -12,16 +12,22 @@ export interface ResourcePath {
   readonly kind: Kind;
   readonly namespace: string;
   readonly name: string;
-  /** Empty for the object or collection itself. */
+  /** The requested subresource. Empty for the main resource. */
   readonly subresource: string;
-  /** Whether the path itself asks for a watch. */
+  /** True for a legacy watch path, which has a `watch` segment after the version. */
   readonly isOldWatch: boolean;
 }
 
-/** Words that follow a namespace's name without being a resource in it. */
+/**
+ * The subresources of a Namespace. They follow the namespace's name in a path, where any other segment would name a
+ * namespaced resource.
+ */
 const namespaceSubresources = new Set(['status', 'finalize']);
 
-/** Undefined for a path that is no resource, or of no known kind. */
+/**
+ * Parses the path of a resource request. Returns undefined for a non-resource path, or for an unknown resource or
+ * subresource.
+ */
 export function parseResourcePath(kinds: KindRegistry, path: string): ResourcePath | undefined {
   const [root, ...parts] = path.split('/').slice(1).map(decodePart);
   const group = root === 'api' ? '' : root === 'apis' ? parts.shift() : undefined;
@@ -37,7 +43,8 @@ export function parseResourcePath(kinds: KindRegistry, path: string): ResourcePa
   const kind = kinds.byResource({ group, version, resource });
   const own = subresource === 'proxy' ? parts.slice(0, parts.length - rest.length) : parts;
   if (!kind || own.includes('') || (rest.length > 0 && subresource !== 'proxy')) return undefined;
-  // Objects of a kind with namespaces are only reached through one; lists go without.
+  // A path to a named object of a namespaced kind must include the namespace, though a collection path may omit it. A
+  // path for a cluster-scoped kind must not include a namespace.
   if (kind.namespaced ? name !== '' && !isInNamespace : isInNamespace) return undefined;
   const subresources = isOldWatch ? [] : kind.resource.subresources;
   if (subresource !== '' && !subresources.some((known) => known.name === subresource)) return undefined;
@@ -49,7 +56,7 @@ export function decodePart(part: string): string {
   try {
     return decodeURIComponent(part);
   } catch {
-    // A broken escape names nothing.
+    // An invalid percent-escape becomes an empty segment, which matches no resource.
     return '';
   }
 }

@@ -1,6 +1,6 @@
 /**
- * Sends answers in pieces, as fast as the client reads them, so that a socket buffers only one piece. A client that
- * reads nothing for a while is disconnected.
+ * Sends HTTP responses in pieces with backpressure, so that a socket buffers only one piece at a time. A client that
+ * reads nothing for `unreadMaxMs` is disconnected.
  */
 // oxlint-disable-next-line flotilla/bounded-read -- it collects the server's own answer
 import { buffer } from 'node:stream/consumers';
@@ -12,10 +12,10 @@ import type { HttpRequest, HttpResponse } from '@flotilla/wire';
 import type { Answer, Body, Headers, StreamAnswer } from './exchange.ts';
 
 const pieceBytes = 256 * 1024;
-/** Time in which a client has to take a piece, milliseconds. */
+/** The time that a client has to read one piece of a response before it is disconnected. */
 const unreadMaxMs = 60_000;
 
-/** Resolves when the answer has left, or its client has gone. */
+/** Sends a non-streaming response. Resolves when the response has been written or the client has disconnected. */
 export async function sendWhole(
   request: HttpRequest,
   response: HttpResponse,
@@ -25,17 +25,17 @@ export async function sendWhole(
   const head = headOf(headers);
   const size = bodyByteLength(body);
   if (code !== 304) head['content-length'] = String(size);
-  // A body that was not read to its end leaves the connection unusable.
+  // Close the connection if the request body was not read completely, because the connection cannot be reused then.
   if (!request.complete) head['connection'] = 'close';
   response.writeHead(code, head);
   const taken = waiter(response, clock);
   const isSmall = size < pieceBytes;
-  // The buffers of a small body leave in one write, when `end` uncorks the response.
+  // Cork the response so that the buffers of a small body are sent in one write, when `end` uncorks it.
   if (isSmall && isBuffers(body)) response.cork();
   let last: Buffer | string | undefined;
   for (const piece of request.method === 'HEAD' || code === 304 ? [] : piecesOf(body)) {
     if (last !== undefined && isSmall) response.write(last);
-    // A client that reads as fast as the pieces are made must not have the event loop to itself.
+    // Yield to the event loop after each piece, so that a fast client cannot monopolize it.
     else if (last !== undefined) await (response.write(last) ? nextTurn() : taken('drain').then(() => nextTurn()));
     if (response.destroyed) return;
     last = piece;
@@ -60,10 +60,13 @@ export async function sendStream(
   response.end();
 }
 
-/** @returns false when the client has to take something first */
+/**
+ * Writes several buffers to the response in one operation. Returns false if the caller must wait for `drain` before
+ * writing more.
+ */
 function writeTogether(response: HttpResponse, pieces: readonly Buffer[]): boolean {
   const size = pieces.reduce((sum, { length }) => sum + length, 0);
-  // To copy them into one costs less than to hand them over one by one, each as a chunk of its own.
+  // Concatenating small buffers is cheaper than writing each of them as a separate HTTP chunk.
   if (size <= pieceBytes) return size === 0 || response.write(Buffer.concat(pieces, size));
   response.cork();
   let hasCapacity = true;
@@ -72,7 +75,10 @@ function writeTogether(response: HttpResponse, pieces: readonly Buffer[]): boole
   return hasCapacity;
 }
 
-/** Bytes that are kept for this answer alone, until it has left. */
+/**
+ * Returns the memory, in bytes, that a response body occupies until it is sent. A body that is generated from cached
+ * objects counts as 0.
+ */
 export function ownBytes(body: Body): number {
   return isWhole(body) || isBuffers(body) ? bodyByteLength(body) : 0;
 }
@@ -128,7 +134,10 @@ function headOf(headers: Headers): Record<string, string | string[]> {
   return head;
 }
 
-/** Waits for an event, or for the end of the connection, which comes by itself after a while. */
+/**
+ * Returns a function that waits for an event of the response, or for the connection to close. If neither happens within
+ * `unreadMaxMs`, it destroys the response.
+ */
 function waiter(response: HttpResponse, clock: Clock): (event: 'drain' | 'finish') => Promise<void> {
   return (event) =>
     new Promise((resolve) => {
@@ -145,10 +154,10 @@ function waiter(response: HttpResponse, clock: Clock): (event: 'drain' | 'finish
     });
 }
 
-/** Below this, it is not worth the time. */
+/** Minimum size of a response that is compressed. Smaller responses are not worth the CPU time. */
 const minBytes = 128 * 1024;
 
-/** Compresses large answers for clients that accept it, as kube-apiserver does. */
+/** Compresses a large response with gzip if the client accepts that, as kube-apiserver does. */
 export function compressIfAccepted({ headers }: HttpRequest, answer: Answer): Answer | Promise<Answer> {
   if (answer.code !== 200 || bodyByteLength(answer.body) < minBytes) return answer;
   return /(?:^|,)\s*gzip\s*(?:,|$)/.test(headers['accept-encoding']?.toString() ?? '') ? gzipped(answer) : answer;

@@ -1,7 +1,7 @@
 /**
- * Protocol upgrades that are proxied to another server: exec, attach, port-forward and proxy. The request passes the
- * usual filters. After a 101 response, its chunks are whatever the backend sends; what the client sends is read from
- * the request's socket.
+ * Handles protocol upgrades that are proxied to another server: exec, attach, port-forward and proxy. The request
+ * passes through the usual filters. After a 101 response, the backend's bytes are written as the response's chunks, and
+ * the client's bytes are read from the request's socket.
  */
 import { type IncomingMessage, ServerResponse } from 'node:http';
 import { type Duplex, Writable } from 'node:stream';
@@ -25,11 +25,15 @@ export function beginRejection(
   return rejection;
 }
 
-/** Paths that allow an upgrade. */
+/** Matches the paths that allow a protocol upgrade. */
 const places =
   /^\/api\/v1\/(?:namespaces\/[^/]+\/)?(?:pods|services|nodes)\/[^/]+\/(?:exec|attach|portforward|proxy)(?:[/?]|$)/;
 
-/** @param isAggregated true for a path that an aggregated API server serves. */
+/**
+ * Creates the listener for upgrade requests. It hijacks the connection and passes the request to `handler` if the path
+ * allows an upgrade.
+ * @param isAggregated returns true for a path that an aggregated API server serves.
+ */
 export function connectionsTakenOver(handler: HttpHandler, isAggregated: (path: string) => boolean): UpgradeListener {
   return (request, socket, head) => {
     const { url = '' } = request;
@@ -75,7 +79,10 @@ class TakenOverResponse extends Writable implements HttpResponse {
     this.#rejection?.flushHeaders();
   }
 
-  /** No client sends a body with an upgrade request. */
+  /**
+   * Closes the connection instead of sending 100 Continue, because no legitimate client sends a body with an upgrade
+   * request.
+   */
   writeContinue(): void {
     this.destroy();
   }

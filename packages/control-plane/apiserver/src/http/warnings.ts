@@ -1,13 +1,14 @@
 /**
- * `Warning` headers. Clients reject an answer whose head is too long, so warnings are bounded as in Kubernetes: beyond a total length
- * each is cut, and those that then still don't fit are left out.
+ * Builds the `Warning` headers of a response. Clients reject a response whose headers are too long, so warnings are
+ * limited as in Kubernetes: if their total length exceeds the limit, each is truncated, and those that still do not fit
+ * are dropped.
  */
 import type { Headers } from './exchange.ts';
 
 const totalMaxLength = 4_096;
 const cutLength = 256;
 
-/** Each text once. */
+/** Returns the `Warning` headers for a list of warnings, without duplicates. */
 export function warningHeaders(warnings: readonly string[]): Headers {
   const texts = bounded([...new Set(warnings)]);
   if (texts.length === 0) return {};

@@ -1,15 +1,15 @@
 /**
- * Bodies that are YAML, as JSON. `js-yaml` reads them in one pass, whatever they hold. What it makes of aliases is checked here: a few bytes of
- * them can stand for gigabytes, or for a value within itself.
+ * Converts YAML request bodies to JSON. `js-yaml` parses any input in a single pass. This file limits the expansion of
+ * aliases, because a few bytes of aliases can expand to gigabytes or to a circular value.
  */
 import { errorMessageOf } from '@flotilla/base';
 import { badRequest, jsonMaxDepth } from '@flotilla/api';
 import type * as Yaml from 'js-yaml';
 
 /**
- * JSON is YAML, and is left as it is.
- * @param maxLength of the JSON, in characters.
- * @throws ApiError BadRequest for what is no YAML, or says what JSON can't.
+ * Converts YAML text to JSON text. Text that is already JSON is returned unchanged.
+ * @param maxLength the maximum length of the JSON, in characters.
+ * @throws ApiError BadRequest if the text is not valid YAML, or cannot be represented as JSON within the limit.
  */
 export async function jsonOfYaml(text: string, maxLength: number): Promise<string> {
   if (/^\s*(?:\{\s*["}]|$)/u.test(text)) return text;
@@ -25,8 +25,9 @@ export async function jsonOfYaml(text: string, maxLength: number): Promise<strin
 }
 
 /**
- * The library's message shows the lines around the fault, and quotes an unknown alias or tag, which may be a password that begins with `*`
- * or `!`. The body may be a Secret, and the message goes into the audit log, so only the position and the kind of fault are kept.
+ * Describes a YAML syntax error by its position and type only. The library's own message quotes the surrounding lines
+ * and any unknown alias or tag, which could be a password that begins with `*` or `!`. That must not leak, because the
+ * body may be a Secret and the message goes into the audit log.
  */
 function describeSyntaxError({ reason, mark }: Yaml.YAMLException): string {
   const fault = reason.replace(/ (?:".*"|!<.*>)|: .*/su, '');
@@ -34,11 +35,14 @@ function describeSyntaxError({ reason, mark }: Yaml.YAMLException): string {
   return position ? `line ${position.line + 1}, column ${position.column + 1}: ${fault}` : fault;
 }
 
-const tooMuch = 'its aliases stand for too much';
+const tooMuch = 'the document is too large after its aliases are expanded';
 
-/** The reader joins a list that is used as a key into one text, before `checkWritten` can see it. So lists are counted while they are read. */
+/**
+ * Returns a parser listener that limits the total size of lists during parsing. This is needed because the parser joins
+ * a list that is used as a map key into one string, before `checkWritten` can check it.
+ */
 function listCounter(maxLength: number): (event: Yaml.EventType, state: Yaml.State) => void {
-  // The reader reports some lists twice.
+  // The budget is doubled because the parser reports some lists twice.
   let left = 2 * maxLength;
   return (event, { result }) => {
     if (event !== 'close' || !Array.isArray(result)) return;
@@ -50,11 +54,14 @@ function listCounter(maxLength: number): (event: Yaml.EventType, state: Yaml.Sta
 const yes = /^(?:[yY]|[yY]es|YES|[oO]n|ON)$/u;
 const no = /^(?:[nN]|[nN]o|NO|[oO]ff|OFF)$/u;
 
-/** Kubernetes reads YAML 1.1: `0644` is octal, `yes` and `off` are booleans, and `<<` merges maps. */
+/**
+ * Returns a schema with the YAML 1.1 rules that Kubernetes uses: `0644` is octal, `yes` and `off` are booleans, and
+ * `<<` merges maps.
+ */
 function schemaOf({ CORE_SCHEMA, FAILSAFE_SCHEMA, Type }: typeof Yaml): Yaml.Schema {
   const scalar = (name: string, pattern: RegExp, construct: (text: string) => unknown): Yaml.Type =>
     new Type(`tag:yaml.org,2002:${name}`, { kind: 'scalar', resolve: (text: string) => pattern.test(text), construct });
-  // The first type that fits counts, so these stand before those of YAML 1.2.
+  // The first matching type wins, so these types must come before the YAML 1.2 types.
   const implicit = [
     scalar('octal', /^[-+]?0[0-7]+$/u, (text) => Number.parseInt(text, 8)),
     scalar('yes', yes, () => true),
@@ -64,7 +71,10 @@ function schemaOf({ CORE_SCHEMA, FAILSAFE_SCHEMA, Type }: typeof Yaml): Yaml.Sch
   return FAILSAFE_SCHEMA.extend({ implicit }).extend(CORE_SCHEMA as Yaml.SchemaDefinition);
 }
 
-/** Counts the least number of characters that the JSON needs, and stops as soon as that exceeds the limit. */
+/**
+ * Checks that a value can be serialized as JSON within the size and depth limits. It counts a lower bound of the JSON's
+ * length, and throws as soon as that exceeds the budget.
+ */
 function checkWritten(value: unknown, budget: { left: number }, depth: number): void {
   budget.left -= typeof value === 'string' ? value.length : 1;
   if (budget.left < 0) throw new RangeError(tooMuch);

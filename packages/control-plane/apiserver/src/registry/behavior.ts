@@ -1,6 +1,6 @@
 /**
- * The work that the store does beside writing an object, for the few kinds that need it: services take an address from
- * the range and give it back in the same transaction; events are attached to a lease.
+ * Defines the hooks for kinds that need extra work when an object is written. Services allocate and release their
+ * addresses in the same transaction as the write, and Events are attached to a lease so that they expire.
  */
 import type { KubeObject } from '@flotilla/api';
 import type { Operation } from '@flotilla/etcd-client';
@@ -17,17 +17,28 @@ export interface Plan {
 }
 
 export interface Behavior {
-  /** @param old absent for a creation. @throws ApiError when nothing can be allocated. */
+  /**
+   * Allocates the values that the object needs, and returns the plan that reserves them.
+   * @param old the stored object, or undefined for a create.
+   * @throws ApiError if the allocation fails.
+   */
   plan(object: KubeObject, old: KubeObject | undefined, signal: AbortSignal): Promise<Plan>;
-  /** Called for an invalid update. @throws ApiError if it also fails a check that Kubernetes makes before validation. */
+  /**
+   * Called when an update fails validation, so that an error that Kubernetes detects before validation takes
+   * precedence.
+   * @throws ApiError if the update also fails such an earlier check.
+   */
   checkFirst?(object: KubeObject, old: KubeObject): void;
-  /** Returns further operations for the transaction that removes the object. */
+  /**
+   * Returns the operations that release the object's allocations. They are added to the transaction that deletes the
+   * object.
+   */
   release(object: KubeObject): readonly Operation[];
-  /** The lease to which a written object is attached; 0n: none. */
+  /** Returns the id of the lease to attach a written object to, or 0n for no lease. */
   lease(): Promise<bigint>;
 }
 
-/** The behavior of most kinds: nothing beside the object. */
+/** The default behavior, for kinds that need no allocations and no lease. */
 export const plainBehavior: Behavior = {
   plan: (object) => Promise.resolve({ object, guards: [], operations: [] }),
   release: () => [],

@@ -1,4 +1,7 @@
-/** Creates many of the server's own objects in few transactions: one by one, through the registry, they would take half a second of a first start. */
+/**
+ * Creates many of the API server's built-in objects in a few transactions. Creating them one by one through the
+ * registry would add half a second to a cluster's first start.
+ */
 import { type Kind, type KubeObject, newUid, timestamp } from '@flotilla/api';
 import type { Clock, Randomness } from '@flotilla/base';
 import type { EtcdClient } from '@flotilla/etcd-client';
@@ -7,7 +10,7 @@ import { objectKey } from '../store/keys.ts';
 
 export interface NewObject {
   readonly kind: Kind;
-  /** As it is stored, but for its identity. */
+  /** The object in its stored form, without the UID and the creation timestamp. */
   readonly object: KubeObject;
 }
 
@@ -17,12 +20,12 @@ export interface Creating {
   readonly randomness: Randomness;
 }
 
-/** The most operations in one transaction of the store. */
+/** Maximum number of operations in one store transaction. */
 const operationsMax = 100;
 
 /**
- * If one of a transaction's objects already exists, that transaction does nothing. The caller must then check what is
- * missing.
+ * Creates objects directly in the store, in batches. If any object of a batch already exists, that whole batch is
+ * skipped, so the caller must check afterwards which objects are still missing.
  */
 export async function createTogether(
   { client, clock, randomness }: Creating,

@@ -1,15 +1,16 @@
 /**
- * Leases for kinds whose objects vanish by themselves. Objects that are written about the same time share one lease, as
- * in kube-apiserver: a lease is used for a while, or for a number of objects, and its TTL is longer by that while.
+ * Provides store leases for kinds whose objects expire, such as Events. As in kube-apiserver, objects that are written
+ * at about the same time share one lease. A lease is reused for a limited time or number of objects, and its TTL is
+ * extended by that reuse time.
  */
 import type { Clock } from '@flotilla/base';
 import type { EtcdClient } from '@flotilla/etcd-client';
 
-/** The most objects that are attached to one lease. */
+/** Maximum number of objects that are attached to one lease. */
 const objectsPerLease = 1_000;
 
 export interface SharedLeases {
-  /** A lease that lives at least `ttlSeconds` from now. */
+  /** Returns the id of a lease that expires no sooner than `ttlSeconds` from now. */
   take(ttlSeconds: number): Promise<bigint>;
 }
 
@@ -27,7 +28,8 @@ export function sharedLeases(client: EtcdClient, clock: Clock): SharedLeases {
     const id = client.lease.grant({ ttlSeconds: ttlSeconds + reuseSeconds }).then((granted) => granted.id);
     const shared: Shared = { id, untilMs: clock.monotonicMs() + reuseSeconds * 1_000, objects: 0 };
     byTtl.set(ttlSeconds, shared);
-    // The writers who wait for this grant see its failure; the next one asks again.
+    // Forget a failed grant so that the next writer requests a new lease. The writers that are already waiting receive
+    // the error.
     id.catch(() => byTtl.delete(ttlSeconds));
     return shared;
   };

@@ -1,6 +1,7 @@
 /**
- * A condition for creating an object: another object, such as its namespace, must exist and not be terminating. The
- * creating transaction compares that object's version, so nothing can be created after its deletion has begun.
+ * Guards the creation of an object with the condition that its parent (its namespace or its CustomResourceDefinition)
+ * exists and is not terminating. The creating transaction compares the parent's revision, so nothing can be created
+ * after the parent's deletion has begun.
  */
 import {
   type KubeObject,
@@ -20,7 +21,10 @@ import type { Guard } from '../store/guard.ts';
 import { type StoredObject, readStored, storedObject } from '../cache/stored-object.ts';
 
 export interface Life {
-  /** The guard of the next attempt. @throws ApiError when nothing more may be created. */
+  /**
+   * Returns the transaction guard for the next attempt to create the object.
+   * @throws ApiError if the parent is missing or terminating.
+   */
   guard(target: Target, signal: AbortSignal): Promise<Guard>;
 }
 
@@ -29,17 +33,25 @@ export interface Holder {
   readonly resource: Resource;
   readonly cache: KindCache;
   readonly key: string;
-  /** @throws ApiError when the holder is absent or terminating. */
+  /**
+   * Checks the parent object (the namespace or CustomResourceDefinition) and returns it.
+   * @throws ApiError if the parent is missing or terminating.
+   */
   check(stored: StoredObject | undefined, target: Target): StoredObject;
 }
 
-/** Holders are few, and every creation asks for one: each version is parsed once. */
+/**
+ * Returns the parent object from the cache. Its parsed form is shared, because there are few parents and every create
+ * request reads one.
+ */
 function cachedHolder(cache: KindCache, key: string): StoredObject | undefined {
   const version = cache.get(key);
   return version && { object: versionToObject(version), revision: version.revision, isOutdated: version.isOutdated };
 }
 
-/** One for each request: it remembers what a failed attempt has found. */
+/**
+ * Creates the guard for one request. It remembers the parent's state from a failed attempt and uses it for the retry.
+ */
 export function createLifeGuard({ client, resource, cache, key, check }: Holder): Life {
   let known: StoredObject | undefined;
   return {
@@ -63,8 +75,8 @@ export function createLifeGuard({ client, resource, cache, key, check }: Holder)
 }
 
 /**
- * Rejects to create an object of a custom resource whose definition is deleted or being deleted. That deletion removes
- * all objects.
+ * Returns a guard that rejects the creation of a custom resource whose CustomResourceDefinition is deleted or
+ * terminating, because that deletion must remove all of its objects.
  */
 export function definitionLife(definitions: Omit<Holder, 'key' | 'check'>, { kind }: Target): Life {
   const { group, plural } = kind.resource;
@@ -82,7 +94,7 @@ export function definitionLife(definitions: Omit<Holder, 'key' | 'check'>, { kin
 
 const namespaceResource = { group: '', resource: 'namespaces' };
 
-/** Rejects to create objects in a namespace that is absent or terminating. */
+/** Returns a guard that rejects the creation of an object in a namespace that is missing or terminating. */
 export function namespaceLife(namespaces: Omit<Holder, 'key' | 'check'>, namespace: string): Life {
   const { client, resource, cache } = namespaces;
   return createLifeGuard({

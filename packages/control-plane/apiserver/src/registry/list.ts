@@ -1,16 +1,18 @@
 /**
- * Lists. From the cache where it can answer, from the store where a list must be of one past revision:
+ * Serves list requests. A list is served from the watch cache where possible, and from the store if it must reflect one
+ * specific past revision:
  *
- * | resourceVersion | match               | answered from                                     |
+ * | resourceVersion | match               | served from                                       |
  * | --------------- | ------------------- | ------------------------------------------------- |
- * | none            |                     | the cache, once it is as new as the request       |
- * | 0               |                     | the cache as it is                                |
- * | N               | none, no limit      | the cache, once it is at N                        |
- * | N               | NotOlderThan        | the cache, once it is at N                        |
+ * | none            |                     | the cache, once it has caught up with the store   |
+ * | 0               |                     | the cache, without waiting                        |
+ * | N               | none, no limit      | the cache, once it has reached N                  |
+ * | N               | NotOlderThan        | the cache, once it has reached N                  |
  * | N               | Exact; none + limit | the store at N                                    |
  * | (continue)      |                     | the store at the first page's revision            |
  *
- * A first page that the cache cuts off goes on in the store: the cache at revision N is the store at N.
+ * If the first page comes from the cache, later pages come from the store. That is consistent, because the cache at
+ * revision N equals the store at revision N.
  */
 import { ApiError, type Target, badRequest, expired, resourceVersionTooLarge } from '@flotilla/api';
 import { errorCodeOf } from '@flotilla/base';
@@ -28,9 +30,9 @@ import { type Selection, parseSelection } from './selection.ts';
 
 export interface ListResult {
   readonly revision: number;
-  /** Empty on the last page. */
+  /** The continue token for the next page. Empty on the last page. */
   readonly continue: string;
-  /** Known only for pages without selectors. */
+  /** The number of objects after this page. It is set only for a list without selectors that has more pages. */
   readonly remainingItemCount: number | undefined;
   readonly versions: readonly Version[];
 }
@@ -41,7 +43,7 @@ export interface ListSources {
   readonly freshness: Freshness;
 }
 
-/** The largest page that is read from the store at once. */
+/** Maximum number of objects in one range request to the store. */
 const storePageLimit = 1_000;
 
 const inconsistentPage =
@@ -57,7 +59,7 @@ export async function listObjects(
   const selected = parseSelection(target.kind, options.labelSelector, options.fieldSelector);
   const page = await unconvertedPage(sources, target, selected, options, context);
   const versions = await servedVersions(target.kind, page.versions);
-  // Such a page may be shorter than its limit, as the API allows.
+  // Filtering after conversion can make the page shorter than its limit, which the API allows.
   return { ...page, versions: selected.selectsConverted ? versions.filter(selected.selectsConverted) : versions };
 }
 
@@ -111,7 +113,7 @@ function cachedPage(
   };
 }
 
-/** Whether a name and the collection's path make the key of one object. */
+/** Returns true if a selected name, together with the target's namespace, identifies a single storage key. */
 function isOneKey({ kind, namespace }: Target, name: string | undefined): name is string {
   return name !== undefined && (!kind.namespaced || namespace !== '');
 }
@@ -132,13 +134,17 @@ async function continuedPage(
   try {
     return await storePage(sources, target, selected, token, limit, context);
   } catch (error) {
-    // A revision in the future means that the store was restored from a backup since.
+    // A Timeout here means that the token's revision is in the future, because the store was restored from a backup. It
+    // is treated like an expired token.
     if (!(error instanceof ApiError) || !['Expired', 'Timeout'].includes(error.reason)) throw error;
     throw expired(inconsistentPage, encodeContinue({ ...token, revision: anyRevision }));
   }
 }
 
-/** Reads on until the page is full: a selector may drop most of what the store returns. */
+/**
+ * Reads one page of a list from the store. It repeats range requests until the page is full, because a selector may
+ * filter out most of the returned objects.
+ */
 async function storePage(
   { client, cache }: ListSources,
   target: Target,
@@ -175,7 +181,11 @@ async function storePage(
   }
 }
 
-/** @throws ApiError Expired, or Timeout with cause ResourceVersionTooLarge. */
+/**
+ * Runs a range request and converts revision errors to API errors.
+ * @throws ApiError Expired if the revision was compacted, or Timeout with the cause ResourceVersionTooLarge if it is in
+ *   the future.
+ */
 async function readPage<T>(read: () => Promise<T>, revisions: { requested: number; current: number }): Promise<T> {
   try {
     return await read();
@@ -186,14 +196,15 @@ async function readPage<T>(read: () => Promise<T>, revisions: { requested: numbe
   }
 }
 
-/** A list as one object. That parses each of its items, which no answer needs: it is for the audit log. */
+/** Builds the list object for the audit log. Responses do not use this function, because it parses every item. */
 export function listObject({ apiVersion, listKind: kind }: Target['kind'], { revision, versions }: ListResult): object {
   return { apiVersion, kind, metadata: { resourceVersion: String(revision) }, items: versions.map(parseVersion) };
 }
 
-// The token of a paged list's next page: where to go on, and in which snapshot. Kubernetes' own form.
+// A continue token records the key at which the next page starts and the revision to read. Its format is the same as in
+// Kubernetes.
 
-/** The revision of a token that continues with the present state. */
+/** The revision in a continue token that means "continue at the store's current revision". */
 const anyRevision = -1;
 
 interface ContinueToken {
@@ -206,14 +217,17 @@ function encodeContinue({ revision, start }: ContinueToken): string {
   return Buffer.from(JSON.stringify({ v: 'meta.k8s.io/v1', rv: revision, start })).toString('base64url');
 }
 
-/** @throws ApiError BadRequest for anything that this server did not make. */
+/**
+ * Decodes a continue token.
+ * @throws ApiError BadRequest if the token is malformed.
+ */
 function decodeContinue(token: string): ContinueToken {
   try {
     const { v, rv, start } = JSON.parse(Buffer.from(token, 'base64url').toString()) as Readonly<
       Record<string, unknown>
     >;
     if (v === 'meta.k8s.io/v1' && typeof rv === 'number' && Number.isSafeInteger(rv) && typeof start === 'string') {
-      // Keys go up from the prefix: a token must not lead out of its collection.
+      // `start` is appended to the collection's prefix, so a token cannot address keys outside of the collection.
       if (rv !== 0 && rv >= anyRevision && start !== '') return { revision: rv, start };
     }
   } catch (error) {

@@ -1,4 +1,4 @@
-/** Writes that the server makes for itself. */
+/** Builds the write requests that the API server sends to its own registry. */
 import type { Target } from '@flotilla/api';
 import type { Write } from './request.ts';
 
@@ -14,7 +14,7 @@ export function buildCreateWrite(target: Pick<Target, 'kind' | 'namespace'>, obj
   };
 }
 
-/** A merge patch. */
+/** Builds a write that applies a JSON merge patch to the target. */
 export function buildMergePatchWrite(target: Target, patch: unknown, subresource = ''): Write {
   return {
     ...own,

@@ -1,4 +1,4 @@
-/** Options of lists and watches, and the combinations that make no sense. */
+/** Defines the options of lists and watches, and rejects invalid combinations of them. */
 import {
   ApiError,
   type FieldError,
@@ -10,7 +10,7 @@ import {
 } from '@flotilla/api';
 
 export interface ReadOptions {
-  /** Empty: the newest. `0`: whatever the cache has. */
+  /** The requested resourceVersion. Empty means the most recent state, and `0` means any state that the cache has. */
   readonly resourceVersion: string;
   readonly resourceVersionMatch: string;
   readonly labelSelector: string;
@@ -18,13 +18,13 @@ export interface ReadOptions {
 }
 
 export interface ListOptions extends ReadOptions {
-  /** 0: all. */
+  /** Maximum number of objects in a page. 0 means no limit. */
   readonly limit: number;
   readonly continue: string;
   readonly sendInitialEvents: boolean | undefined;
 }
 
-/** All objects, in their newest versions. */
+/** The options of a consistent list of all objects, without selectors or paging. */
 export const everything: ListOptions = {
   resourceVersion: '',
   resourceVersionMatch: '',
@@ -37,10 +37,13 @@ export const everything: ListOptions = {
 
 export interface WatchOptions extends ReadOptions {
   readonly allowWatchBookmarks: boolean;
-  /** Whether the first bookmark comes as soon as the watch has caught up, and another when its user wins an election. */
+  /**
+   * If true, a bookmark is sent as soon as the watch has caught up, and again whenever the watch's user wins an
+   * election.
+   */
   readonly bookmarksAtOnce?: boolean;
   readonly sendInitialEvents: boolean | undefined;
-  /** 0: the server decides. */
+  /** The duration after which the watch ends. 0 lets the server choose. */
   readonly timeoutSeconds: number;
 }
 
@@ -48,7 +51,10 @@ function invalidOptions(errors: readonly FieldError[]): ApiError {
   return invalidObject({ group: 'meta.k8s.io', kind: 'ListOptions' }, '', errors);
 }
 
-/** @returns the version asked for as a number; undefined when none was. @throws ApiError Invalid. */
+/**
+ * Parses a resourceVersion into a store revision. Returns undefined for the empty string.
+ * @throws ApiError Invalid if it is not a decimal number.
+ */
 export function parseResourceVersion(text: string): number | undefined {
   if (text === '') return undefined;
   const revision = Number(text);
@@ -56,7 +62,10 @@ export function parseResourceVersion(text: string): number | undefined {
   throw invalidOptions([invalidField('resourceVersion', text, 'must be a decimal number')]);
 }
 
-/** @throws ApiError Invalid or BadRequest. */
+/**
+ * Validates the combination of list options.
+ * @throws ApiError Invalid or BadRequest if the options conflict.
+ */
 export function checkListOptions(options: ListOptions): void {
   const { resourceVersion, resourceVersionMatch: match, sendInitialEvents } = options;
   const errors: FieldError[] = [];
@@ -80,7 +89,10 @@ export function checkListOptions(options: ListOptions): void {
   }
 }
 
-/** @throws ApiError Invalid. */
+/**
+ * Validates the combination of watch options.
+ * @throws ApiError Invalid if the options conflict.
+ */
 export function checkWatchOptions({ resourceVersionMatch: match, sendInitialEvents }: WatchOptions): void {
   const errors: FieldError[] = [];
   if (sendInitialEvents === undefined && match !== '') {

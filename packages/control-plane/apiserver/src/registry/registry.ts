@@ -1,6 +1,6 @@
 /**
- * The registry: the one place that turns verbs on resources into transactions on the store. The REST and gRPC servers
- * call it with authorized requests, and nothing else writes objects.
+ * The registry translates API verbs on resources into store transactions. The REST and gRPC servers call it with
+ * authorized requests, and all of their writes go through it.
  */
 import {
   type DeleteOptions,
@@ -57,24 +57,27 @@ export interface RegistryOptions extends Omit<WriteSources, 'lives' | 'cacheOf' 
 const plainDeletion: AdmittedRequest = { operation: 'DELETE', subresource: '' };
 
 export interface Order extends Pick<AdmissionAttributes, 'operation' | 'subresource' | 'object'> {
-  /** Whatever the order is about. */
+  /** The resource that the request addresses. */
   readonly target: Target;
   readonly bodyType: ShownType;
-  /** The stored object that the order is about, where a plugin needs it. */
+  /** The stored object that the request refers to, if an admission plugin needs it. */
   readonly current?: KubeObject;
 }
 
 /**
- * Objects are returned in the version of the target's kind. The exception: lists and watches of built-in kinds return
- * them as stored.
+ * Reads and writes API objects. Objects are returned in the API version of the target's kind, except that lists and
+ * watches of built-in kinds return them in the storage version.
  */
 export interface Registry {
   readonly kinds: LiveKinds;
-  /** How many objects of a kind there are, as far as its cache knows. */
+  /** Returns the number of objects of a kind in its watch cache. */
   count(kind: Kind): number;
-  /** How many objects of a collection are left out of its lists, because their stored values can't be read. */
+  /** Returns the number of objects in a collection that lists omit because their stored values cannot be decoded. */
   countUnreadable(target: Target): number;
-  /** @param subresource empty for the object itself, or a part of it. */
+  /**
+   * Returns an object, or the view of it that a subresource provides.
+   * @param subresource the subresource name, or empty for the object itself.
+   */
   get(target: Target, subresource: string, resourceVersion: string, context: RequestContext): Promise<KubeObject>;
   /** Like `get`, but returns the object as it is stored, and does not parse it. */
   version(target: Target, resourceVersion: string, context: RequestContext): Promise<Version>;
@@ -82,14 +85,14 @@ export interface Registry {
   watch(target: Target, options: WatchOptions, context: RequestContext): Promise<AsyncIterable<readonly WatchOutput[]>>;
   write(write: Write, context: WriteContext): Promise<Written>;
   /**
-   * Runs admission for an order: a body that is answered but not stored, such as a TokenRequest.
-   * @param complete what the server adds and checks between the plugins that change the order and those that judge it.
-   * @throws ApiError of whatever rejects it.
+   * Runs admission for a request whose body is processed but not stored (an "order"), such as a TokenRequest.
+   * @param complete completes and validates the object between the mutating and the validating plugins.
+   * @throws ApiError if a plugin or `complete` rejects the request.
    */
   admit<T extends KubeObject>(order: Order, context: WriteContext, complete: (object: KubeObject) => T): Promise<T>;
   /**
-   * Returns the object if it is still terminating. If it is gone, the kind's strategy says whether a Status takes its
-   * place.
+   * Deletes an object. Returns the object if it is still terminating. If it was removed, the kind's strategy determines
+   * whether the object or a Status is returned.
    */
   delete(
     target: Target,
@@ -123,7 +126,7 @@ export function createRegistry(options: RegistryOptions): Registry {
   const registry: Registry = {
     kinds,
     count: ({ resource }) => options.caches.of(resource).size,
-    // A kind that can't be watched is not stored, and has no cache.
+    // A kind that does not support watch is not stored and has no cache, so its count is 0.
     countUnreadable: (target) =>
       servesVerb(target.kind, '', 'watch') ? cacheOf(target).countUnreadable(collectionPrefix(target)) : 0,
 
@@ -140,11 +143,13 @@ export function createRegistry(options: RegistryOptions): Registry {
       const cache = cacheOf(target);
       if (revision === 0) await cache.ready();
       else if (revision !== undefined) await freshness.notOlderThan(cache, revision, signal);
-      // Concurrent requests share one read of the store's revision.
+      // A consistent read can use the cache once the cache has caught up. That is cheaper, because concurrent requests
+      // share one read of the store's revision.
       const isCached = revision !== undefined || (cache.isReady && (await freshness.newest(cache, signal)));
       const version = isCached ? cache.get(key) : undefined;
       if (version) return version;
-      // Reading an unreadable value from the store tells what is wrong with it.
+      // If the cache could not decode the value, read it from the store so that the client gets the decoding error
+      // instead of NotFound.
       const [kv] = isCached && !cache.isUnreadable(key) ? [] : (await client.kv.range({ key }, { signal })).kvs;
       if (!kv) throw notFound(groupResourceOf(target), target.name);
       return storedVersion(cachedResource(target.kind.resource), key, kv.value, kv.modRevision);
@@ -197,7 +202,10 @@ export function createRegistry(options: RegistryOptions): Registry {
   return registry;
 }
 
-/** The deletion of one object: preconditions, graceful deletion, admission and the transaction. */
+/**
+ * Creates the functions that delete one object. They handle preconditions, graceful deletion, admission and the
+ * transaction.
+ */
 function objectRemover(
   { client, caches, clock, admission, behaviorOf }: RegistryOptions,
   readers: ReturnType<typeof clusterReaders>,
@@ -223,7 +231,8 @@ function objectRemover(
         const ended = decideDeletion(resource, stored, deleteOptions, clock.wallMs());
         const attributes = admissionAttributes(request, { target, object: ended.object, current: stored }, write);
         return readers.decide(context.signal, async (cluster) => {
-          // A mutating webhook can't change a deletion, but it can reject one.
+          // Mutating admission runs because it can reject a deletion. Its result is ignored, because it cannot change a
+          // deletion.
           await admission.mutate(attributes, cluster);
           await admission.validate(attributes, cluster);
           const behavior = behaviorOf(resource);
@@ -237,7 +246,7 @@ function objectRemover(
     return removed;
   };
 
-  /** Returns undefined when another writer removed the object first. */
+  /** Deletes an object and returns it. Returns undefined if another writer deleted it first. */
   async function removeIfThere(
     target: Target,
     deleteOptions: DeleteOptions,
@@ -254,7 +263,10 @@ function objectRemover(
   return { remove, removeIfThere };
 }
 
-/** The objects that must stay alive while the target is written: its namespace, and the definition of a custom kind. */
+/**
+ * Returns the guards for the objects that must exist and not be terminating when the target is created: its namespace
+ * and, for a custom resource, its CustomResourceDefinition.
+ */
 function requiredLives(
   { kinds, client, caches }: RegistryOptions,
   target: Parameters<WriteSources['lives']>[0],

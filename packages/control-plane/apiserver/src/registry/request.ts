@@ -1,4 +1,4 @@
-/** The registry's requests, the same for REST and gRPC. */
+/** Defines the request types of the registry, which REST and gRPC share. */
 import {
   type DeleteOptions,
   type FieldValidation,
@@ -12,7 +12,7 @@ import { type Requester, authenticatedUser } from '../request/user.ts';
 import type { Fence } from '../elections/fence.ts';
 
 export interface RequestContext extends Requester {
-  /** Aborted when the caller goes away or its time is over. */
+  /** Aborted when the client disconnects or the request times out. */
   readonly signal: AbortSignal;
 }
 
@@ -20,19 +20,22 @@ export interface WriteContext extends RequestContext {
   readonly fence: Fence | undefined;
   readonly dryRun: boolean;
   readonly fieldValidation: FieldValidation;
-  /** The options as the client gave them, for webhooks and policies. */
+  /** The request options that the client sent, which are passed to admission webhooks and policies. */
   readonly options?: object;
-  /** Whether the write carries out an order that was admitted already, such as an eviction, or is part of the bootstrap. */
+  /**
+   * True if the write carries out a request that has already passed admission, such as an eviction, or is part of the
+   * server's bootstrap.
+   */
   readonly isConsequence?: boolean;
   /** Adds a `Warning` header to the response. */
   readonly warn: (text: string) => void;
-  /** As in `WriteRequest`. */
+  /** True if the client does not receive warnings, so they need not be computed. Passed on to `WriteRequest`. */
   readonly isQuiet?: boolean;
   /** Adds an annotation to the request's audit event; absent when the request is not audited. */
   readonly annotate?: ((key: string, text: string) => void) | undefined;
 }
 
-/** The context of the writes that the server makes on its own. */
+/** Returns the request context for the API server's own writes. */
 export function systemContext(signal: AbortSignal): WriteContext {
   return {
     user: authenticatedUser('system:apiserver', ['system:masters']),
@@ -45,7 +48,7 @@ export function systemContext(signal: AbortSignal): WriteContext {
   };
 }
 
-/** The options of a create, update or patch, without those that the client left out. */
+/** Returns the options of a create, update or patch that the client actually set. */
 export function givenOptions(
   given: Readonly<Record<'fieldManager' | 'fieldValidation', string | null | undefined>>,
 ): object {
@@ -53,15 +56,16 @@ export function givenOptions(
   return { ...(fieldManager && { fieldManager }), ...(fieldValidation && { fieldValidation }) };
 }
 
-/** The content of a write; the caller and the time stand in the context. */
+/** The content of a write request. The caller's identity and options are passed separately, in a `WriteContext`. */
 export type Write = Pick<
   WriteRequest,
   'operation' | 'target' | 'subresource' | 'body' | 'decoded' | 'contentType' | 'fieldManager' | 'force'
 >;
 
 /**
- * The options of a DELETE: its body, completed by its query.
- * @param body JSON, or empty for no options. @throws ApiError BadRequest.
+ * Parses the DeleteOptions in the body of a DELETE request.
+ * @param body JSON text, or empty for no options.
+ * @throws ApiError BadRequest if the body is not valid DeleteOptions.
  */
 export function parseDeleteOptions(body: string): DeleteOptions {
   if (body.trim() === '') return {};

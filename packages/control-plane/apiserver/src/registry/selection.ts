@@ -1,4 +1,4 @@
-/** The selectors of a list or watch, compiled to one function over cached versions. */
+/** Compiles the label and field selectors of a list or watch into one predicate on cached objects. */
 import {
   type FieldRequirements,
   type Kind,
@@ -14,26 +14,33 @@ import type { Version } from '../cache/version.ts';
 
 export interface Selection extends IndexedValues {
   readonly selects: Selects;
-  /** The rest of the selector, which holds for objects after a webhook has converted them; undefined when `selects` is all. */
+  /**
+   * The part of the selector that can be evaluated only after a webhook has converted the object. Undefined if
+   * `selects` covers the whole selector.
+   */
   readonly selectsConverted: Selects | undefined;
   /** Whether every object is selected. */
   readonly isEverything: boolean;
 }
 
 /**
- * Every object is tested against the whole selector, so its length is limited. A URL cannot hold a longer one, but a
- * gRPC message could.
+ * Maximum combined length of the selectors. It is limited because every object is tested against them. A URL cannot be
+ * longer anyway, but a gRPC message could.
  */
 const selectorMaxLength = 16 * 1024;
 
-/** @throws ApiError BadRequest on bad syntax, on field labels that the kind does not know, and on selectors that are too long. */
+/**
+ * Parses and compiles the selectors of a list or watch.
+ * @throws ApiError BadRequest if a selector is malformed or too long, or uses a field that the kind does not support.
+ */
 export function parseSelection(kind: Kind, labelSelector: string, fieldSelector: string): Selection {
   if (labelSelector.length + fieldSelector.length > selectorMaxLength) {
     throw badRequest(`selectors must be no more than ${selectorMaxLength} characters`);
   }
   const labels: LabelRequirements = parseLabelSelector(labelSelector);
   const fields: FieldRequirements = parseFieldSelector(fieldSelector, kind);
-  // The cache has objects in their stored version, where a field may have another place or form.
+  // With webhook conversion, fields outside `metadata` must be matched after conversion. The cache holds the storage
+  // version, in which a field may have a different path or format.
   const converted =
     kind.conversion?.strategy === 'Webhook' ? fields.filter(({ label }) => !label.startsWith('metadata.')) : [];
   const stored = fields.filter((field) => !converted.includes(field));

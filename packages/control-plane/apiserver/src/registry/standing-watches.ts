@@ -1,14 +1,15 @@
 /**
- * The open watches of each user, so that they can be sent a bookmark on demand. The winner of an election must bring
- * each of its caches to the revision of its victory. Without a bookmark it would have to open dozens of watches anew to
- * learn that nothing has changed. So would the garbage collector, before it orphans the dependents of an object.
+ * Tracks the open watches of each user, so that they can be sent a bookmark on demand. The winner of an election must
+ * bring all of its caches up to the revision at which it won, and the garbage collector has the same need before it
+ * orphans an object's dependents. Without bookmarks, they would have to reopen dozens of watches only to find that
+ * nothing has changed.
  */
 import { queueWake } from '../cache/wake-queue.ts';
 
 export class StandingWatches {
   readonly #byUser = new Map<string, Set<() => void>>();
 
-  /** @returns a function that removes the watch again */
+  /** Registers a watch of a user. Returns a function that unregisters it. */
   add(user: string, bookmark: () => void): () => void {
     const bookmarks = this.#byUser.get(user) ?? new Set();
     this.#byUser.set(user, bookmarks.add(bookmark));
@@ -18,10 +19,14 @@ export class StandingWatches {
     };
   }
 
-  /** Resolves when the bookmarks have left, unless a client does not read. */
+  /**
+   * Sends a bookmark to each of a user's watches. Resolves when the bookmarks have been written, except to clients that
+   * are not reading.
+   */
   async bookmark(user: string): Promise<void> {
     for (const bookmark of this.#byUser.get(user) ?? []) bookmark();
-    // The first wait ends in the turn in which the last watch wakes, the second when that watch has written.
+    // Pass through the wake queue twice. The first wait ends in the event loop iteration that wakes the last watch, and
+    // the second ends after that watch has written its bookmark.
     await new Promise<void>(queueWake);
     await new Promise<void>(queueWake);
   }

@@ -1,4 +1,7 @@
-/** Keeps a ConfigMap in `kube-system` that the API servers write themselves. Several servers may keep the same ConfigMap at once. */
+/**
+ * Reconciles a ConfigMap in `kube-system` that the API servers own. Several servers may reconcile the same ConfigMap
+ * concurrently.
+ */
 import { type ConfigMap, type Kind, configMaps, deepEqual, isReason } from '@flotilla/api';
 import { type Clock, type Logger, errorMessageOf, sleep } from '@flotilla/base';
 import type { ClusterReader } from '../admission/plugin.ts';
@@ -19,13 +22,17 @@ export interface Keeping {
 export type Data = Readonly<Record<string, string>>;
 
 const namespace = 'kube-system';
-/** The wanted data may change by the passing of time alone. */
+/**
+ * Interval between periodic reconciliations. They are needed because the desired data can depend on the time, for
+ * example when certificates expire.
+ */
 const lookEveryMs = 3_600_000;
 const retryMs = 1_000;
 
 /**
- * Runs until the context's signal is aborted.
- * @param wanted gets the present data, which is empty where the ConfigMap is missing. The result must have every present key.
+ * Keeps a ConfigMap in `kube-system` up to date, until the context's signal is aborted.
+ * @param wanted computes the desired data from the current data, which is empty if the ConfigMap is missing. The result
+ *   must contain every current key.
  */
 export async function keepSystemConfigMap(
   name: string,
@@ -50,7 +57,8 @@ export async function keepSystemConfigMap(
       }
     } catch (error) {
       if (signal.aborted) break;
-      // Another server was faster: its change ends the pause.
+      // AlreadyExists and Conflict are not logged, because they mean that another API server wrote first. That write
+      // also ends the retry delay.
       if (!isReason(error, 'AlreadyExists') && !isReason(error, 'Conflict')) {
         logger.warn('failed to reconcile a ConfigMap', { name, error: errorMessageOf(error) });
       }

@@ -1,7 +1,8 @@
 /**
- * The optimistic loop of every write: compute the change from the known version, and commit if that version is still
- * the newest. Otherwise compute again from the version that the store returned. The first version may come from the
- * cache. A rejection that was computed from the cache is checked against the store before it is returned.
+ * The optimistic concurrency loop of every write. It computes the change from a known version of the object, and
+ * commits it if that version is still the latest. Otherwise it computes the change again from the version that the
+ * store returned. The first attempt may use the cached version. If that attempt is rejected, it is repeated with the
+ * store's version before the error is returned.
  */
 import { type KubeObject, type Target, conflict, deepEqual, objectModified, groupResourceOf } from '@flotilla/api';
 import type { EtcdClient, Operation } from '@flotilla/etcd-client';
@@ -18,43 +19,53 @@ import { type StoredObject, readStored, storedObject } from '../cache/stored-obj
 
 /** The effect of a write on the stored object. */
 export interface Change {
-  /** `put` of an equal object, and `keep`, write nothing; fences are checked all the same. */
+  /** The store operation. `keep`, and a `put` of an unchanged object, write nothing, but fences are still checked. */
   readonly type: 'put' | 'delete' | 'keep';
   readonly object: KubeObject;
-  /** Further operations and conditions of the transaction. */
+  /** Additional operations to include in the transaction. */
   readonly operations?: readonly Operation[];
   readonly guards?: readonly Guard[];
   /** The lease to which the written object is attached; without one the object lives until it is deleted. */
   readonly lease?: bigint;
-  /** Called once, when the transaction is over. @param revision that of the store after it; undefined when nothing was written. */
+  /**
+   * Called once when the transaction has ended.
+   * @param revision the store's revision after the write, or undefined if nothing was written.
+   */
   readonly over?: (revision: number | undefined) => void;
 }
 
 export interface Transacted {
   readonly type: Change['type'];
-  /** The object after the write; of a delete, the last state at the revision of the deletion. */
+  /** The object after the write. For a delete, it is the last state with the revision of the deletion. */
   readonly object: KubeObject;
-  /** The store's revision at which this result holds. */
+  /** The store revision at which the transaction was executed. */
   readonly revision: number;
-  /** The JSON of `object`, where it is at hand. */
+  /** The serialized JSON of `object`, if it is already available. */
   readonly json?: Buffer | undefined;
 }
 
 export interface Attempt {
   readonly client: EtcdClient;
   readonly cache: KindCache;
-  /** The cached object; undefined: the store is read first. Creations begin with `'nothing'`. */
+  /**
+   * The version to try first: the cached object, or `'nothing'` for a create. If undefined, the object is read from the
+   * store first.
+   */
   readonly known: StoredObject | 'nothing' | undefined;
-  /** @throws ApiError when the write can't be done on that version; undefined stands for none. */
+  /**
+   * Computes the change from the stored object, which is undefined if the object does not exist.
+   * @throws ApiError if the write cannot be applied to that version.
+   */
   compute(stored: KubeObject | undefined): Promise<Change>;
 }
 
-/** The most attempts of a write that keeps conflicting with other writes. */
+/** Maximum number of attempts for a write that keeps conflicting with other writes. */
 const attemptsMax = 100;
 
 /**
- * @param target its name is that of the written object, unless that is drawn by the server.
- * @throws ApiError LeaderFenced, Conflict, or whatever `compute` throws.
+ * Computes and commits a write, and retries if another writer changed the object in between.
+ * @param target the object to write. Its name may be missing for a create, for example with `generateName`.
+ * @throws ApiError LeaderFenced if the fence is invalid, Conflict after too many attempts, or any error from `compute`.
  */
 export async function transactWrite(target: Target, context: WriteContext, attempt: Attempt): Promise<Transacted> {
   const { client, cache, known, compute } = attempt;
@@ -80,13 +91,14 @@ export async function transactWrite(target: Target, context: WriteContext, attem
       const stored = kind.conversion ? { ...change, object: await kind.conversion.stored(change.object) } : change;
       const isChange = changes(stored, current);
       if (current?.isOutdated === undefined && kind.conversion && !isChange) {
-        // Only the store can show that there is nothing to do: the stored value may be in an old format.
+        // The write looks like a no-op, but the cache cannot tell whether the stored value is in an outdated format and
+        // needs rewriting. So read it from the store.
         current = await read();
         isNewest = true;
         continue;
       }
       const key = collectionPrefix(target) + stored.object.metadata.name;
-      // A dry run is the same transaction without its effects.
+      // A dry run executes the same transaction with its compares, but without its write operations.
       const hasEffect = isChange && !context.dryRun;
       draft = hasEffect && stored.type === 'put' ? createDraft(resource, key, stored.object) : undefined;
       if (draft) cache.expect(draft);
@@ -123,7 +135,10 @@ function guardsOf(target: Target, { object, guards = [] }: Change, context: Writ
   ];
 }
 
-/** @param draft undefined for a deletion. */
+/**
+ * Returns the store operations of a change.
+ * @param draft the value to put, or undefined for a deletion.
+ */
 function operationsOf(key: string, { lease = 0n, operations = [] }: Change, draft: Draft | undefined): Operation[] {
   return [draft ? { type: 'put', key, value: draft.value, lease } : { type: 'deleteRange', key }, ...operations];
 }

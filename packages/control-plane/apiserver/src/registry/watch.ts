@@ -1,4 +1,7 @@
-/** Watches: where one starts, its bookmarks, and its end. */
+/**
+ * Opens watches on the watch cache. It determines each watch's start revision, sends its bookmarks, and ends it on
+ * timeout.
+ */
 import { type Clock } from '@flotilla/base';
 import { type Target, expired, groupResourceOf } from '@flotilla/api';
 import type { KindCache } from '../cache/kind-cache.ts';
@@ -17,21 +20,25 @@ export interface WatchSources {
   readonly freshness: Freshness;
   readonly standing: StandingWatches;
   readonly clock: Clock;
-  /** A number in [0, 1). */
+  /** Returns a random number in [0, 1). */
   readonly random: () => number;
 }
 
-/** The duration of a watch whose client names none is drawn between this and twice this, so that watches don't all end at once. */
+/**
+ * If a client sets no timeout, its watch gets a random timeout between this value and twice this value, so that watches
+ * do not all end at once.
+ */
 const minTimeoutSeconds = 1_800;
-/** A longer one would overflow a timer; clients watch again. */
+/** Maximum timeout of a watch. A much longer timeout would overflow a timer, and clients simply start a new watch. */
 const maxTimeoutSeconds = 86_400;
 const bookmarkEveryMs = 60_000;
-/** A last bookmark leaves this long before the end. */
+/** How long before a watch's timeout its final bookmark is sent. */
 const bookmarkBeforeEndMs = 2_000;
 
 /**
- * Opens a watch. What it throws comes before the stream; iterating the result throws only when a conversion webhook fails.
- * @throws ApiError Expired for a version that neither the window nor the store's history reaches back to.
+ * Opens a watch. Errors are thrown before the stream starts. Iterating over the result throws only if a conversion
+ * webhook fails.
+ * @throws ApiError Expired if the resourceVersion is too old for both the event window and the store's history.
  */
 export async function watchObjects(
   sources: WatchSources,
@@ -59,7 +66,8 @@ export async function watchObjects(
   if (after !== undefined && after < cache.windowStart) {
     throw expired(`too old resource version: ${after} (${cache.windowStart})`);
   }
-  // Without initial events a stream that starts with the present state still starts after it.
+  // With `sendInitialEvents=false`, a watch from the current state skips the existing objects and starts after the
+  // cache's current revision.
   const start = options.sendInitialEvents === false && fromPresent ? cache.revision : after;
   const watcher = cache.watch({
     prefix: collectionPrefix(target),
@@ -74,7 +82,7 @@ export async function watchObjects(
   return target.kind.conversion ? servedOutputs(target.kind, watcher) : watcher;
 }
 
-/** Gives the watcher its bookmarks, and ends it when its time is over or its client has gone. */
+/** Schedules the watcher's bookmarks, and ends the watcher when it times out or its client disconnects. */
 function limit(
   { cache, standing, clock, random }: WatchSources,
   watcher: Watcher,

@@ -1,4 +1,7 @@
-/** Writing an object or a part of it: the rules of `api`, between them admission, and around them the store. */
+/**
+ * Creates, updates or patches an object or a subresource. It combines the write rules of the `api` package with
+ * admission, inside the store's optimistic concurrency loop.
+ */
 import type { Clock, Randomness } from '@flotilla/base';
 import {
   type KubeObject,
@@ -34,27 +37,28 @@ export interface WriteSources {
   readonly randomness: Randomness;
   readonly admission: Admission;
   behaviorOf(resource: Resource): Behavior;
-  /** The objects that must exist when the object is created, such as its namespace. */
+  /** Returns the guards for the objects that must exist when the target is created, such as its namespace. */
   lives(target: Target): readonly Life[];
-  /** For admission. */
+  /** Provides admission plugins with read access to the cluster's objects. */
   readonly clusterReaders: ClusterReaders;
   cacheOf(target: Target): KindCache;
 }
 
 export interface Written {
-  /** The object as the caller sees it. */
+  /** The written object, in the form that is returned to the caller. */
   readonly object: KubeObject;
-  /** The JSON of `object`, where it is at hand. */
+  /** The serialized JSON of `object`, if it is already available. */
   readonly json: Buffer | undefined;
-  /** Whether the write made it. */
+  /** True if the write created the object. */
   readonly isNew: boolean;
 }
 
-/** Names tried for one `generateName`. */
+/** Maximum number of names that are tried for one `generateName`. */
 const drawnNamesMax = 8;
 
 /**
- * @throws ApiError AlreadyExists, NotFound, Conflict, Invalid, LeaderFenced, or whatever admission throws.
+ * Performs a create, update or patch, including admission, and returns the written object.
+ * @throws ApiError AlreadyExists, NotFound, Conflict, Invalid, LeaderFenced, or any error from admission.
  */
 export async function writeObject(sources: WriteSources, write: Write, context: WriteContext): Promise<Written> {
   const turn = new Turn();
@@ -74,7 +78,10 @@ export async function writeObject(sources: WriteSources, write: Write, context: 
   }
 }
 
-/** Spelled out: a spread with further fields is among the slowest things that V8 does. */
+/**
+ * Builds the `WriteRequest` for the `api` package. The fields are listed one by one, because an object spread with
+ * additional fields is very slow in V8.
+ */
 function writeRequest(write: Write, { fieldValidation, warn, isQuiet }: WriteContext): WriteRequest {
   const { operation, target, subresource, body, decoded, contentType, fieldManager, force } = write;
   return {
@@ -100,7 +107,7 @@ async function written(
 ): Promise<Written> {
   const { client } = sources;
   const { target, operation, subresource } = write;
-  // A write to a subresource creates nothing.
+  // A write to a subresource never creates the object, so its namespace and definition need not be checked.
   const lives = subresource === '' ? sources.lives(target) : [];
   const isCreation = operation === 'create' && subresource === '';
   let isNew = false;
@@ -111,7 +118,8 @@ async function written(
     known: isCreation ? 'nothing' : readCached(cache, objectKey(target)),
     compute(stored) {
       isNew = stored === undefined;
-      // Nothing may fail between this and the transaction: reservations wait for its end.
+      // No code that can fail may follow this call, because its admission reservations are released only when the
+      // transaction ends.
       return admitted(sources, { target, operation, subresource, lives }, rules, stored, context);
     },
   });
@@ -119,7 +127,10 @@ async function written(
   return { object, json, isNew };
 }
 
-/** Computes the object that the request wants, admits it, and completes it with allocated values. */
+/**
+ * Computes the object that the request describes, runs admission and validation, and adds allocated values such as
+ * cluster IPs.
+ */
 async function admitted(
   { admission, behaviorOf, clusterReaders }: WriteSources,
   {
@@ -141,7 +152,8 @@ async function admitted(
   const attributesOf = (object: KubeObject): AdmissionAttributes =>
     admissionAttributes(request, { target, object, current: stored }, context);
   if (stored && request.operation === 'UPDATE') admission.screen(attributesOf(stored));
-  // A conversion by a webhook interrupts the computation, which then begins again.
+  // With webhook conversion, the computation is aborted at each conversion and restarted once the webhook has
+  // responded.
   const wanted = await (target.kind.conversion?.strategy === 'Webhook'
     ? withConversions(target.kind, () => rules.propose(stored))
     : new Turn().run(rules.proposeInSteps(stored)));
@@ -180,7 +192,10 @@ async function admitted(
   });
 }
 
-/** The operation and subresource that admission sees. A deletion may follow from a request other than DELETE. */
+/**
+ * The operation and subresource that admission sees. They are passed explicitly because a request other than DELETE,
+ * such as an eviction, can also cause a deletion.
+ */
 export type AdmittedRequest = Pick<AdmissionAttributes, 'operation' | 'subresource' | 'isCreatedByUpdate'>;
 
 export function admissionAttributes(
@@ -209,10 +224,10 @@ export function admissionAttributes(
 }
 
 function unheard(): void {
-  // There is no audit log.
+  // The request is not audited, so annotations are discarded.
 }
 
-/** The change with the guards and operations that plugins add to its transaction. */
+/** Returns the change extended with the guards and operations that admission plugins add to its transaction. */
 export function withReservations(change: Change, reservations: readonly Reservation[]): Change {
   if (reservations.length === 0) return change;
   return {

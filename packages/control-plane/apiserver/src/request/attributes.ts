@@ -1,4 +1,7 @@
-/** Request attributes, as authorization, audit and flow control see them. */
+/**
+ * Defines the attributes of a request (verb, resource, namespace and so on) that authorization, audit and flow control
+ * use.
+ */
 import {
   type FieldRequirements,
   type GroupResource,
@@ -16,13 +19,13 @@ export interface ResourceAttributes {
   /** A request verb, or a virtual verb such as `impersonate`. */
   readonly verb: string;
   readonly group: string;
-  /** Undefined for a permission check that is not a request. */
+  /** The API version. Undefined for a permission check that does not correspond to a request. */
   readonly version?: string;
   readonly resource: string;
   readonly subresource: string;
-  /** Empty for cluster scope, or all namespaces. */
+  /** The namespace. Empty for a cluster-scoped resource, or for a request across all namespaces. */
   readonly namespace: string;
-  /** Empty for a collection, unless its selector names one object. */
+  /** The object name. Empty for a collection, unless its field selector selects one name. */
   readonly name: string;
   /** The selectors of a list or watch. */
   readonly fieldSelector?: FieldRequirements;
@@ -34,7 +37,10 @@ export interface RequestAttributes extends ResourceAttributes {
   readonly verb: RequestVerb;
 }
 
-/** A non-resource URL, such as `/version`. Elections are authorized as such URLs too. */
+/**
+ * The attributes of a request to a non-resource URL, such as `/version`. Election calls are also authorized as
+ * non-resource URLs.
+ */
 export interface PathAttributes {
   readonly type: 'path';
   readonly verb: string;
@@ -43,33 +49,39 @@ export interface PathAttributes {
 
 export type Attributes = ResourceAttributes | PathAttributes;
 
-/** A request, as the filter chain sees it. */
+/** The information about a request that the filter chain needs. */
 export interface RequestInfo {
   readonly attributes: Attributes;
-  /** Such as `v1`; empty for a non-resource URL. */
+  /** The requested API version, such as `v1`. Empty for a non-resource URL. */
   readonly apiVersion: string;
-  /** True if the client decides how long the request lasts. It then takes no seat, and its duration is not measured. */
+  /**
+   * True for a request whose duration the client controls, such as a watch. It occupies no flow control seat and is
+   * excluded from the latency SLI.
+   */
   readonly isLongRunning: boolean;
   readonly isMutating: boolean;
-  /** The number of seats that the request takes; 0 bypasses priority and fairness. */
+  /** The number of flow control seats that the request occupies. 0 bypasses priority and fairness. */
   readonly width: number;
-  // Only the metrics read these. Default: false.
+  // The following flags are used only for metrics, and default to false.
   readonly isDryRun?: boolean;
   readonly isApply?: boolean;
   readonly isDeprecated?: boolean;
-  /** True for a resource of an aggregated API that its discovery does not list, so the client may have invented it. */
+  /**
+   * True if an aggregated API's discovery document does not list the requested resource. The name is then not used as a
+   * metric label, because the client may have invented it.
+   */
   readonly isUnknownResource?: boolean;
 }
 
-/** The non-resource URL that authorizes holding leases and observing leaders. */
+/** The non-resource URL for which a user needs permission in order to hold leases and observe leaders. */
 export const electionsPath = '/flotilla/elections';
 
-/** The non-resource URL that authorizes campaigning in one election. */
+/** Returns the non-resource URL for which a user needs permission in order to campaign in the named election. */
 export function electionPath(name: string): string {
   return `${electionsPath}/${name}`;
 }
 
-/** `pods/log`, or `pods`. */
+/** Returns the resource with its subresource, if any: for example `pods/log` or `pods`. */
 export function qualifiedResource({ resource, subresource }: ResourceAttributes): string {
   return subresource === '' ? resource : `${resource}/${subresource}`;
 }
@@ -81,14 +93,14 @@ export function groupResource({ group, resource }: ResourceAttributes): GroupRes
 export interface RequestedObjects {
   readonly target: Target;
   readonly subresource: string;
-  /** The unparsed selector; empty if there is none. */
+  /** The unparsed field selector. Empty if there is none. */
   readonly fieldSelector: string;
   readonly labelSelector: string;
 }
 
 const selecting: ReadonlySet<RequestVerb> = new Set(['list', 'watch', 'deletecollection']);
 
-/** The attributes of a request to a resource, the same for REST and gRPC. */
+/** Builds the attributes of a resource request, for both REST and gRPC. */
 export function requestAttributes(
   verb: RequestVerb,
   { target, subresource, fieldSelector, labelSelector }: RequestedObjects,
@@ -115,7 +127,10 @@ export function requestAttributes(
   };
 }
 
-/** An invalid selector restricts nothing here; the request fails later because of it. */
+/**
+ * Parses a selector, and treats an invalid one as empty. The handler rejects the invalid selector later, after
+ * authorization.
+ */
 function understood<T extends FieldRequirements | LabelRequirements>(parse: () => T): T | readonly [] {
   try {
     return parse();

@@ -1,8 +1,8 @@
-/** Converts anything that was thrown into the Status that a client gets. */
+/** Converts any thrown error into the Status that is returned to the client. */
 import { OperatingError } from '@flotilla/base';
 import { ApiError, internalError, requestEntityTooLarge, serviceUnavailable, timeout } from '@flotilla/api';
 
-/** Store errors by code; all others are internal errors. */
+/** Maps the error codes of the store client to API errors. All other codes become internal errors. */
 const storeErrors: Readonly<Record<string, (message: string) => ApiError>> = {
   ETCD_UNKNOWN_OUTCOME: (message) => timeout(message, 1),
   ETCD_TIMEOUT: (message) => timeout(message, 1),
@@ -15,7 +15,10 @@ const storeErrors: Readonly<Record<string, (message: string) => ApiError>> = {
 
 export interface Failure {
   readonly error: ApiError;
-  /** True if it is neither the client's nor the store's fault, and must be logged as an error. */
+  /**
+   * True if the error is a bug in this server, and not caused by the client or the store. It must then be logged as an
+   * error.
+   */
   readonly isBug: boolean;
 }
 
@@ -26,7 +29,7 @@ export function toFailure(thrown: unknown): Failure {
   return { error: known ? known(thrown.message) : internalError(thrown), isBug: false };
 }
 
-/** A Status without a reason, for codes that the API's error builders do not cover. */
+/** Builds an error whose Status has no reason, for HTTP codes that the `api` package has no error builder for. */
 export function plainFailure(code: number, message: string): ApiError {
   return new ApiError({ kind: 'Status', apiVersion: 'v1', metadata: {}, status: 'Failure', message, code });
 }

@@ -1,9 +1,9 @@
-/** Users, and the names and groups by which nodes and ServiceAccounts appear as users. */
+/** Defines the `User` type, and the user names and groups under which nodes and ServiceAccounts authenticate. */
 
 export interface User {
   readonly name: string;
   readonly groups: readonly string[];
-  /** Distinguishes users who have the same name at different times. */
+  /** A unique id that distinguishes users who have had the same name at different times. */
   readonly uid?: string;
   /** Extra fields from the authenticator, such as the pod that a token is bound to. */
   readonly extra?: Readonly<Record<string, readonly string[]>>;
@@ -12,13 +12,14 @@ export interface User {
 export interface Requester {
   /** The user that the request runs as. */
   readonly user: User;
-  /** The authenticated user, if it impersonates `user`. */
+  /** The authenticated user, if that user is impersonating `user`. Otherwise undefined. */
   readonly impersonator: User | undefined;
 }
 
 /**
- * The name that owns the requester's leases, candidacies and fences. It is always the authenticated user: impersonation
- * lends permissions, but neither takes over another's leadership nor sheds one's own.
+ * Returns the user name that owns the requester's leases, candidacies and fences. This is always the authenticated
+ * user, so impersonation grants permissions but cannot be used to take over another user's leadership or to evade one's
+ * own fence.
  */
 export function electionIdentity({ user, impersonator }: Requester): string {
   return (impersonator ?? user).name;
@@ -42,7 +43,7 @@ export function authenticatedUser(
 const nodeUserPrefix = 'system:node:';
 const nodesGroup = 'system:nodes';
 
-/** The name of the node, if the user is a kubelet. */
+/** Returns the node name if the user is a kubelet, and otherwise undefined. */
 export function nodeNameOf({ name, groups }: User): string | undefined {
   if (!groups.includes(nodesGroup) || !name.startsWith(nodeUserPrefix)) return undefined;
   return name.slice(nodeUserPrefix.length) || undefined;
@@ -67,15 +68,16 @@ export function accountUserName({ namespace, name }: AccountName): string {
   return `${accountUserPrefix}${namespace}:${name}`;
 }
 
-/** The ServiceAccount with this user name; undefined for any other user. */
+/** Returns the namespace and name of the ServiceAccount with this user name, or undefined for any other user. */
 export function accountOfUserName(userName: string): AccountName | undefined {
   const match = /^system:serviceaccount:([^:]+):([^:]+)$/.exec(userName);
   return match?.[1] === undefined || match[2] === undefined ? undefined : { namespace: match[1], name: match[2] };
 }
 
 /**
- * Returns the name under which a user counts against per-user limits. A tenant can create any number of ServiceAccounts, so
- * those of a namespace count together, under the prefix of their names. The controllers' accounts in kube-system count singly.
+ * Returns the name under which a user is counted for per-user limits. A tenant can create any number of
+ * ServiceAccounts, so all ServiceAccounts of a namespace are counted together, under their common name prefix. Those in
+ * kube-system, which the controllers use, are counted individually.
  */
 export function limitedName(userName: string): string {
   const namespace = accountOfUserName(userName)?.namespace;

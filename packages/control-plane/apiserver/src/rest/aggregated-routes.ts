@@ -1,6 +1,6 @@
 /**
- * Routes to aggregated API servers. Requests are authenticated and authorized here, then proxied with the user in
- * request headers. Watches and upgraded connections pass through.
+ * Routes requests to aggregated API servers. Requests are authenticated and authorized here, and then proxied with the
+ * user in request headers. Watches and protocol upgrades are proxied as well.
  */
 import { apiServiceName, serviceUnavailable } from '@flotilla/api';
 import type { Attributes } from '../request/attributes.ts';
@@ -24,15 +24,15 @@ export interface AggregatedPath {
 }
 
 /**
- * A Go server reads `%2F` as a slash, so the path must be authorized that way. The URL then resolves any `..` that
- * appears.
+ * Replaces `%2F` in a path with a slash and resolves any resulting `..`. A Go server decodes `%2F` as a slash, so the
+ * path must be authorized in that form.
  */
 function withPlainSlashes(path: string): string {
   const plain = path.replaceAll(/%2f/giu, '/');
   return plain === path ? path : new URL(`https://localhost${plain}`).pathname;
 }
 
-/** Undefined for a path that this server serves itself. */
+/** Parses a path that belongs to an aggregated API. Returns undefined for a path that this server serves itself. */
 export function aggregatedPath(apis: AggregatedApis, asked: string): AggregatedPath | undefined {
   const path = withPlainSlashes(asked);
   const [, openApi, core, group = '', version = core ?? '', rest = ''] =
@@ -65,7 +65,10 @@ export function aggregatedRoute(
 
 const verbs: Readonly<Record<string, string>> = { POST: 'create', PUT: 'update', PATCH: 'patch', DELETE: 'delete' };
 
-/** Nothing is known of the resource, so all follows from the path: `[watch/][namespaces/NAMESPACE/]RESOURCE[/NAME[/SUBRESOURCE]]`. */
+/**
+ * Derives the request attributes from the path alone, because this server does not know the aggregated resource:
+ * `[watch/][namespaces/NAMESPACE/]RESOURCE[/NAME[/SUBRESOURCE]]`.
+ */
 function resourceAttributes(
   { group, version, parts }: Pick<AggregatedPath, 'group' | 'version' | 'parts'>,
   method: string,
@@ -76,7 +79,8 @@ function resourceAttributes(
   const isInNamespace = path[0] === 'namespaces' && path.length > 2;
   const [resource = '', named = '', subresource = ''] = isInNamespace ? path.slice(2) : path;
   const selected = /^metadata\.name==?([^,=]+)$/.exec(query.get('fieldSelector') ?? '')?.[1];
-  // Only a read is narrowed by its selector: a create could have any name.
+  // Use the name from the field selector only for reads. A create with such a selector could still create an object
+  // with any name.
   const name = named === '' && verbs[method] === undefined ? (selected ?? '') : named;
   const reading = isOldWatch || isWatch(query) ? 'watch' : named === '' ? 'list' : 'get';
   const verb = verbs[method] ?? reading;

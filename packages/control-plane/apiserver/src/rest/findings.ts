@@ -1,15 +1,20 @@
-/** Serves the findings about the cluster at `/flotilla/status` and `/metrics/findings`. Nothing is checked until somebody asks. */
+/**
+ * Serves the results of the cluster health checks (findings) at `/flotilla/status` and `/metrics/findings`. The checks
+ * run only on request.
+ */
 import type { Finding, StatusReport } from '@flotilla/api';
 import { type Clock, createTtlCache } from '@flotilla/base';
 import { buildGauge, formatExposition } from '@flotilla/base/metrics';
 
 export interface ServedFindings {
   report(): Promise<StatusReport>;
-  /** In Prometheus' text format. */
+  /** Returns the findings as metrics in the Prometheus text format. */
   metrics(): Promise<string>;
 }
 
-/** Clients that ask at the same time share one run of the checks, and so do those that ask within this time after it. */
+/**
+ * How long the result of the checks is reused for later requests. Concurrent requests also share one run of the checks.
+ */
 const reuseMs = 1_000;
 
 export function serveFindings(check: () => Promise<readonly Finding[]>, clock: Clock): ServedFindings {

@@ -37,7 +37,8 @@ export interface ListenerOptions {
 
 export function createListener(options: ListenerOptions): HttpHandler {
   const { logger, signal } = options;
-  // A listener for each request would cost time in proportion to the open watches.
+  // Running requests are aborted by one shared listener. Adding a listener to the signal for each request would take
+  // time proportional to the number of open watches.
   const running = new InFlightMap<HttpRequest, () => void>();
   signal.addEventListener('abort', () => [...running.values()].forEach((abort) => abort()), { once: true });
   return (request, response) => {
@@ -49,7 +50,10 @@ export function createListener(options: ListenerOptions): HttpHandler {
   };
 }
 
-/** Shared by all requests: creating an error with a stack for each would cost more than many requests do. */
+/**
+ * The abort reason when a client disconnects. All requests share it, because creating an error with a stack trace costs
+ * more than many whole requests.
+ */
 const clientGone = new DOMException('This operation was aborted', 'AbortError');
 
 interface RoutedRequest extends Route {
@@ -66,7 +70,7 @@ interface Served {
 async function serve(options: ListenerOptions, { request, response, running }: Served): Promise<void> {
   const { clock } = options;
   const controller = new AbortController();
-  // Once the response is sent, no work is left to abort.
+  // Skip the abort once the response has been sent, because no work is left to cancel.
   const abort = (): void => (response.writableFinished ? undefined : controller.abort(clientGone));
   response.on('close', abort);
   response.on('error', abort);
@@ -84,7 +88,7 @@ async function serve(options: ListenerOptions, { request, response, running }: S
   }
   try {
     const { audited } = filtered;
-    // These headers tell the client how the request was classified, and where to find it in the audit log.
+    // Add the headers that identify the request's FlowSchema and priority level, and its id in the audit log.
     if (audited || call.seat?.headers) {
       const headers = Object.assign({}, answer.headers, call.seat?.headers, audited && { 'audit-id': audited.id });
       answer = { ...answer, headers };
@@ -132,7 +136,7 @@ function resolverOf({ route }: ListenerOptions, request: HttpRequest): RequestRe
         return { attributes, apiVersion, uri };
       } catch (error) {
         if (!(error instanceof ApiError)) throw error;
-        // A request without a route is logged as one for a non-resource URL.
+        // A request that cannot be routed is audited as a request for a non-resource URL.
         return { attributes: { type: 'path', verb: method.toLowerCase(), path: uri }, apiVersion: '', uri };
       }
     },
@@ -176,7 +180,10 @@ function urlOf(request: HttpRequest): URL {
   }
 }
 
-/** Stops waiting for `work` after `limitMs`. The work is aborted through its signal, but may still continue. */
+/**
+ * Returns the result of `work`, or rejects with a Timeout error after `limitMs`. On timeout the work is aborted through
+ * its signal, but may still continue.
+ */
 function withTimeout<T>(
   work: Promise<T>,
   {

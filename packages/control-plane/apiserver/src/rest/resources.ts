@@ -43,7 +43,10 @@ export interface ResourcesOptions {
   readonly clock: Clock;
 }
 
-/** Returns the attributes of a request by its method and path. @throws ApiError MethodNotAllowed. */
+/**
+ * Returns the attributes of a REST request from its method, path and query.
+ * @throws ApiError MethodNotAllowed if the method has no matching verb.
+ */
 export function resourceAttributes(path: ResourcePath, method: string, query: URLSearchParams): RequestAttributes {
   return requestAttributes(verbOf(path, method, query), {
     target: path,
@@ -78,15 +81,18 @@ function verbOf(path: ResourcePath, method: string, query: URLSearchParams): Req
   }
 }
 
-/** Subresources that are connections into the cluster. */
+/** The subresources that open a long-running connection to a node, pod or Service. */
 export const connections: ReadonlySet<string> = new Set(['attach', 'exec', 'log', 'portforward', 'proxy']);
 
-/** Whether the client decides how long the request lasts: a watch, or a connection into the cluster. */
+/** Returns true for a request whose duration the client controls: a watch, or a connection such as exec or log. */
 export function isLongRunning({ verb, subresource }: RequestAttributes): boolean {
   return verb === 'watch' || connections.has(subresource);
 }
 
-/** A namespaced resource is read-only across all namespaces. */
+/**
+ * Returns true if the resource supports the verb at this path. Across all namespaces, a namespaced resource supports
+ * only list and watch.
+ */
 function isServed({ kind, namespace, subresource }: ResourcePath, verb: RequestVerb): boolean {
   if (kind.namespaced && namespace === '' && verb !== 'list' && verb !== 'watch') return false;
   return servesVerb(kind, subresource, verb);
@@ -122,7 +128,7 @@ export function createResources(options: ResourcesOptions): {
   };
 }
 
-/** One request on its way to the registry. */
+/** Handles one REST request for a resource, by calling the registry and rendering the response. */
 class ResourceRequest {
   readonly target: Target;
   readonly #options: ResourcesOptions;
@@ -131,7 +137,10 @@ class ResourceRequest {
   readonly #rendering: Rendering;
   readonly #warnings: string[] = [];
 
-  /** @throws ApiError NotAcceptable, before anything is written. */
+  /**
+   * Negotiates the response format first, so that an unsupported format fails the request before anything is written.
+   * @throws ApiError NotAcceptable if no accepted format is supported.
+   */
   constructor(options: ResourcesOptions, { kind, namespace, name, subresource }: ResourcePath, exchange: Exchange) {
     this.#options = options;
     this.#exchange = exchange;
@@ -191,7 +200,7 @@ class ResourceRequest {
       const code = isNew ? 201 : 200;
       return isStatus(answer) ? this.#status(code, answer) : this.#object(code, () => answer, json);
     } catch (error) {
-      // Warnings that preceded a rejection are sent with it.
+      // Build the error response here, so that it includes the warnings that were collected before the rejection.
       if (error instanceof ApiError && this.#warnings.length > 0) return this.#status(error.code, error.status);
       throw error;
     }
@@ -238,7 +247,10 @@ class ResourceRequest {
     };
   }
 
-  /** @param codec of the request body. Default: that of DeleteOptions. */
+  /**
+   * Reads the request body as JSON text.
+   * @param codec the codec of the body's type. Default: the body is treated as DeleteOptions.
+   */
   #objectBody(codec?: Codec): Promise<string> {
     return readObject(this.#exchange.request.headers['content-type'], () => this.#exchange.readBody(), codec);
   }
@@ -248,7 +260,7 @@ class ResourceRequest {
     return this.#answer(code, renderObject(this.#rendering, object, json));
   }
 
-  /** A Status is never converted to a Table or to partial metadata. */
+  /** Builds a response with a Status. A Status is never converted to a Table or to partial metadata. */
   #status(code: number, value: Status): Answer {
     this.#exchange.audited?.answered(() => value);
     return this.#answer(code, this.#rendering.format.encode(value));
@@ -265,7 +277,8 @@ function isStatus(value: KubeObject | Status): value is Status {
 }
 
 /**
- * Kubernetes reports an expired resourceVersion inside the stream, and some clients relist only if they see it there.
+ * Turns an Expired error into a watch stream that fails with that error. Kubernetes reports an expired resourceVersion
+ * inside the stream, and some clients relist only if they receive it there.
  */
 function expiryInStream(error: unknown): AsyncIterable<never> {
   if (!isReason(error, 'Expired')) throw error;
@@ -291,8 +304,9 @@ async function* lines(
 }
 
 /**
- * The fence in `Flotilla-Fence-Key` (base64) and `Flotilla-Fence-Revision`.
- * @throws ApiError BadRequest if it is incomplete or malformed.
+ * Parses the fence in the headers `Flotilla-Fence-Key` (base64) and `Flotilla-Fence-Revision`. Returns undefined if
+ * both are absent.
+ * @throws ApiError BadRequest if the fence is incomplete or malformed.
  */
 function fenceOf(headers: IncomingHttpHeaders): Fence | undefined {
   const key = headers['flotilla-fence-key'];

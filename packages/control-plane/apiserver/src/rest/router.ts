@@ -1,4 +1,4 @@
-/** Resolves a request to its route, a resource or a non-resource URL, without side effects. */
+/** Resolves a request to its route, which is either a resource or a non-resource URL. Resolving has no side effects. */
 import { type Metrics, expositionType } from '@flotilla/base/metrics';
 import {
   type ElectionReport,
@@ -24,7 +24,7 @@ import { type createResources, isLongRunning, resourceAttributes } from './resou
 import { sharedImagesRoot } from './shared-images.ts';
 
 export interface Route extends RequestInfo {
-  /** Called once the request has passed the filter chain. */
+  /** Handles the request. It is called after the request has passed the filter chain. */
   answer(exchange: Exchange): Promise<Answer | StreamAnswer>;
 }
 
@@ -38,24 +38,24 @@ export interface RouteRequest {
 export interface RouterOptions {
   readonly aggregated: AggregatedApis;
   readonly kinds: LiveKinds;
-  /** How many objects of a kind there are. */
+  /** Returns the number of objects of a kind, which determines how many flow control seats a list occupies. */
   readonly count: (kind: Kind) => number;
-  /** The error of a request for a resource that is not served. */
+  /** Returns the error for a request for a resource that is not served. */
   missing(): Error;
   readonly resources: ReturnType<typeof createResources>;
   readonly documents: () => Documents;
   readonly health: Health;
-  /** Serves OIDC discovery for ServiceAccount tokens; undefined for any other path. */
+  /** Serves OIDC discovery for ServiceAccount tokens. Returns undefined for any other path. */
   readonly tokenDocuments: (exchange: Exchange) => Answer | undefined;
-  /** Undefined if servers can't join. */
+  /** Serves the cluster's keys to a joining server. Undefined if server tokens are disabled. */
   readonly serverKeys: ((exchange: Exchange) => Promise<Answer>) | undefined;
-  /** Undefined if the server shares no images. */
+  /** Serves downloads of the cluster's shared images. Undefined if this server shares no images. */
   readonly sharedImages: Route['answer'] | undefined;
   readonly metrics: Metrics;
   readonly dashboard: Dashboard | undefined;
   readonly elections: (signal: AbortSignal) => Promise<ElectionReport>;
   readonly members: (signal: AbortSignal) => Promise<StoreMembers>;
-  /** Undefined if the server does not check the cluster. */
+  /** Serves the results of the cluster health checks. Undefined if this server does not run those checks. */
   readonly findings: ServedFindings | undefined;
 }
 
@@ -65,7 +65,8 @@ export function createRouter(options: RouterOptions): (asked: RouteRequest) => R
   const { kinds, count, missing, resources, documents, health, tokenDocuments, metrics, dashboard, findings } = options;
 
   const resourceRoute = (path: ResourcePath, { method, url, isUpgrade }: RouteRequest): Route => {
-    // A WebSocket to a kubelet begins with GET, but leads into a container and its volumes. So it needs the right to create.
+    // An upgrade through `nodes/proxy` is authorized as `create`, although it uses GET, because it can run commands in
+    // containers and access their volumes.
     const entersNode = isUpgrade && path.kind.plural === 'nodes' && path.subresource === 'proxy';
     const attributes = resourceAttributes(path, entersNode ? 'POST' : method, url.searchParams);
     return {
@@ -80,7 +81,10 @@ export function createRouter(options: RouterOptions): (asked: RouteRequest) => R
     };
   };
 
-  /** Undefined for an unknown path. */
+  /**
+   * Serves a read-only non-resource URL, such as `/version`, metrics, health or discovery. Returns undefined for an
+   * unknown path.
+   */
   const document = async (exchange: Exchange): Promise<Answer | undefined> => {
     const { pathname } = exchange.url;
     if (pathname === '/version' || pathname === '/version/') return jsonAnswer(200, versionInfo);
@@ -120,14 +124,17 @@ function metricsAnswer(body: string): Answer {
   return { code: 200, headers: { 'content-type': expositionType }, body };
 }
 
-/** The limit of a list; 0 without one. An invalid limit counts as 0 here, and the request is rejected later. */
+/**
+ * Returns the `limit` of a list request, or 0 if there is none. An invalid limit also gives 0, and the request is
+ * rejected later.
+ */
 function limitOf(query: URLSearchParams): number {
   return Number(query.get('limit')) || 0;
 }
 
 /**
- * A trailing slash is ignored, except in updates and deletes: `DELETE …/pods/NAME` with an empty name, `.` or `..`
- * would delete all pods, or their namespace.
+ * Removes a trailing slash from the path, except for updates and deletes. Otherwise `DELETE …/pods/NAME` with an empty
+ * name, `.` or `..` would delete all pods or their namespace.
  */
 function withoutLastSlash(path: string, method: string): string {
   return readMethods.has(method) || method === 'POST' ? path.replace(/\/$/u, '') : path;

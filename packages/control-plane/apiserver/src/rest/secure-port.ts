@@ -1,4 +1,4 @@
-/** The secure port. It serves REST over HTTP/2 or HTTP/1.1, and gRPC over HTTP/2. */
+/** Opens the API server's TLS port, which serves REST over HTTP/2 or HTTP/1.1, and gRPC over HTTP/2. */
 import type { IncomingHttpHeaders, Server as HttpServer } from 'node:http';
 import { type Server, createServer } from 'node:https';
 import type { AddressInfo, Socket } from 'node:net';
@@ -24,18 +24,20 @@ import { streamsOverWebSockets } from './websocket.ts';
 
 export interface SecurePortOptions {
   readonly bindAddress: string;
-  /** 0 picks a free port. */
+  /** The port to listen on. 0 picks a free port. */
   readonly port: number;
-  /** PEM. */
+  /** The serving certificate, in PEM format. */
   readonly cert: string;
   readonly key: string;
-  /** PEM: the CA bundles for client certificates. If empty, none are accepted. */
+  /** The CA bundles that verify client certificates, in PEM format. If empty, no client certificate is accepted. */
   readonly clientCas: readonly string[];
   /** Called for each connection before its first request. */
   readonly onConnection: (socket: TLSSocket) => void;
   /** Serves requests over HTTP/1.1. */
   readonly listener: HttpHandler;
-  /** True for a path that an aggregated API server serves, which may upgrade to any protocol. */
+  /**
+   * Returns true for a path that an aggregated API server serves. Requests to such paths may upgrade to any protocol.
+   */
   readonly isAggregated: (path: string) => boolean;
   /** Serves HTTP/2 connections, both REST and gRPC. */
   readonly http2: RpcServer;
@@ -45,21 +47,28 @@ export interface SecurePortOptions {
 }
 
 export interface SecurePort {
-  /** `host:port`. */
+  /** The address that the port listens on, as `host:port`. */
   readonly address: string;
-  /** Serves a connection that a load balancer has accepted. Returns false, without touching it, once the port is closing. */
+  /**
+   * Serves a connection that the API load balancer has accepted. Returns false and leaves the socket untouched if the
+   * port is closing.
+   */
   readonly accept: (socket: Socket, limits: { readonly maxPerClient?: number | undefined }) => boolean;
   /** Stops accepting connections, and closes the open ones within `graceMs`. */
   close(graceMs: number): Promise<void>;
 }
 
 /**
- * Anyone can open such a connection, and leave the answers on all its streams unread. kube-apiserver allows 100 streams,
- * but its clients open further connections, while a gRPC client puts all its watches on one.
+ * The HTTP/2 limits for connections without a verified client certificate. Anyone can open such a connection and leave
+ * the responses on all its streams unread. kube-apiserver allows only 100 streams, but its clients open additional
+ * connections, whereas a gRPC client puts all its watches on one connection.
  */
 const limitsWithoutCertificate = { maxConcurrentStreams: 1000 };
 
-/** @throws OperatingError `LISTEN_FAILED`. */
+/**
+ * Starts listening on the API server's TLS port.
+ * @throws OperatingError `LISTEN_FAILED` if the address cannot be bound.
+ */
 export async function openSecurePort(options: SecurePortOptions): Promise<SecurePort> {
   const server = createServer(
     {
@@ -72,8 +81,8 @@ export async function openSecurePort(options: SecurePortOptions): Promise<Secure
       minVersion: 'TLSv1.2',
       secureOptions: oneHandshake,
       handshakeTimeout: tlsHandshakeTimeoutMs,
-      // The first protocol that the client also offers wins. There is no ALPN callback: before Node 20.20 a wrong
-      // result from one crashes the process.
+      // The first protocol in this list that the client also offers is selected. An ALPN callback is avoided, because
+      // before Node 20.20 a wrong result from that callback crashes the process.
       ALPNProtocols: ['h2', 'http/1.1'],
     },
     options.listener,
@@ -101,7 +110,8 @@ export async function openSecurePort(options: SecurePortOptions): Promise<Secure
   listenForUpgrades(server, upgrade, (socket) => {
     server.emit('secureConnection', socket);
   });
-  // `100 Continue` is sent only when the body is read, so a rejection comes first.
+  // Handle `Expect: 100-continue` in the listener, which sends `100 Continue` only when it reads the body. A rejected
+  // client then never sends its body.
   server.on('checkContinue', options.listener);
   server.on('tlsClientError', (error) =>
     options.logger.debug('a TLS handshake failed', { error: errorMessageOf(error) }),
@@ -149,8 +159,9 @@ function listen(server: Server, { bindAddress, port }: SecurePortOptions): Promi
 const prefix = 'base64url.bearer.authorization.k8s.io.';
 
 /**
- * A browser cannot set `Authorization` on a WebSocket, so it passes the token as a subprotocol. Moves the token to that
- * header: as a subprotocol it would be forwarded to pods and echoed in the response.
+ * Moves a bearer token from the WebSocket subprotocols to the `Authorization` header. Browsers pass the token as a
+ * subprotocol because they cannot set that header on a WebSocket. If it stayed there, it would be forwarded to pods and
+ * echoed in the response.
  */
 function moveProtocolToken(headers: IncomingHttpHeaders): void {
   const protocols = (headers['sec-websocket-protocol'] ?? '').split(',').map((protocol) => protocol.trim());

@@ -1,6 +1,7 @@
 /**
- * Hands the cluster's keys to a joining server. The first request binds the token to the random claim that it carries.
- * Later requests need the same claim, so an interrupted join can resume, and a token that leaks afterwards is useless.
+ * Serves the cluster's key files to a joining server that presents a server token. The first request binds the token to
+ * a random secret (the claim) in the request body. Later requests must present the same claim, so an interrupted join
+ * can resume, while a token that leaks afterwards is useless.
  */
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -45,7 +46,8 @@ export function serverKeysHandler(
 ): (exchange: Exchange) => Promise<Answer> {
   return async (exchange) => {
     const { user, impersonator, signal } = exchange;
-    // The token itself is checked, because a name and a group can be put into a certificate, or impersonated.
+    // Verify the bearer token itself and not only the user, because a user name and group can also come from a
+    // certificate or from impersonation.
     const token = exchange.request.headers.authorization?.replace(/^Bearer +/i, '') ?? '';
     const [, id] = serverTokens.form.exec(token) ?? [];
     const secret = id === undefined ? undefined : findServerToken(dependencies.objects, id);
@@ -69,7 +71,10 @@ function alreadyUsed(by: string): Error {
   return plainFailure(403, `the token was already used by ${by}`);
 }
 
-/** @throws ApiError BadRequest */
+/**
+ * Parses the node name and the claim from a request body.
+ * @throws ApiError BadRequest if the body is invalid.
+ */
 function claimOf(body: Buffer): Claim {
   let asked: unknown;
   try {
@@ -84,7 +89,11 @@ function claimOf(body: Buffer): Claim {
   throw badRequest('the body must have "node", a node name, and "claim", at least 32 random characters');
 }
 
-/** @throws ApiError 409 for a name that is taken, which leaves the token unused; 403 if another machine was faster */
+/**
+ * Marks a server token as used, by recording the node name and the claim's hash in the token's Secret.
+ * @throws ApiError 409 if the node name is taken, in which case the token stays unused, or 403 if another machine used
+ *   the token first.
+ */
 async function bindToken(
   secret: Secret,
   { node, claimHash }: Claim,

@@ -11,7 +11,10 @@ import { plainFailure } from '../request/failure.ts';
 
 export const sharedImagesRoot = '/flotilla/images/';
 
-/** Each download holds a file open, and takes no seat of flow control. */
+/**
+ * Maximum number of concurrent downloads. They need their own limit, because each keeps a file open and flow control
+ * does not apply to them.
+ */
 const maxDownloads = 128;
 
 export function sharedImagesHandler(directory: string): (exchange: Exchange) => Promise<StreamAnswer> {

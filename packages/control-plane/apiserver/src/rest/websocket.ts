@@ -1,6 +1,6 @@
 /**
- * Watches and pod logs over a WebSocket, for clients that cannot read a streamed response (Java's fabric8, browsers). A watch sends
- * one message per event.
+ * Serves watches and pod logs over a WebSocket, for clients that cannot read a streamed response (Java's fabric8,
+ * browsers). A watch sends one message per event.
  */
 import type { ServerResponse } from 'node:http';
 import { Writable } from 'node:stream';
@@ -16,7 +16,9 @@ import { protobuf } from '../http/format.ts';
 import { isWatch } from '../http/query.ts';
 import { type Upgrade, beginRejection } from '../http/upgrade.ts';
 
-/** Clients are not expected to send messages. */
+/**
+ * Maximum size in bytes of a message from the client. It is small because clients are not expected to send messages.
+ */
 const maxPayload = 1024;
 const lengthBytes = 4;
 const oldWatchPath = /^\/(?:api|apis\/[^/]+)\/[^/]+\/watch\//u;
@@ -41,14 +43,17 @@ interface WebSocketUpgrade extends Upgrade {
 
 type Done = (error?: Error | null) => void;
 
-/** The WebSocket opens when the response begins, so a rejected request gets a plain HTTP response. */
+/**
+ * An HTTP response that is sent over a WebSocket. The handshake completes only when a 200 response begins, so a
+ * rejected request gets a plain HTTP response.
+ */
 class WebSocketResponse extends Writable implements HttpResponse {
   readonly #server: WebSocketServer;
   readonly #upgrade: WebSocketUpgrade;
   #webSocket: WebSocket | undefined;
   #rejection: ServerResponse | undefined;
   #content: 'lines' | 'frames' | 'bytes' = 'lines';
-  /** The start of an incomplete line. */
+  /** The buffered parts of a line whose newline has not been written yet. */
   #line: Buffer[] = [];
 
   constructor(server: WebSocketServer, upgrade: WebSocketUpgrade) {
@@ -77,7 +82,10 @@ class WebSocketResponse extends Writable implements HttpResponse {
     this.#rejection?.flushHeaders();
   }
 
-  /** No client sends a body with a WebSocket handshake. */
+  /**
+   * Closes the connection instead of sending 100 Continue, because no legitimate client sends a body with a WebSocket
+   * handshake.
+   */
   writeContinue(): void {
     this.destroy();
   }
@@ -106,7 +114,10 @@ class WebSocketResponse extends Writable implements HttpResponse {
     if (start < chunk.length) this.#line.push(chunk.subarray(start));
   }
 
-  /** A chunk holds whole length-prefixed frames. A WebSocket message has its own length, so the prefix is stripped. */
+  /**
+   * Sends each length-prefixed protobuf frame in the chunk as one message. The prefix is stripped, because a WebSocket
+   * message has its own length.
+   */
   #sendFrames(chunk: Buffer): void {
     for (let start = 0; start < chunk.length;) {
       const end = start + lengthBytes + chunk.readUInt32BE(start);
@@ -125,7 +136,7 @@ class WebSocketResponse extends Writable implements HttpResponse {
   }
 
   override _destroy(error: Error | null, done: Done): void {
-    // After a clean close, wait for the client to confirm it.
+    // After a normal end, leave the socket open so that the client can complete the WebSocket closing handshake.
     if (!this.writableFinished) this.#upgrade.socket.destroy();
     done(error);
   }

@@ -1,4 +1,4 @@
-/** The authentication and authorization flags. */
+/** Defines the authentication and authorization flags, and converts them to `AccessOptions`. */
 import type { OptionTable, OptionValues } from '@flotilla/base';
 import { type FrontProxySettings, frontProxyNames, frontProxyOptionTable } from '@flotilla/wire';
 import type { FlagFiles } from '../config/files.ts';
@@ -37,7 +37,7 @@ export const accessOptionTable = {
     kind: 'list',
     default: [],
     placeholder: 'FILE,…',
-    help: 'Files that a joining server gets, where they exist',
+    help: 'Files to send to a joining server; missing files are skipped',
   },
   ...serviceAccountOptionTable,
   'authentication-config': {
@@ -108,7 +108,10 @@ async function providersOf(
   return read;
 }
 
-/** Undefined if no front proxy is configured. */
+/**
+ * Builds the front proxy settings from the `--requestheader-*` flags. Returns undefined if no front proxy is
+ * configured.
+ */
 async function frontProxySettings(
   flags: OptionValues<typeof frontProxyOptionTable>,
   files: FlagFiles,

@@ -1,4 +1,4 @@
-/** Authentication and authorization, composed from the server's settings. */
+/** Builds the API server's authenticator and authorizer from its settings. */
 import type { Clock, Logger, Randomness } from '@flotilla/base';
 import { type FrontProxies, type FrontProxySettings, frontProxies } from '@flotilla/wire';
 import type { KindCaches } from '../cache/kind-caches.ts';
@@ -26,27 +26,33 @@ import { nodeIdentityMode } from '../authorization/node-identity.ts';
 import { type KnownObjects, knownObjects } from '../cache/known-objects.ts';
 
 export interface AccessOptions {
-  /** PEM: the CA bundle for client certificates. Default: none are accepted. */
+  /** The CA bundle that verifies client certificates, in PEM format. Default: no client certificate is accepted. */
   readonly clientCa?: string | undefined;
-  /** Request header authentication. Default: disabled. */
+  /** The settings for request header (front proxy) authentication. Default: disabled. */
   readonly frontProxy?: FrontProxySettings | undefined;
   /** The content of `--token-auth-file`. */
   readonly tokenFile?: TokenFile | undefined;
   /** Enables bootstrap tokens: Secrets of type `bootstrap.kubernetes.io/token` in kube-system. Default: false. */
   readonly bootstrapTokens?: boolean | undefined;
-  /** Enables server tokens, which are exchanged for these files. Default: disabled. */
+  /**
+   * The key files that a joining server gets in exchange for a server token. Setting this enables server tokens.
+   * Default: disabled.
+   */
   readonly serverKeys?: ServerKeyFiles | undefined;
-  /** Accepts a node's certificates only for keys that are bound to its name. Default: false. */
+  /** If true, a node's certificate is accepted only if its key is bound to the node's name. Default: false. */
   readonly nodeIdentities?: boolean | undefined;
-  /** Without `nodeIdentities`: refuses the keys that `revokedNodeKeys` lists. Default: false. */
+  /**
+   * If true, node certificates are rejected if their key is listed in the ConfigMap `revokedNodeKeys`. Ignored if
+   * `nodeIdentities` is set. Default: false.
+   */
   readonly nodeRevocations?: boolean | undefined;
   /** The OIDC providers whose ID tokens are accepted. */
   readonly oidc?: readonly OidcSettings[] | undefined;
-  /** ServiceAccount tokens. Default: disabled. */
+  /** The settings for issuing and verifying ServiceAccount tokens. Default: disabled. */
   readonly serviceAccounts?: ServiceAccountSettings | undefined;
   /** The token audiences that this server accepts. Default: the ServiceAccount issuers. */
   readonly apiAudiences?: readonly string[] | undefined;
-  /** Webhook token authentication. Default: disabled. */
+  /** The settings for webhook token authentication. Default: disabled. */
   readonly tokenWebhook?: TokenWebhookSettings | undefined;
   /** Whether requests without a credential are accepted, as `system:anonymous`. Default: true. */
   readonly anonymousAuth?: boolean;
@@ -69,22 +75,31 @@ export interface AccessDependencies {
 export interface Access {
   readonly objects: KnownObjects;
   readonly authenticator: Authenticator;
-  /** Undefined if no front proxy is configured. */
+  /** Authenticates requests from a front proxy. Undefined if no front proxy is configured. */
   readonly frontProxies: FrontProxies | undefined;
-  /** Undefined if any valid certificate of a node is accepted. */
+  /**
+   * Rejects node certificates whose keys are revoked or not bound to the node. Undefined if every valid node
+   * certificate is accepted.
+   */
   readonly nodeKeys: NodeKeyGuard | undefined;
   readonly authorizer: Authorizer;
   /** Settings for issuing ServiceAccount tokens; undefined if they are disabled. */
   readonly accounts: { readonly settings: ServiceAccountSettings; readonly keys: AccountKeys } | undefined;
   /** Tracks the use of legacy tokens; undefined if ServiceAccount tokens are disabled. */
   readonly legacyUses: LegacyUses | undefined;
-  /** Serves OIDC discovery for these tokens; undefined for any other path. */
+  /** Serves OIDC discovery for ServiceAccount tokens. Returns undefined for any other path. */
   readonly tokenDocuments: (exchange: Exchange) => Answer | undefined;
-  /** Reports that the default roles exist. Until then, rejections are held back. */
+  /**
+   * Signals that the default RBAC roles exist. Until it is called, requests that would be forbidden wait instead of
+   * being rejected.
+   */
   rolesAreReady(): void;
 }
 
-/** @throws OperatingError for keys or a token file that can't be read. */
+/**
+ * Creates the authenticator, the authorizer and their supporting components.
+ * @throws OperatingError if a ServiceAccount key or the token file is invalid.
+ */
 export function createAccess(options: AccessOptions, dependencies: AccessDependencies): Access {
   const { tokenFile, serviceAccounts: settings, anonymousAuth = true } = options;
   const { caches, freshness, clock, randomness, logger, address } = dependencies;
@@ -121,7 +136,8 @@ export function createAccess(options: AccessOptions, dependencies: AccessDepende
         ...(ofAccounts ? [accountTokens(ofAccounts)] : []),
         ...(options.bootstrapTokens === true ? [forThisServer(audiences, bootstrapTokens(objects, clock))] : []),
         ...(options.serverKeys ? [forThisServer(audiences, serverTokenUsers(objects, clock))] : []),
-        // After ServiceAccount tokens, because an unknown signature triggers a fetch of the provider's keys.
+        // OIDC comes after ServiceAccount tokens, because a token with an unknown signature makes the OIDC
+        // authenticator fetch the provider's keys.
         ...(options.oidc ?? []).map((provider) => forThisServer(audiences, idTokens(provider, clock))),
         ...(options.tokenWebhook ? [reviewedTokens(options.tokenWebhook, audiences, { clock, randomness })] : []),
       ],

@@ -1,4 +1,6 @@
-/** The API server's own writes: the objects that must exist before it is ready, and its background controllers. */
+/**
+ * Creates the objects that must exist before the API server is ready, and starts the server's background controllers.
+ */
 import { setMaxListeners } from 'node:events';
 import { pods } from '@flotilla/api';
 import { createBackoff, errorMessageOf, sleep, unlessAborted } from '@flotilla/base';
@@ -15,19 +17,22 @@ import type { Core } from './core.ts';
 import type { ApiServerOptions } from './options.ts';
 import { readinessChecks } from './readiness.ts';
 
-/** Resolves when the system objects exist and all CRDs and APIServices are served. Retries while the store is unavailable. */
+/**
+ * Creates the system objects, and resolves once all CRDs and APIServices are served. Retries while the store is
+ * unavailable.
+ */
 export async function bootstrapSystemObjects(core: Core, abort: AbortSignal | undefined): Promise<void> {
   const { tasks, clock, logger } = core;
   const signal = AbortSignal.any([tasks.signal, ...(abort ? [abort] : [])]);
-  // Many concurrent writes listen to it.
+  // Disable the listener limit warning, because many concurrent writes listen to this signal.
   setMaxListeners(0, signal);
-  // A webhook can't be reached before an API server is ready, so these writes pass no admission.
+  // These writes bypass admission, because webhooks cannot be reached before an API server is ready.
   const context = { ...systemContext(signal), isConsequence: true };
   const backoff = createBackoff({ initialMs: 100, maxMs: 2_000 }, core.randomness);
   for (;;) {
     try {
       signal.throwIfAborted();
-      // A cache that waits for the store ignores the caller's signal.
+      // `unlessAborted` is needed because a cache that is waiting for the store ignores the caller's signal.
       await unlessAborted(ensureSystemObjects(core, context), signal);
       break;
     } catch (error) {
@@ -49,7 +54,10 @@ async function ensureSystemObjects(core: Core, context: WriteContext): Promise<v
   ]);
 }
 
-/** Other caches load at their first use. With 150,000 pods, the first reader would wait for half a minute. */
+/**
+ * Loads the pod cache at startup, whereas other caches load on first use. With 150,000 pods, the first reader would
+ * otherwise wait for half a minute.
+ */
 async function warmPodCache({ caches, logger }: Core, signal: AbortSignal): Promise<void> {
   try {
     await caches.of(pods.resource).loaded(signal);
@@ -58,7 +66,7 @@ async function warmPodCache({ caches, logger }: Core, signal: AbortSignal): Prom
   }
 }
 
-/** They run until the core is closed. */
+/** Starts the API server's background controllers. They run until the core is closed. */
 export function startControllers(core: Core, options: ApiServerOptions): void {
   const { kinds, registry, client, storeWatch, caches, reader, services, flow, tasks, clock, randomness, logger } =
     core;
@@ -66,7 +74,8 @@ export function startControllers(core: Core, options: ApiServerOptions): void {
   const { legacyUses } = core.access;
   const [range] = core.serviceRanges;
   const context = systemContext(tasks.signal);
-  // A webhook's own pod may need a system namespace or the kubernetes Service, so these pass no admission either.
+  // Writes of the system namespaces and the `kubernetes` Service bypass admission, because a webhook's own pod may
+  // depend on them.
   const exempt = { ...context, isConsequence: true };
   const common = { registry, storeWatch, reader, context, clock, logger };
 

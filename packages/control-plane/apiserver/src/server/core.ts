@@ -1,4 +1,7 @@
-/** The parts of the API server that do not depend on a protocol: storage, access control, the registry and its extensions. */
+/**
+ * Creates the parts of the API server that REST and gRPC share: storage, access control, the registry, aggregated APIs
+ * and custom resources.
+ */
 import { setMaxListeners } from 'node:events';
 import {
   type LiveKinds,
@@ -64,7 +67,7 @@ interface Settings {
 }
 
 interface Storage {
-  /** Bypasses encryption. */
+  /** The underlying store client, without encryption and without the outage guard. */
   readonly rawClient: EtcdClient;
   readonly client: EtcdClient;
   readonly checkStore: GuardedStore['check'];
@@ -85,9 +88,12 @@ interface Extensions {
   readonly customResources: CustomResources;
 }
 
-/** Only the files of this folder see all of it. They hand each part the few members that it needs. */
+/**
+ * All protocol-independent components of the API server. Only the files in this folder use the whole `Core`. They pass
+ * each component just the members that it needs.
+ */
 export interface Core extends Settings, Storage, Resources, Extensions {
-  /** `host:port` of this server, once it listens. */
+  /** Returns the `host:port` of this server, once it is listening. */
   readonly address: () => string;
   readonly access: Access;
   readonly flow: FlowControl;
@@ -97,10 +103,13 @@ export interface Core extends Settings, Storage, Resources, Extensions {
   close(): Promise<void>;
 }
 
-/** @throws OperatingError for an invalid option. */
+/**
+ * Creates the API server's core components, and starts the store watch and the controllers for APIServices and CRDs.
+ * @throws OperatingError if an option is invalid.
+ */
 export function startCore(options: ApiServerOptions, address: () => string): Core {
   const settings = settingsOf(options);
-  // First, so that a wrong plugin name fails the start before anything is opened.
+  // Create the admission chain first, so that an unknown plugin name fails startup before any connection is opened.
   const admission = createAdmission(options, settings, () => access.authorizer);
   const storage = openStorage(options, settings);
   const access: Access = createAccess(options, { ...settings, ...storage, address });
@@ -113,7 +122,7 @@ export function startCore(options: ApiServerOptions, address: () => string): Cor
   });
 
   const tasks = createTaskGroup();
-  // Every task and every internal watch listens to it.
+  // Disable the listener limit warning, because every task and every internal watch listens to this signal.
   setMaxListeners(0, tasks.signal);
   tasks.run('store watch', (signal) => storage.storeWatch.run(signal));
   const elections = new ElectionMonitor({ ...settings, ...storage });
@@ -171,7 +180,10 @@ function createAdmission(
   return admissionChain(plugins, durations);
 }
 
-/** How long a cache keeps an event. It equals the default compaction interval, so the store keeps the event at least as long. */
+/**
+ * How long a watch cache keeps an event. It equals the default compaction interval, so the store keeps the event at
+ * least as long.
+ */
 const windowMaxAgeMs = 300_000;
 /** Maximum total size of the objects queued for one watcher. */
 const watcherMaxBytes = 16 * 1024 * 1024;
@@ -256,7 +268,7 @@ function createResources(
 
 const conversionTimeoutSeconds = 30;
 
-/** Aggregated APIs and custom resources. */
+/** Starts the controllers for aggregated APIs and custom resources. */
 function startExtensions(options: ApiServerOptions, parts: Omit<Core, keyof Extensions | 'close'>): Extensions {
   const { kinds, registry, storeWatch, caches, freshness, dial, tasks, clock, randomness, logger, metrics } = parts;
   const reader = clusterReaders(({ kind }) => caches.of(kind.resource), freshness).open(tasks.signal);

@@ -19,7 +19,7 @@ export const apiServerOptionTable = {
   'etcd-prefer-first': {
     kind: 'boolean',
     default: false,
-    help: 'Use the first of --etcd-servers whenever it serves, instead of following the leader',
+    help: 'Use the first of --etcd-servers whenever it is available, instead of following the leader',
   },
   'etcd-cafile': { kind: 'string', placeholder: 'FILE', help: "CA bundle that verifies the store's certificate" },
   'etcd-certfile': { kind: 'string', placeholder: 'FILE', help: 'Client certificate for the store' },
@@ -110,7 +110,7 @@ export const apiServerOptionTable = {
   'allow-privileged': {
     kind: 'boolean',
     default: true,
-    help: 'Allow privileged containers. Only true is supported: Pod Security forbids them',
+    help: 'Allow privileged containers. Only true is supported; use Pod Security to forbid them',
   },
   'proxy-client-cert-file': {
     kind: 'string',
@@ -191,7 +191,10 @@ export const apiServerOptionTable = {
 
 export type ApiServerFlags = OptionValues<typeof apiServerOptionTable>;
 
-/** kubeadm names only the advertised address, and expects the server there and on loopback. */
+/**
+ * Returns the default bind address: all addresses if an address is advertised, and otherwise loopback. kubeadm sets
+ * only the advertised address, and expects the server to listen both there and on loopback.
+ */
 function defaultBindAddress(advertised: string | undefined): string {
   if (advertised === undefined) return '127.0.0.1';
   return isIPv6(advertised) ? '::' : '0.0.0.0';
@@ -282,7 +285,10 @@ export async function apiServerOptions(flags: ApiServerFlags): Promise<ApiServer
     };
   }
 
-  /** The ciphers are loaded lazily. */
+  /**
+   * Reads the encryption configuration. Its module is imported lazily, so that the ciphers are loaded only if they are
+   * needed.
+   */
   async function encryptionOf(path: string): Promise<ApiServerOptions['encryption']> {
     const { readEncryption } = await import('../encryption/configuration.ts');
     return readEncryption(path);

@@ -14,26 +14,32 @@ import type { ClusterDial } from '../egress/dial.ts';
 import type { EncryptionRules } from '../encryption/configuration.ts';
 import type { KubeletTls } from '../subresources/kubelet-access.ts';
 
-/** Certificates and keys are PEM. */
+/** The options of an API server. All certificates and keys are in PEM format. */
 export interface ApiServerOptions extends AccessOptions {
   readonly etcdServers: readonly string[];
-  /** See `prefersFirst` of the etcd client. Default: false. */
+  /**
+   * If true, the first of `etcdServers` is used whenever it is available, instead of the store's leader (`prefersFirst`
+   * of the etcd client). Default: false.
+   */
   readonly etcdPrefersFirst?: boolean;
   readonly etcdTls?: ChannelTls | undefined;
-  /** Encryption at rest. Default: none. */
+  /** The rules for encryption at rest. Default: no encryption. */
   readonly encryption?: EncryptionRules | undefined;
   /** The audit policy and log file. Default: no audit log. */
   readonly audit?: { readonly policy: AuditPolicy; readonly log: AuditLogOptions } | undefined;
   /** Interval between compactions of the store; 0 disables them on this server. Default: 5 minutes. */
   readonly compactionIntervalMs?: number;
-  /** Default: 127.0.0.1. */
+  /** The IP address to listen on. Default: 127.0.0.1. */
   readonly bindAddress?: string;
-  /** 0 picks a free port. */
+  /** The TLS port to listen on. 0 picks a free port. */
   readonly securePort: number;
   readonly tlsCert: string;
   readonly tlsKey: string;
   readonly kubeletTls?: KubeletTls;
-  /** The types of a node's addresses at which its kubelet is reached, best first. Default: InternalIP, Hostname, InternalDNS, ExternalIP. */
+  /**
+   * The node address types that are used to reach kubelets, in order of preference. Default: InternalIP, Hostname,
+   * InternalDNS, ExternalIP.
+   */
   readonly kubeletAddressTypes?: readonly string[];
   /** The front proxy client certificate for calls to aggregated API servers. */
   readonly proxyCertificate?: ProxyCertificate;
@@ -41,24 +47,27 @@ export interface ApiServerOptions extends AccessOptions {
   readonly dialCluster?: ClusterDial;
   /** The Service CIDR, or two for dual-stack. Without one, Services get no cluster IPs. */
   readonly serviceClusterIpRange?: string | undefined;
-  /** Default: 30000-32767. */
+  /** The port range for NodePort Services. Default: 30000-32767. */
   readonly serviceNodePortRange?: string;
   /** The address at which pods reach this server. Without it there is no `kubernetes` Service. */
   readonly advertised?: AdvertisedAddress;
-  /** Default: the default plugins of Kubernetes, and `NodeRestriction`. */
+  /** The admission plugins to enable or disable. Default: the default plugins of Kubernetes, and `NodeRestriction`. */
   readonly admissionPlugins?: PluginChoice;
   readonly pluginSettings?: PluginSettings;
   /** The default `tolerationSeconds` for the not-ready and unreachable taints. Default: 300 s each. */
   readonly tolerations?: TolerationDefaults;
-  /** Together with `maxMutatingRequestsInFlight`, the total number of seats of all priority levels. Default: 400. */
+  /**
+   * This value plus `maxMutatingRequestsInFlight` is the concurrency limit (number of seats) that all priority levels
+   * share. Default: 400.
+   */
   readonly maxRequestsInFlight?: number;
-  /** Default: 200. */
+  /** This value plus `maxRequestsInFlight` is the concurrency limit that all priority levels share. Default: 200. */
   readonly maxMutatingRequestsInFlight?: number;
-  /** Default: 60 s. */
+  /** The timeout of requests that are not long-running. Default: 60 s. */
   readonly requestTimeoutMs?: number;
   /** Number of events that the watch cache keeps per kind. Default: 8,192. */
   readonly windowCapacity?: number;
-  /** Maximum memory that these events retain, per kind. Default: 16 MiB. */
+  /** Maximum memory that the events in the watch cache may retain, per kind. Default: 16 MiB. */
   readonly windowMaxBytes?: number;
   /** Number of events that may queue for one watcher before it is terminated. Default: 4,096. */
   readonly watcherCapacity?: number;
@@ -66,11 +75,16 @@ export interface ApiServerOptions extends AccessOptions {
   readonly kinds?: LiveKinds;
   /** The directory with the dashboard's static files. Default: no dashboard. */
   readonly dashboardDirectory?: string;
-  /** Makes the findings for `/flotilla/status` and `/metrics/findings`. Default: these paths are not served. */
+  /**
+   * Runs the cluster health checks and returns their findings, for `/flotilla/status` and `/metrics/findings`. Default:
+   * these paths are not served.
+   */
   readonly checkCluster?: ((signal: AbortSignal) => Promise<readonly Finding[]>) | undefined;
-  /** An image store whose blobs are served below `/flotilla/images/`. Default: none. */
+  /**
+   * The directory of an image store whose blobs are served under `/flotilla/images/`. Default: no images are served.
+   */
   readonly sharedImagesDirectory?: string | undefined;
-  /** Aborts a start that is waiting for the store. */
+  /** Aborts the server's startup while it is waiting for the store. */
   readonly signal?: AbortSignal;
   readonly clock?: Clock;
   readonly randomness?: Randomness;

@@ -1,4 +1,7 @@
-/** The secure port and what it serves: REST and gRPC, behind one filter chain and in front of one dispatcher. */
+/**
+ * Opens the secure port and serves REST and gRPC on it. Both protocols use the same filter chain and the same
+ * dispatcher.
+ */
 import { setMaxListeners } from 'node:events';
 import { apiServiceName, gitVersion } from '@flotilla/api';
 import { isLoopbackAddress } from '@flotilla/base';
@@ -62,14 +65,17 @@ interface Pipeline {
   readonly dispatch: Dispatch;
 }
 
-/** How long open streams get to end when the server stops. */
+/** How long open streams may take to finish when the server stops. */
 const shutdownGraceMs = 1_000;
 
-/** @throws OperatingError `LISTEN_FAILED`. */
+/**
+ * Builds the REST and gRPC handlers and starts listening on the secure port.
+ * @throws OperatingError `LISTEN_FAILED` if the port cannot be bound.
+ */
 export async function startServing(core: Core, options: ApiServerOptions): Promise<Serving> {
   const { access, aggregation, caches, kinds, metrics, clock, logger } = core;
   const stopping = new AbortController();
-  // Every request listens to it.
+  // Disable the listener limit warning, because many concurrent requests may listen to this signal.
   setMaxListeners(0, stopping.signal);
   metrics.collect(() => [...processMetrics(), buildInfo(gitVersion)]);
   metrics.collect(storageMetrics({ client: core.rawClient, kinds, clock }));
@@ -105,7 +111,7 @@ export async function startServing(core: Core, options: ApiServerOptions): Promi
     accept: port.accept,
     async close() {
       stopping.abort();
-      // Ends all watches, so that their connections can drain.
+      // Closing the caches ends all watches, so that their connections can drain.
       caches.close();
       await port.close(shutdownGraceMs);
       await release();
@@ -201,10 +207,13 @@ function restHandler(
 }
 
 const grpcMessageMaxBytes = 4 * 1024 * 1024;
-/** The same timeout as for HTTP/1.1 connections that are idle or stalled. */
+/** The timeout for idle or stalled HTTP/2 connections. It is the same as for HTTP/1.1 connections. */
 const grpcStaleMs = 60_000;
 
-/** @param rest serves the HTTP/2 requests that are not gRPC calls. */
+/**
+ * Creates the HTTP/2 server with all gRPC services.
+ * @param rest serves the HTTP/2 requests that are not gRPC calls.
+ */
 function grpcServer(core: Core, { filters, dispatch }: Pipeline, rest: HttpHandler): RpcServer {
   const { kinds, registry, client, storeWatch, standing, aggregation, requestTimeoutMs, logger } = core;
   const calls = new FilteredCalls(filters, (error) => logger.error('a call failed unexpectedly', { err: error }));

@@ -1,4 +1,4 @@
-/** The API server as a component: starts its parts in order, and stops them in reverse. */
+/** Starts and stops the API server. Its parts are started in order and stopped in reverse order. */
 import type { Running } from '@flotilla/base';
 import type { Metrics } from '@flotilla/base/metrics';
 import { checkAuditLog } from '../audit/log-file.ts';
@@ -8,14 +8,16 @@ import type { ApiServerOptions } from './options.ts';
 import { type Serving, startServing } from './serving.ts';
 
 export interface RunningApiServer extends Running, Pick<Serving, 'accept'> {
-  /** `host:port`; serves REST and gRPC, both over TLS. */
+  /** The `host:port` on which the server serves REST and gRPC, both over TLS. */
   readonly address: string;
   readonly metrics: Metrics;
 }
 
 /**
- * Resolves when the server is ready: the store has responded, and the system namespaces and default roles exist.
- * @throws OperatingError if it cannot listen or an option is invalid; the signal's reason if the start is aborted.
+ * Starts an API server. Resolves when it is ready: the store has responded, and the system namespaces and default roles
+ * exist.
+ * @throws OperatingError if the server cannot listen or an option is invalid, or the signal's reason if the start is
+ *   aborted.
  */
 export async function startApiServer(options: ApiServerOptions): Promise<RunningApiServer> {
   if (options.audit) await checkAuditLog(options.audit.log);

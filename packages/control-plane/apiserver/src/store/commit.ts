@@ -1,6 +1,7 @@
 /**
- * The one transaction of a write: if the object is still at the version that the write was computed from, and every
- * guard holds, then change it; else read what is there and why.
+ * Commits a write in a single store transaction. If the object is still at the revision that the write was computed
+ * from and all guards pass, the transaction applies the change. Otherwise it reads the current object, so that the
+ * caller can retry or report why it failed.
  */
 import { errorCodeOf } from '@flotilla/base';
 import type {
@@ -16,28 +17,29 @@ import type { Guard } from './guard.ts';
 
 export interface Write {
   readonly key: string;
-  /** The mod revision that the object must still have; 0: it must not exist. */
+  /** The mod revision that the object must still have. 0 means that the object must not exist. */
   readonly expected: number;
   readonly guards: readonly Guard[];
-  /** Empty for a write that changes nothing: the guards must hold all the same. */
+  /** The operations to apply. Empty for a write that changes nothing, in which case the guards are still checked. */
   readonly operations: readonly Operation[];
 }
 
 export type Outcome =
   | { readonly type: 'done'; readonly revision: number }
-  /** The object has changed, or a guard asks for the write to be computed again. */
+  /** The write must be computed again, because the object has changed or a guard used outdated data. */
   | { readonly type: 'stale'; readonly current: KeyValue | undefined };
 
-/** The most attempts when the outcome of a transaction is unknown. */
+/** Maximum number of attempts when the outcome of a transaction is unknown, for example after a lost response. */
 const attemptsMax = 5;
 
 /**
- * Commits a write. A transaction with an unknown outcome is sent again; its compare lets it happen at most once. If the
- * retry fails and the object is exactly what this write stores, the write counts as done by an earlier attempt.
+ * Commits a write. A transaction with an unknown outcome is sent again, and its compare ensures that it is applied at
+ * most once. If the retry's compare fails and the stored object is exactly what this write stores, an earlier attempt
+ * is assumed to have succeeded.
  *
- * Guards seldom fail, and their probes would be a third of what the store decodes. So they are sent only in a second
- * attempt, if the first has failed although the object was unchanged.
- * @throws ApiError when a guard rejects the write; OperatingError when the store could not be asked.
+ * Guards rarely fail, and their probes (the reads that diagnose a failure) would be a third of the data that the store
+ * decodes. So probes are sent only in a second attempt, if the first failed although the object was unchanged.
+ * @throws ApiError if a guard rejects the write, or OperatingError if the request to the store fails.
  */
 export async function commitWrite(client: EtcdClient, write: Write, limits: CallLimits = {}): Promise<Outcome> {
   let hasProbes = false;
@@ -77,7 +79,7 @@ function transactionOf(write: Write, { hasProbes }: { readonly hasProbes: boolea
   };
 }
 
-/** Whether the object is what the write's own operation on its key leaves behind. */
+/** Returns true if the current state of the key is exactly what this write's put or delete would produce. */
 function isMadeBy({ key, operations }: Write, current: KeyValue | undefined): boolean {
   const own = operations.find((operation) => operation.type !== 'txn' && operation.key === key);
   if (own?.type === 'deleteRange') return current === undefined;

@@ -1,23 +1,23 @@
 /**
- * Compacts the store every five minutes, down to the revision of five minutes ago, as kube-apiserver does. Of several
- * API servers one does it: they race for `compact_rev_key`, whose version decides the race and whose value is the
- * revision.
+ * Compacts the store every five minutes, up to the revision of five minutes ago, as kube-apiserver does. Only one API
+ * server compacts in each round: the servers race to update the key `compact_rev_key`, using its version as the compare
+ * and storing the compacted revision as its value.
  *
- * Unlike kube-apiserver, it also compacts when the store has grown fast: one large object that is updated in a loop
- * would otherwise fill the quota within the five minutes, and stop all writes.
+ * Unlike kube-apiserver, it also compacts early if the store grows quickly. Otherwise one large object that is updated
+ * in a loop could fill the store's quota within five minutes and block all writes.
  */
 import { type Clock, type Logger, errorMessageOf, sleep } from '@flotilla/base';
 import type { EtcdClient } from '@flotilla/etcd-client';
 
 const compactKey = 'compact_rev_key';
 const sizeCheckMs = 5_000;
-/** Growth since the last compaction that triggers an early one. */
+/** The growth of the store since the last compaction that triggers an early compaction. */
 const growthMaxBytes = 128 * 1024 ** 2;
 
 interface Round {
-  /** Version of the key that the next round must find to win. */
+  /** The version that `compact_rev_key` must have for this server to win the next round. */
   readonly version: number;
-  /** The store's revision at this round: what the next one may compact. */
+  /** The store's revision during this round. The next round compacts up to this revision. */
   readonly revision: number;
 }
 
@@ -28,7 +28,10 @@ interface CompactorOptions {
   readonly intervalMs: number;
 }
 
-/** Runs until the signal is aborted. A failed round is logged, and tried again at the next. */
+/**
+ * Compacts the store periodically until the signal is aborted. A failed round is logged and retried at the next
+ * interval.
+ */
 export async function runCompactor(options: CompactorOptions, signal: AbortSignal): Promise<void> {
   const { client, clock, logger, intervalMs } = options;
   const checkGrowth = growthCheck(client, signal);
@@ -50,7 +53,10 @@ export async function runCompactor(options: CompactorOptions, signal: AbortSigna
   }
 }
 
-/** Returns a check that yields the revision of its previous call if the store has grown too much, else undefined. */
+/**
+ * Returns a function that checks the store's size. If the store has grown by `growthMaxBytes`, that function returns
+ * the revision to compact to, which is the revision at its previous call. Otherwise it returns undefined.
+ */
 function growthCheck(client: EtcdClient, signal: AbortSignal): () => Promise<number | undefined> {
   let smallestBytes = Infinity;
   let previousRevision = 0;
@@ -65,7 +71,10 @@ function growthCheck(client: EtcdClient, signal: AbortSignal): () => Promise<num
   };
 }
 
-/** One round. The server that finds the key at the expected version compacts; the others learn the key's new state. */
+/**
+ * Runs one compaction round. The server that finds `compact_rev_key` at the expected version compacts the store. The
+ * other servers only record the key's new version.
+ */
 async function compactRound(client: EtcdClient, last: Round, signal: AbortSignal): Promise<Round> {
   const { header, succeeded, responses } = await client.kv.txn(
     {

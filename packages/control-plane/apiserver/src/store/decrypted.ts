@@ -1,18 +1,26 @@
-/** Stored values after decryption. */
+/** Defines the type of a stored value after decryption, and the check for values that could not be decrypted. */
 import { OperatingError } from '@flotilla/base';
 import type { KeyValue } from '@flotilla/etcd-client';
 
 export interface DecryptedKeyValue extends KeyValue {
-  /** True if a write would now use another provider or key. Even a no-op update then rewrites the value. */
+  /**
+   * True if a write would now use a different encryption provider or key. Even a no-op update then rewrites the value.
+   */
   readonly isOutdated?: boolean;
 }
 
 const encryptedPrefix = Buffer.from('k8s:enc:');
 
-/** Replaces a plaintext value if the configuration has no `identity` provider. */
+/**
+ * A marker that replaces a plaintext value when the configuration has no `identity` provider, so that `checkDecrypted`
+ * rejects the value.
+ */
 export const unexpectedPlaintext = Buffer.from('k8s:enc:none');
 
-/** @throws OperatingError `STORED_VALUE_ENCRYPTED` for a value that no configured provider could decrypt. */
+/**
+ * Checks that a stored value has been decrypted.
+ * @throws OperatingError `STORED_VALUE_ENCRYPTED` if no configured provider could decrypt the value.
+ */
 export function checkDecrypted(value: Uint8Array): void {
   if (!encryptedPrefix.equals(value.subarray(0, encryptedPrefix.length))) return;
   if (unexpectedPlaintext.equals(value)) {

@@ -1,21 +1,24 @@
 /**
- * A condition that a write's transaction carries beside the version of the object itself: that a fence holds, that the
- * namespace is alive, that an address is free. When the transaction fails, the guard reads from the failure branch
- * whether it was the reason.
+ * Defines guards. A guard is a condition that a write's transaction checks in addition to the object's own revision,
+ * for example that a fence is valid, that the namespace is not terminating, or that an address is free. If the
+ * transaction fails, each guard uses the reads of the failure branch to determine whether it was the cause.
  */
 import type { Compare, KeyValue, RangeRequest } from '@flotilla/etcd-client';
 
 /** The outcome of a guard in a failed transaction. */
 export type Verdict =
-  /** The guard held; something else failed. */
+  /** The guard's condition was true, so the transaction failed for another reason. */
   | 'held'
-  /** The guard used outdated data, which it has now dropped. Compute the write again. */
+  /** The guard used outdated data, which it has now discarded. The write must be computed again. */
   | 'retry';
 
 export interface Guard {
   readonly compares: readonly Compare[];
-  /** Reads for the failure branch; their answers go to `verdict` in the same order. */
+  /** The reads for the transaction's failure branch. Their results are passed to `verdict` in the same order. */
   readonly probes: readonly RangeRequest[];
-  /** @throws ApiError when the guard is the reason that the write must not happen. */
+  /**
+   * Determines from the results of `probes` whether this guard caused the transaction to fail.
+   * @throws ApiError if the guard's condition is violated and the write must be rejected.
+   */
   verdict(found: readonly (readonly KeyValue[])[]): Verdict;
 }

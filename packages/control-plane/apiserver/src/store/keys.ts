@@ -1,7 +1,7 @@
-/** The etcd keys of objects: `/registry/RESOURCE/[NAMESPACE/]NAME`, as in Kubernetes. */
+/** Builds the store keys of objects, which have the form `/registry/RESOURCE/[NAMESPACE/]NAME`, as in Kubernetes. */
 import type { Target } from '@flotilla/api';
 
-/** The prefix of a collection's keys. */
+/** Returns the common prefix of the store keys in a collection. */
 export function collectionPrefix({ kind, namespace }: Pick<Target, 'kind' | 'namespace'>): string {
   const { namespaced, storagePrefix } = kind.resource;
   return namespaced && namespace !== '' ? `${storagePrefix}${namespace}/` : storagePrefix;

@@ -1,4 +1,7 @@
-/** The number of stored objects and the size of the store. Both are read for a scrape, at most once a minute. */
+/**
+ * Reports the number of stored objects and the size of the store as metrics. Both are read on a scrape, at most once a
+ * minute.
+ */
 import { type LiveKinds, type Resource, servesVerb } from '@flotilla/api';
 import { type Clock, createTtlCache } from '@flotilla/base';
 import { type Metric, buildGauge } from '@flotilla/base/metrics';
@@ -11,7 +14,10 @@ interface Dependencies {
 }
 
 const freshMs = 60_000;
-/** The other metrics matter most while the store is down, so a scrape does not wait long for it. */
+/**
+ * The timeout for reading these metrics from the store. It is short, because the other metrics in a scrape matter most
+ * while the store is down.
+ */
 const timeoutMs = 2_000;
 
 export function storageMetrics({
@@ -29,7 +35,8 @@ export function storageMetrics({
 }
 
 async function objectCounts(client: EtcdClient, stored: readonly Resource[]): Promise<readonly Metric[]> {
-  // The versions of a resource share its objects, and so do the two groups of Events.
+  // Count each storage prefix once, because all versions of a resource share their objects, as do the two API groups of
+  // Events.
   const distinct = new Map(stored.toReversed().map((resource) => [resource.storagePrefix, resource]));
   const counts = await Promise.all(
     [...distinct.values()].map(async ({ group, plural, storagePrefix: prefix }) => {
@@ -55,7 +62,7 @@ async function objectCounts(client: EtcdClient, stored: readonly Resource[]): Pr
   ];
 }
 
-/** Has no sample if no member responds. */
+/** Returns the metric for the store's size. It has no sample if no store member responds. */
 async function storeSize(client: EtcdClient): Promise<Metric> {
   const statuses = client.endpoints.map((endpoint) => client.maintenance.status(endpoint, { timeoutMs }));
   const samples = await Promise.any(statuses).then(

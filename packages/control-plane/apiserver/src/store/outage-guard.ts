@@ -1,17 +1,26 @@
 /**
- * Keeps requests from hanging on a store that is known to be down. Once the readiness check has timed out twice in a row, calls fail at
- * once until it passes again. Watches, and reads that a cache can answer, are not affected.
+ * Keeps requests from hanging on a store that is known to be down. After the readiness check has timed out twice in a
+ * row, store calls fail immediately until the check passes again. Watches, and reads that a cache can serve, are not
+ * affected.
  */
 import { OperatingError, errorMessageOf } from '@flotilla/base';
 import type { EtcdClient, Kv } from '@flotilla/etcd-client';
 
-/** One timeout may come from an election or from a pause of this process. */
+/**
+ * The number of consecutive failed checks that count as an outage. A single timeout may be caused by a leader election
+ * or by a pause of this process.
+ */
 const failuresOfAnOutage = 2;
 
 export interface GuardedStore {
-  /** Its reads and writes fail with `ETCD_UNAVAILABLE` during an outage, and change nothing. */
+  /**
+   * The guarded store client. During an outage, its reads and writes fail with `ETCD_UNAVAILABLE` without being sent.
+   */
   readonly client: EtcdClient;
-  /** Reads from the store, also during an outage. A check that its signal cuts short is not counted as a failure. */
+  /**
+   * The readiness check, which reads from the store even during an outage. A check that is aborted through its signal
+   * is not counted as a failure.
+   */
   readonly check: (signal: AbortSignal) => Promise<void>;
 }
 

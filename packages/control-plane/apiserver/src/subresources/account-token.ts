@@ -1,4 +1,7 @@
-/** `serviceaccounts/token`: issues a token of the account. The token may be bound to an object, and is then valid only while it exists. */
+/**
+ * Handles the `serviceaccounts/token` subresource, which issues a ServiceAccount token. The token may be bound to an
+ * object, and is then valid only while that object exists.
+ */
 import type { Clock, Randomness } from '@flotilla/base';
 import {
   type FieldError,
@@ -44,7 +47,7 @@ type BoundObject = NonNullable<TokenRequest['spec']['boundObjectRef']>;
 const requestType = bodyType('authentication.k8s.io/v1', 'TokenRequest', tokenRequestModel);
 const requestKind = { group: 'authentication.k8s.io', kind: 'TokenRequest' } as const;
 const defaultSeconds = 3_600;
-/** The life that kubelets request for the tokens in pods. */
+/** The token lifetime that kubelets request for the tokens that are mounted into pods. */
 const mountedSeconds = 3_607;
 
 export function accountTokenHandler(options: AccountTokenOptions): SubresourceHandler {
@@ -78,7 +81,9 @@ export function accountTokenHandler(options: AccountTokenOptions): SubresourceHa
   };
 }
 
-/** A body may leave out what the path says, but not name another account. */
+/**
+ * Rejects a TokenRequest whose name or namespace differs from the ServiceAccount in the path. The body may omit both.
+ */
 function checkPlace({ metadata }: TokenRequest, { name, namespace }: Target): void {
   const differs = (field: 'name' | 'namespace', value: string): readonly FieldError[] => {
     const sent = metadata[field] ?? '';
@@ -95,7 +100,11 @@ interface Completion {
   readonly nowMs: number;
 }
 
-/** @throws ApiError Conflict for the uid of an earlier account of this name; Invalid for a life that is too short or too long. */
+/**
+ * Validates a TokenRequest and fills in its metadata and defaults.
+ * @throws ApiError Conflict if its UID is not the ServiceAccount's UID, or Invalid if the requested lifetime is too
+ *   short or too long.
+ */
 function completed({ metadata, spec, ...request }: TokenRequest, { account, audiences, nowMs }: Completion): Request {
   const { name, namespace, uid = '' } = account.metadata;
   if ((metadata.uid ?? uid) !== uid && metadata.uid !== '') {
@@ -125,7 +134,10 @@ function shortened(seconds: number, maxSeconds = Infinity, { warn }: WriteContex
   return maxSeconds;
 }
 
-/** @throws ApiError when the object is not there, is another one, or can't bind a token. */
+/**
+ * Looks up the object that a token is to be bound to, and returns the token claims for it.
+ * @throws ApiError if the object does not exist, has a different UID, or cannot be bound to the token.
+ */
 async function boundObject(
   registry: Registry,
   { namespace, name: account }: Target,
@@ -160,7 +172,10 @@ async function boundObject(
   }
 }
 
-/** Tells the reader of a token where its pod runs. The node may be gone by now. */
+/**
+ * Returns the `node` claim, which records the node that a token's pod runs on. If the Node no longer exists, the claim
+ * has an empty UID.
+ */
 async function nodeOf(
   registry: Registry,
   { spec }: Pod,

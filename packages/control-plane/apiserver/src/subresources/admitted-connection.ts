@@ -1,4 +1,7 @@
-/** Admission of connections into the cluster: webhooks and policies see the operation CONNECT, and may change or reject its options. */
+/**
+ * Runs admission for connection requests such as exec, attach and port-forward. Webhooks and policies see the operation
+ * CONNECT, and may change the connection's options or reject it.
+ */
 import { type Target, bodyType, connectOptionsModels } from '@flotilla/api';
 import type { Exchange, StreamAnswer } from '../http/exchange.ts';
 import { warningHeaders } from '../http/warnings.ts';
@@ -7,14 +10,17 @@ import type { Registry } from '../registry/registry.ts';
 export interface Connection<T> {
   readonly target: Target;
   readonly subresource: string;
-  /** The kind of the options. */
+  /** The API kind of the options object, such as `PodExecOptions`. */
   readonly kind: keyof typeof connectOptionsModels;
   readonly options: T;
   /** Opens the connection. It must use the admitted options, and not read them from the URL again. */
   open(admitted: Partial<T>): Promise<StreamAnswer>;
 }
 
-/** @throws ApiError of the webhook or policy that rejects the connection. */
+/**
+ * Runs admission on a connection's options and then opens the connection.
+ * @throws ApiError if a webhook or policy rejects the connection.
+ */
 export async function admittedConnection<T extends object>(
   registry: Registry,
   { user, impersonator, signal, audited }: Exchange,

@@ -1,4 +1,4 @@
-/** `pods/binding`, and the older resource `bindings`: an order to put a pod on a node. */
+/** Handles the `pods/binding` subresource and the older `bindings` resource, which assign a pod to a node. */
 import {
   type Binding,
   matchToRequestUrl,

@@ -1,7 +1,7 @@
 /**
- * `componentstatuses`: whether the store answers, and whether there is a scheduler and a controller manager that leads.
- * Kubernetes asks ports of its own machine, which fails when the components run elsewhere. Here the leader's Lease is
- * checked, which works on any machine.
+ * Serves `componentstatuses`, which reports whether the store responds and whether the scheduler and the controller
+ * manager each have a leader. Kubernetes probes ports on its own machine, which fails when the components run
+ * elsewhere. Flotilla checks the leader's Lease instead, which works wherever they run.
  */
 import { type Clock, OperatingError } from '@flotilla/base';
 import { type KubeObject, type Lease, isReason, leases } from '@flotilla/api';
@@ -13,7 +13,7 @@ import type { SubresourceHandler } from './dispatch.ts';
 interface Sources {
   readonly registry: Registry;
   readonly clock: Clock;
-  /** Throws when the store does not answer. */
+  /** The health check of the store. It throws if the store does not respond. */
   readonly store: HealthCheck;
 }
 
@@ -56,5 +56,5 @@ function checkLease(name: string, lease: Lease | undefined, nowMs: number): void
   const isHeld = holderIdentity !== '' && Date.parse(renewTime) + leaseDurationSeconds * 1_000 >= nowMs;
   if (isHeld) return;
   const since = renewTime === '' ? '' : ` since ${renewTime}`;
-  throw new OperatingError('COMPONENT_ABSENT', `no ${name} leads${since}`);
+  throw new OperatingError('COMPONENT_ABSENT', `${name} has no active leader${since}`);
 }

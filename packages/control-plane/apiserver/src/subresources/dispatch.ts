@@ -1,6 +1,7 @@
 /**
- * Calls on single objects and their subresources, dispatched once for REST and gRPC. The object itself and its parts
- * (status, scale, …) are the registry's; for what is more than a part of the object there is a handler in the table.
+ * Dispatches requests for objects and their subresources, for both REST and gRPC. The registry handles the object
+ * itself and the subresources that are parts of it (status, scale, …). Other subresources, such as eviction or log,
+ * have a handler in the `SubresourceHandlers` table.
  */
 import { type KubeObject, type Status, type Target, methodNotAllowed, notFound, groupResourceOf } from '@flotilla/api';
 import { answeredVersion } from '../cache/version.ts';
@@ -12,32 +13,35 @@ import type { Registry } from '../registry/registry.ts';
 import type { RequestContext, Write, WriteContext } from '../registry/request.ts';
 import { parseSelection } from '../registry/selection.ts';
 
-/** The handler of one subresource. A verb without a function is not allowed. */
+/** The handler of one subresource. A verb whose method is missing is rejected with MethodNotAllowed. */
 export interface SubresourceHandler {
-  /** Objects of a resource that is answered and never stored: those of the target's namespace, or at least the one that it names. */
+  /**
+   * Lists the objects of a virtual resource, which is computed on request and never stored. Returns the objects in the
+   * target's namespace, or at least the object that the target names.
+   */
   list?(target: Target, context: RequestContext): Promise<readonly KubeObject[]>;
   create?(target: Target, body: string, context: WriteContext, fieldManager: string): Promise<KubeObject | Status>;
-  /** Takes the HTTP exchange over: answers that are no objects, such as logs. Not reachable by gRPC. */
+  /** Handles a request whose response is not an API object, such as a log stream. It is available only over REST. */
   connect?(target: Target, exchange: Exchange): Promise<Answer | StreamAnswer>;
 }
 
 /**
- * The handlers, by resource and subresource, such as `pods/log` or `deployments.apps/scale`. A resource that is answered and never stored, such as
- * a review, has nothing behind the slash.
+ * The handlers, keyed by `resource/subresource`, such as `pods/log` or `deployments.apps/scale`. For a virtual resource
+ * that is never stored, such as a review, the key ends with the slash.
  */
 export type SubresourceHandlers = Readonly<Record<string, SubresourceHandler>>;
 
 export interface Outcome {
   readonly answer: KubeObject | Status;
-  /** The JSON of `answer`, where it is at hand. */
+  /** The serialized JSON of `answer`, if it is already available. */
   readonly json?: Buffer | undefined;
-  /** Whether the call made something: 201 instead of 200. */
+  /** True if the call created something, so the HTTP status is 201 instead of 200. */
   readonly isNew: boolean;
 }
 
 export interface Found {
   object(): KubeObject;
-  /** The JSON of the object, where it is at hand. */
+  /** The serialized JSON of the object, if it is already available. */
   readonly json?: Buffer;
 }
 
@@ -45,11 +49,11 @@ export interface Dispatch {
   get(target: Target, subresource: string, resourceVersion: string, context: RequestContext): Promise<Found>;
   list(target: Target, options: ListOptions, context: RequestContext): Promise<ListResult>;
   write(write: Write, context: WriteContext): Promise<Outcome>;
-  /** Undefined for what is answered with an object. */
+  /** Returns the `connect` handler of a subresource, or undefined if the subresource responds with API objects. */
   connection(target: Target, subresource: string): SubresourceHandler['connect'];
 }
 
-/** The answer to an order that was carried out. */
+/** The Status that is returned for a successful binding or eviction. */
 export const success: Status = { kind: 'Status', apiVersion: 'v1', metadata: {}, status: 'Success', code: 201 };
 
 export function createDispatch(registry: Registry, handlers: SubresourceHandlers): Dispatch {

@@ -1,6 +1,7 @@
 /**
- * `pods/eviction`: deletes a pod if its disruption budget allows. One allowed disruption is first subtracted from the
- * budget's status, in an update of the version that was read. So two evictions never use the same one.
+ * Handles the `pods/eviction` subresource, which deletes a pod if its PodDisruptionBudget allows that. It first
+ * decrements `disruptionsAllowed` in the budget's status, with an update that is conditional on the resourceVersion, so
+ * two evictions never consume the same allowed disruption.
  */
 import {
   type DeleteOptions,
@@ -46,15 +47,18 @@ const evicted = {
 
 type Preconditions = NonNullable<DeleteOptions['preconditions']>;
 
-/** How often an eviction retries after a conflict on the budget or the pod, before the caller is told to try later. */
+/**
+ * Maximum number of attempts when an eviction hits conflicts on the budget or the pod. After that, the client gets a
+ * 429 and should retry later.
+ */
 const maxAttempts = 20;
-/** Evictions that the disruption controller has not seen yet. */
+/** Maximum number of evictions in a budget's `disruptedPods` that the disruption controller has not confirmed yet. */
 const maxUnconfirmed = 2000;
 
 export function evictionHandler(registry: Registry, clock: Clock): SubresourceHandler {
   const permit = budgetGuard(registry, clock);
 
-  /** Writes into the pod why it ends: the failure policy of a Job may ask for that. */
+  /** Adds the `DisruptionTarget` condition to the pod, which a Job's pod failure policy can match on. */
   const mark = async (target: Target, metadata: Preconditions, context: WriteContext): Promise<void> => {
     const conditions = [{ ...evicted, lastTransitionTime: timestamp(clock.wallMs()) }];
     await registry.write(
@@ -72,7 +76,7 @@ export function evictionHandler(registry: Registry, clock: Clock): SubresourceHa
   };
 
   const evict = async (target: Target, options: DeleteOptions, context: WriteContext): Promise<void> => {
-    // The delete would reject the options only after the budget was used.
+    // Validate the options first, because the delete would reject them only after the budget had been decremented.
     checkDeleteOptions(options);
     for (let attempt = 0; attempt < maxAttempts; attempt++) {
       const pod = (await registry.get(target, '', '', context)) as Pod;
@@ -95,7 +99,7 @@ export function evictionHandler(registry: Registry, clock: Clock): SubresourceHa
       for (const problem of strictProblems) context.warn(problem);
       const isDry = (options: DeleteOptions = {}): boolean => context.dryRun || (options.dryRun ?? []).includes('All');
       const current = await registry.get(target, '', '', context);
-      // Admission comes first: an eviction that is rejected must not use up the budget.
+      // Run admission first, so that a rejected eviction does not consume the disruption budget.
       const order = { ...request, target, object: matchToRequestUrl(object, target), current, bodyType: evictionType };
       const asked = { ...context, dryRun: isDry(object.deleteOptions) };
       const { deleteOptions = {} } = await registry.admit(order, asked, (admitted) => admitted as Eviction);
@@ -109,7 +113,10 @@ export function evictionHandler(registry: Registry, clock: Clock): SubresourceHa
   };
 }
 
-/** Returns a function that takes one disruption from a pod's budget, or throws the ApiError that refuses the eviction. */
+/**
+ * Returns a function that consumes one disruption from a pod's PodDisruptionBudget, or throws the ApiError that rejects
+ * the eviction.
+ */
 function budgetGuard(registry: Registry, clock: Clock) {
   const budgetsOf = async (
     pod: Pod,
@@ -139,8 +146,8 @@ function budgetGuard(registry: Registry, clock: Clock) {
   };
 
   /**
-   * @returns the preconditions of the deletion, so that a pod that became ready meanwhile is not evicted as an unready
-   * one.
+   * Checks the pod's budget and consumes a disruption if one is needed. Returns the preconditions for the eviction, so
+   * that a pod that has become ready in the meantime is not evicted as if it were unready.
    */
   return async (target: Target, pod: Pod, context: WriteContext): Promise<Preconditions> => {
     const { uid, resourceVersion } = pod.metadata;
@@ -159,14 +166,20 @@ function budgetGuard(registry: Registry, clock: Clock) {
   };
 }
 
-/** Whether an unready pod may be evicted: when enough others are healthy, or always if the budget says so. */
+/**
+ * Returns true if an unready pod may be evicted without consuming the budget: if enough other pods are healthy, or if
+ * the budget's policy is `AlwaysAllow`.
+ */
 function mayLoseUnready({ spec, status }: PodDisruptionBudget): boolean {
   if (spec.unhealthyPodEvictionPolicy === 'AlwaysAllow') return true;
   const { currentHealthy = 0, desiredHealthy = 0 } = status ?? {};
   return desiredHealthy > 0 && currentHealthy >= desiredHealthy;
 }
 
-/** @throws ApiError when the budget allows no further disruption now. */
+/**
+ * Checks that a PodDisruptionBudget currently allows another disruption.
+ * @throws ApiError TooManyRequests if it does not, or Forbidden if it has too many unconfirmed evictions.
+ */
 function check({ metadata, status }: PodDisruptionBudget, target: Target): void {
   const reject = (message: string, retryAfterSeconds: number): never => {
     throw tooManyRequests(rejection, retryAfterSeconds, [{ reason: 'DisruptionBudget', message }]);

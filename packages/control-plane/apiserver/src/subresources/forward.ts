@@ -1,4 +1,7 @@
-/** Forwards a request to another server, and its answer to the client, as streams. If the protocol changes, it joins both connections. */
+/**
+ * Proxies a request to a backend server, streaming both the request and the response. After a protocol upgrade, it
+ * pipes the client's and the backend's connections together.
+ */
 import { type ClientRequest, type IncomingHttpHeaders, type RequestOptions, request as httpRequest } from 'node:http';
 import { request as httpsRequest } from 'node:https';
 import { type Duplex, Readable } from 'node:stream';
@@ -13,13 +16,22 @@ export interface Destination extends Omit<RequestOptions, 'headers'> {
   readonly scheme: 'http' | 'https';
   readonly path: string;
   readonly headers?: Headers;
-  /** Whether the other server trusts this header as coming from us. A client's header of that name is not forwarded. */
+  /**
+   * Returns true if the backend trusts this header as coming from the API server. A client's header with that name is
+   * not forwarded.
+   */
   readonly isBelieved?: (header: string) => boolean;
-  /** Default: only a request for another protocol may not be redirected. */
+  /**
+   * If true, a redirect from the backend is rejected for every request. Default: redirects are rejected only for
+   * upgrade requests.
+   */
   readonly rejectsRedirects?: boolean;
 }
 
-/** The headers that are not forwarded: those of one connection (RFC 9110, section 7.6.1), and the client's credential for this server. */
+/**
+ * The headers that are not forwarded: hop-by-hop headers (RFC 9110, section 7.6.1), and the client's credential for
+ * this server.
+ */
 const ownHeaders = new Set([
   'connection',
   'keep-alive',
@@ -35,10 +47,15 @@ const ownHeaders = new Set([
   'expect',
 ]);
 
-/** Headers that say to this server who calls, or as whom. */
+/**
+ * Matches the impersonation and front proxy identity headers. A client's headers with these names are never forwarded.
+ */
 const userHeader = /^(impersonate-|x-remote-(user|uid|group|extra-))/;
 
-/** @throws ApiError ServiceUnavailable when the server can't be asked */
+/**
+ * Proxies a request to a backend and returns the backend's streaming response.
+ * @throws ApiError ServiceUnavailable if the backend cannot be reached or sends a redirect that is not permitted.
+ */
 export async function forwardRequest(exchange: Exchange, destination: Destination): Promise<StreamAnswer> {
   const { request, method, signal } = exchange;
   const isUpgrade = isTakenOver(request);
@@ -56,7 +73,8 @@ export async function forwardRequest(exchange: Exchange, destination: Destinatio
     });
   const writeBody = (call: ClientRequest): void => {
     if (isUpgrade) {
-      // No body follows, so the other server would take the next request on this connection for it.
+      // No body is sent with an upgrade, so reset `Content-Length`. Otherwise the backend would read the next request
+      // on this connection as the body.
       if (call.hasHeader('content-length')) call.setHeader('content-length', 0);
       call.end();
     } else pipeline(Readable.from(framedBody(request, call)), call).catch((error: Error) => call.destroy(error));
@@ -65,13 +83,14 @@ export async function forwardRequest(exchange: Exchange, destination: Destinatio
   const { statusCode = 502 } = response;
   const mayNotLeadAway = isUpgrade || (rejectsRedirects && response.headers.location !== undefined);
   if (mayNotLeadAway && statusCode >= 300 && statusCode < 400) {
-    // A client that followed the redirect would send its credential to any host that the other server names
-    // (CVE-2020-8559, CVE-2022-3172).
+    // Reject the redirect, because a client that followed it would send its credential to any host that the backend
+    // chooses (CVE-2020-8559, CVE-2022-3172).
     response.destroy();
     throw serviceUnavailable('the backend attempted to redirect this request, which is not permitted');
   }
   if (!connection) return { code: statusCode, headers: passedOn(response.headers), chunks: readChunks(response) };
-  // `pipeline` would destroy the client's socket as soon as the other server closes, with the last output still queued.
+  // Use `pipe`, because `pipeline` would destroy the client's socket as soon as the backend closes, while the last
+  // output is still queued.
   const { socket } = request;
   socket.pipe(connection).on('error', () => connection.destroy());
   socket.on('data', ({ length }: Buffer) => countSpentBytes(length));
@@ -82,8 +101,9 @@ export async function forwardRequest(exchange: Exchange, destination: Destinatio
 }
 
 /**
- * Node sends a body of unknown length without framing if the method is GET or DELETE. The other server would read it as a further
- * request from us, with any user in its headers.
+ * Yields the request body, and switches to chunked encoding if its length is unknown. For GET and DELETE, Node.js would
+ * send such a body without framing. The backend would then parse it as another request from the API server, with
+ * identity headers that the client chose.
  */
 async function* framedBody(body: Exchange['request'], call: ClientRequest): AsyncGenerator<unknown, void> {
   for await (const chunk of body) {
@@ -92,7 +112,11 @@ async function* framedBody(body: Exchange['request'], call: ClientRequest): Asyn
   }
 }
 
-/** Asks another server to change the protocol. Returns undefined if it refuses. @throws ApiError ServiceUnavailable */
+/**
+ * Sends an upgrade request to a backend and returns the upgraded connection, or undefined if the backend refuses the
+ * upgrade.
+ * @throws ApiError ServiceUnavailable if the backend cannot be reached.
+ */
 export async function upgradedConnection({ scheme, headers, ...options }: Destination): Promise<Duplex | undefined> {
   const send = scheme === 'https' ? httpsRequest : httpRequest;
   const open = (): ClientRequest =>
@@ -123,7 +147,8 @@ export async function* readChunks(stream: Readable): AsyncGenerator<readonly Buf
       yield [chunk];
     }
   } catch (error) {
-    // If the client is gone, both sides end. If the answer breaks off, the client sees that its connection ends.
+    // A destroyed stream is not an error here. Either the client has disconnected, or the backend's response broke off
+    // and the client sees its connection end.
     if (!stream.destroyed) throw error;
   }
 }

@@ -1,4 +1,7 @@
-/** Connects the API server to kubelets: over HTTPS, with its own client certificate, in any network. */
+/**
+ * Connects the API server to kubelets over HTTPS, with the API server's client certificate and the configured dialer
+ * for the cluster network.
+ */
 import type { IncomingMessage } from 'node:http';
 import { type Agent, request as httpsRequest } from 'node:https';
 import { type Node, type Pod, badRequest, internalError, notFound, serviceUnavailable } from '@flotilla/api';
@@ -10,18 +13,24 @@ import type { Registry } from '../registry/registry.ts';
 import type { RequestContext } from '../registry/request.ts';
 
 export interface KubeletTls {
-  /** PEM: the API server's client certificate and key for kubelets. */
+  /** The client certificate that the API server presents to kubelets, in PEM format. `key` is its private key. */
   readonly cert: string | undefined;
   readonly key: string | undefined;
-  /** PEM: the CA bundle that verifies the kubelets' serving certificates. Without one they are not verified, as in Kubernetes. */
+  /**
+   * The CA bundle that verifies the kubelets' serving certificates, in PEM format. Without it they are not verified, as
+   * in Kubernetes.
+   */
   readonly ca: string | undefined;
 }
 
 export interface KubeletAccess {
   readonly agent: Agent;
-  /** The address of a node's kubelet. @throws ApiError NotFound, or InternalError when the node has not reported an address. */
+  /**
+   * Returns the host and port of a node's kubelet.
+   * @throws ApiError NotFound if the Node does not exist, or InternalError if it has not reported a usable address.
+   */
   addressOf(nodeName: string, context: RequestContext): Promise<KubeletAddress>;
-  /** Rejects with ApiError ServiceUnavailable if the kubelet is unreachable. */
+  /** Sends a GET request to a kubelet. Rejects with ApiError ServiceUnavailable if the kubelet is unreachable. */
   get(address: KubeletAddress, request: KubeletRequest): Promise<IncomingMessage>;
   /** Opens an idle connection to the kubelet, so that the next request needs no handshake. */
   prepare(address: KubeletAddress): void;
@@ -31,7 +40,7 @@ export interface KubeletAccess {
 export interface KubeletRequest {
   readonly path: string;
   readonly signal: AbortSignal;
-  /** Whether the client accepts a kubelet whose certificate can't be verified. */
+  /** True if the client asked to skip verification of the kubelet's certificate (`insecureSkipTLSVerifyBackend`). */
   readonly skipsVerification: boolean;
 }
 
@@ -43,7 +52,7 @@ export interface KubeletAddress {
 export interface KubeletAccessOptions {
   readonly tls: AgentTls;
   readonly dial: ClusterDial;
-  /** The types of a node's addresses, in the order of preference. */
+  /** The node address types that are used to reach kubelets, in order of preference. */
   readonly addressTypes?: readonly string[] | undefined;
 }
 
@@ -54,7 +63,8 @@ export function createKubeletAccess(
   registry: Registry,
   { tls, dial, addressTypes = defaultAddressTypes }: KubeletAccessOptions,
 ): KubeletAccess {
-  // Kubelets do not resume TLS sessions, and offering one costs more than a millisecond.
+  // Disable TLS session caching, because kubelets do not resume sessions and offering one costs more than a
+  // millisecond.
   const agent = secureAgent({ ...tls, rejectUnauthorized: tls.ca !== undefined, maxCachedSessions: 0 }, dial);
   let isClosed = false;
   return {
@@ -67,7 +77,8 @@ export function createKubeletAccess(
           (await registry.get({ kind, namespace: '', name }, '', resourceVersion, context)) as Node,
           addressTypes,
         );
-      // Served from the cache, which may lack a new node.
+      // Read the Node from the cache first, and fall back to a consistent read because the cache may not have a new
+      // node yet.
       return addressAt('0').catch(() => addressAt(''));
     },
     async get({ host, port }, { path, signal, skipsVerification }) {
@@ -103,7 +114,11 @@ function listeningAt({ metadata, status }: Node, preferred: readonly string[]): 
   return { host: address.address, port: status?.daemonEndpoints?.kubeletEndpoint?.Port ?? defaultKubeletPort };
 }
 
-/** The container that a request names. @throws ApiError BadRequest, in Kubernetes' words, when the choice is not clear. */
+/**
+ * Returns the name of the container that a request addresses, which defaults to the pod's only container.
+ * @throws ApiError BadRequest, with Kubernetes' message, if the name is unknown or if it is missing and the pod has
+ *   several containers.
+ */
 export function resolveContainerName({ metadata, spec }: Pod, asked: string): string {
   const names = (list: readonly { readonly name: string }[] | undefined): string[] =>
     (list ?? []).map(({ name }) => name);

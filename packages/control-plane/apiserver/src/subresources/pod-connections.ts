@@ -1,4 +1,7 @@
-/** `pods/exec`, `pods/attach` and `pods/portforward`: connections into a pod, which its kubelet answers. */
+/**
+ * Handles `pods/exec`, `pods/attach` and `pods/portforward` by proxying the connection to the kubelet of the pod's
+ * node.
+ */
 import { type Pod, type Target, badRequest } from '@flotilla/api';
 import type { Exchange, StreamAnswer } from '../http/exchange.ts';
 import { isTakenOver } from '../http/upgrade.ts';
@@ -8,7 +11,7 @@ import type { SubresourceHandler, SubresourceHandlers } from './dispatch.ts';
 import { type Destination, forwardRequest } from './forward.ts';
 import { type KubeletAccess, resolveContainerName } from './kubelet-access.ts';
 
-/** The parameter name of each stream: the client's, and the kubelet's. */
+/** The query parameter of each stream, as a pair of the name that clients use and the name that the kubelet expects. */
 const streams = [
   ['stdin', 'input'],
   ['stdout', 'output'],
@@ -62,14 +65,17 @@ export function podConnectionHandlers(registry: Registry, kubelets: KubeletAcces
   return { 'pods/exec': inContainer('exec'), 'pods/attach': inContainer('attach'), 'pods/portforward': portForward };
 }
 
-/** Flotilla's kubelet speaks every protocol of clients. For another one, WebSockets may need translation. */
+/**
+ * Proxies an upgrade request to a kubelet. If the kubelet refuses a WebSocket, the connection is translated to SPDY.
+ * Only other kubelets need that, because Flotilla's kubelet supports every client protocol.
+ */
 async function connect(exchange: Exchange, kubelet: Destination): Promise<StreamAnswer> {
   const answer = await forwardRequest(exchange, kubelet);
   if (answer.code === 101 || exchange.request.headers['sec-websocket-protocol'] === undefined) return answer;
   const { translateToSpdy } = await import('./spdy-translation.ts');
   const translated = await translateToSpdy(exchange, kubelet);
   if (!translated) return answer;
-  // Reading the refusal frees its connection.
+  // Drain the kubelet's rejection response, so that its connection can be reused.
   for await (const _ of answer.chunks);
   return translated;
 }
@@ -92,7 +98,10 @@ function commandPath(action: string, pod: Pod, options: CommandOptions): string 
   return `/${action}/${podPath(pod)}/${encodeURIComponent(container)}?${query.toString()}`;
 }
 
-/** @throws ApiError BadRequest for a port that is no number. */
+/**
+ * Parses the `ports` query parameters of a port-forward request.
+ * @throws ApiError BadRequest if a port is not a number.
+ */
 function portOptions(query: URLSearchParams): { readonly ports?: readonly number[] } {
   const ports = query.getAll('ports').flatMap((list) => list.split(','));
   const wrong = ports.find((port) => !/^\d{1,5}$/u.test(port));

@@ -1,4 +1,4 @@
-/** `pods/log`: forwards to the kubelet of the pod's node. */
+/** Handles the `pods/log` subresource by proxying the request to the kubelet of the pod's node. */
 import type { IncomingMessage } from 'node:http';
 import { type Pod, type Target, badRequest, internalError, notFound, queryFlag, groupResourceOf } from '@flotilla/api';
 import { textAnswer } from '../http/exchange.ts';
@@ -6,7 +6,7 @@ import type { Registry } from '../registry/registry.ts';
 import type { SubresourceHandler } from './dispatch.ts';
 import { type KubeletAccess, resolveContainerName } from './kubelet-access.ts';
 
-/** Options of a log that are passed on in the query; the kubelet checks their values. */
+/** The log query parameters that are forwarded to the kubelet, which validates their values. */
 const forwarded = [
   'follow',
   'previous',
@@ -17,7 +17,7 @@ const forwarded = [
   'limitBytes',
   'stream',
 ];
-/** The most of a kubelet's rejection that is passed on. */
+/** The size after which reading a kubelet's error response stops. The text that was read is passed on to the client. */
 const rejectionMaxBytes = 4_096;
 
 export function podLogHandler(registry: Registry, kubelets: KubeletAccess): SubresourceHandler {
@@ -27,7 +27,7 @@ export function podLogHandler(registry: Registry, kubelets: KubeletAccess): Subr
       const query = exchange.url.searchParams;
       const container = resolveContainerName(pod, query.get('container') ?? '');
       const nodeName = pod.spec.nodeName ?? '';
-      // A pod without a node has written nothing yet.
+      // A pod that is not scheduled yet has no logs.
       if (nodeName === '') return textAnswer(200, '');
       const path = ['containerLogs', target.namespace, target.name, container].map(encodeURIComponent).join('/');
       const options = new URLSearchParams(
@@ -66,7 +66,7 @@ async function* chunksOf(response: IncomingMessage, signal: AbortSignal): AsyncG
   try {
     for await (const chunk of response as AsyncIterable<Buffer>) yield [chunk];
   } catch (error) {
-    // The client went away first; any other end of the stream is an error of the kubelet's side.
+    // Ignore the error if the client has disconnected. Any other error comes from the kubelet's side and is rethrown.
     if (!signal.aborted) throw error;
   }
 }

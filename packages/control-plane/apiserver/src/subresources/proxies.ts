@@ -1,6 +1,6 @@
 /**
- * `nodes/proxy`, `pods/proxy` and `services/proxy`: forwards requests into the cluster's network, to a node, pod or service with the given
- * name. A name may have a scheme and a port: `https:web:8443`, `web:http`.
+ * The `nodes/proxy`, `pods/proxy` and `services/proxy` subresources, which forward a request over the cluster network
+ * to the named node, pod or Service. The name may include a scheme and a port: `https:web:8443`, `web:http`.
  */
 import { Agent } from 'node:http';
 import type { Duplex } from 'node:stream';
@@ -47,7 +47,10 @@ interface Endpoint extends Place {
   readonly podName: string | undefined;
 }
 
-/** Forwards an admitted request. @param path with the query. */
+/**
+ * Forwards a request that has passed admission.
+ * @param path the path to request from the backend, including the query string
+ */
 type Proxy = (target: Target, path: string, exchange: Exchange) => Promise<StreamAnswer>;
 
 export interface ProxyOptions {
@@ -72,7 +75,8 @@ export function createProxies(registry: Registry, { kubelets, dial, proxiedAddre
 
   const pod = proxy(async (target, port, exchange) => {
     const { spec, status } = (await registry.get(target, '', '', exchange)) as Pod;
-    // A finished pod still shows an address, which another pod may have by now.
+    // The status of a finished pod still shows its IP address, which may have been reassigned to another pod, so that
+    // address is not used.
     const [host = ''] = heldAddresses({ status });
     if (host === '') throw badRequest(`address not allowed: pod ${target.name} has no address`);
     const ports = spec.containers.flatMap((container) => container.ports ?? []);
@@ -101,7 +105,10 @@ export function createProxies(registry: Registry, { kubelets, dial, proxiedAddre
     throw badRequest(`address not allowed: the endpoint ${place.host} is not a running pod of this namespace`);
   });
 
-  /** An endpoint can outlast its pod, or be written by hand. For a tenant it must lead to a pod of the same namespace. */
+  /**
+   * Returns true if a request may be proxied to the endpoint. An endpoint can outlive its pod or be written by hand, so
+   * in a namespace that enforces a Pod Security level, the endpoint's address must belong to a pod in that namespace.
+   */
   const mayProxyTo = async ({ host, podName }: Endpoint, namespace: string, exchange: Exchange): Promise<boolean> => {
     const owner = await registry.get({ kind: namespaces, namespace: '', name: namespace }, '', '0', exchange);
     if (enforcedLevel(owner as Namespace) === undefined) return true;
@@ -120,7 +127,8 @@ export function createProxies(registry: Registry, { kubelets, dial, proxiedAddre
     const address = await kubelets.addressOf(name, exchange);
     const host = await proxiedAddress(address.host);
     if (port === '' || Number(port) === address.port) {
-      // A kubelet without an address is verified by its name.
+      // A kubelet that is addressed by host name is reached at the resolved IP address, but its TLS certificate is
+      // verified against the host name.
       const servername = host === address.host ? {} : { servername: address.host };
       return forwardRequest(exchange, {
         scheme: 'https',
@@ -143,7 +151,10 @@ export function createProxies(registry: Registry, { kubelets, dial, proxiedAddre
   };
 }
 
-/** Admission sees the name without scheme and port, and the path without escapes: another spelling must not get past a rule. */
+/**
+ * Wraps a proxy in a handler that runs admission first. Admission sees the object name without scheme and port, and the
+ * path with its escapes decoded, so that a client cannot bypass an admission rule by spelling them differently.
+ */
 function admitted(registry: Registry, kind: Connection<object>['kind'], proxy: Proxy): SubresourceHandler {
   return {
     connect(target, exchange) {
@@ -175,14 +186,17 @@ function clusterAgent(dial: ClusterDial): Agent {
   return agent;
 }
 
-/** `[https:]name[:port]`. */
+/**
+ * Splits a proxy target of the form `name`, `name:port` or `scheme:name:port` into its parts. The default scheme is
+ * http.
+ */
 function partsOf(name: string): { readonly scheme: 'http' | 'https'; readonly name: string; readonly port: string } {
   const [first = '', second, third] = name.split(':');
   if (third !== undefined) return { scheme: first === 'https' ? 'https' : 'http', name: second ?? '', port: third };
   return { scheme: 'http', name: first, port: second ?? '' };
 }
 
-/** The path after `/proxy`, as the client wrote it. */
+/** Returns the part of the URL path after `/proxy`, with its escapes left as the client sent them. */
 function pathBelowProxy({ pathname }: URL): string {
   const [, rest = ''] = /^\/api\/v1\/(?:namespaces\/[^/]+\/)?[^/]+\/[^/]+\/proxy(\/.*)?$/.exec(pathname) ?? [];
   return rest || '/';

@@ -1,7 +1,7 @@
 /**
- * `metrics.k8s.io`: the resource usage of nodes and pods, fetched from their kubelets on request. A node whose kubelet
- * does not answer, and a pod that has just started, have no metrics yet, and are left out. A kubelet may be hostile:
- * its response counts only for its own node and pods, and one that is malformed is dropped.
+ * Serves the `metrics.k8s.io` API: the resource usage of nodes and pods, fetched from the kubelets on demand. A node
+ * whose kubelet does not respond and a pod that has just started have no metrics and are omitted. Kubelets are not
+ * trusted: a kubelet's response is used only for its own node and pods, and a malformed response is dropped.
  */
 import {
   type CpuStats,
@@ -36,24 +36,30 @@ interface Sources {
   readonly kubelets: KubeletAccess;
   readonly clock: Clock;
   readonly logger: Logger;
-  /** Resolves with undefined while the add-on is enabled. */
+  /** Returns the reason why the metrics add-on is disabled, or undefined if it is enabled. */
   readonly whyDisabled: () => Promise<string | undefined>;
 }
 
-/** Autoscalers ask for one namespace after another. Requests within this time share one answer from a kubelet. */
+/**
+ * How long a kubelet's response is cached, in milliseconds. Autoscalers query one namespace after another, and the
+ * cache lets those requests share one response.
+ */
 const freshMs = 2_000;
-/** A node that is down delays the answer for all nodes by this time at most. */
+/**
+ * Timeout for fetching metrics from one kubelet, in milliseconds. It limits how long a node that is down can delay a
+ * response that covers all nodes.
+ */
 const scrapeTimeoutMs = 5_000;
 const nodesMax = 5_000;
-/** A real kubelet sends about 5 KiB for each pod. */
+/** Maximum size of a kubelet's stats summary, in bytes. Kubernetes' kubelet sends about 5 KiB per pod. */
 const summaryMaxBytes = 16 * 1024 * 1024;
 
 type Period = Pick<NodeMetrics, 'timestamp' | 'window'>;
 
-/** The usable figures of a kubelet's summary. */
+/** The node and pod metrics extracted from a kubelet's stats summary. */
 interface Summary {
   readonly node: (Period & Pick<NodeMetrics, 'usage'>) | undefined;
-  /** Keyed by uid. */
+  /** The metrics of the node's pods, keyed by pod UID. */
   readonly pods: ReadonlyMap<string, Period & Pick<PodMetrics, 'containers'>>;
 }
 
@@ -70,7 +76,8 @@ export function resourceMetricsHandlers(sources: Sources): SubresourceHandlers {
 function summaries({ kubelets, clock, logger }: Sources): Summaries {
   const answers = createTtlCache<Summary | undefined>({ clock, capacity: nodesMax, ttlMs: () => freshMs });
   const ask = async (nodeName: string, context: RequestContext): Promise<Summary | undefined> => {
-    // Other requests may wait for the same answer, so it must not be aborted with the first one.
+    // The fetch does not use the client's abort signal, because other requests may be waiting for the same kubelet
+    // response.
     const signal = timeoutSignal(scrapeTimeoutMs);
     try {
       const address = await kubelets.addressOf(nodeName, { ...context, signal });
@@ -119,7 +126,11 @@ function podMetricsHandler(sources: Sources, summaryOf: Summaries): SubresourceH
   };
 }
 
-/** Returns an empty list when a named object does not exist. @throws ApiError ServiceUnavailable if the add-on is disabled */
+/**
+ * Lists the nodes or pods that the request targets. Returns an empty list if the request names an object that does not
+ * exist.
+ * @throws ApiError ServiceUnavailable if the metrics add-on is disabled
+ */
 async function read<T extends Node | Pod>(
   { registry, whyDisabled }: Sources,
   target: Target,
@@ -136,7 +147,10 @@ function headOf({ apiVersion, kind }: Kind, { name, namespace, labels }: NodeMet
   return { apiVersion, kind, metadata: { name, namespace, labels, creationTimestamp: period.timestamp } };
 }
 
-/** @throws Error if it is malformed */
+/**
+ * Extracts the node and pod metrics from a kubelet's stats summary.
+ * @throws Error if the summary is malformed
+ */
 function summaryIn({ node, pods }: Pick<StatsSummary, 'node'> & Partial<StatsSummary>): Summary {
   const ofPods = (pods ?? []).flatMap(({ podRef, cpu, containers: listed }) => {
     // Kubernetes' kubelet sends null for an empty list.
@@ -145,7 +159,7 @@ function summaryIn({ node, pods }: Pick<StatsSummary, 'node'> & Partial<StatsSum
       const usage = usageOf(one);
       return usage ? [{ name: `${one.name}`, usage }] : [];
     });
-    // With only some of its containers measured, a pod would seem to use too little.
+    // A pod is omitted unless all its containers have metrics, because its total usage would otherwise appear too low.
     const period = measured.length === containers.length && periodOf(cpu);
     return period ? [[podRef.uid, { ...period, containers: measured }] as const] : [];
   });
@@ -157,7 +171,10 @@ function periodOf(cpu: CpuStats | undefined): Period | undefined {
   return cpu && { timestamp: timestamp(Date.parse(cpu.time)), window: `${Number(cpu.window) || 0}s` };
 }
 
-/** Undefined before the rate of processor time is known. */
+/**
+ * Converts CPU and memory stats to resource quantities. Returns undefined if the CPU usage rate or the memory stats are
+ * not available yet.
+ */
 function usageOf({
   cpu,
   memory,

@@ -1,4 +1,7 @@
-/** Reviews ask who a user is and what it may do. The server's own authentication and authorization answer them. */
+/**
+ * The review APIs (TokenReview, SubjectAccessReview and related kinds), which report who a user is and what the user
+ * may do. The results come from the API server's own authenticator and authorizer.
+ */
 import {
   type KubeObject,
   type LabelSelectorRequirement,
@@ -31,7 +34,7 @@ export interface ReviewOptions {
   readonly clock: Clock;
 }
 
-/** The metadata that the server sets on stored objects. */
+/** The metadata fields that only the server sets on stored objects. They are stripped from a submitted review. */
 const serverMetadata = new Set([
   'namespace',
   'uid',
@@ -41,7 +44,11 @@ const serverMetadata = new Set([
   'selfLink',
 ]);
 
-/** @throws ApiError BadRequest if the review names another namespace than its URL. */
+/**
+ * Returns the submitted review without its server-set metadata fields. A namespaced review gets the namespace from the
+ * request URL.
+ * @throws ApiError BadRequest if the review's namespace differs from the namespace in the URL
+ */
 function asReceived(review: KubeObject, { kind, namespace }: Target): KubeObject {
   const { metadata } = review;
   if (kind.namespaced && (metadata.namespace ?? namespace) !== namespace) {
@@ -52,8 +59,9 @@ function asReceived(review: KubeObject, { kind, namespace }: Target): KubeObject
 }
 
 /**
- * Handles a review: computes its status.
- * @param restOf the rest of the response. Default: what was sent.
+ * Creates the handler for one kind of review. The handler responds with the review and the status that `statusOf`
+ * computes.
+ * @param restOf builds the fields of the response other than the status. Default: the submitted review is echoed.
  */
 function answering<T extends KubeObject>(
   clock: Clock,
@@ -74,7 +82,10 @@ function answering<T extends KubeObject>(
 
 type Question = SelfSubjectAccessReview['spec'];
 
-/** Field selectors can only compare with one value. */
+/**
+ * Returns true if the requirement is `In` or `NotIn` with exactly one value, the only form that a field selector can
+ * express.
+ */
 function isComparison({ operator, values = [] }: LabelSelectorRequirement): boolean {
   return values.length === 1 && (operator === 'In' || operator === 'NotIn');
 }
@@ -88,7 +99,10 @@ function isLabelSelector(text: string): boolean {
   }
 }
 
-/** A selector that the server does not understand is ignored: that only makes the question wider. */
+/**
+ * Returns a message for each selector of an access review that cannot be fully parsed. Ignoring such a selector is
+ * safe, because the review then checks for broader access.
+ */
 function selectorProblems({ resourceAttributes: asked }: Question): readonly string[] {
   const { fieldSelector: fields = {}, labelSelector: labels = {} } = asked ?? {};
   const isLabelOperator = ({ operator }: LabelSelectorRequirement): boolean =>
@@ -110,7 +124,10 @@ function selectorProblems({ resourceAttributes: asked }: Question): readonly str
   ];
 }
 
-/** @throws ApiError Invalid. */
+/**
+ * Validates an access review.
+ * @throws ApiError Invalid if the review fails validation
+ */
 function checkAccessReview(review: SubjectAccessReview, { kind }: Target): void {
   const errors = accessReviewErrors(review, kind);
   if (errors.length > 0) throw invalidObject(kind, '', errors);
@@ -126,7 +143,7 @@ function attributesOf({ resourceAttributes: asked, nonResourceAttributes: path }
   return { type: 'resource', verb, group, version, resource, subresource, namespace, name, ...fieldSelector };
 }
 
-/** A user as reviews show it. */
+/** Converts a user to the `UserInfo` form that review responses contain. */
 function userInfo({ name: username, uid, groups, extra }: User): UserInfo {
   return { username, ...(uid !== undefined && { uid }), groups, ...(extra && { extra }) };
 }
@@ -182,7 +199,8 @@ export function reviewHandlers({ authenticator, authorizer, clock }: ReviewOptio
     if (token === '') throw badRequest('token is required for TokenReview in authentication');
     const asked = audiences.length > 0 ? audiences : authenticator.audiences;
     const verdict = await authenticator.review({ token, audiences: asked, signal });
-    // As in Kubernetes, the parts of a sent status that the verdict does not set are echoed.
+    // As in Kubernetes, any status fields that the client sent and that authentication does not set are echoed in the
+    // response.
     if (verdict.type === 'rejected') return { user: {}, ...status, authenticated: undefined, error: verdict.why };
     return { ...status, authenticated: true, user: userInfo(verdict.user), audiences: verdict.audiences };
   };

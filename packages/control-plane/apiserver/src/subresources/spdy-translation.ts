@@ -1,6 +1,7 @@
 /**
- * Serves the WebSocket protocols that Kubernetes' kubelet and container runtimes don't speak, by talking SPDY to them, as
- * kube-apiserver does: `v5.channel.k8s.io` for exec and attach, and SPDY tunneled in a WebSocket for port forwarding.
+ * Translates the WebSocket protocols that Kubernetes' kubelet and container runtimes do not support into SPDY, as
+ * kube-apiserver does. These protocols are `v5.channel.k8s.io` for exec and attach, and SPDY tunneled in a WebSocket
+ * for port forwarding.
  */
 import type { IncomingMessage } from 'node:http';
 import { Duplex, PassThrough } from 'node:stream';
@@ -19,7 +20,10 @@ const tunnelProtocol = `SPDY/3.1+${forwardProtocol}`;
 const channels = { stdin: 0, stdout: 1, stderr: 2, error: 3, resize: 4, close: 255 } as const;
 const messageMaxBytes = 16 << 20;
 
-/** Returns undefined if the client offers no protocol that needs translation, or if the kubelet refuses SPDY too. */
+/**
+ * Accepts the client's WebSocket and bridges it to a SPDY connection to the kubelet. Returns undefined if the client
+ * offers no protocol that needs translation, or if the kubelet also rejects the SPDY upgrade.
+ */
 export async function translateToSpdy(exchange: Exchange, kubelet: Destination): Promise<StreamAnswer | undefined> {
   const { pathname, searchParams } = new URL(kubelet.path, 'https://kubelet');
   const isTunnel = pathname.startsWith('/portForward/');
@@ -44,7 +48,10 @@ export async function translateToSpdy(exchange: Exchange, kubelet: Destination):
   return answer;
 }
 
-/** The WebSocket writes into the answer, so the request passes the filters like any other. */
+/**
+ * Performs the server side of the WebSocket handshake. The WebSocket's output goes into the returned response stream
+ * instead of directly to the socket, so that it passes through the HTTP filters like any other response.
+ */
 function accept({ request }: Exchange, protocol: string): Promise<{ socket: WebSocket; answer: StreamAnswer }> {
   const output = new PassThrough();
   const headers: Record<string, string> = { 'sec-websocket-protocol': protocol };
@@ -70,14 +77,14 @@ function accept({ request }: Exchange, protocol: string): Promise<{ socket: WebS
     autoPong: false,
     maxPayload: messageMaxBytes,
   });
-  // The library would refuse the slash in the name of the tunnel's protocol.
+  // The header is removed because the `ws` library would reject the slash in the tunnel's protocol name (`SPDY/3.1+…`).
   delete request.headers['sec-websocket-protocol'];
   server.on('headers', ([, ...lines]) => {
     for (const [name = '', value = ''] of lines.map((line) => line.split(': '))) headers[name.toLowerCase()] = value;
   });
   return new Promise((resolve, reject) => {
     server.on('wsClientError', ({ message }) => reject(badRequest(message)));
-    // Only HTTP/1.1 has upgrades.
+    // The cast to IncomingMessage is safe because only HTTP/1.1 requests can be upgraded.
     server.handleUpgrade(request as IncomingMessage, client, Buffer.alloc(0), (socket) =>
       resolve({ socket: answerPings(socket), answer: { code: 101, headers, chunks: readChunks(output) } }),
     );
@@ -89,7 +96,10 @@ function tunnel(socket: WebSocket, connection: Duplex): Promise<void> {
   return pipeline(client, connection, client);
 }
 
-/** The first byte of a message names its stream. */
+/**
+ * Relays the channels of an exec or attach WebSocket to and from the matching SPDY streams. The first byte of each
+ * WebSocket message is its channel number.
+ */
 async function joinChannels(socket: WebSocket, connection: Duplex, query: URLSearchParams): Promise<void> {
   socket.pause();
   const session = spdySession(connection);
@@ -97,7 +107,7 @@ async function joinChannels(socket: WebSocket, connection: Duplex, query: URLSea
   const error = await open('error');
   const stdin = query.has('input') ? await open('stdin') : undefined;
   const stdout = query.has('output') ? await open('stdout') : undefined;
-  // A terminal has one output.
+  // With a TTY there is no stderr stream, because a terminal merges stderr into stdout.
   const stderr = query.has('error') && !query.has('tty') ? await open('stderr') : undefined;
   const resize = query.has('tty') ? await open('resize') : undefined;
 
@@ -115,7 +125,8 @@ async function joinChannels(socket: WebSocket, connection: Duplex, query: URLSea
   const relay = async (channel: number, stream: AsyncIterable<Buffer> | undefined): Promise<void> => {
     for await (const bytes of stream ?? []) await send(channel, bytes);
   };
-  // Clients wait for a first message before they trust the connection.
+  // An empty message is sent first, because clients wait for a first message before they treat the connection as
+  // established.
   const greeted = send(stdout ? channels.stdout : stderr ? channels.stderr : channels.error, Buffer.alloc(0));
   const [status] = await Promise.all([
     readBytes(error, errorStreamMaxBytes),

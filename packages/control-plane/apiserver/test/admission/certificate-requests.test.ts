@@ -1,3 +1,7 @@
+/**
+ * Tests CertificateSigningRequests: how the requester is recorded, how requests are approved and signed, and who is
+ * allowed to do so.
+ */
 import { X509Certificate } from 'node:crypto';
 import t from 'tap';
 import { type Response, startCluster } from '../support/cluster.ts';
@@ -8,66 +12,72 @@ t.teardown(() => cluster.stop());
 const client = cluster.client();
 const requests = '/apis/certificates.k8s.io/v1/certificatesigningrequests';
 
-/** A request with an Ed25519 key, for CN=jane. */
+/** A base64-encoded PEM certificate signing request for CN=jane, with an Ed25519 key. */
 const signingRequest =
   'LS0tLS1CRUdJTiBDRVJUSUZJQ0FURSBSRVFVRVNULS0tLS0KTUlHT01FSUNBUUF3RHpFTk1Bc0dBMVVFQXd3RWFtRnVaVEFxTUFVR0F5dGxjQU1oQVBzMlhhZmVjM3FWN0RldQpDSUwyWWJUZjRaNEV3bnMvWFlheWgzelVpV1lnb0FBd0JRWURLMlZ3QTBFQWdHeUpnQmZxRHA0SGZwV0ozWjliCmVsTzZpRUVVbUdkMFRqc0NFWDJVSnBwZlRNRjNRUHhUbmFmVnd2VnQ1clpaQ3cvcXdNK0IvdWVLUzdPTnRTbWUKRGc9PQotLS0tLUVORCBDRVJUSUZJQ0FURSBSRVFVRVNULS0tLS0K';
 
-t.test('who asks for a certificate is written by the server, and stays', async (t) => {
-  const spec = { request: signingRequest, signerName: 'example.com/signer', usages: ['client auth'] };
-  const forged = { username: 'system:apiserver', uid: '1', groups: ['system:nodes'], extra: { a: ['b'] } };
-  const { code, json } = await client.create(requests, { metadata: { name: 'jane' }, spec: { ...spec, ...forged } });
-  t.equal(code, 201);
-  const hash = new X509Certificate(cluster.admin.cert).fingerprint256.replaceAll(':', '').toLowerCase();
-  const extra = { 'authentication.kubernetes.io/credential-id': [`X509SHA256=${hash}`] };
-  const asked = { ...spec, username: 'admin', groups: ['system:masters', 'system:authenticated'], extra };
-  t.same(json.spec, asked);
-  const patched = await client.patch(`${requests}/jane`, {
-    spec: { username: 'root' },
-    metadata: { labels: { a: 'b' } },
-  });
-  t.same(patched.json.spec, asked);
-  t.same(patched.json.metadata.labels, { a: 'b' });
-});
+t.test(
+  'the API server records the authenticated requester in a CertificateSigningRequest, and clients cannot forge or change it',
+  async (t) => {
+    const spec = { request: signingRequest, signerName: 'example.com/signer', usages: ['client auth'] };
+    const forged = { username: 'system:apiserver', uid: '1', groups: ['system:nodes'], extra: { a: ['b'] } };
+    const { code, json } = await client.create(requests, { metadata: { name: 'jane' }, spec: { ...spec, ...forged } });
+    t.equal(code, 201);
+    const hash = new X509Certificate(cluster.admin.cert).fingerprint256.replaceAll(':', '').toLowerCase();
+    const extra = { 'authentication.kubernetes.io/credential-id': [`X509SHA256=${hash}`] };
+    const asked = { ...spec, username: 'admin', groups: ['system:masters', 'system:authenticated'], extra };
+    t.same(json.spec, asked);
+    const patched = await client.patch(`${requests}/jane`, {
+      spec: { username: 'root' },
+      metadata: { labels: { a: 'b' } },
+    });
+    t.same(patched.json.spec, asked);
+    t.same(patched.json.metadata.labels, { a: 'b' });
+  },
+);
 
-t.test('a request is decided at its approval, once, and keeps what is asked for', async (t) => {
-  const spec = { request: signingRequest, signerName: 'example.com/signer', usages: ['client auth'] };
-  const created = await client.create(requests, { metadata: { name: 'joe' }, spec });
-  const approval = `${requests}/joe/approval`;
-  const decide = async (conditions: readonly object[], more: object = {}): Promise<Response> => {
-    const { json } = await client.get(approval);
-    const body = { ...json, status: { conditions, ...more }, spec: { ...json.spec, usages: ['any'] } };
-    return client.send(approval, { method: 'PUT', body });
-  };
-  const approved = { type: 'Approved', status: 'True', reason: 'Checked', message: 'by hand' };
-  t.equal((await client.send(`${requests}/joe/status`, { method: 'PUT', body: await stale() })).code, 422);
+t.test(
+  'a CertificateSigningRequest is approved only through its approval subresource, irreversibly and without changes to its spec',
+  async (t) => {
+    const spec = { request: signingRequest, signerName: 'example.com/signer', usages: ['client auth'] };
+    const created = await client.create(requests, { metadata: { name: 'joe' }, spec });
+    const approval = `${requests}/joe/approval`;
+    const decide = async (conditions: readonly object[], more: object = {}): Promise<Response> => {
+      const { json } = await client.get(approval);
+      const body = { ...json, status: { conditions, ...more }, spec: { ...json.spec, usages: ['any'] } };
+      return client.send(approval, { method: 'PUT', body });
+    };
+    const approved = { type: 'Approved', status: 'True', reason: 'Checked', message: 'by hand' };
+    t.equal((await client.send(`${requests}/joe/status`, { method: 'PUT', body: await stale() })).code, 422);
 
-  const { code, json } = await decide([approved], { certificate: 'AAAA' });
-  t.equal(code, 200);
-  const [condition] = json.status?.conditions ?? [];
-  const { lastUpdateTime, lastTransitionTime, ...said } = condition as Record<string, string>;
-  t.same(said, approved);
-  t.match(lastUpdateTime, /^20\d\d-.*Z$/u);
-  t.equal(lastTransitionTime, lastUpdateTime);
-  t.same(json.status, { conditions: [condition] });
-  t.same(json.spec, created.json.spec);
+    const { code, json } = await decide([approved], { certificate: 'AAAA' });
+    t.equal(code, 200);
+    const [condition] = json.status?.conditions ?? [];
+    const { lastUpdateTime, lastTransitionTime, ...said } = condition as Record<string, string>;
+    t.same(said, approved);
+    t.match(lastUpdateTime, /^20\d\d-.*Z$/u);
+    t.equal(lastTransitionTime, lastUpdateTime);
+    t.same(json.status, { conditions: [condition] });
+    t.same(json.spec, created.json.spec);
 
-  const denied = { type: 'Denied', status: 'True' };
-  const refusal = 'CertificateSigningRequest.certificates.k8s.io "joe" is invalid: status.conditions: ';
-  t.equal(
-    (await decide([condition as object, denied])).json.message,
-    `${refusal}Invalid value: "Denied": Approved and Denied conditions are mutually exclusive`,
-  );
-  t.equal(
-    (await decide([])).json.message,
-    `${refusal}Forbidden: updates may not remove a condition of type "Approved"`,
-  );
+    const denied = { type: 'Denied', status: 'True' };
+    const refusal = 'CertificateSigningRequest.certificates.k8s.io "joe" is invalid: status.conditions: ';
+    t.equal(
+      (await decide([condition as object, denied])).json.message,
+      `${refusal}Invalid value: "Denied": Approved and Denied conditions are mutually exclusive`,
+    );
+    t.equal(
+      (await decide([])).json.message,
+      `${refusal}Forbidden: updates may not remove a condition of type "Approved"`,
+    );
 
-  async function stale(): Promise<object> {
-    return { ...(await client.get(approval)).json, status: { conditions: [approved] } };
-  }
-});
+    async function stale(): Promise<object> {
+      return { ...(await client.get(approval)).json, status: { conditions: [approved] } };
+    }
+  },
+);
 
-t.test('who decides has the verb approve on the signer', async (t) => {
+t.test('approving or denying a CertificateSigningRequest requires the approve verb on its signer', async (t) => {
   const rule = (apiGroups: string, resources: string, verbs: string): object => ({
     apiGroups: [apiGroups],
     resources: [resources],
@@ -97,55 +107,61 @@ t.test('who decides has the verb approve on the signer', async (t) => {
   t.equal((await ann.patch(`${requests}/jim/approval`, denial)).code, 200);
 });
 
-t.test('who signs has the verb sign on the signer', async (t) => {
-  const [apiGroup, apiGroups] = ['rbac.authorization.k8s.io', ['certificates.k8s.io']];
-  const rules = [{ apiGroups, resources: ['certificatesigningrequests/status'], verbs: ['patch'] }];
-  const signing = (name: string) => ({
-    rules: [...rules, { apiGroups, resources: ['signers'], verbs: ['sign'], resourceNames: [name] }],
-  });
-  await client.create(`/apis/${apiGroup}/v1/clusterroles`, {
-    metadata: { name: 'signer' },
-    ...signing('example.com/other'),
-  });
-  await client.create(`/apis/${apiGroup}/v1/clusterrolebindings`, {
-    metadata: { name: 'signer' },
-    roleRef: { apiGroup, kind: 'ClusterRole', name: 'signer' },
-    subjects: [{ apiGroup, kind: 'User', name: 'sam' }],
-  });
-  const spec = { request: signingRequest, signerName: 'example.com/signer', usages: ['client auth'] };
-  await client.create(requests, { metadata: { name: 'signed' }, spec });
-  const sam = cluster.client(await cluster.authority.client('sam'));
-  const issued = { status: { certificate: Buffer.from(cluster.admin.cert).toString('base64') } };
-  const failed = { status: { conditions: [{ type: 'Failed', status: 'True' }] } };
-  for (const change of [issued, failed]) {
-    t.match((await sam.patch(`${requests}/signed/status`, change)).json, {
+t.test(
+  'setting the certificate or the Failed condition of a CertificateSigningRequest requires the sign verb on its signer',
+  async (t) => {
+    const [apiGroup, apiGroups] = ['rbac.authorization.k8s.io', ['certificates.k8s.io']];
+    const rules = [{ apiGroups, resources: ['certificatesigningrequests/status'], verbs: ['patch'] }];
+    const signing = (name: string) => ({
+      rules: [...rules, { apiGroups, resources: ['signers'], verbs: ['sign'], resourceNames: [name] }],
+    });
+    await client.create(`/apis/${apiGroup}/v1/clusterroles`, {
+      metadata: { name: 'signer' },
+      ...signing('example.com/other'),
+    });
+    await client.create(`/apis/${apiGroup}/v1/clusterrolebindings`, {
+      metadata: { name: 'signer' },
+      roleRef: { apiGroup, kind: 'ClusterRole', name: 'signer' },
+      subjects: [{ apiGroup, kind: 'User', name: 'sam' }],
+    });
+    const spec = { request: signingRequest, signerName: 'example.com/signer', usages: ['client auth'] };
+    await client.create(requests, { metadata: { name: 'signed' }, spec });
+    const sam = cluster.client(await cluster.authority.client('sam'));
+    const issued = { status: { certificate: Buffer.from(cluster.admin.cert).toString('base64') } };
+    const failed = { status: { conditions: [{ type: 'Failed', status: 'True' }] } };
+    for (const change of [issued, failed]) {
+      t.match((await sam.patch(`${requests}/signed/status`, change)).json, {
+        code: 403,
+        message: 'user not permitted to sign requests with signerName "example.com/signer"',
+      });
+    }
+    await client.patch(`/apis/${apiGroup}/v1/clusterroles/signer`, signing('example.com/signer'));
+    t.equal((await sam.patch(`${requests}/signed/status`, issued)).code, 200);
+  },
+);
+
+t.test(
+  'admission rejects a CertificateSigningRequest for the group system:masters to the kube-apiserver-client signer',
+  async (t) => {
+    /** A base64-encoded PEM certificate signing request for the subject O=team, O=system:masters, CN=jane. */
+    const masters =
+      'LS0tLS1CRUdJTiBDRVJUSUZJQ0FURSBSRVFVRVNULS0tLS0KTUlHMk1Hb0NBUUF3TnpFTk1Bc0dBMVVFQ2d3RWRHVmhiVEVYTUJVR0ExVUVDZ3dPYzNsemRHVnRPbTFoYzNSbApjbk14RFRBTEJnTlZCQU1NQkdwaGJtVXdLakFGQmdNclpYQURJUURwVG1uTWpDSDZScHUrSVp3YThoTWNwbm9xCnJIcFp0cU44b2N4OWw4TWJjYUFBTUFVR0F5dGxjQU5CQUVTUHRsemtaSnhLejBvQms3T0hZc1J0ZzNvMzZDNmsKRVR5RGdYWVdRQXhYMk95Z2N2T3cydzBKQjgvUmkwQmJ5aUk0ZHBZQ2RGOFltQk1UMk9UQjhBQT0KLS0tLS1FTkQgQ0VSVElGSUNBVEUgUkVRVUVTVC0tLS0tCg==';
+    const ask = (request: string, signerName: string): Promise<Response> =>
+      client.create(requests, {
+        metadata: { generateName: 'a' },
+        spec: { request, signerName, usages: ['client auth'] },
+      });
+    const signer = 'kubernetes.io/kube-apiserver-client';
+    t.match((await ask(masters, signer)).json, {
       code: 403,
-      message: 'user not permitted to sign requests with signerName "example.com/signer"',
+      message: /signer with system:masters group is not allowed/u,
     });
-  }
-  await client.patch(`/apis/${apiGroup}/v1/clusterroles/signer`, signing('example.com/signer'));
-  t.equal((await sam.patch(`${requests}/signed/status`, issued)).code, 200);
-});
+    t.equal((await ask(masters, 'example.com/signer')).code, 201);
+    t.equal((await ask(signingRequest, signer)).code, 201);
+  },
+);
 
-t.test('nobody may ask for a client certificate of the API server in the group system:masters', async (t) => {
-  /** For O=team, O=system:masters, CN=jane. */
-  const masters =
-    'LS0tLS1CRUdJTiBDRVJUSUZJQ0FURSBSRVFVRVNULS0tLS0KTUlHMk1Hb0NBUUF3TnpFTk1Bc0dBMVVFQ2d3RWRHVmhiVEVYTUJVR0ExVUVDZ3dPYzNsemRHVnRPbTFoYzNSbApjbk14RFRBTEJnTlZCQU1NQkdwaGJtVXdLakFGQmdNclpYQURJUURwVG1uTWpDSDZScHUrSVp3YThoTWNwbm9xCnJIcFp0cU44b2N4OWw4TWJjYUFBTUFVR0F5dGxjQU5CQUVTUHRsemtaSnhLejBvQms3T0hZc1J0ZzNvMzZDNmsKRVR5RGdYWVdRQXhYMk95Z2N2T3cydzBKQjgvUmkwQmJ5aUk0ZHBZQ2RGOFltQk1UMk9UQjhBQT0KLS0tLS1FTkQgQ0VSVElGSUNBVEUgUkVRVUVTVC0tLS0tCg==';
-  const ask = (request: string, signerName: string): Promise<Response> =>
-    client.create(requests, {
-      metadata: { generateName: 'a' },
-      spec: { request, signerName, usages: ['client auth'] },
-    });
-  const signer = 'kubernetes.io/kube-apiserver-client';
-  t.match((await ask(masters, signer)).json, {
-    code: 403,
-    message: /signer with system:masters group is not allowed/u,
-  });
-  t.equal((await ask(masters, 'example.com/signer')).code, 201);
-  t.equal((await ask(signingRequest, signer)).code, 201);
-});
-
-t.test("a kubelet asks the signers of nodes for no other node's name", async (t) => {
+t.test('a kubelet cannot request a kubelet-serving certificate for a common name other than its own', async (t) => {
   const kubelet = cluster.client(await cluster.authority.client('system:node:a', ['system:nodes']));
   const ask = (signerName: string): Promise<Response> =>
     kubelet.create(requests, {
@@ -156,17 +172,21 @@ t.test("a kubelet asks the signers of nodes for no other node's name", async (t)
   t.equal((await ask('example.com/signer')).code, 201);
 });
 
-t.test('kubectl certificate approves and denies', { skip: !hasKubectl && 'no kubectl' }, async (t) => {
-  const kubectl = await createKubectl(cluster.server.address, cluster.authority.ca, cluster.admin);
-  t.teardown(() => kubectl.remove());
-  const spec = { request: signingRequest, signerName: 'example.com/signer', usages: ['client auth'] };
-  for (const [verb, done] of [
-    ['approve', 'approved'],
-    ['deny', 'denied'],
-  ] as const) {
-    await client.create(requests, { metadata: { name: verb }, spec });
-    const { stdout } = await kubectl.run(['certificate', verb, verb]);
-    t.equal(stdout, `certificatesigningrequest.certificates.k8s.io/${verb} ${done}\n`);
-    t.match((await kubectl.run(['get', 'csr', verb])).stdout, new RegExp(`\\b${done}\\b`, 'iu'));
-  }
-});
+t.test(
+  'kubectl certificate approve and kubectl certificate deny work on a CertificateSigningRequest',
+  { skip: !hasKubectl && 'no kubectl' },
+  async (t) => {
+    const kubectl = await createKubectl(cluster.server.address, cluster.authority.ca, cluster.admin);
+    t.teardown(() => kubectl.remove());
+    const spec = { request: signingRequest, signerName: 'example.com/signer', usages: ['client auth'] };
+    for (const [verb, done] of [
+      ['approve', 'approved'],
+      ['deny', 'denied'],
+    ] as const) {
+      await client.create(requests, { metadata: { name: verb }, spec });
+      const { stdout } = await kubectl.run(['certificate', verb, verb]);
+      t.equal(stdout, `certificatesigningrequest.certificates.k8s.io/${verb} ${done}\n`);
+      t.match((await kubectl.run(['get', 'csr', verb])).stdout, new RegExp(`\\b${done}\\b`, 'iu'));
+    }
+  },
+);

@@ -1,4 +1,7 @@
-/** The Pod Security Standards: what each level says of a pod, by version, in Kubernetes' words. */
+/**
+ * Tests Pod Security admission: which pods each level and version of the Pod Security Standards rejects, with the same
+ * messages as Kubernetes.
+ */
 import t from 'tap';
 import { readPluginSettings } from '../../dist/admission/plugins/configuration.js';
 import { startCluster } from '../support/cluster.ts';
@@ -9,7 +12,10 @@ t.teardown(() => cluster.stop());
 const client = cluster.client();
 const label = (key: string): string => `pod-security.kubernetes.io/${key}`;
 
-/** A namespace of its own for each standard. */
+/**
+ * Creates a namespace that enforces the given standard, such as `baseline:v1.31`. Returns the path for creating pods in
+ * that namespace as a dry run.
+ */
 async function namespaceOf(standard: string): Promise<string> {
   const [level = '', version = 'latest'] = standard.split(':');
   const name = standard.replaceAll(/[:.]/gu, '-');
@@ -28,7 +34,10 @@ const container = (securityContext: object, more: object = {}) => ({
   containers: [{ name: 'a', image: 'none', securityContext, ...more }],
 });
 
-/** The standard, a pod's spec, and what it has against it; nothing: it is accepted. */
+/**
+ * The test cases: a Pod Security standard, a pod spec, and the expected violation message. A row without a message
+ * expects the pod to be accepted.
+ */
 const rows: readonly (readonly [standard: string, spec: Readonly<Record<string, unknown>>, details?: string])[] = [
   ['privileged', { hostNetwork: true, ...container({ privileged: true }) }],
   ['baseline', container({})],
@@ -114,19 +123,26 @@ const rows: readonly (readonly [standard: string, spec: Readonly<Record<string, 
   ['restricted:v1.20', container({ ...careful, capabilities: {}, runAsUser: 0 })],
 ];
 
-t.test('each level and version refuses what it is there for', async (t) => {
-  const paths = new Map<string, string>();
-  for (const [standard, spec, details] of rows) {
-    const path = paths.get(standard) ?? (await namespaceOf(standard));
-    paths.set(standard, path);
-    const { code, json } = await client.create(path, pod('p', spec));
-    const full = standard.includes(':') ? standard : `${standard}:latest`;
-    const refusal = `pods "p" is forbidden: violates PodSecurity "${full}": ${details}`;
-    t.strictSame([code, json.message], details === undefined ? [201, undefined] : [403, refusal], JSON.stringify(spec));
-  }
-});
+t.test(
+  "each Pod Security level and version rejects exactly the pods that violate it, with Kubernetes' messages",
+  async (t) => {
+    const paths = new Map<string, string>();
+    for (const [standard, spec, details] of rows) {
+      const path = paths.get(standard) ?? (await namespaceOf(standard));
+      paths.set(standard, path);
+      const { code, json } = await client.create(path, pod('p', spec));
+      const full = standard.includes(':') ? standard : `${standard}:latest`;
+      const refusal = `pods "p" is forbidden: violates PodSecurity "${full}": ${details}`;
+      t.strictSame(
+        [code, json.message],
+        details === undefined ? [201, undefined] : [403, refusal],
+        JSON.stringify(spec),
+      );
+    }
+  },
+);
 
-t.test('an ephemeral container is held to the level of its namespace', async (t) => {
+t.test('Pod Security admission checks an ephemeral container against the level of its namespace', async (t) => {
   const metadata = { name: 'debugged', labels: { [label('enforce')]: 'baseline' } };
   await client.create('/api/v1/namespaces', { metadata });
   const pods = '/api/v1/namespaces/debugged/pods';
@@ -139,44 +155,51 @@ t.test('an ephemeral container is held to the level of its namespace', async (t)
   t.equal((await add(false)).code, 200);
 });
 
-t.test('what makes pods is warned about, and whoever makes a namespace stricter too', async (t) => {
-  const namespace = '/api/v1/namespaces/warned';
-  await client.create('/api/v1/namespaces', { metadata: { name: 'warned', labels: { [label('warn')]: 'baseline' } } });
-  const made = deployment('web');
-  const { spec } = made as { spec: { template: { spec: object } } };
-  spec.template.spec = { hostPID: true, ...spec.template.spec };
-  const { code, headers } = await client.create('/apis/apps/v1/namespaces/warned/deployments', made);
-  t.equal(code, 201);
-  t.match(headers['warning'], /would violate PodSecurity \\"baseline:latest\\": host namespaces \(hostPID=true\)/u);
-  for (const name of ['x', 'y']) await client.create(`${namespace}/pods`, pod(name, { hostIPC: true }));
-  const stricter = await client.patch(namespace, { metadata: { labels: { [label('enforce')]: 'baseline' } } });
-  t.match(stricter.headers['warning'], /x \(and 1 other pod\): host namespaces/u);
-  await client.patch(namespace, { metadata: { labels: { [label('warn')]: null } } });
-  const again = await client.create('/apis/apps/v1/namespaces/warned/deployments?dryRun=All', {
-    ...made,
-    metadata: { name: 'again' },
-  });
-  t.match(
-    again.headers['warning'],
-    /would violate PodSecurity/u,
-    'what is enforced is warned about, unless told otherwise',
-  );
-  const wrong = await client.patch(namespace, { metadata: { labels: { [label('enforce')]: 'strict' } } });
-  t.match([wrong.code, wrong.json.message], [422, /must be one of privileged, baseline, restricted/u]);
-});
+t.test(
+  'Pod Security admission warns about a violating Deployment, and about existing pods when a namespace enforces a stricter level',
+  async (t) => {
+    const namespace = '/api/v1/namespaces/warned';
+    await client.create('/api/v1/namespaces', {
+      metadata: { name: 'warned', labels: { [label('warn')]: 'baseline' } },
+    });
+    const made = deployment('web');
+    const { spec } = made as { spec: { template: { spec: object } } };
+    spec.template.spec = { hostPID: true, ...spec.template.spec };
+    const { code, headers } = await client.create('/apis/apps/v1/namespaces/warned/deployments', made);
+    t.equal(code, 201);
+    t.match(headers['warning'], /would violate PodSecurity \\"baseline:latest\\": host namespaces \(hostPID=true\)/u);
+    for (const name of ['x', 'y']) await client.create(`${namespace}/pods`, pod(name, { hostIPC: true }));
+    const stricter = await client.patch(namespace, { metadata: { labels: { [label('enforce')]: 'baseline' } } });
+    t.match(stricter.headers['warning'], /x \(and 1 other pod\): host namespaces/u);
+    await client.patch(namespace, { metadata: { labels: { [label('warn')]: null } } });
+    const again = await client.create('/apis/apps/v1/namespaces/warned/deployments?dryRun=All', {
+      ...made,
+      metadata: { name: 'again' },
+    });
+    t.match(
+      again.headers['warning'],
+      /would violate PodSecurity/u,
+      'what is enforced is warned about, unless told otherwise',
+    );
+    const wrong = await client.patch(namespace, { metadata: { labels: { [label('enforce')]: 'strict' } } });
+    t.match([wrong.code, wrong.json.message], [422, /must be one of privileged, baseline, restricted/u]);
+  },
+);
 
-t.test('a file sets the policy of namespaces without labels, and whom no policy concerns', async (t) => {
-  const directory = t.testdir({
-    'admission.yaml': `
+t.test(
+  'a PodSecurityConfiguration file sets the default level and exempts users, namespaces and RuntimeClasses',
+  async (t) => {
+    const directory = t.testdir({
+      'admission.yaml': `
 apiVersion: apiserver.config.k8s.io/v1
 kind: AdmissionConfiguration
 plugins: [{ name: PodSecurity, path: pods.yaml }]`,
-    'pods.yaml': `
+      'pods.yaml': `
 apiVersion: pod-security.admission.config.k8s.io/v1
 kind: PodSecurityConfiguration
 defaults: { enforce: baseline, enforce-version: v1.30 }
 exemptions: { usernames: [trusted], namespaces: [free], runtimeClasses: [sealed] }`,
-    'wrong.yaml': `
+      'wrong.yaml': `
 apiVersion: apiserver.config.k8s.io/v1
 kind: AdmissionConfiguration
 plugins:
@@ -185,29 +208,30 @@ plugins:
       apiVersion: pod-security.admission.config.k8s.io/v1
       kind: PodSecurityConfiguration
       defaults: { enforce: strict }`,
-  });
-  await t.rejects(readPluginSettings(`${directory}/wrong.yaml`), {
-    message: /wrong.yaml: defaults.enforce must be privileged, baseline or restricted/u,
-  });
-  const pluginSettings = await readPluginSettings(`${directory}/admission.yaml`);
-  const server = await cluster.another({ pluginSettings });
-  const [strict, trusted] = [cluster.admin, await cluster.authority.client('trusted', ['system:masters'])].map((who) =>
-    cluster.client(who, server),
-  );
-  const spec = { hostPID: true };
-  const made = async (by: typeof strict, namespace: string, more = {}): Promise<unknown> => {
-    const path = `/api/v1/namespaces/${namespace}/pods?dryRun=All`;
-    const { code, json } = (await by?.create(path, pod('p', { ...spec, ...more }))) ?? {};
-    return code === 201 ? 'made' : json?.message;
-  };
-  await client.create('/api/v1/namespaces', { metadata: { name: 'free' } });
-  await client.create('/apis/node.k8s.io/v1/runtimeclasses', { metadata: { name: 'sealed' }, handler: 'sealed' });
-  t.match(await made(strict, 'default'), /violates PodSecurity "baseline:v1.30": host namespaces/u);
-  t.equal(await made(trusted, 'default'), 'made');
-  t.equal(await made(strict, 'free'), 'made');
-  t.equal(await made(strict, 'default', { runtimeClassName: 'sealed' }), 'made');
-  const labelled = await strict?.patch('/api/v1/namespaces/free', {
-    metadata: { labels: { [label('enforce')]: 'restricted' } },
-  });
-  t.match(labelled?.headers['warning'], /is exempt from Pod Security, and the policy \(enforce=restricted:v1.30\)/u);
-});
+    });
+    await t.rejects(readPluginSettings(`${directory}/wrong.yaml`), {
+      message: /wrong.yaml: defaults.enforce must be privileged, baseline or restricted/u,
+    });
+    const pluginSettings = await readPluginSettings(`${directory}/admission.yaml`);
+    const server = await cluster.another({ pluginSettings });
+    const [strict, trusted] = [cluster.admin, await cluster.authority.client('trusted', ['system:masters'])].map(
+      (who) => cluster.client(who, server),
+    );
+    const spec = { hostPID: true };
+    const made = async (by: typeof strict, namespace: string, more = {}): Promise<unknown> => {
+      const path = `/api/v1/namespaces/${namespace}/pods?dryRun=All`;
+      const { code, json } = (await by?.create(path, pod('p', { ...spec, ...more }))) ?? {};
+      return code === 201 ? 'made' : json?.message;
+    };
+    await client.create('/api/v1/namespaces', { metadata: { name: 'free' } });
+    await client.create('/apis/node.k8s.io/v1/runtimeclasses', { metadata: { name: 'sealed' }, handler: 'sealed' });
+    t.match(await made(strict, 'default'), /violates PodSecurity "baseline:v1.30": host namespaces/u);
+    t.equal(await made(trusted, 'default'), 'made');
+    t.equal(await made(strict, 'free'), 'made');
+    t.equal(await made(strict, 'default', { runtimeClassName: 'sealed' }), 'made');
+    const labelled = await strict?.patch('/api/v1/namespaces/free', {
+      metadata: { labels: { [label('enforce')]: 'restricted' } },
+    });
+    t.match(labelled?.headers['warning'], /is exempt from Pod Security, and the policy \(enforce=restricted:v1.30\)/u);
+  },
+);

@@ -1,4 +1,7 @@
-/** Quotas are exact, whoever writes where. The test says what the quota's controller would: what is limited, and that nothing is used yet. */
+/**
+ * Tests that ResourceQuota usage stays exact, even with concurrent writes through several API servers. No quota
+ * controller runs here, so the tests initialize each quota's status themselves, with the hard limits and zero usage.
+ */
 import { setTimeout } from 'node:timers/promises';
 import t from 'tap';
 import { type Response, startCluster } from '../support/cluster.ts';
@@ -12,7 +15,10 @@ const refusal = ({ code, json }: Response): string => (code < 300 ? 'accepted' :
 
 type Hard = Readonly<Record<string, string>>;
 
-/** A namespace with one quota. */
+/**
+ * Creates a namespace with one ResourceQuota and initializes the quota's status. Returns the namespace's path, the
+ * result of creating a pod before the status was set (`unknown`), and a function that reads the current usage.
+ */
 async function limited(namespace: string, hard: Hard, spec: object = {}) {
   const path = `/api/v1/namespaces/${namespace}`;
   await client.create('/api/v1/namespaces', { metadata: { name: namespace } });
@@ -27,124 +33,141 @@ async function limited(namespace: string, hard: Hard, spec: object = {}) {
 const container = (requests: object, name = 'p') =>
   pod(name, { containers: [{ name: 'main', image: 'none', resources: { requests } }] });
 
-t.test('of 50 pods that are made at a time on two servers, as many come in as there is room for', async (t) => {
-  const { path, unknown, used } = await limited('crowd', { pods: '20', 'requests.cpu': '3' });
-  t.match(unknown, /status unknown for quota: q, resources: pods,requests.cpu/u);
-  const answers = await Promise.all(
-    Array.from({ length: 50 }, (_, index) =>
-      (index % 2 === 0 ? client : other).create(`${path}/pods`, container({ cpu: '200m' }, `p${index}`)),
-    ),
-  );
-  const accepted = answers.filter((answer) => answer.code === 201);
-  t.equal(accepted.length, 15);
-  t.match(
-    answers.find((answer) => answer.code === 403)?.json.message,
-    /exceeded quota: q, requested: requests.cpu=200m, used: requests.cpu=3, limited: requests.cpu=3$/u,
-  );
-  t.strictSame(await used(), { pods: '15', 'requests.cpu': '3' });
-
-  const { items } = (await client.get(`${path}/pods`)).json;
-  const removed = await Promise.all(
-    items
-      .slice(0, 10)
-      .map(({ metadata }, index) =>
-        (index % 2 === 0 ? client : other).remove(`${path}/pods/${metadata.name}`, { gracePeriodSeconds: 0 }),
+t.test(
+  'when 50 pods are created concurrently through two API servers, exactly as many are admitted as the ResourceQuota allows',
+  async (t) => {
+    const { path, unknown, used } = await limited('crowd', { pods: '20', 'requests.cpu': '3' });
+    t.match(unknown, /status unknown for quota: q, resources: pods,requests.cpu/u);
+    const answers = await Promise.all(
+      Array.from({ length: 50 }, (_, index) =>
+        (index % 2 === 0 ? client : other).create(`${path}/pods`, container({ cpu: '200m' }, `p${index}`)),
       ),
-  );
-  t.ok(removed.every((answer) => answer.code === 200));
-  t.strictSame(await used(), { pods: '5', 'requests.cpu': '1' });
-  // One that has run to its end takes nothing any more.
-  await client.patch(`${path}/pods/${items[14]?.metadata.name}/status`, { status: { phase: 'Succeeded' } });
-  t.strictSame(await used(), { pods: '4', 'requests.cpu': '800m' });
-});
+    );
+    const accepted = answers.filter((answer) => answer.code === 201);
+    t.equal(accepted.length, 15);
+    t.match(
+      answers.find((answer) => answer.code === 403)?.json.message,
+      /exceeded quota: q, requested: requests.cpu=200m, used: requests.cpu=3, limited: requests.cpu=3$/u,
+    );
+    t.strictSame(await used(), { pods: '15', 'requests.cpu': '3' });
 
-t.test('a pod that shrinks counts with what it has until its kubelet reports less', async (t) => {
-  const { path, used } = await limited('shrunk', { 'requests.cpu': '1' });
-  const withCpu = (cpu: string) => [{ name: 'main', image: 'none', resources: { requests: { cpu } } }];
-  const report = (cpu: string) =>
-    client.patch(`${path}/pods/p/status`, { status: { containerStatuses: withCpu(cpu) } });
-  await client.create(`${path}/pods`, container({ cpu: '900m' }));
-  await report('900m');
-  t.equal(refusal(await client.patch(`${path}/pods/p/resize`, { spec: { containers: withCpu('1m') } })), 'accepted');
-  t.strictSame(await used(), { 'requests.cpu': '900m' });
-  await report('1m');
-  t.strictSame(await used(), { 'requests.cpu': '1m' });
-});
+    const { items } = (await client.get(`${path}/pods`)).json;
+    const removed = await Promise.all(
+      items
+        .slice(0, 10)
+        .map(({ metadata }, index) =>
+          (index % 2 === 0 ? client : other).remove(`${path}/pods/${metadata.name}`, { gracePeriodSeconds: 0 }),
+        ),
+    );
+    t.ok(removed.every((answer) => answer.code === 200));
+    t.strictSame(await used(), { pods: '5', 'requests.cpu': '1' });
+    // A pod that has completed no longer counts against the quota.
+    await client.patch(`${path}/pods/${items[14]?.metadata.name}/status`, { status: { phase: 'Succeeded' } });
+    t.strictSame(await used(), { pods: '4', 'requests.cpu': '800m' });
+  },
+);
 
-t.test('a second delete never puts the end of a pod off: it would count again, and be released twice', async (t) => {
-  const { path } = await limited('twice', { pods: '1' });
-  await client.create(`${path}/pods`, pod('p', { nodeName: 'lost' }));
-  const endMs = async (gracePeriodSeconds: number): Promise<number> => {
-    const { metadata } = (await client.remove(`${path}/pods/p`, { gracePeriodSeconds })).json;
-    return Date.parse((metadata as { deletionTimestamp?: string }).deletionTimestamp ?? '');
-  };
-  const first = await endMs(30);
-  await setTimeout(1_100);
-  t.equal(await endMs(29), first - 1_000);
-});
+t.test(
+  'a pod that is resized down counts against the ResourceQuota with its old requests until the kubelet reports the new ones',
+  async (t) => {
+    const { path, used } = await limited('shrunk', { 'requests.cpu': '1' });
+    const withCpu = (cpu: string) => [{ name: 'main', image: 'none', resources: { requests: { cpu } } }];
+    const report = (cpu: string) =>
+      client.patch(`${path}/pods/p/status`, { status: { containerStatuses: withCpu(cpu) } });
+    await client.create(`${path}/pods`, container({ cpu: '900m' }));
+    await report('900m');
+    t.equal(refusal(await client.patch(`${path}/pods/p/resize`, { spec: { containers: withCpu('1m') } })), 'accepted');
+    t.strictSame(await used(), { 'requests.cpu': '900m' });
+    await report('1m');
+    t.strictSame(await used(), { 'requests.cpu': '1m' });
+  },
+);
 
-t.test('objects are counted, ports and sizes too; a dry run counts nothing', async (t) => {
-  const hard = {
-    'count/configmaps': '1',
-    'services.nodeports': '1',
-    'requests.storage': '2Gi',
-    'count/deployments.apps': '0',
-  };
-  const { path, used } = await limited('counted', hard);
-  t.equal((await client.create(`${path}/configmaps?dryRun=All`, configMap('dry'))).code, 201);
-  t.equal((await client.create(`${path}/configmaps`, configMap('a'))).code, 201);
-  t.match(
-    refusal(await client.create(`${path}/configmaps`, configMap('b'))),
-    /exceeded quota: q, requested: count\/configmaps=1/u,
-  );
-  t.equal((await client.create(`${path}/services`, service('s'))).code, 201);
-  t.equal((await client.patch(`${path}/services/s`, { spec: { type: 'NodePort' } })).code, 200);
-  t.match(
-    refusal(await client.create(`${path}/services`, service('n', { type: 'NodePort' }))),
-    /services.nodeports=1/u,
-  );
-  const claim = (storage: string) => ({
-    metadata: { name: `c${storage.toLowerCase()}` },
-    spec: { accessModes: ['ReadWriteOnce'], resources: { requests: { storage } } },
-  });
-  t.equal((await client.create(`${path}/persistentvolumeclaims`, claim('1Gi'))).code, 201);
-  t.match(
-    refusal(await client.create(`${path}/persistentvolumeclaims`, claim('1500Mi'))),
-    /requests.storage=1500Mi, used: requests.storage=1Gi/u,
-  );
-  t.strictSame(await used(), {
-    'count/configmaps': '1',
-    'services.nodeports': '1',
-    'requests.storage': '1Gi',
-    'count/deployments.apps': '0',
-  });
-});
+t.test(
+  'deleting a pod again never postpones its deletionTimestamp, which would make a ResourceQuota release the pod twice',
+  async (t) => {
+    const { path } = await limited('twice', { pods: '1' });
+    await client.create(`${path}/pods`, pod('p', { nodeName: 'lost' }));
+    const endMs = async (gracePeriodSeconds: number): Promise<number> => {
+      const { metadata } = (await client.remove(`${path}/pods/p`, { gracePeriodSeconds })).json;
+      return Date.parse((metadata as { deletionTimestamp?: string }).deletionTimestamp ?? '');
+    };
+    const first = await endMs(30);
+    await setTimeout(1_100);
+    t.equal(await endMs(29), first - 1_000);
+  },
+);
 
-t.test('a quota with scopes is about some pods alone, and wants to know what they take', async (t) => {
-  const scopeSelector = {
-    matchExpressions: [{ scopeName: 'PriorityClass', operator: 'In', values: ['system-node-critical'] }],
-  };
-  const { path, unknown, used } = await limited('scoped', { pods: '1', 'limits.memory': '1Gi' }, { scopeSelector });
-  t.equal(unknown, 'accepted');
-  const critical = (name: string, memory?: string) =>
-    pod(name, {
-      priorityClassName: 'system-node-critical',
-      containers: [{ name: 'main', image: 'none', ...(memory !== undefined && { resources: { limits: { memory } } }) }],
+t.test(
+  'a ResourceQuota limits object counts, node ports and storage requests, and a dry run uses no quota',
+  async (t) => {
+    const hard = {
+      'count/configmaps': '1',
+      'services.nodeports': '1',
+      'requests.storage': '2Gi',
+      'count/deployments.apps': '0',
+    };
+    const { path, used } = await limited('counted', hard);
+    t.equal((await client.create(`${path}/configmaps?dryRun=All`, configMap('dry'))).code, 201);
+    t.equal((await client.create(`${path}/configmaps`, configMap('a'))).code, 201);
+    t.match(
+      refusal(await client.create(`${path}/configmaps`, configMap('b'))),
+      /exceeded quota: q, requested: count\/configmaps=1/u,
+    );
+    t.equal((await client.create(`${path}/services`, service('s'))).code, 201);
+    t.equal((await client.patch(`${path}/services/s`, { spec: { type: 'NodePort' } })).code, 200);
+    t.match(
+      refusal(await client.create(`${path}/services`, service('n', { type: 'NodePort' }))),
+      /services.nodeports=1/u,
+    );
+    const claim = (storage: string) => ({
+      metadata: { name: `c${storage.toLowerCase()}` },
+      spec: { accessModes: ['ReadWriteOnce'], resources: { requests: { storage } } },
     });
-  t.match(
-    refusal(await client.create(`${path}/pods`, critical('a'))),
-    /failed quota: q: must specify limits.memory for: main/u,
-  );
-  t.equal(refusal(await client.create(`${path}/pods`, critical('a', '1Gi'))), 'accepted');
-  t.match(
-    refusal(await client.create(`${path}/pods`, critical('b', '1Gi'))),
-    /exceeded quota: q, requested: limits.memory=1Gi,pods=1/u,
-  );
-  t.equal(refusal(await client.create(`${path}/pods`, pod('usual'))), 'accepted');
-  t.strictSame(await used(), { pods: '1', 'limits.memory': '1Gi' });
-});
+    t.equal((await client.create(`${path}/persistentvolumeclaims`, claim('1Gi'))).code, 201);
+    t.match(
+      refusal(await client.create(`${path}/persistentvolumeclaims`, claim('1500Mi'))),
+      /requests.storage=1500Mi, used: requests.storage=1Gi/u,
+    );
+    t.strictSame(await used(), {
+      'count/configmaps': '1',
+      'services.nodeports': '1',
+      'requests.storage': '1Gi',
+      'count/deployments.apps': '0',
+    });
+  },
+);
 
-t.test('a quota that goes holds nobody up', async (t) => {
+t.test(
+  'a scoped ResourceQuota applies only to matching pods, and requires them to specify the limited resources',
+  async (t) => {
+    const scopeSelector = {
+      matchExpressions: [{ scopeName: 'PriorityClass', operator: 'In', values: ['system-node-critical'] }],
+    };
+    const { path, unknown, used } = await limited('scoped', { pods: '1', 'limits.memory': '1Gi' }, { scopeSelector });
+    t.equal(unknown, 'accepted');
+    const critical = (name: string, memory?: string) =>
+      pod(name, {
+        priorityClassName: 'system-node-critical',
+        containers: [
+          { name: 'main', image: 'none', ...(memory !== undefined && { resources: { limits: { memory } } }) },
+        ],
+      });
+    t.match(
+      refusal(await client.create(`${path}/pods`, critical('a'))),
+      /failed quota: q: must specify limits.memory for: main/u,
+    );
+    t.equal(refusal(await client.create(`${path}/pods`, critical('a', '1Gi'))), 'accepted');
+    t.match(
+      refusal(await client.create(`${path}/pods`, critical('b', '1Gi'))),
+      /exceeded quota: q, requested: limits.memory=1Gi,pods=1/u,
+    );
+    t.equal(refusal(await client.create(`${path}/pods`, pod('usual'))), 'accepted');
+    t.strictSame(await used(), { pods: '1', 'limits.memory': '1Gi' });
+  },
+);
+
+t.test('a ResourceQuota stops blocking pods as soon as it is deleted, even through another API server', async (t) => {
   const { path } = await limited('freed', { pods: '0' });
   t.match(refusal(await client.create(`${path}/pods`, container({}))), /exceeded quota/u);
   await other.remove(`${path}/resourcequotas/q`);

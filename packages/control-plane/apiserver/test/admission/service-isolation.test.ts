@@ -1,4 +1,7 @@
-/** External IPs and the ports of nodes, in a cluster of machines. */
+/**
+ * Tests the ServiceIsolation admission plugin, which controls the external IPs and node ports that Services may use in
+ * a multi-machine cluster.
+ */
 import t from 'tap';
 import { type Response, startCluster } from '../support/cluster.ts';
 import { service } from '../support/objects.ts';
@@ -29,22 +32,25 @@ await admin.create(configMaps, {
 const tryService = (namespace: string, spec: Readonly<Record<string, unknown>>): Promise<Response> =>
   admin.create(`${servicesIn(namespace)}?dryRun=All`, service('tried', spec));
 
-t.test('loopback addresses are rejected, except where Services have such addresses themselves', async (t) => {
-  for (const address of ['127.0.0.1', '127.0.0.53', '::1', '0:0:0:0:0:0:0:1']) {
-    t.match(
-      outcome(await tryService('first', { externalIPs: [address] })),
-      /^422 .*externalIPs\[0\].*may not be in the loopback range/,
-    );
-  }
-  const onLoopback = await startCluster();
-  t.teardown(() => onLoopback.stop());
-  const created = await onLoopback
-    .client()
-    .create(servicesIn('default'), service('local', { externalIPs: ['127.0.0.1'] }));
-  t.equal(outcome(created), 'accepted');
-});
+t.test(
+  'a Service cannot have a loopback external IP unless the cluster IP range is itself in the loopback range',
+  async (t) => {
+    for (const address of ['127.0.0.1', '127.0.0.53', '::1', '0:0:0:0:0:0:0:1']) {
+      t.match(
+        outcome(await tryService('first', { externalIPs: [address] })),
+        /^422 .*externalIPs\[0\].*may not be in the loopback range/,
+      );
+    }
+    const onLoopback = await startCluster();
+    t.teardown(() => onLoopback.stop());
+    const created = await onLoopback
+      .client()
+      .create(servicesIn('default'), service('local', { externalIPs: ['127.0.0.1'] }));
+    t.equal(outcome(created), 'accepted');
+  },
+);
 
-t.test('the writer is warned of each address that is not served', async (t) => {
+t.test('ServiceIsolation warns the client about an external IP of a Service that will not be served', async (t) => {
   const notAllowed = /will not be served: an administrator must first allow .*second.*kubectl edit configmap/;
   const cases = [
     ['second', { externalIPs: ['192.0.2.99'] }, undefined],
@@ -63,12 +69,12 @@ t.test('the writer is warned of each address that is not served', async (t) => {
   }
 });
 
-t.test('a malformed allow list is rejected', async (t) => {
+t.test('ServiceIsolation rejects a malformed entry in the flotilla-external-ips ConfigMap', async (t) => {
   const patched = await admin.patch(`${configMaps}/flotilla-external-ips`, { data: { second: '192.0.2.1-9' } });
   t.match(outcome(patched), /^403 .*"192.0.2.1-9" is neither an IP address nor a CIDR/);
 });
 
-t.test('malformed settings for addresses are rejected', async (t) => {
+t.test('ServiceIsolation rejects malformed settings in the flotilla-addresses ConfigMap', async (t) => {
   const cases = [
     [{ loadBalancers: 'all', nodePorts: '192.0.2.0/24, 198.51.100.7/32' }, /^accepted$/],
     [{ loadBalancers: 'none' }, /^accepted$/],
@@ -84,57 +90,60 @@ t.test('malformed settings for addresses are rejected', async (t) => {
     );
 });
 
-t.test('an address and port belongs to the namespace that used it first', async (t) => {
-  const external = (address: string, port: number, protocol = 'TCP') => ({
-    externalIPs: [address],
-    ports: [{ port, protocol }],
-  });
-  const balancer = (port: number) => ({
-    type: 'LoadBalancer',
-    allocateLoadBalancerNodePorts: false,
-    ports: [{ port }],
-  });
-  const nodePort = (port: number) => ({ type: 'NodePort', ports: [{ port: 80, nodePort: port }] });
-  await admin.create(servicesIn('second'), service('older', external('192.0.2.50', 81)));
-  await admin.create(servicesIn('second'), service('unserved', external('198.51.100.7', 80)));
-  const held = [external('192.0.2.50', 80), external(nodeAddress, 30_001), balancer(30_002), nodePort(30_003)];
-  for (const [i, spec] of held.entries())
-    t.equal(outcome(await admin.create(servicesIn('first'), service(`s${i}`, spec))), 'accepted');
+t.test(
+  'ServiceIsolation rejects a Service whose address and port a Service in another namespace already uses',
+  async (t) => {
+    const external = (address: string, port: number, protocol = 'TCP') => ({
+      externalIPs: [address],
+      ports: [{ port, protocol }],
+    });
+    const balancer = (port: number) => ({
+      type: 'LoadBalancer',
+      allocateLoadBalancerNodePorts: false,
+      ports: [{ port }],
+    });
+    const nodePort = (port: number) => ({ type: 'NodePort', ports: [{ port: 80, nodePort: port }] });
+    await admin.create(servicesIn('second'), service('older', external('192.0.2.50', 81)));
+    await admin.create(servicesIn('second'), service('unserved', external('198.51.100.7', 80)));
+    const held = [external('192.0.2.50', 80), external(nodeAddress, 30_001), balancer(30_002), nodePort(30_003)];
+    for (const [i, spec] of held.entries())
+      t.equal(outcome(await admin.create(servicesIn('first'), service(`s${i}`, spec))), 'accepted');
 
-  const rejected = [
-    external('192.0.2.50', 80),
-    balancer(30_001),
-    nodePort(30_001),
-    external(nodeAddress, 30_002),
-    external('192.0.2.211', 30_002),
-    nodePort(30_002),
-    { ...balancer(80), externalTrafficPolicy: 'Local', healthCheckNodePort: 30_002 },
-    balancer(30_003),
-    external(nodeAddress, 30_003),
-  ];
-  for (const spec of rejected)
+    const rejected = [
+      external('192.0.2.50', 80),
+      balancer(30_001),
+      nodePort(30_001),
+      external(nodeAddress, 30_002),
+      external('192.0.2.211', 30_002),
+      nodePort(30_002),
+      { ...balancer(80), externalTrafficPolicy: 'Local', healthCheckNodePort: 30_002 },
+      balancer(30_003),
+      external(nodeAddress, 30_003),
+    ];
+    for (const spec of rejected)
+      t.match(
+        outcome(await tryService('second', spec)),
+        /^403 .* is already a .* of Service first\/s\d/,
+        JSON.stringify(spec),
+      );
+    const edited = await admin.patch(`${servicesIn('second')}/older`, { spec: { ports: [{ port: 80 }] } });
     t.match(
-      outcome(await tryService('second', spec)),
-      /^403 .* is already a .* of Service first\/s\d/,
-      JSON.stringify(spec),
+      outcome(edited),
+      /^403 .*port 80\/TCP of 192.0.2.50 is already a port of an external IP of Service first\/s0/,
     );
-  const edited = await admin.patch(`${servicesIn('second')}/older`, { spec: { ports: [{ port: 80 }] } });
-  t.match(
-    outcome(edited),
-    /^403 .*port 80\/TCP of 192.0.2.50 is already a port of an external IP of Service first\/s0/,
-  );
 
-  const accepted = [
-    ['second', external('192.0.2.50', 80, 'UDP')],
-    ['second', external('192.0.2.51', 80)],
-    ['second', balancer(30_002)],
-    ['first', external('192.0.2.50', 80)],
-    ['first', external('198.51.100.7', 80)],
-  ] as const;
-  for (const [namespace, spec] of accepted)
-    t.equal(outcome(await tryService(namespace, spec)), 'accepted', JSON.stringify(spec));
+    const accepted = [
+      ['second', external('192.0.2.50', 80, 'UDP')],
+      ['second', external('192.0.2.51', 80)],
+      ['second', balancer(30_002)],
+      ['first', external('192.0.2.50', 80)],
+      ['first', external('198.51.100.7', 80)],
+    ] as const;
+    for (const [namespace, spec] of accepted)
+      t.equal(outcome(await tryService(namespace, spec)), 'accepted', JSON.stringify(spec));
 
-  const ports = Array.from({ length: 7 }, (_, i) => ({ name: `p${i}`, port: 1 + i }));
-  const drawn = await admin.create(servicesIn('second'), service('drawn', { type: 'NodePort', ports }));
-  t.equal(outcome(drawn), 'accepted', 'the server draws the seven node ports that nobody uses');
-});
+    const ports = Array.from({ length: 7 }, (_, i) => ({ name: `p${i}`, port: 1 + i }));
+    const drawn = await admin.create(servicesIn('second'), service('drawn', { type: 'NodePort', ports }));
+    t.equal(outcome(drawn), 'accepted', 'the server draws the seven node ports that nobody uses');
+  },
+);

@@ -1,3 +1,7 @@
+/**
+ * Tests service account tokens: how the TokenRequest API issues them, how the API server verifies them, and when they
+ * become invalid.
+ */
 import { createPublicKey, generateKeyPairSync } from 'node:crypto';
 import { SignJWT, createLocalJWKSet, decodeJwt, jwtVerify } from 'jose';
 import t from 'tap';
@@ -34,14 +38,20 @@ async function issued(account: string, spec: unknown = {}): Promise<Issued> {
   return json as unknown as Issued;
 }
 
-/** How the server meets a token: its user's name, or the code of a refusal. */
+/**
+ * Authenticates with a token. Returns the SelfSubjectReview status, which holds the user info, or the HTTP status code
+ * if the request fails.
+ */
 async function met(token: string): Promise<unknown> {
   const headers = { authorization: `Bearer ${token}` };
   const { code, json } = await bearer.send(userInfo, { method: 'POST', body: {}, headers });
   return code === 201 ? json.status : code;
 }
 
-/** Resolves when the token is refused: a deletion takes a moment to reach the server's caches. */
+/**
+ * Polls until the API server rejects the token. Polling is needed because a deletion takes a moment to reach the
+ * server's caches.
+ */
 async function untilRefused(token: string): Promise<void> {
   while ((await met(token)) !== 401);
 }
@@ -60,7 +70,7 @@ const accountUid = await made(accounts, { metadata: { name: 'robot' } });
 await made(nodes, { metadata: { name: 'n1' } });
 await made(nodes, { metadata: { name: 'n2' } });
 
-t.test('a token names its account, for an hour by default', async (t) => {
+t.test('a service account token identifies its ServiceAccount and is valid for one hour by default', async (t) => {
   const { spec, status } = await issued('robot');
   t.equal(spec.expirationSeconds, 3_600);
   const claims = decodeJwt(status.token);
@@ -81,33 +91,39 @@ t.test('a token names its account, for an hour by default', async (t) => {
   });
 });
 
-t.test('others verify a token by what the server publishes', async (t) => {
-  const { status } = await issued('robot', { audiences: ['vault'] });
-  const headers = { authorization: `Bearer ${(await issued('robot')).status.token}` };
-  const documentAt = async (path: string): Promise<Record<string, unknown>> => {
-    const { code, bytes } = await bearer.send(path, { headers });
-    t.equal(code, 200, path);
-    return JSON.parse(bytes.toString()) as Record<string, unknown>;
-  };
-  const configuration = await documentAt('/.well-known/openid-configuration');
-  t.match(configuration, { issuer, id_token_signing_alg_values_supported: ['ES256'] });
-  t.equal(configuration['jwks_uri'], `https://${server.address}/openid/v1/jwks`);
-  const keys = await documentAt('/openid/v1/jwks');
-  const { payload } = await jwtVerify(status.token, createLocalJWKSet(keys as never), { issuer, audience: 'vault' });
-  t.equal(payload.sub, 'system:serviceaccount:default:robot');
-  t.notMatch(JSON.stringify(keys), '"d":', 'without the private part');
-});
+t.test(
+  "a third party can verify a service account token with the API server's OpenID configuration and published keys",
+  async (t) => {
+    const { status } = await issued('robot', { audiences: ['vault'] });
+    const headers = { authorization: `Bearer ${(await issued('robot')).status.token}` };
+    const documentAt = async (path: string): Promise<Record<string, unknown>> => {
+      const { code, bytes } = await bearer.send(path, { headers });
+      t.equal(code, 200, path);
+      return JSON.parse(bytes.toString()) as Record<string, unknown>;
+    };
+    const configuration = await documentAt('/.well-known/openid-configuration');
+    t.match(configuration, { issuer, id_token_signing_alg_values_supported: ['ES256'] });
+    t.equal(configuration['jwks_uri'], `https://${server.address}/openid/v1/jwks`);
+    const keys = await documentAt('/openid/v1/jwks');
+    const { payload } = await jwtVerify(status.token, createLocalJWKSet(keys as never), { issuer, audience: 'vault' });
+    t.equal(payload.sub, 'system:serviceaccount:default:robot');
+    t.notMatch(JSON.stringify(keys), '"d":', 'without the private part');
+  },
+);
 
-t.test('a token for others is none for the server, unless the review asks for them', async (t) => {
-  const { token } = (await issued('robot', { audiences: ['vault'] })).status;
-  t.equal(await met(token), 401);
-  t.match(await reviewed({ token }), {
-    error: `[invalid bearer token, token audiences ["vault"] is invalid for the target audiences ["${issuer}"]]`,
-  });
-  t.match(await reviewed({ token, audiences: ['vault', 'other'] }), { authenticated: true, audiences: ['vault'] });
-});
+t.test(
+  'a service account token for another audience is rejected, except by a TokenReview that names that audience',
+  async (t) => {
+    const { token } = (await issued('robot', { audiences: ['vault'] })).status;
+    t.equal(await met(token), 401);
+    t.match(await reviewed({ token }), {
+      error: `[invalid bearer token, token audiences ["vault"] is invalid for the target audiences ["${issuer}"]]`,
+    });
+    t.match(await reviewed({ token, audiences: ['vault', 'other'] }), { authenticated: true, audiences: ['vault'] });
+  },
+);
 
-t.test('what is asked wrongly is refused in the words of Kubernetes', async (t) => {
+t.test('an invalid TokenRequest is rejected with the same status code and message as in Kubernetes', async (t) => {
   const bind = (kind: string, name: string, uid?: string) => ({
     boundObjectRef: { apiVersion: 'v1', kind, name, uid },
   });
@@ -130,7 +146,7 @@ t.test('what is asked wrongly is refused in the words of Kubernetes', async (t) 
   }
 });
 
-t.test('a token falls with what it is bound to, and with its account', async (t) => {
+t.test('a service account token becomes invalid when its bound object or its ServiceAccount is deleted', async (t) => {
   const bound = async (path: string, object: unknown, kind: string): Promise<string> => {
     const uid = await made(path, object);
     const reference = { apiVersion: 'v1', kind, name: 'bound', uid };
@@ -158,47 +174,53 @@ t.test('a token falls with what it is bound to, and with its account', async (t)
   t.match(await reviewed({ token }), { error: /service account UID \(.*\) does not match claim/ });
 });
 
-t.test('the tokens of pods tell where they run, and are taken for a year', async (t) => {
-  const uid = await made(pods, pod('worker', { serviceAccountName: 'robot', nodeName: 'n1' }));
-  const boundObjectRef = { apiVersion: 'v1', kind: 'Pod', name: 'worker', uid };
-  const { spec, status } = await issued('robot', { boundObjectRef, expirationSeconds: 3_607 });
-  t.equal(spec.expirationSeconds, 3_607);
-  const claims = decodeJwt(status.token);
-  t.equal((claims.exp ?? 0) - (claims.iat ?? 0), 365 * 24 * 3_600);
-  t.match(claims, { 'kubernetes.io': { pod: { name: 'worker', uid }, node: { name: 'n1' }, warnafter: Number } });
-  t.match(await met(status.token), {
-    userInfo: {
-      extra: {
-        'authentication.kubernetes.io/pod-name': ['worker'],
-        'authentication.kubernetes.io/node-name': ['n1'],
+t.test(
+  'a pod-bound token names the pod and its node, and is valid for a year if requested for 3607 seconds',
+  async (t) => {
+    const uid = await made(pods, pod('worker', { serviceAccountName: 'robot', nodeName: 'n1' }));
+    const boundObjectRef = { apiVersion: 'v1', kind: 'Pod', name: 'worker', uid };
+    const { spec, status } = await issued('robot', { boundObjectRef, expirationSeconds: 3_607 });
+    t.equal(spec.expirationSeconds, 3_607);
+    const claims = decodeJwt(status.token);
+    t.equal((claims.exp ?? 0) - (claims.iat ?? 0), 365 * 24 * 3_600);
+    t.match(claims, { 'kubernetes.io': { pod: { name: 'worker', uid }, node: { name: 'n1' }, warnafter: Number } });
+    t.match(await met(status.token), {
+      userInfo: {
+        extra: {
+          'authentication.kubernetes.io/pod-name': ['worker'],
+          'authentication.kubernetes.io/node-name': ['n1'],
+        },
       },
-    },
-  });
-});
+    });
+  },
+);
 
-t.test('a kubelet gets tokens of the pods on its node, for the audiences that they name', async (t) => {
-  const source = (audience: string) => ({ serviceAccountToken: { audience, path: audience || 'token' } });
-  const volumes = [{ name: 'tokens', projected: { sources: [source(''), source('vault')] } }];
-  const uids = {
-    here: await made(pods, pod('here', { serviceAccountName: 'robot', nodeName: 'n1', volumes })),
-    there: await made(pods, pod('there', { serviceAccountName: 'robot', nodeName: 'n2', volumes })),
-  };
-  const ask = (name: keyof typeof uids, more: object = {}) => {
-    const boundObjectRef = { apiVersion: 'v1', kind: 'Pod', name, uid: uids[name] };
-    return kubelet.create(`${accounts}/robot/token`, { spec: { boundObjectRef, ...more } });
-  };
-  t.equal((await ask('here')).code, 201);
-  t.equal((await ask('here', { audiences: ['vault'] })).code, 201);
-  const refusals = [
-    [await ask('here', { audiences: ['bank'] }), /audience "bank" not found in pod spec volume/],
-    [await ask('here', { audiences: ['vault', ''] }), /node may only request 0 or 1 audiences/],
-    [await ask('here', { boundObjectRef: undefined }), /node requested token not bound to a pod/],
-    [await ask('there'), /node requested token bound to a pod scheduled on a different node/],
-  ] as const;
-  for (const [{ code, json }, message] of refusals) t.match({ code, json }, { code: 403, json: { message } });
-});
+t.test(
+  'a kubelet can request tokens only for pods on its node, and only for audiences in their projected volumes',
+  async (t) => {
+    const source = (audience: string) => ({ serviceAccountToken: { audience, path: audience || 'token' } });
+    const volumes = [{ name: 'tokens', projected: { sources: [source(''), source('vault')] } }];
+    const uids = {
+      here: await made(pods, pod('here', { serviceAccountName: 'robot', nodeName: 'n1', volumes })),
+      there: await made(pods, pod('there', { serviceAccountName: 'robot', nodeName: 'n2', volumes })),
+    };
+    const ask = (name: keyof typeof uids, more: object = {}) => {
+      const boundObjectRef = { apiVersion: 'v1', kind: 'Pod', name, uid: uids[name] };
+      return kubelet.create(`${accounts}/robot/token`, { spec: { boundObjectRef, ...more } });
+    };
+    t.equal((await ask('here')).code, 201);
+    t.equal((await ask('here', { audiences: ['vault'] })).code, 201);
+    const refusals = [
+      [await ask('here', { audiences: ['bank'] }), /audience "bank" not found in pod spec volume/],
+      [await ask('here', { audiences: ['vault', ''] }), /node may only request 0 or 1 audiences/],
+      [await ask('here', { boundObjectRef: undefined }), /node requested token not bound to a pod/],
+      [await ask('there'), /node requested token bound to a pod scheduled on a different node/],
+    ] as const;
+    for (const [{ code, json }, message] of refusals) t.match({ code, json }, { code: 403, json: { message } });
+  },
+);
 
-t.test('a role gives a kubelet an audience that no pod names', async (t) => {
+t.test('a ClusterRole can allow a kubelet to request a token for an audience that the pod does not list', async (t) => {
   const apiGroup = 'rbac.authorization.k8s.io';
   const metadata = { name: 'registry-tokens' };
   const verbs = ['request-serviceaccounts-token-audience'];
@@ -217,27 +239,30 @@ t.test('a role gives a kubelet an audience that no pod names', async (t) => {
   }
 });
 
-t.test('forged and foreign tokens are refused', async (t) => {
-  const { token } = (await issued('robot')).status;
-  const [head = '', body = '', signature = ''] = token.split('.');
-  const encoded = (value: unknown): string => Buffer.from(JSON.stringify(value)).toString('base64url');
-  const claims = decodeJwt(token);
-  const publicPem = createPublicKey(signingKey).export({ type: 'spki', format: 'pem' }).toString();
-  const forged = {
-    'of another key': await readSigningKey(newKey()).sign(claims),
-    'signed with the public key as a password': await new SignJWT(claims)
-      .setProtectedHeader({ alg: 'HS256' })
-      .sign(Buffer.from(publicPem)),
-    'without a signature': `${encoded({ alg: 'none' })}.${body}.`,
-    'changed afterwards': `${head}.${encoded({ ...claims, sub: 'system:serviceaccount:kube-system:x' })}.${signature}`,
-    'over since long': await readSigningKey(signingKey).sign({ ...claims, exp: 1_000 }),
-    'not good yet': await readSigningKey(signingKey).sign({ ...claims, nbf: (claims.exp ?? 0) + 1_000 }),
-    'of another issuer': await readSigningKey(signingKey).sign({ ...claims, iss: 'https://other.example.com' }),
-  };
-  for (const [what, bad] of Object.entries(forged)) t.equal(await met(bad), 401, what);
-});
+t.test(
+  'the API server rejects service account tokens that are forged, expired, not yet valid or from another issuer',
+  async (t) => {
+    const { token } = (await issued('robot')).status;
+    const [head = '', body = '', signature = ''] = token.split('.');
+    const encoded = (value: unknown): string => Buffer.from(JSON.stringify(value)).toString('base64url');
+    const claims = decodeJwt(token);
+    const publicPem = createPublicKey(signingKey).export({ type: 'spki', format: 'pem' }).toString();
+    const forged = {
+      'of another key': await readSigningKey(newKey()).sign(claims),
+      'signed with the public key as a password': await new SignJWT(claims)
+        .setProtectedHeader({ alg: 'HS256' })
+        .sign(Buffer.from(publicPem)),
+      'without a signature': `${encoded({ alg: 'none' })}.${body}.`,
+      'changed afterwards': `${head}.${encoded({ ...claims, sub: 'system:serviceaccount:kube-system:x' })}.${signature}`,
+      'over since long': await readSigningKey(signingKey).sign({ ...claims, exp: 1_000 }),
+      'not good yet': await readSigningKey(signingKey).sign({ ...claims, nbf: (claims.exp ?? 0) + 1_000 }),
+      'of another issuer': await readSigningKey(signingKey).sign({ ...claims, iss: 'https://other.example.com' }),
+    };
+    for (const [what, bad] of Object.entries(forged)) t.equal(await met(bad), 401, what);
+  },
+);
 
-t.test('a token in a Secret is good while it lies there', async (t) => {
+t.test('a legacy service account token is valid only while its Secret contains it', async (t) => {
   const claims = {
     iss: 'kubernetes/serviceaccount',
     sub: 'system:serviceaccount:default:robot',
@@ -256,7 +281,7 @@ t.test('a token in a Secret is good while it lies there', async (t) => {
   await untilRefused(token);
 });
 
-t.test('a server without keys has no such tokens', async (t) => {
+t.test('an API server without service account keys serves neither TokenRequests nor the JWKS endpoint', async (t) => {
   const bare = await cluster.another({ serviceAccounts: undefined });
   const client = cluster.client(cluster.admin, bare);
   t.equal((await client.create(`${accounts}/robot/token`, {})).code, 405);
@@ -264,10 +289,14 @@ t.test('a server without keys has no such tokens', async (t) => {
   t.equal((await client.get(configMaps)).code, 200);
 });
 
-t.test('kubectl makes a token', { skip: !hasKubectl && 'no kubectl' }, async (t) => {
-  const kubectl = await createKubectl(server.address, authority.ca, cluster.admin);
-  t.teardown(() => kubectl.remove());
-  await admin.create(accounts, { metadata: { name: 'typed' } });
-  const { stdout } = await kubectl.run(['create', 'token', 'typed', '--duration=20m']);
-  t.has(await met(stdout.trim()), { userInfo: { username: 'system:serviceaccount:default:typed' } });
-});
+t.test(
+  'kubectl create token returns a token that authenticates as the ServiceAccount',
+  { skip: !hasKubectl && 'no kubectl' },
+  async (t) => {
+    const kubectl = await createKubectl(server.address, authority.ca, cluster.admin);
+    t.teardown(() => kubectl.remove());
+    await admin.create(accounts, { metadata: { name: 'typed' } });
+    const { stdout } = await kubectl.run(['create', 'token', 'typed', '--duration=20m']);
+    t.has(await met(stdout.trim()), { userInfo: { username: 'system:serviceaccount:default:typed' } });
+  },
+);

@@ -1,4 +1,7 @@
-/** Credentials beside certificates and tokens of service accounts: each kind names its user, and nobody else's. */
+/**
+ * Tests the authentication methods other than client certificates and service account tokens (bootstrap tokens, OIDC, a
+ * front proxy and token webhooks), and authorization webhooks.
+ */
 import { writeFileSync } from 'node:fs';
 import type { OutgoingHttpHeaders } from 'node:http';
 import { join } from 'node:path';
@@ -82,10 +85,13 @@ const admin = cluster.client();
 const stranger = restClient(cluster.server.address, cluster.authority.ca, undefined);
 t.teardown(() => stranger.close());
 
-/** Claims that differ from good ones. */
+/** The JWT claims that a test overrides in an otherwise valid token. */
 type Claims = Readonly<Record<string, unknown>>;
 
-/** Asks the server who it takes the caller for. */
+/**
+ * Sends a SelfSubjectReview with the given headers. Returns the authenticated user's info, or the HTTP status code if
+ * the request fails.
+ */
 async function whoami(headers: OutgoingHttpHeaders, client = stranger): Promise<unknown> {
   const path = '/apis/authentication.k8s.io/v1/selfsubjectreviews';
   const { code, json }: Response = await client.send(path, { method: 'POST', body: {}, headers });
@@ -94,54 +100,57 @@ async function whoami(headers: OutgoingHttpHeaders, client = stranger): Promise<
 
 const bearer = (token: string) => whoami({ authorization: `Bearer ${token}` });
 
-/** Asks why a token is refused. */
+/** Sends a TokenReview for the token and returns the error message from its status. */
 async function refusal(token: string): Promise<unknown> {
   const reviews = '/apis/authentication.k8s.io/v1/tokenreviews';
   return ((await admin.create(reviews, { spec: { token } })).json.status as unknown as { error: unknown }).error;
 }
 
-t.test('a bootstrap token is good as long as its Secret says so', async (t) => {
-  const good = {
-    'token-id': 'abcdef',
-    'token-secret': '0123456789abcdef',
-    'usage-bootstrap-authentication': 'true',
-    expiration: '2999-01-01T00:00:00Z',
-    'auth-extra-groups': 'system:bootstrappers:workers',
-  };
-  const secrets = '/api/v1/namespaces/kube-system/secrets';
-  const secret = (stringData: Readonly<Record<string, string>>, type = 'bootstrap.kubernetes.io/token') => ({
-    metadata: { name: 'bootstrap-token-abcdef' },
-    type,
-    stringData,
-  });
-  const ask = async (body: unknown): Promise<unknown> => {
-    await admin.remove(`${secrets}/bootstrap-token-abcdef`);
-    t.equal((await admin.create(secrets, body)).code, 201);
-    return bearer('abcdef.0123456789abcdef');
-  };
-  const bad: Readonly<Record<string, unknown>> = {
-    'it is over': secret({ ...good, expiration: '2020-01-01T00:00:00Z' }),
-    'nobody can read its end': secret({ ...good, expiration: 'tomorrow' }),
-    'it is for signing alone': secret({ ...good, 'usage-bootstrap-authentication': 'false' }),
-    'a group is not for bootstrapping': secret({ ...good, 'auth-extra-groups': 'system:masters' }),
-    'it has the ID of another': secret({ ...good, 'token-id': 'fedcba' }),
-    'the Secret has another type': secret(good, 'Opaque'),
-  };
-  for (const [why, body] of Object.entries(bad)) t.equal(await ask(body), 401, why);
-  t.same(await ask(secret(good)), {
-    username: 'system:bootstrap:abcdef',
-    groups: ['system:bootstrappers', 'system:bootstrappers:workers', 'system:authenticated'],
-  });
-  t.equal(await bearer('abcdef.0123456789abcdeX'), 401);
-  t.equal(await bearer('abcdef.fedcba9876543210'), 401);
-  const reviews = '/apis/authentication.k8s.io/v1/tokenreviews';
-  const spec = { token: 'abcdef.0123456789abcdef' };
-  t.match((await admin.create(reviews, { spec })).json.status, { authenticated: true, audiences: ['api'] });
-  const elsewhere = await admin.create(reviews, { spec: { ...spec, audiences: ['vault'] } });
-  t.notMatch(elsewhere.json.status, { authenticated: true }, 'the token is for this server alone');
-});
+t.test(
+  'a bootstrap token authenticates only while its Secret is well-formed, unexpired and enabled for authentication',
+  async (t) => {
+    const good = {
+      'token-id': 'abcdef',
+      'token-secret': '0123456789abcdef',
+      'usage-bootstrap-authentication': 'true',
+      expiration: '2999-01-01T00:00:00Z',
+      'auth-extra-groups': 'system:bootstrappers:workers',
+    };
+    const secrets = '/api/v1/namespaces/kube-system/secrets';
+    const secret = (stringData: Readonly<Record<string, string>>, type = 'bootstrap.kubernetes.io/token') => ({
+      metadata: { name: 'bootstrap-token-abcdef' },
+      type,
+      stringData,
+    });
+    const ask = async (body: unknown): Promise<unknown> => {
+      await admin.remove(`${secrets}/bootstrap-token-abcdef`);
+      t.equal((await admin.create(secrets, body)).code, 201);
+      return bearer('abcdef.0123456789abcdef');
+    };
+    const bad: Readonly<Record<string, unknown>> = {
+      'it is over': secret({ ...good, expiration: '2020-01-01T00:00:00Z' }),
+      'nobody can read its end': secret({ ...good, expiration: 'tomorrow' }),
+      'it is for signing alone': secret({ ...good, 'usage-bootstrap-authentication': 'false' }),
+      'a group is not for bootstrapping': secret({ ...good, 'auth-extra-groups': 'system:masters' }),
+      'it has the ID of another': secret({ ...good, 'token-id': 'fedcba' }),
+      'the Secret has another type': secret(good, 'Opaque'),
+    };
+    for (const [why, body] of Object.entries(bad)) t.equal(await ask(body), 401, why);
+    t.same(await ask(secret(good)), {
+      username: 'system:bootstrap:abcdef',
+      groups: ['system:bootstrappers', 'system:bootstrappers:workers', 'system:authenticated'],
+    });
+    t.equal(await bearer('abcdef.0123456789abcdeX'), 401);
+    t.equal(await bearer('abcdef.fedcba9876543210'), 401);
+    const reviews = '/apis/authentication.k8s.io/v1/tokenreviews';
+    const spec = { token: 'abcdef.0123456789abcdef' };
+    t.match((await admin.create(reviews, { spec })).json.status, { authenticated: true, audiences: ['api'] });
+    const elsewhere = await admin.create(reviews, { spec: { ...spec, audiences: ['vault'] } });
+    t.notMatch(elsewhere.json.status, { authenticated: true }, 'the token is for this server alone');
+  },
+);
 
-t.test('an ID token names its user by the claims that the flags choose', async (t) => {
+t.test('an OIDC ID token is verified and mapped to a user according to the --oidc flags', async (t) => {
   const keys = new Map<string, Awaited<ReturnType<typeof generateKeyPair>>>();
   const makeKey = async (kid: string): Promise<void> => {
     keys.set(kid, await generateKeyPair('ES256'));
@@ -186,7 +195,7 @@ t.test('an ID token names its user by the claims that the flags choose', async (
   t.equal(await bearer(await sign({ iss: 'https://elsewhere' }, 'second')), 401);
 });
 
-t.test('a front proxy names the user, and nobody else can', async (t) => {
+t.test('only an allowed front proxy can set the user of a request with the X-Remote-User headers', async (t) => {
   const as = (identity: Identity) => cluster.client(identity);
   const proxy = as(await outside.client('front', ['system:masters']));
   const headers = {
@@ -216,7 +225,7 @@ t.test('a front proxy names the user, and nobody else can', async (t) => {
   grpc.close();
 });
 
-t.test('a webhook tells whose a token is, and is remembered', async (t) => {
+t.test('the token authentication webhook identifies the user of a token, and its response is cached', async (t) => {
   const asked: AskedOutside[] = [];
   others.answer('/tokens', (question) => {
     asked.push(question);
@@ -237,7 +246,7 @@ t.test('a webhook tells whose a token is, and is remembered', async (t) => {
   t.match(await refusal('other'), 'the webhook responded with authorization.k8s.io/v1beta1');
 });
 
-t.test('a webhook decides what roles leave open', async (t) => {
+t.test('the authorization webhook decides requests that RBAC does not allow, and its response is cached', async (t) => {
   const asked: unknown[] = [];
   others.answer('/access', ({ body }) => {
     const { spec } = body as { spec: { user: string } };
@@ -281,126 +290,132 @@ t.test('a webhook decides what roles leave open', async (t) => {
   t.equal((await admin.get(path)).code, 200, 'the way back in is open');
 });
 
-t.test('a file names several webhooks, and what each is asked about', async (t) => {
-  const webhook = (failurePolicy: string, expression: string) => ({
-    timeout: '3s',
-    unauthorizedTTL: '0s',
-    subjectAccessReviewVersion: 'v1',
-    failurePolicy,
-    connectionInfo: { type: 'KubeConfigFile', kubeConfigFile: 'access.yaml' },
-    matchConditions: [
-      { expression: "has(request.resourceAttributes) && request.resourceAttributes.group == ''" },
-      { expression },
-    ],
-  });
-  const type = { apiVersion: 'apiserver.config.k8s.io/v1', kind: 'AuthorizationConfiguration' };
-  const strict = webhook('Deny', "request.user.startsWith('strict')");
-  const authorizersOf = async (list: readonly object[]) => {
-    const file = join(files, 'authorizers.yaml');
-    writeFileSync(file, JSON.stringify({ ...type, authorizers: list }));
-    return (await optionsOf([`--authorization-config=${file}`])).authorizers;
-  };
-  const server = await cluster.another({
-    authorizers: await authorizersOf([
-      { type: 'Webhook', name: 'strict', webhook: strict },
-      { type: 'RBAC', name: 'rbac' },
-      { type: 'Webhook', name: 'lax', webhook: webhook('NoOpinion', "'team' in request.groups") },
-    ]),
-  });
-  const asked: string[] = [];
-  const review = { ...accessReview, apiVersion: 'authorization.k8s.io/v1' };
-  others.answer('/access', ({ body }) => {
-    const { user } = (body as { readonly spec: { readonly user: string } }).spec;
-    asked.push(user);
-    return user.endsWith('broken') ? {} : { ...review, status: { allowed: true } };
-  });
-  const codeFor = async (name: string, groups: readonly string[], path: string): Promise<number> =>
-    (await cluster.client(await cluster.authority.client(name, groups), server).get(path)).code;
-  t.equal(await codeFor('strict', [], configMaps), 200);
-  t.equal(await codeFor('member', ['team'], configMaps), 200);
-  t.equal(await codeFor('stranger', [], configMaps), 403);
-  t.equal(await codeFor('strict', [], '/apis/apps/v1/namespaces/default/deployments'), 403);
-  t.same(asked, ['strict', 'member']);
-  t.equal(await codeFor('strict-and-broken', [], '/version'), 200, 'this has nothing to do with the webhook');
-  t.equal(await codeFor('strict-and-broken', [], configMaps), 500);
-  const wrong = authorizersOf([{ type: 'Webhook', name: 'x', webhook: webhook('Deny', 'request.nothing') }]);
-  t.match(
-    await wrong.catch(errorMessageOf),
-    /authorizers\[0\].webhook.matchConditions\[1\].expression compilation failed/,
-  );
-});
+t.test(
+  'an AuthorizationConfiguration file defines several webhooks, each called only when its matchConditions hold',
+  async (t) => {
+    const webhook = (failurePolicy: string, expression: string) => ({
+      timeout: '3s',
+      unauthorizedTTL: '0s',
+      subjectAccessReviewVersion: 'v1',
+      failurePolicy,
+      connectionInfo: { type: 'KubeConfigFile', kubeConfigFile: 'access.yaml' },
+      matchConditions: [
+        { expression: "has(request.resourceAttributes) && request.resourceAttributes.group == ''" },
+        { expression },
+      ],
+    });
+    const type = { apiVersion: 'apiserver.config.k8s.io/v1', kind: 'AuthorizationConfiguration' };
+    const strict = webhook('Deny', "request.user.startsWith('strict')");
+    const authorizersOf = async (list: readonly object[]) => {
+      const file = join(files, 'authorizers.yaml');
+      writeFileSync(file, JSON.stringify({ ...type, authorizers: list }));
+      return (await optionsOf([`--authorization-config=${file}`])).authorizers;
+    };
+    const server = await cluster.another({
+      authorizers: await authorizersOf([
+        { type: 'Webhook', name: 'strict', webhook: strict },
+        { type: 'RBAC', name: 'rbac' },
+        { type: 'Webhook', name: 'lax', webhook: webhook('NoOpinion', "'team' in request.groups") },
+      ]),
+    });
+    const asked: string[] = [];
+    const review = { ...accessReview, apiVersion: 'authorization.k8s.io/v1' };
+    others.answer('/access', ({ body }) => {
+      const { user } = (body as { readonly spec: { readonly user: string } }).spec;
+      asked.push(user);
+      return user.endsWith('broken') ? {} : { ...review, status: { allowed: true } };
+    });
+    const codeFor = async (name: string, groups: readonly string[], path: string): Promise<number> =>
+      (await cluster.client(await cluster.authority.client(name, groups), server).get(path)).code;
+    t.equal(await codeFor('strict', [], configMaps), 200);
+    t.equal(await codeFor('member', ['team'], configMaps), 200);
+    t.equal(await codeFor('stranger', [], configMaps), 403);
+    t.equal(await codeFor('strict', [], '/apis/apps/v1/namespaces/default/deployments'), 403);
+    t.same(asked, ['strict', 'member']);
+    t.equal(await codeFor('strict-and-broken', [], '/version'), 200, 'this has nothing to do with the webhook');
+    t.equal(await codeFor('strict-and-broken', [], configMaps), 500);
+    const wrong = authorizersOf([{ type: 'Webhook', name: 'x', webhook: webhook('Deny', 'request.nothing') }]);
+    t.match(
+      await wrong.catch(errorMessageOf),
+      /authorizers\[0\].webhook.matchConditions\[1\].expression compilation failed/,
+    );
+  },
+);
 
-t.test('a file names providers, and by expressions whom their tokens describe', async (t) => {
-  const { publicKey, privateKey } = await generateKeyPair('ES256');
-  others.answer('/.well-known/openid-configuration', () => ({ issuer: others.url, jwks_uri: `${others.url}/keys` }));
-  others.answer('/keys', async () => ({ keys: [await exportJWK(publicKey)] }));
-  const nowSeconds = Math.floor(Date.now() / 1_000);
-  const usual = {
-    iss: others.url,
-    aud: 'cluster',
-    sub: 'jane',
-    org: 'a,b',
-    site: 'x',
-    iat: nowSeconds,
-    exp: nowSeconds + 600,
-  };
-  const file = join(files, 'authentication.yaml');
-  const optionsWith = (configuration: object) => {
-    const type = { apiVersion: 'apiserver.config.k8s.io/v1', kind: 'AuthenticationConfiguration' };
-    writeFileSync(file, JSON.stringify({ ...type, ...configuration }));
-    return optionsOf([`--authentication-config=${file}`]);
-  };
-  const issuer = { url: others.url, certificateAuthority: outside.ca, audiences: ['cluster', 'other'] };
-  const claimMappings = {
-    username: { expression: "'people:' + claims.sub" },
-    groups: { expression: 'claims.roles.split(",")' },
-    uid: { claim: 'employee' },
-    extra: [{ key: 'example.com/site', valueExpression: 'claims.site' }],
-  };
-  const provider = {
-    issuer,
-    claimMappings,
-    claimValidationRules: [
-      { claim: 'org', requiredValue: 'a,b' },
-      { expression: 'claims.exp - claims.iat <= 86400', message: 'tokens live for a day at most' },
-    ],
-    userValidationRules: [
-      { expression: "!user.groups.exists(g, g.startsWith('system:'))", message: 'no system groups' },
-    ],
-  };
-  const anonymous = { enabled: true, conditions: [{ path: '/livez' }] };
-  const { oidc: providers, anonymousAuth, anonymousPaths } = await optionsWith({ jwt: [provider], anonymous });
-  const server = await cluster.another({ oidc: providers, anonymousAuth: anonymousAuth === true, anonymousPaths });
-  const client = restClient(server.address, cluster.authority.ca, undefined);
-  const who = async (claims: object): Promise<unknown> => {
-    const payload = { ...usual, roles: 'dev,ops', employee: '7', ...claims };
-    const token = await new SignJWT(payload).setProtectedHeader({ alg: 'ES256' }).sign(privateKey);
-    const headers = { authorization: `Bearer ${token}` };
-    const path = '/apis/authentication.k8s.io/v1/selfsubjectreviews';
-    const { code, json } = await client.send(path, { method: 'POST', body: {}, headers });
-    return code === 201 ? (json.status as unknown as { readonly userInfo: unknown }).userInfo : code;
-  };
-  t.same(await who({ aud: 'other' }), {
-    username: 'people:jane',
-    uid: '7',
-    groups: ['dev', 'ops', 'system:authenticated'],
-    extra: { 'example.com/site': ['x'] },
-  });
-  for (const claims of [{ roles: 'system:masters' }, { org: 'c' }, { iat: 0 }, { employee: 7 }, { aud: 'third' }]) {
-    t.equal(await who(claims), 401, JSON.stringify(claims));
-  }
-  t.equal((await client.get('/livez')).code, 200);
-  t.equal((await client.get('/version')).code, 401, 'the file opens one path');
-  client.close();
-  const problemOf = (configuration: object) => optionsWith(configuration).catch(errorMessageOf);
-  const mapped = (username: object) => problemOf({ jwt: [{ issuer, claimMappings: { username } }] });
-  t.match(await mapped({ claim: 'sub' }), 'jwt[0].claimMappings.username.prefix: required when claim is set');
-  t.match(await mapped({ expression: 'claims.email' }), 'claims.email_verified must be used');
-  t.match(await mapped({ expression: 'claims.' }), /username.expression compilation failed/);
-  t.match(await problemOf({ jwt: [provider, provider] }), 'duplicate issuer');
-});
+t.test(
+  'an AuthenticationConfiguration file defines JWT providers whose CEL expressions validate claims and map them to a user',
+  async (t) => {
+    const { publicKey, privateKey } = await generateKeyPair('ES256');
+    others.answer('/.well-known/openid-configuration', () => ({ issuer: others.url, jwks_uri: `${others.url}/keys` }));
+    others.answer('/keys', async () => ({ keys: [await exportJWK(publicKey)] }));
+    const nowSeconds = Math.floor(Date.now() / 1_000);
+    const usual = {
+      iss: others.url,
+      aud: 'cluster',
+      sub: 'jane',
+      org: 'a,b',
+      site: 'x',
+      iat: nowSeconds,
+      exp: nowSeconds + 600,
+    };
+    const file = join(files, 'authentication.yaml');
+    const optionsWith = (configuration: object) => {
+      const type = { apiVersion: 'apiserver.config.k8s.io/v1', kind: 'AuthenticationConfiguration' };
+      writeFileSync(file, JSON.stringify({ ...type, ...configuration }));
+      return optionsOf([`--authentication-config=${file}`]);
+    };
+    const issuer = { url: others.url, certificateAuthority: outside.ca, audiences: ['cluster', 'other'] };
+    const claimMappings = {
+      username: { expression: "'people:' + claims.sub" },
+      groups: { expression: 'claims.roles.split(",")' },
+      uid: { claim: 'employee' },
+      extra: [{ key: 'example.com/site', valueExpression: 'claims.site' }],
+    };
+    const provider = {
+      issuer,
+      claimMappings,
+      claimValidationRules: [
+        { claim: 'org', requiredValue: 'a,b' },
+        { expression: 'claims.exp - claims.iat <= 86400', message: 'tokens live for a day at most' },
+      ],
+      userValidationRules: [
+        { expression: "!user.groups.exists(g, g.startsWith('system:'))", message: 'no system groups' },
+      ],
+    };
+    const anonymous = { enabled: true, conditions: [{ path: '/livez' }] };
+    const { oidc: providers, anonymousAuth, anonymousPaths } = await optionsWith({ jwt: [provider], anonymous });
+    const server = await cluster.another({ oidc: providers, anonymousAuth: anonymousAuth === true, anonymousPaths });
+    const client = restClient(server.address, cluster.authority.ca, undefined);
+    const who = async (claims: object): Promise<unknown> => {
+      const payload = { ...usual, roles: 'dev,ops', employee: '7', ...claims };
+      const token = await new SignJWT(payload).setProtectedHeader({ alg: 'ES256' }).sign(privateKey);
+      const headers = { authorization: `Bearer ${token}` };
+      const path = '/apis/authentication.k8s.io/v1/selfsubjectreviews';
+      const { code, json } = await client.send(path, { method: 'POST', body: {}, headers });
+      return code === 201 ? (json.status as unknown as { readonly userInfo: unknown }).userInfo : code;
+    };
+    t.same(await who({ aud: 'other' }), {
+      username: 'people:jane',
+      uid: '7',
+      groups: ['dev', 'ops', 'system:authenticated'],
+      extra: { 'example.com/site': ['x'] },
+    });
+    for (const claims of [{ roles: 'system:masters' }, { org: 'c' }, { iat: 0 }, { employee: 7 }, { aud: 'third' }]) {
+      t.equal(await who(claims), 401, JSON.stringify(claims));
+    }
+    t.equal((await client.get('/livez')).code, 200);
+    t.equal((await client.get('/version')).code, 401, 'the file opens one path');
+    client.close();
+    const problemOf = (configuration: object) => optionsWith(configuration).catch(errorMessageOf);
+    const mapped = (username: object) => problemOf({ jwt: [{ issuer, claimMappings: { username } }] });
+    t.match(await mapped({ claim: 'sub' }), 'jwt[0].claimMappings.username.prefix: required when claim is set');
+    t.match(await mapped({ expression: 'claims.email' }), 'claims.email_verified must be used');
+    t.match(await mapped({ expression: 'claims.' }), /username.expression compilation failed/);
+    t.match(await problemOf({ jwt: [provider, provider] }), 'duplicate issuer');
+  },
+);
 
-t.test('flags that do not fit each other are refused', async (t) => {
+t.test('the API server rejects invalid or inconsistent authentication and authorization flags', async (t) => {
   const cases: readonly (readonly [readonly string[], string])[] = [
     [['--requestheader-allowed-names=a,,b'], 'empty value in "requestheader-allowed-names"'],
     [['--authorization-mode=Webhook'], "authorization-mode Webhook's authorization config file not passed"],

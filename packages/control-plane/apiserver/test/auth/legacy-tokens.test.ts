@@ -1,4 +1,7 @@
-/** The API server notes the uses of tokens in Secrets, for the controller that cleans such tokens away. */
+/**
+ * Tests that the API server records the use of legacy service account tokens, which are stored in Secrets. The
+ * controller that cleans up unused legacy tokens relies on these records.
+ */
 import { generateKeyPairSync } from 'node:crypto';
 import { systemClock } from '@flotilla/base';
 import { readSigningKey } from '@flotilla/base/token-signing';
@@ -6,7 +9,10 @@ import t from 'tap';
 import { restClient, startCluster } from '../support/cluster.ts';
 
 const dayMs = 86_400_000;
-/** The server's clock begins at noon, so that no test meets midnight. It runs in the past, so that no certificate expires. */
+/**
+ * Offset of the API server's clock from real time, in milliseconds. The clock starts at noon so that no test crosses
+ * midnight, and in the past so that no certificate expires.
+ */
 let aheadMs = Date.parse('2020-01-01T12:00:00Z') - Date.now();
 let skippedMs = 0;
 const clock = {
@@ -45,36 +51,42 @@ async function use(token: string): Promise<number> {
   return (await bearer.send('/api', { headers: { authorization: `Bearer ${token}` } })).code;
 }
 
-t.test('a ConfigMap says since when uses are noted, and is put back', async (t) => {
-  const path = '/api/v1/namespaces/kube-system/configmaps';
-  const name = 'kube-apiserver-legacy-service-account-token-tracking';
-  const watch = admin.watch(`${path}?watch=true&fieldSelector=metadata.name=${name}`);
-  t.teardown(() => watch.stop());
-  const next = async (): Promise<unknown> => (await watch.next()).object.data['since'];
-  t.equal(await next(), '2020-01-01');
-  aheadMs -= dayMs;
-  t.teardown(() => void (aheadMs += dayMs));
-  await admin.patch(`${path}/${name}`, { data: { since: 'long ago' } });
-  t.same([await next(), await next()], ['long ago', '2019-12-31']);
-  await admin.remove(`${path}/${name}`);
-  t.match([await watch.next(), await watch.next()], [{ type: 'DELETED' }, { type: 'ADDED' }]);
-});
+t.test(
+  'the API server records when legacy token tracking began in a ConfigMap, and restores it if it is corrupted or deleted',
+  async (t) => {
+    const path = '/api/v1/namespaces/kube-system/configmaps';
+    const name = 'kube-apiserver-legacy-service-account-token-tracking';
+    const watch = admin.watch(`${path}?watch=true&fieldSelector=metadata.name=${name}`);
+    t.teardown(() => watch.stop());
+    const next = async (): Promise<unknown> => (await watch.next()).object.data['since'];
+    t.equal(await next(), '2020-01-01');
+    aheadMs -= dayMs;
+    t.teardown(() => void (aheadMs += dayMs));
+    await admin.patch(`${path}/${name}`, { data: { since: 'long ago' } });
+    t.same([await next(), await next()], ['long ago', '2019-12-31']);
+    await admin.remove(`${path}/${name}`);
+    t.match([await watch.next(), await watch.next()], [{ type: 'DELETED' }, { type: 'ADDED' }]);
+  },
+);
 
-t.test('each day of use is written once into the Secret, also for a token that is marked invalid', async (t) => {
-  const daily = await tokenIn('daily');
-  const early = await tokenIn('early', { [lastUsed]: '2020-01-02' });
-  const invalid = await tokenIn('invalid', { 'kubernetes.io/legacy-token-invalid-since': '2019-01-01' });
-  const { resourceVersion } = (await admin.get(secrets)).json.metadata;
-  const watch = admin.watch(`${secrets}?watch=true&resourceVersion=${resourceVersion}`);
-  t.teardown(() => watch.stop());
-  const written = (name: string, day: string) => ({ object: { metadata: { name, labels: { [lastUsed]: day } } } });
+t.test(
+  "the API server updates a legacy token's last-used label at most once a day, even if the token is marked invalid",
+  async (t) => {
+    const daily = await tokenIn('daily');
+    const early = await tokenIn('early', { [lastUsed]: '2020-01-02' });
+    const invalid = await tokenIn('invalid', { 'kubernetes.io/legacy-token-invalid-since': '2019-01-01' });
+    const { resourceVersion } = (await admin.get(secrets)).json.metadata;
+    const watch = admin.watch(`${secrets}?watch=true&resourceVersion=${resourceVersion}`);
+    t.teardown(() => watch.stop());
+    const written = (name: string, day: string) => ({ object: { metadata: { name, labels: { [lastUsed]: day } } } });
 
-  t.equal(await use(daily), 200);
-  t.match(await watch.next(), written('daily', '2020-01-01'));
-  skippedMs += 3_600_000;
-  t.same([await use(daily), await use(early), await use(invalid)], [200, 200, 401]);
-  t.match(await watch.next(), written('invalid', '2020-01-01'), 'the two other uses wrote nothing');
-  aheadMs += dayMs;
-  t.equal(await use(daily), 200);
-  t.match(await watch.next(), written('daily', '2020-01-02'));
-});
+    t.equal(await use(daily), 200);
+    t.match(await watch.next(), written('daily', '2020-01-01'));
+    skippedMs += 3_600_000;
+    t.same([await use(daily), await use(early), await use(invalid)], [200, 200, 401]);
+    t.match(await watch.next(), written('invalid', '2020-01-01'), 'the two other uses wrote nothing');
+    aheadMs += dayMs;
+    t.equal(await use(daily), 200);
+    t.match(await watch.next(), written('daily', '2020-01-02'));
+  },
+);

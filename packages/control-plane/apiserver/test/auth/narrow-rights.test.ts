@@ -1,4 +1,4 @@
-/** Attempts to get more out of a narrow right than it gives. */
+/** Tests that a narrowly scoped permission cannot be used to gain more access than it grants. */
 import t from 'tap';
 import type { Identity } from '../support/certificates.ts';
 import { startCluster } from '../support/cluster.ts';
@@ -10,7 +10,10 @@ t.teardown(() => cluster.stop());
 const admin = cluster.client();
 const kubelet = cluster.client(await cluster.authority.client('system:node:own', ['system:nodes']));
 
-/** A user with one rule about the config maps of `default`. */
+/**
+ * Creates a user with one RBAC rule in the `default` namespace. The rule covers ConfigMaps unless `rule` names other
+ * resources.
+ */
 async function userWith(name: string, rule: object): Promise<Identity> {
   const apiGroup = 'rbac.authorization.k8s.io';
   const rbac = `/apis/${apiGroup}/v1/namespaces/default`;
@@ -24,18 +27,21 @@ async function userWith(name: string, rule: object): Promise<Identity> {
   return cluster.authority.client(name);
 }
 
-t.test('over gRPC, the right to one object does not open its collection', async (t) => {
-  for (const name of ['mine', 'yours']) await admin.create(configMaps, configMap(name));
-  const { resources, close } = grpcClient(cluster, await userWith('one', { verbs: ['*'], resourceNames: ['mine'] }));
-  t.teardown(close);
-  const ref = { group: '', version: 'v1', resource: 'configmaps', namespace: 'default', name: 'mine' };
-  await t.rejects(resources.List({ ref }), /forbidden/u);
-  await t.rejects(resources.Watch({ ref })[Symbol.asyncIterator]().next(), /forbidden/u);
-  await t.rejects(resources.Create({ ref, object: Buffer.from(JSON.stringify(configMap('other'))) }), /forbidden/u);
-  t.equal((await resources.List({ ref, field_selector: 'metadata.name=mine' })).items.length, 1);
-});
+t.test(
+  'over gRPC, permission on one named object does not allow listing, watching or creating other objects of its resource',
+  async (t) => {
+    for (const name of ['mine', 'yours']) await admin.create(configMaps, configMap(name));
+    const { resources, close } = grpcClient(cluster, await userWith('one', { verbs: ['*'], resourceNames: ['mine'] }));
+    t.teardown(close);
+    const ref = { group: '', version: 'v1', resource: 'configmaps', namespace: 'default', name: 'mine' };
+    await t.rejects(resources.List({ ref }), /forbidden/u);
+    await t.rejects(resources.Watch({ ref })[Symbol.asyncIterator]().next(), /forbidden/u);
+    await t.rejects(resources.Create({ ref, object: Buffer.from(JSON.stringify(configMap('other'))) }), /forbidden/u);
+    t.equal((await resources.List({ ref, field_selector: 'metadata.name=mine' })).items.length, 1);
+  },
+);
 
-t.test('an apply creates an object only for a user who may create it', async (t) => {
+t.test('server-side apply creates an object only if the user also has the create permission', async (t) => {
   const patcher = await userWith('patcher', { verbs: ['patch'] });
   const creator = await userWith('creator', { verbs: ['patch', 'create'], resourceNames: ['applied'] });
   const apply = async (user: Identity): Promise<number> => {
@@ -45,17 +51,20 @@ t.test('an apply creates an object only for a user who may create it', async (t)
   t.same([await apply(patcher), await apply(creator), await apply(patcher)], [403, 201, 200]);
 });
 
-t.test('the right to escalate one role holds for an apply that creates the role', async (t) => {
-  const group = 'rbac.authorization.k8s.io';
-  const right = { apiGroups: [group], resources: ['roles'], resourceNames: ['wide'] };
-  const writer = cluster.client(await userWith('escalator', { ...right, verbs: ['patch', 'create', 'escalate'] }));
-  const rules = [{ apiGroups: [''], resources: ['secrets'], verbs: ['get'] }];
-  const role = { apiVersion: `${group}/v1`, kind: 'Role', metadata: { name: 'wide' }, rules };
-  const path = `/apis/${group}/v1/namespaces/default/roles/wide?fieldManager=test`;
-  t.equal((await writer.patch(path, role, 'application/apply-patch+yaml')).code, 201);
-});
+t.test(
+  'the escalate permission on one named Role also covers a server-side apply that creates that Role',
+  async (t) => {
+    const group = 'rbac.authorization.k8s.io';
+    const right = { apiGroups: [group], resources: ['roles'], resourceNames: ['wide'] };
+    const writer = cluster.client(await userWith('escalator', { ...right, verbs: ['patch', 'create', 'escalate'] }));
+    const rules = [{ apiGroups: [''], resources: ['secrets'], verbs: ['get'] }];
+    const role = { apiVersion: `${group}/v1`, kind: 'Role', metadata: { name: 'wide' }, rules };
+    const path = `/apis/${group}/v1/namespaces/default/roles/wide?fieldManager=test`;
+    t.equal((await writer.patch(path, role, 'application/apply-patch+yaml')).code, 201);
+  },
+);
 
-t.test('an eviction that is refused leaves the disruption budget as it was', async (t) => {
+t.test('a rejected eviction does not use up a disruption of the PodDisruptionBudget', async (t) => {
   const budgets = '/apis/policy/v1/namespaces/default/poddisruptionbudgets';
   await admin.create(pods, pod('guarded', { nodeName: 'other' }));
   await admin.patch(`${pods}/guarded/status`, {
@@ -70,7 +79,7 @@ t.test('an eviction that is refused leaves the disruption budget as it was', asy
   t.has((await admin.get(`${budgets}/one`)).json.status, { disruptionsAllowed: 0 });
 });
 
-t.test('a kubelet describes the drivers and devices of its own node only', async (t) => {
+t.test('a kubelet can create a CSINode and ResourceSlices only for its own node', async (t) => {
   for (const [name, code] of Object.entries({ own: 201, other: 403 })) {
     const metadata = { name };
     const spec = { nodeName: name, driver: 'example.com', pool: { name, generation: 1, resourceSliceCount: 1 } };
@@ -79,61 +88,67 @@ t.test('a kubelet describes the drivers and devices of its own node only', async
   }
 });
 
-t.test('a kubelet reports the size of a claim, and can not have the claim collected', async (t) => {
-  const claims = '/api/v1/namespaces/default/persistentvolumeclaims';
-  const spec = { accessModes: ['ReadWriteOnce'], resources: { requests: { storage: '1Gi' } } };
-  await admin.create(claims, { metadata: { name: 'data' }, spec });
-  await admin.create(
-    pods,
-    pod('user', { nodeName: 'own', volumes: [{ name: 'data', persistentVolumeClaim: { claimName: 'data' } }] }),
-  );
-  t.equal((await kubelet.patch(`${claims}/data/status`, { status: { capacity: { storage: '2Gi' } } })).code, 200);
-  t.equal((await kubelet.patch(`${claims}/data/status`, { status: { phase: 'Lost' } })).code, 403);
-  const ownerReferences = [{ apiVersion: 'v1', kind: 'Pod', name: 'gone', uid: 'gone' }];
-  await kubelet.patch(`${claims}/data/status`, { metadata: { ownerReferences } });
-  t.notOk('ownerReferences' in (await admin.get(`${claims}/data`)).json.metadata);
-});
+t.test(
+  'a kubelet can report the capacity of a PersistentVolumeClaim, but cannot change its phase or owner references',
+  async (t) => {
+    const claims = '/api/v1/namespaces/default/persistentvolumeclaims';
+    const spec = { accessModes: ['ReadWriteOnce'], resources: { requests: { storage: '1Gi' } } };
+    await admin.create(claims, { metadata: { name: 'data' }, spec });
+    await admin.create(
+      pods,
+      pod('user', { nodeName: 'own', volumes: [{ name: 'data', persistentVolumeClaim: { claimName: 'data' } }] }),
+    );
+    t.equal((await kubelet.patch(`${claims}/data/status`, { status: { capacity: { storage: '2Gi' } } })).code, 200);
+    t.equal((await kubelet.patch(`${claims}/data/status`, { status: { phase: 'Lost' } })).code, 403);
+    const ownerReferences = [{ apiVersion: 'v1', kind: 'Pod', name: 'gone', uid: 'gone' }];
+    await kubelet.patch(`${claims}/data/status`, { metadata: { ownerReferences } });
+    t.notOk('ownerReferences' in (await admin.get(`${claims}/data`)).json.metadata);
+  },
+);
 
-t.test('a policy reads no parameters that its writer may not read', async (t) => {
-  const [apiGroup, group] = ['rbac.authorization.k8s.io', 'admissionregistration.k8s.io'];
-  const name = 'legislator';
-  const rules = [
-    { apiGroups: [group], resources: ['*'], verbs: ['create'] },
-    { apiGroups: [''], resources: ['configmaps'], verbs: ['get'] },
-  ];
-  await admin.create(`/apis/${apiGroup}/v1/clusterroles`, { metadata: { name }, rules });
-  await admin.create(`/apis/${apiGroup}/v1/clusterrolebindings`, {
-    metadata: { name },
-    roleRef: { apiGroup, kind: 'ClusterRole', name },
-    subjects: [{ apiGroup, kind: 'User', name }],
-  });
-  const writer = cluster.client(await cluster.authority.client(name));
-  const resourceRules = [{ apiGroups: ['none'], apiVersions: ['v1'], operations: ['CREATE'], resources: ['none'] }];
-  const policy = (kind: string) => ({
-    metadata: { name: kind.toLowerCase() },
-    spec: {
-      paramKind: { apiVersion: 'v1', kind },
-      matchConstraints: { resourceRules },
-      validations: [{ expression: 'true' }],
-    },
-  });
-  const binding = (policyName: string) => ({
-    metadata: { name: policyName },
-    spec: { policyName, validationActions: ['Deny'], paramRef: { name: 'one', parameterNotFoundAction: 'Allow' } },
-  });
-  const [policies, bindings] = [
-    `/apis/${group}/v1/validatingadmissionpolicies`,
-    `/apis/${group}/v1/validatingadmissionpolicybindings`,
-  ];
-  t.equal((await writer.create(policies, policy('ConfigMap'))).code, 201);
-  t.equal((await writer.create(bindings, binding('configmap'))).code, 201);
-  t.match((await writer.create(policies, policy('Secret'))).json, {
-    code: 403,
-    message: /permission on the parameters/u,
-  });
-  await admin.create(policies, policy('Secret'));
-  t.match((await writer.create(bindings, binding('secret'))).json, {
-    code: 403,
-    message: /permission on the parameters/u,
-  });
-});
+t.test(
+  'a user cannot create an admission policy or binding whose parameters the user is not allowed to read',
+  async (t) => {
+    const [apiGroup, group] = ['rbac.authorization.k8s.io', 'admissionregistration.k8s.io'];
+    const name = 'legislator';
+    const rules = [
+      { apiGroups: [group], resources: ['*'], verbs: ['create'] },
+      { apiGroups: [''], resources: ['configmaps'], verbs: ['get'] },
+    ];
+    await admin.create(`/apis/${apiGroup}/v1/clusterroles`, { metadata: { name }, rules });
+    await admin.create(`/apis/${apiGroup}/v1/clusterrolebindings`, {
+      metadata: { name },
+      roleRef: { apiGroup, kind: 'ClusterRole', name },
+      subjects: [{ apiGroup, kind: 'User', name }],
+    });
+    const writer = cluster.client(await cluster.authority.client(name));
+    const resourceRules = [{ apiGroups: ['none'], apiVersions: ['v1'], operations: ['CREATE'], resources: ['none'] }];
+    const policy = (kind: string) => ({
+      metadata: { name: kind.toLowerCase() },
+      spec: {
+        paramKind: { apiVersion: 'v1', kind },
+        matchConstraints: { resourceRules },
+        validations: [{ expression: 'true' }],
+      },
+    });
+    const binding = (policyName: string) => ({
+      metadata: { name: policyName },
+      spec: { policyName, validationActions: ['Deny'], paramRef: { name: 'one', parameterNotFoundAction: 'Allow' } },
+    });
+    const [policies, bindings] = [
+      `/apis/${group}/v1/validatingadmissionpolicies`,
+      `/apis/${group}/v1/validatingadmissionpolicybindings`,
+    ];
+    t.equal((await writer.create(policies, policy('ConfigMap'))).code, 201);
+    t.equal((await writer.create(bindings, binding('configmap'))).code, 201);
+    t.match((await writer.create(policies, policy('Secret'))).json, {
+      code: 403,
+      message: /permission on the parameters/u,
+    });
+    await admin.create(policies, policy('Secret'));
+    t.match((await writer.create(bindings, binding('secret'))).json, {
+      code: 403,
+      message: /permission on the parameters/u,
+    });
+  },
+);

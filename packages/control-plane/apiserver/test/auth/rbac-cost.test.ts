@@ -1,4 +1,7 @@
-/** The cost of a decision of RBAC, in looks at grants: time says little on a busy machine. */
+/**
+ * Tests the cost of an RBAC authorization decision. The cost is counted in grants visited, because timings are
+ * unreliable on a busy machine.
+ */
 import {
   type ClusterRole,
   type KubeObject,
@@ -26,7 +29,7 @@ const role: ClusterRole = {
   rules: [{ apiGroups: [''], resources: ['pods'], verbs: ['get'] }],
 };
 
-/** Each user reads in one namespace. */
+/** Builds the RoleBinding that lets the user with the given number read pods in one namespace. */
 const bindingOf = (user: number): RoleBinding => ({
   apiVersion: `${apiGroup}/v1`,
   kind: 'RoleBinding',
@@ -35,7 +38,7 @@ const bindingOf = (user: number): RoleBinding => ({
   subjects: [{ apiGroup, kind: 'User', name: `u${user}` }],
 });
 
-/** Caches that have these objects from the start. */
+/** Returns fake watch caches that already contain the given objects. */
 function cachesWith(objects: ReadonlyMap<Resource, readonly KubeObject[]>): KindCaches {
   const of = (resource: Resource) => ({
     follow({ onState }: { onState(versions: readonly Version[]): void }) {
@@ -50,7 +53,7 @@ function cachesWith(objects: ReadonlyMap<Resource, readonly KubeObject[]>): Kind
   return { of } as unknown as KindCaches;
 }
 
-t.test('a decision looks at the grants of its user alone, also among 10,000 bindings', (t) => {
+t.test('an RBAC decision visits only the grants of the requesting user, even with 10,000 RoleBindings', (t) => {
   const bindings = Array.from({ length: users }, (_, user) => bindingOf(user));
   const roleIndex = createRoleIndex(
     cachesWith(
@@ -90,9 +93,12 @@ t.test('a decision looks at the grants of its user alone, also among 10,000 bind
   t.end();
 });
 
-t.test('a path with many stars inside takes no quadratic time', async (t) => {
-  const stem = `/${'*'.repeat(2_000_000)}a`;
-  const rule = { verbs: ['get'], nonResourceURLs: [`${stem}**`] };
-  t.ok(ruleAllows(rule, { type: 'path', verb: 'get', path: `${stem}/b` }));
-  t.notOk(ruleAllows(rule, { type: 'path', verb: 'get', path: '/healthz' }));
-});
+t.test(
+  'ruleAllows matches a nonResourceURL that contains millions of asterisks without taking quadratic time',
+  async (t) => {
+    const stem = `/${'*'.repeat(2_000_000)}a`;
+    const rule = { verbs: ['get'], nonResourceURLs: [`${stem}**`] };
+    t.ok(ruleAllows(rule, { type: 'path', verb: 'get', path: `${stem}/b` }));
+    t.notOk(ruleAllows(rule, { type: 'path', verb: 'get', path: '/healthz' }));
+  },
+);

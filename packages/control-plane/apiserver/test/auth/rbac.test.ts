@@ -1,3 +1,6 @@
+/**
+ * Tests RBAC and node authorization: roles and bindings, the prevention of privilege escalation, and the default roles.
+ */
 import t from 'tap';
 import type { RestClient } from '../support/cluster.ts';
 import { startCluster } from '../support/cluster.ts';
@@ -35,36 +38,39 @@ async function made(path: string, object: unknown): Promise<void> {
 
 await made('/api/v1/namespaces', { metadata: { name: 'team' } });
 
-t.test('a role is in force at once, where it is bound and no further', async (t) => {
-  const jane = await as('jane');
-  const maps = inNamespace('team', 'configmaps');
-  t.equal((await jane.get(maps)).code, 403);
-  await made(rolesIn('team', 'roles'), {
-    metadata: { name: 'reader' },
-    rules: [rule(['get', 'list'], ['configmaps'])],
-  });
-  await made(rolesIn('team', 'rolebindings'), binding('readers', roleRef('Role', 'reader'), user('jane')));
-  t.equal((await jane.get(maps)).code, 200, 'the next request is allowed');
-  t.equal((await jane.get('/api/v1/namespaces/default/configmaps')).code, 403);
-  t.equal((await jane.create(maps, configMap('x'))).code, 403);
-  const question = { user: 'jane', resourceAttributes: { verb: 'list', resource: 'configmaps', namespace: 'team' } };
-  const review = await admin.create('/apis/authorization.k8s.io/v1/subjectaccessreviews', { spec: question });
-  t.same(review.json.status, {
-    allowed: true,
-    reason: 'RBAC: allowed by RoleBinding "readers/team" of Role "reader" to User "jane"',
-  });
-  await admin.remove(`${rolesIn('team', 'rolebindings')}/readers`);
-  while ((await jane.get(maps)).code !== 403);
-});
+t.test(
+  'a RoleBinding takes effect immediately, and grants only the verbs of its Role in its own namespace',
+  async (t) => {
+    const jane = await as('jane');
+    const maps = inNamespace('team', 'configmaps');
+    t.equal((await jane.get(maps)).code, 403);
+    await made(rolesIn('team', 'roles'), {
+      metadata: { name: 'reader' },
+      rules: [rule(['get', 'list'], ['configmaps'])],
+    });
+    await made(rolesIn('team', 'rolebindings'), binding('readers', roleRef('Role', 'reader'), user('jane')));
+    t.equal((await jane.get(maps)).code, 200, 'the next request is allowed');
+    t.equal((await jane.get('/api/v1/namespaces/default/configmaps')).code, 403);
+    t.equal((await jane.create(maps, configMap('x'))).code, 403);
+    const question = { user: 'jane', resourceAttributes: { verb: 'list', resource: 'configmaps', namespace: 'team' } };
+    const review = await admin.create('/apis/authorization.k8s.io/v1/subjectaccessreviews', { spec: question });
+    t.same(review.json.status, {
+      allowed: true,
+      reason: 'RBAC: allowed by RoleBinding "readers/team" of Role "reader" to User "jane"',
+    });
+    await admin.remove(`${rolesIn('team', 'rolebindings')}/readers`);
+    while ((await jane.get(maps)).code !== 403);
+  },
+);
 
-t.test('a review names a role that is bound and missing', async (t) => {
+t.test('a SubjectAccessReview reports a missing Role that a RoleBinding refers to', async (t) => {
   await made(rolesIn('team', 'rolebindings'), binding('dangling', roleRef('Role', 'absent'), user('joe')));
   const spec = { user: 'joe', resourceAttributes: { verb: 'list', resource: 'configmaps', namespace: 'team' } };
   const { json } = await admin.create('/apis/authorization.k8s.io/v1/subjectaccessreviews', { spec });
   t.same(json.status, { allowed: false, reason: 'RBAC: role.rbac.authorization.k8s.io "absent" not found' });
 });
 
-t.test('rules may name objects, parts and paths', async (t) => {
+t.test('RBAC rules can match resource names, subresources and non-resource URLs', async (t) => {
   const rules = [
     rule(['get'], ['configmaps'], { resourceNames: ['one'] }),
     rule(['get'], ['*/status']),
@@ -82,83 +88,95 @@ t.test('rules may name objects, parts and paths', async (t) => {
   t.equal((await odd.get('/logs')).code, 403);
 });
 
-t.test('nobody gives away what he has not', async (t) => {
-  const writer = {
-    metadata: { name: 'lead' },
-    rules: [
-      { verbs: ['*'], apiGroups: [apiGroup], resources: ['roles', 'rolebindings'] },
+t.test(
+  'a user cannot grant permissions that the user does not hold, except with the escalate or bind verb',
+  async (t) => {
+    const writer = {
+      metadata: { name: 'lead' },
+      rules: [
+        { verbs: ['*'], apiGroups: [apiGroup], resources: ['roles', 'rolebindings'] },
+        rule(['get', 'list'], ['pods']),
+      ],
+    };
+    await made(rolesIn('team', 'roles'), writer);
+    await made(rolesIn('team', 'roles'), { metadata: { name: 'secrets' }, rules: [rule(['get'], ['secrets'])] });
+    await made(rolesIn('team', 'rolebindings'), binding('lead', roleRef('Role', 'lead'), user('lead')));
+    const plain = [
+      {
+        verbs: ['get', 'create', 'update', 'patch', 'list'],
+        apiGroups: [apiGroup],
+        resources: ['roles', 'rolebindings'],
+      },
       rule(['get', 'list'], ['pods']),
-    ],
-  };
-  await made(rolesIn('team', 'roles'), writer);
-  await made(rolesIn('team', 'roles'), { metadata: { name: 'secrets' }, rules: [rule(['get'], ['secrets'])] });
-  await made(rolesIn('team', 'rolebindings'), binding('lead', roleRef('Role', 'lead'), user('lead')));
-  const plain = [
-    {
-      verbs: ['get', 'create', 'update', 'patch', 'list'],
-      apiGroups: [apiGroup],
-      resources: ['roles', 'rolebindings'],
-    },
-    rule(['get', 'list'], ['pods']),
-  ];
-  await admin.patch(`${rolesIn('team', 'roles')}/lead`, { rules: plain });
-  const lead = await as('lead');
-  const roles = rolesIn('team', 'roles');
-  while ((await lead.get(roles)).code !== 200);
-  t.equal((await lead.create(roles, { metadata: { name: 'less' }, rules: [rule(['get'], ['pods'])] })).code, 201);
-  const more = await lead.create(roles, { metadata: { name: 'more' }, rules: [rule(['get', 'delete'], ['pods'])] });
-  t.match(more.json, {
-    code: 403,
-    message:
-      'roles.rbac.authorization.k8s.io "more" is forbidden: user "lead" (groups=["system:authenticated"]) is attempting to grant RBAC permissions not currently held:\n{APIGroups:[""], Resources:["pods"], Verbs:["delete"]}',
-  });
-  t.equal((await lead.patch(`${roles}/less`, { rules: [rule(['*'], ['*'])] })).code, 403, 'nor by a change');
-  const bindings = rolesIn('team', 'rolebindings');
-  t.equal((await lead.create(bindings, binding('a', roleRef('Role', 'less'), user('lead')))).code, 201);
-  t.equal((await lead.create(bindings, binding('b', roleRef('Role', 'secrets'), user('lead')))).code, 403);
-  t.equal((await lead.create(bindings, binding('c', roleRef('ClusterRole', 'cluster-admin'), user('lead')))).code, 403);
-  t.equal((await lead.create(bindings, binding('d', roleRef('Role', 'ghost'), user('lead')))).code, 404);
-  t.equal((await lead.patch(`${roles}/less`, { metadata: { labels: { a: 'b' } } })).code, 200);
-  const may = [
-    ['escalate', 'roles', ''],
-    ['bind', 'clusterroles', 'view'],
-  ] as const;
-  for (const [verb, resource, name] of may) {
-    const rules = [
-      { verbs: [verb], apiGroups: [apiGroup], resources: [resource], ...(name && { resourceNames: [name] }) },
     ];
-    await made(rolesIn('team', 'roles'), { metadata: { name: verb }, rules });
-    await made(bindings, binding(verb, roleRef('Role', verb), user('lead')));
-  }
-  t.equal((await lead.create(roles, { metadata: { name: 'any' }, rules: [rule(['delete'], ['secrets'])] })).code, 201);
-  t.equal((await lead.create(bindings, binding('e', roleRef('ClusterRole', 'view'), user('lead')))).code, 201);
-  t.equal(
-    (await lead.create(bindings, binding('f', roleRef('ClusterRole', 'edit'), user('lead')))).code,
-    201,
-    'it is empty here',
-  );
-});
-
-t.test('a small role that names very many actions costs a bounded time, and gets a short answer', async (t) => {
-  const many = Array.from({ length: 100 }, (_, index) => `n${index}`);
-  const wide = { verbs: many, apiGroups: many, resources: many, resourceNames: many };
-  const creates = { verbs: ['create'], apiGroups: [apiGroup], resources: ['roles'] };
-  for (const [name, rules, told] of [
-    ['narrow', [creates], /not currently held/u],
-    ['wide', [creates, wide], /too many actions to compare/u],
-  ] as const) {
-    await made(rolesIn('team', 'roles'), { metadata: { name }, rules });
-    await made(rolesIn('team', 'rolebindings'), binding(name, roleRef('Role', name), user(name)));
-    const { json } = await (
-      await as(name)
-    ).create(rolesIn('team', 'roles'), { metadata: { name: 'x' }, rules: [wide] });
-    t.match(json, { code: 403, message: told });
-    t.ok(json.message.length < 100_000);
-  }
-});
+    await admin.patch(`${rolesIn('team', 'roles')}/lead`, { rules: plain });
+    const lead = await as('lead');
+    const roles = rolesIn('team', 'roles');
+    while ((await lead.get(roles)).code !== 200);
+    t.equal((await lead.create(roles, { metadata: { name: 'less' }, rules: [rule(['get'], ['pods'])] })).code, 201);
+    const more = await lead.create(roles, { metadata: { name: 'more' }, rules: [rule(['get', 'delete'], ['pods'])] });
+    t.match(more.json, {
+      code: 403,
+      message:
+        'roles.rbac.authorization.k8s.io "more" is forbidden: user "lead" (groups=["system:authenticated"]) is attempting to grant RBAC permissions not currently held:\n{APIGroups:[""], Resources:["pods"], Verbs:["delete"]}',
+    });
+    t.equal((await lead.patch(`${roles}/less`, { rules: [rule(['*'], ['*'])] })).code, 403, 'nor by a change');
+    const bindings = rolesIn('team', 'rolebindings');
+    t.equal((await lead.create(bindings, binding('a', roleRef('Role', 'less'), user('lead')))).code, 201);
+    t.equal((await lead.create(bindings, binding('b', roleRef('Role', 'secrets'), user('lead')))).code, 403);
+    t.equal(
+      (await lead.create(bindings, binding('c', roleRef('ClusterRole', 'cluster-admin'), user('lead')))).code,
+      403,
+    );
+    t.equal((await lead.create(bindings, binding('d', roleRef('Role', 'ghost'), user('lead')))).code, 404);
+    t.equal((await lead.patch(`${roles}/less`, { metadata: { labels: { a: 'b' } } })).code, 200);
+    const may = [
+      ['escalate', 'roles', ''],
+      ['bind', 'clusterroles', 'view'],
+    ] as const;
+    for (const [verb, resource, name] of may) {
+      const rules = [
+        { verbs: [verb], apiGroups: [apiGroup], resources: [resource], ...(name && { resourceNames: [name] }) },
+      ];
+      await made(rolesIn('team', 'roles'), { metadata: { name: verb }, rules });
+      await made(bindings, binding(verb, roleRef('Role', verb), user('lead')));
+    }
+    t.equal(
+      (await lead.create(roles, { metadata: { name: 'any' }, rules: [rule(['delete'], ['secrets'])] })).code,
+      201,
+    );
+    t.equal((await lead.create(bindings, binding('e', roleRef('ClusterRole', 'view'), user('lead')))).code, 201);
+    t.equal(
+      (await lead.create(bindings, binding('f', roleRef('ClusterRole', 'edit'), user('lead')))).code,
+      201,
+      'it is empty here',
+    );
+  },
+);
 
 t.test(
-  'a right to one object is none to delete a collection, and gRPC acts with the rights of the impersonated user',
+  'the RBAC escalation check rejects a Role that expands to a huge number of permissions in bounded time, with a short error',
+  async (t) => {
+    const many = Array.from({ length: 100 }, (_, index) => `n${index}`);
+    const wide = { verbs: many, apiGroups: many, resources: many, resourceNames: many };
+    const creates = { verbs: ['create'], apiGroups: [apiGroup], resources: ['roles'] };
+    for (const [name, rules, told] of [
+      ['narrow', [creates], /not currently held/u],
+      ['wide', [creates, wide], /too many actions to compare/u],
+    ] as const) {
+      await made(rolesIn('team', 'roles'), { metadata: { name }, rules });
+      await made(rolesIn('team', 'rolebindings'), binding(name, roleRef('Role', name), user(name)));
+      const { json } = await (
+        await as(name)
+      ).create(rolesIn('team', 'roles'), { metadata: { name: 'x' }, rules: [wide] });
+      t.match(json, { code: 403, message: told });
+      t.ok(json.message.length < 100_000);
+    }
+  },
+);
+
+t.test(
+  'permission on one named object does not allow deletecollection, and a gRPC call is authorized as the impersonated user',
   async (t) => {
     const rules = [rule(['deletecollection'], ['configmaps'], { resourceNames: ['one'] })];
     await made(rolesIn('team', 'roles'), { metadata: { name: 'sweeper' }, rules });
@@ -172,69 +190,78 @@ t.test(
   },
 );
 
-t.test('a kubelet reads what the pods on its node name, and nothing else', async (t) => {
-  const kubelet = await as('system:node:n1', ['system:nodes']);
-  const secrets = inNamespace('team', 'secrets');
-  for (const name of ['named', 'other', 'elsewhere']) await made(secrets, { metadata: { name } });
-  t.equal((await kubelet.get(`${secrets}/named`)).code, 403);
-  const mounting = (secretName: string, nodeName: string) => ({
-    nodeName,
-    volumes: [{ name: 'v', secret: { secretName } }],
-  });
-  await made(inNamespace('team', 'serviceaccounts'), { metadata: { name: 'default' } });
-  await made(inNamespace('team', 'pods'), pod('here', mounting('named', 'n1')));
-  await made(inNamespace('team', 'pods'), pod('there', mounting('elsewhere', 'n2')));
-  t.equal((await kubelet.get(`${secrets}/named`)).code, 200, 'at once');
-  t.equal((await kubelet.get(`${secrets}?fieldSelector=metadata.name%3Dnamed`)).code, 200, 'also as a list of one');
-  const refused = await kubelet.get(`${secrets}/elsewhere`);
-  t.match(refused.json, { code: 403, message: /no relationship found between node 'n1' and this object/ });
-  for (const path of [
-    secrets,
-    '/api/v1/secrets',
-    `${secrets}/other`,
-    '/api/v1/pods',
-    '/api/v1/nodes',
-    '/api/v1/nodes/n2',
-  ]) {
-    t.equal((await kubelet.get(path)).code, 403, path);
-  }
-  t.equal((await kubelet.get('/api/v1/pods?fieldSelector=spec.nodeName%3Dn1')).code, 200);
-  t.equal((await kubelet.get('/api/v1/pods?fieldSelector=spec.nodeName%3Dn2')).code, 403);
-  t.equal((await kubelet.get('/api/v1/services')).code, 200);
-});
+t.test(
+  'a kubelet can read only the Secrets that the pods on its node reference, and can list only its own pods',
+  async (t) => {
+    const kubelet = await as('system:node:n1', ['system:nodes']);
+    const secrets = inNamespace('team', 'secrets');
+    for (const name of ['named', 'other', 'elsewhere']) await made(secrets, { metadata: { name } });
+    t.equal((await kubelet.get(`${secrets}/named`)).code, 403);
+    const mounting = (secretName: string, nodeName: string) => ({
+      nodeName,
+      volumes: [{ name: 'v', secret: { secretName } }],
+    });
+    await made(inNamespace('team', 'serviceaccounts'), { metadata: { name: 'default' } });
+    await made(inNamespace('team', 'pods'), pod('here', mounting('named', 'n1')));
+    await made(inNamespace('team', 'pods'), pod('there', mounting('elsewhere', 'n2')));
+    t.equal((await kubelet.get(`${secrets}/named`)).code, 200, 'at once');
+    t.equal((await kubelet.get(`${secrets}?fieldSelector=metadata.name%3Dnamed`)).code, 200, 'also as a list of one');
+    const refused = await kubelet.get(`${secrets}/elsewhere`);
+    t.match(refused.json, { code: 403, message: /no relationship found between node 'n1' and this object/ });
+    for (const path of [
+      secrets,
+      '/api/v1/secrets',
+      `${secrets}/other`,
+      '/api/v1/pods',
+      '/api/v1/nodes',
+      '/api/v1/nodes/n2',
+    ]) {
+      t.equal((await kubelet.get(path)).code, 403, path);
+    }
+    t.equal((await kubelet.get('/api/v1/pods?fieldSelector=spec.nodeName%3Dn1')).code, 200);
+    t.equal((await kubelet.get('/api/v1/pods?fieldSelector=spec.nodeName%3Dn2')).code, 403);
+    t.equal((await kubelet.get('/api/v1/services')).code, 200);
+  },
+);
 
-t.test('the roles of every cluster are there, and come back with the next server', async (t) => {
-  const roles = `${rbac}/clusterroles`;
-  t.match((await admin.get(`${roles}/view`)).json, {
-    metadata: { labels: { 'rbac.authorization.k8s.io/aggregate-to-edit': 'true' } },
-  });
-  await admin.patch(`${roles}/system:kube-dns`, { rules: [rule(['get'], ['pods'])] });
-  await admin.patch(`${roles}/system:discovery`, {
-    metadata: { annotations: { 'rbac.authorization.kubernetes.io/autoupdate': 'false' } },
-    rules: [],
-  });
-  await admin.remove(`${rbac}/clusterrolebindings/system:basic-user`);
-  await cluster.another();
-  t.match((await admin.get(`${roles}/system:kube-dns`)).text, /"pods".*"endpoints"/, 'what was added stays');
-  t.notMatch((await admin.get(`${roles}/system:discovery`)).text, /openapi/, 'what is not to be kept is left alone');
-  t.equal((await admin.get(`${rbac}/clusterrolebindings/system:basic-user`)).code, 200);
-});
+t.test(
+  'the default ClusterRoles and bindings exist, and a starting API server restores them unless autoupdate is false',
+  async (t) => {
+    const roles = `${rbac}/clusterroles`;
+    t.match((await admin.get(`${roles}/view`)).json, {
+      metadata: { labels: { 'rbac.authorization.k8s.io/aggregate-to-edit': 'true' } },
+    });
+    await admin.patch(`${roles}/system:kube-dns`, { rules: [rule(['get'], ['pods'])] });
+    await admin.patch(`${roles}/system:discovery`, {
+      metadata: { annotations: { 'rbac.authorization.kubernetes.io/autoupdate': 'false' } },
+      rules: [],
+    });
+    await admin.remove(`${rbac}/clusterrolebindings/system:basic-user`);
+    await cluster.another();
+    t.match((await admin.get(`${roles}/system:kube-dns`)).text, /"pods".*"endpoints"/, 'what was added stays');
+    t.notMatch((await admin.get(`${roles}/system:discovery`)).text, /openapi/, 'what is not to be kept is left alone');
+    t.equal((await admin.get(`${rbac}/clusterrolebindings/system:basic-user`)).code, 200);
+  },
+);
 
-t.test('a kubelet learns nothing of foreign pods from errors, and one without a name may nothing', async (t) => {
-  const kubelet = await as('system:node:n1', ['system:nodes']);
-  const copy = [{ op: 'copy', from: '/spec/volumes/0/secret/secretName', path: '/kind' }];
-  const copied = await kubelet.patch(
-    `${inNamespace('team', 'pods')}/there/status`,
-    copy,
-    'application/json-patch+json',
-  );
-  t.equal(copied.code, 403);
-  await made(
-    `${rbac}/clusterrolebindings`,
-    binding('nameless', roleRef('ClusterRole', 'cluster-admin'), user('system:node:')),
-  );
-  const nameless = await as('system:node:', ['system:nodes']);
-  t.match((await nameless.create('/api/v1/nodes', { metadata: { name: 'n9' } })).json, {
-    message: /could not determine node/u,
-  });
-});
+t.test(
+  "a kubelet cannot read another node's pod through patch errors, and a kubelet without a node name cannot create a Node",
+  async (t) => {
+    const kubelet = await as('system:node:n1', ['system:nodes']);
+    const copy = [{ op: 'copy', from: '/spec/volumes/0/secret/secretName', path: '/kind' }];
+    const copied = await kubelet.patch(
+      `${inNamespace('team', 'pods')}/there/status`,
+      copy,
+      'application/json-patch+json',
+    );
+    t.equal(copied.code, 403);
+    await made(
+      `${rbac}/clusterrolebindings`,
+      binding('nameless', roleRef('ClusterRole', 'cluster-admin'), user('system:node:')),
+    );
+    const nameless = await as('system:node:', ['system:nodes']);
+    t.match((await nameless.create('/api/v1/nodes', { metadata: { name: 'n9' } })).json, {
+      message: /could not determine node/u,
+    });
+  },
+);

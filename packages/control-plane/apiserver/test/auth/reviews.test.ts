@@ -1,3 +1,6 @@
+/**
+ * Tests the review APIs: TokenReview, SelfSubjectReview, SelfSubjectRulesReview and the three kinds of access review.
+ */
 import t from 'tap';
 import { startCluster } from '../support/cluster.ts';
 import { createKubectl, hasKubectl } from '../support/kubectl.ts';
@@ -7,17 +10,21 @@ t.teardown(() => cluster.stop());
 const client = cluster.client();
 const node = await cluster.authority.client('system:node:a', ['system:nodes']);
 
-t.test('kubectl learns who it is and what it may do', { skip: !hasKubectl && 'no kubectl' }, async (t) => {
-  const kubectl = await createKubectl(cluster.server.address, cluster.authority.ca, node);
-  t.teardown(() => kubectl.remove());
-  const run = async (command: string): Promise<string> => (await kubectl.run(command.split(' '))).stdout;
-  t.match(await run('auth whoami'), /Username +system:node:a\nGroups +\[system:nodes system:authenticated\]/);
-  t.equal(await run('auth can-i list services'), 'yes\n');
-  t.equal(await run('auth can-i delete namespaces'), 'no\n');
-  t.match(await run('auth can-i --list'), /selfsubjectreviews.authentication.k8s.io +\[\] +\[\] +\[create\]/);
-});
+t.test(
+  "kubectl auth whoami and kubectl auth can-i report the user's identity and permissions",
+  { skip: !hasKubectl && 'no kubectl' },
+  async (t) => {
+    const kubectl = await createKubectl(cluster.server.address, cluster.authority.ca, node);
+    t.teardown(() => kubectl.remove());
+    const run = async (command: string): Promise<string> => (await kubectl.run(command.split(' '))).stdout;
+    t.match(await run('auth whoami'), /Username +system:node:a\nGroups +\[system:nodes system:authenticated\]/);
+    t.equal(await run('auth can-i list services'), 'yes\n');
+    t.equal(await run('auth can-i delete namespaces'), 'no\n');
+    t.match(await run('auth can-i --list'), /selfsubjectreviews.authentication.k8s.io +\[\] +\[\] +\[create\]/);
+  },
+);
 
-t.test('who may ask learns about others', async (t) => {
+t.test("a SubjectAccessReview reports another user's access, and creating one requires permission", async (t) => {
   const reviews = '/apis/authorization.k8s.io/v1/subjectaccessreviews';
   const resourceAttributes = { verb: 'delete', resource: 'nodes' };
   const ask = async (spec: unknown): Promise<unknown> => (await client.create(reviews, { spec })).json.status;
@@ -28,54 +35,63 @@ t.test('who may ask learns about others', async (t) => {
   t.equal((await proxy.create(reviews, { spec: { user: 'jane', resourceAttributes } })).code, 403);
 });
 
-t.test('an invalid access review is refused, and a selector that is not understood is ignored', async (t) => {
-  const ask = async (selectors: object, metadata = {}) => {
-    const spec = { resourceAttributes: { verb: 'list', resource: 'pods', ...selectors } };
-    return (await client.create('/apis/authorization.k8s.io/v1/selfsubjectaccessreviews', { metadata, spec })).json;
-  };
-  const refused = await ask(
-    { fieldSelector: {}, labelSelector: { requirements: [{ key: 'a', operator: 'In' }] } },
-    { name: 'a' },
-  );
-  t.strictSame(
-    refused.details.causes.map(({ field }) => field),
-    [
-      'spec.resourceAttributes.fieldSelector.requirements',
-      'spec.resourceAttributes.labelSelector.requirements[0].values',
-      'metadata',
-    ],
-  );
-  t.strictSame((await ask({ labelSelector: { requirements: [{ key: 'a', operator: 'Newer' }] } })).status, {
-    allowed: true,
-    evaluationError: 'spec.resourceAttributes.labelSelector ignored due to parse error',
-  });
-  const requirements = ['Exists', 'Newer'].map((operator) => ({ key: 'a', operator }));
-  t.match((await ask({ labelSelector: { requirements } })).status, { evaluationError: /partially ignored/u });
-});
+t.test(
+  'an invalid access review is rejected, and a selector with an unknown operator is ignored with an evaluationError',
+  async (t) => {
+    const ask = async (selectors: object, metadata = {}) => {
+      const spec = { resourceAttributes: { verb: 'list', resource: 'pods', ...selectors } };
+      return (await client.create('/apis/authorization.k8s.io/v1/selfsubjectaccessreviews', { metadata, spec })).json;
+    };
+    const refused = await ask(
+      { fieldSelector: {}, labelSelector: { requirements: [{ key: 'a', operator: 'In' }] } },
+      { name: 'a' },
+    );
+    t.strictSame(
+      refused.details.causes.map(({ field }) => field),
+      [
+        'spec.resourceAttributes.fieldSelector.requirements',
+        'spec.resourceAttributes.labelSelector.requirements[0].values',
+        'metadata',
+      ],
+    );
+    t.strictSame((await ask({ labelSelector: { requirements: [{ key: 'a', operator: 'Newer' }] } })).status, {
+      allowed: true,
+      evaluationError: 'spec.resourceAttributes.labelSelector ignored due to parse error',
+    });
+    const requirements = ['Exists', 'Newer'].map((operator) => ({ key: 'a', operator }));
+    t.match((await ask({ labelSelector: { requirements } })).status, { evaluationError: /partially ignored/u });
+  },
+);
 
-t.test('a review of oneself returns nothing of what was sent', async (t) => {
-  const metadata = { labels: { a: 'b' } };
-  const self = await client.create('/apis/authentication.k8s.io/v1/selfsubjectreviews', { metadata });
-  t.match(self.json.metadata, { labels: undefined, creationTimestamp: /^\d{4}-/ });
-  const rules = await client.create('/apis/authorization.k8s.io/v1/selfsubjectrulesreviews', {
-    metadata,
-    spec: { namespace: 'default' },
-  });
-  t.strictSame([rules.json.metadata.labels, rules.json.spec], [undefined, {}]);
-});
+t.test(
+  'SelfSubjectReview and SelfSubjectRulesReview responses do not echo the submitted metadata and spec',
+  async (t) => {
+    const metadata = { labels: { a: 'b' } };
+    const self = await client.create('/apis/authentication.k8s.io/v1/selfsubjectreviews', { metadata });
+    t.match(self.json.metadata, { labels: undefined, creationTimestamp: /^\d{4}-/ });
+    const rules = await client.create('/apis/authorization.k8s.io/v1/selfsubjectrulesreviews', {
+      metadata,
+      spec: { namespace: 'default' },
+    });
+    t.strictSame([rules.json.metadata.labels, rules.json.spec], [undefined, {}]);
+  },
+);
 
-t.test('a token tells whose it is', async (t) => {
-  const ask = async (token: string): Promise<unknown> =>
-    (await client.create('/apis/authentication.k8s.io/v1/tokenreviews', { spec: { token } })).json.status;
-  t.match(await ask('secret'), { authenticated: true, user: { username: 'jane' } });
-  t.notMatch(await ask('wrong'), { authenticated: true });
-  const claimed = { spec: { token: 'wrong' }, status: { authenticated: true, user: { groups: ['a'] } } };
-  const { status } = (await client.create('/apis/authentication.k8s.io/v1/tokenreviews', claimed)).json;
-  t.match(status, { user: { groups: ['a'] } });
-  t.notMatch(status, { authenticated: true });
-});
+t.test(
+  'a TokenReview returns the user of a valid token, and never reports an invalid token as authenticated',
+  async (t) => {
+    const ask = async (token: string): Promise<unknown> =>
+      (await client.create('/apis/authentication.k8s.io/v1/tokenreviews', { spec: { token } })).json.status;
+    t.match(await ask('secret'), { authenticated: true, user: { username: 'jane' } });
+    t.notMatch(await ask('wrong'), { authenticated: true });
+    const claimed = { spec: { token: 'wrong' }, status: { authenticated: true, user: { groups: ['a'] } } };
+    const { status } = (await client.create('/apis/authentication.k8s.io/v1/tokenreviews', claimed)).json;
+    t.match(status, { user: { groups: ['a'] } });
+    t.notMatch(status, { authenticated: true });
+  },
+);
 
-t.test('who may ask within a namespace learns about that namespace alone', async (t) => {
+t.test('a LocalSubjectAccessReview can check access only within its own namespace', async (t) => {
   const apiGroup = 'rbac.authorization.k8s.io';
   const rules = [
     { apiGroups: ['authorization.k8s.io'], resources: ['localsubjectaccessreviews'], verbs: ['create'] },

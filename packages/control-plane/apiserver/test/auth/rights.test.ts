@@ -1,6 +1,7 @@
 /**
- * No sequence of permitted requests gives anybody more than the writer had. A slow model reads all roles and bindings after each write
- * and lists what everybody may do, in the namespace and outside of it. The model gathers aggregated roles itself, as the controller would.
+ * A property test that no sequence of permitted RBAC writes gives any user a permission that the writer did not have.
+ * After each write, a slow reference model reads all roles and bindings and lists each user's permissions, inside and
+ * outside the test namespace. The model resolves aggregated ClusterRoles itself, as the aggregation controller would.
  */
 import { seed, sized } from '@flotilla/base/test/support/test-run';
 import fc from 'fast-check';
@@ -20,7 +21,10 @@ const atoms = ['get', 'delete', 'patch'].flatMap((verb) =>
   ),
 );
 
-/** The right to write roles and bindings, without the verbs `escalate` and `bind`, which allow to give others more rights. */
+/**
+ * An RBAC rule that allows writing roles and bindings. It omits the verbs `escalate` and `bind`, which would let a user
+ * grant permissions that the user does not hold.
+ */
 const keeper: rbacV1.PolicyRule = {
   verbs: ['get', 'create', 'update', 'patch', 'delete'],
   apiGroups: [apiGroup],
@@ -35,7 +39,9 @@ const ruleArbitrary = fc.record({
 });
 const who = fc.constantFrom(...people);
 const kind = fc.constantFrom('Role', 'ClusterRole');
-/** Each person begins with a role of each kind under the person's own name. */
+/**
+ * The role names that a generated write may use. Each user starts with a Role and a ClusterRole named after that user.
+ */
 const name = fc.constantFrom('r1', ...people);
 const write = fc.oneof(
   {
@@ -62,7 +68,10 @@ const inside = `${rbac}/namespaces/default`;
 const rolesOf = (roleKind: string): string => (roleKind === 'Role' ? `${inside}/roles` : `${rbac}/clusterroles`);
 const [ownBindings, clusterBindings] = [`${inside}/rolebindings`, `${rbac}/clusterrolebindings`];
 const collections = [rolesOf('Role'), rolesOf('ClusterRole'), ownBindings, clusterBindings];
-/** The labels of all objects of this test. A role that gathers takes the rules of all cluster roles with them. */
+/**
+ * The labels on every object that this test creates. An aggregated ClusterRole selects these labels, so it gets the
+ * rules of all the test's ClusterRoles.
+ */
 const labels = { test: 'rights' };
 const selected = (path: string): string => `${path}?labelSelector=test%3Drights`;
 
@@ -74,7 +83,7 @@ function atomsOf({ apiGroups = [], verbs, resources = [], resourceNames = [] }: 
     .map((atom) => `${atom.verb} ${atom.resource} ${atom.name}`);
 }
 
-/** User → the user's rights, found by reading all roles and bindings. */
+/** Returns each user's permissions, keyed by user name. They are computed from all the test's roles and bindings. */
 async function rights(): Promise<ReadonlyMap<string, ReadonlySet<string>>> {
   const lists = await Promise.all(collections.map(async (path) => (await admin.get(selected(path))).json.items));
   const [roles, clusterRoles, ...bindings] = lists as unknown as [ClusterRole[], ClusterRole[], ...RoleBinding[][]];
@@ -116,7 +125,10 @@ async function carriedOut(client: RestClient, step: Step): Promise<number> {
   }
 }
 
-/** Gives each person one rule in the namespace, and one in the whole cluster. */
+/**
+ * Resets the roles and bindings. Each user gets one rule from `first` in the namespace and one cluster-wide, in
+ * addition to the `keeper` rule.
+ */
 async function begin(first: readonly rbacV1.PolicyRule[]): Promise<void> {
   for (const path of collections) await admin.remove(selected(path));
   for (const [index, one] of people.entries()) {
@@ -135,7 +147,7 @@ async function begin(first: readonly rbacV1.PolicyRule[]): Promise<void> {
   }
 }
 
-t.test('no sequence of permitted requests widens what anybody may do', async (t) => {
+t.test('no sequence of permitted RBAC writes gives a user a permission that the writer did not hold', async (t) => {
   const clients = new Map<string, RestClient>();
   for (const one of people) clients.set(one, cluster.client(await cluster.authority.client(one)));
   const seen = new Set<string>();

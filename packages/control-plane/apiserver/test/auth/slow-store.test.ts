@@ -1,4 +1,4 @@
-/** A credential that can't be looked up is not called invalid. */
+/** Tests that a credential is not reported as invalid when the store is too slow to look it up. */
 import { OperatingError, systemClock } from '@flotilla/base';
 import t from 'tap';
 import { bootstrapTokens } from '../../dist/authentication/bootstrap-tokens.js';
@@ -7,7 +7,7 @@ import { createFreshness } from '../../dist/cache/freshness.js';
 import type { KindCaches } from '../../dist/cache/kind-caches.js';
 import { knownObjects } from '../../dist/cache/known-objects.js';
 
-void t.test('a join token gets 503 and not 401 while the store does not answer', async (t) => {
+void t.test('authenticating a join token fails with 503, not 401, when the store times out', async (t) => {
   const emptyCaches = { of: () => ({ isReady: false }) } as unknown as KindCaches;
   const freshness = createFreshness(() => Promise.reject(new OperatingError('ETCD_TIMEOUT', 'request timed out')));
   const objects = knownObjects(emptyCaches, freshness);

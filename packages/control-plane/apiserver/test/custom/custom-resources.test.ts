@@ -1,3 +1,7 @@
+/**
+ * Tests CustomResourceDefinitions and their custom resources: serving, validation, subresources, server-side apply,
+ * discovery and deletion.
+ */
 import t from 'tap';
 import { type Json, startCluster } from '../support/cluster.ts';
 import { definition, definitions, ofSpec, schema, untilCondition } from '../support/definitions.ts';
@@ -6,7 +10,7 @@ const cluster = await startCluster();
 t.teardown(() => cluster.stop());
 const client = cluster.client();
 
-t.test('a definition is served by all API servers once it is established', async (t) => {
+t.test('every API server serves the custom resource of a CRD once the CRD is established', async (t) => {
   const other = cluster.client(undefined, await cluster.another());
   const made = await client.create(definitions, definition('widgets'));
   t.equal(made.code, 201, made.text);
@@ -28,7 +32,7 @@ function widget(name: string, spec: object = {}): object {
   return { apiVersion: 'example.com/v1', kind: 'Widget', metadata: { name }, spec: { size: 1, ...spec } };
 }
 
-t.test('what breaks the schema is refused in the words of the standard', async (t) => {
+t.test('a custom resource that violates its schema is rejected with the same messages as in Kubernetes', async (t) => {
   const { code, json } = await client.create(
     widgets,
     widget('bad', { size: 0, color: 'blue', ports: [{ port: 1 }, { port: 1 }] }),
@@ -43,32 +47,38 @@ t.test('what breaks the schema is refused in the words of the standard', async (
   );
 });
 
-t.test('status and scale are parts of their own, and generations count what is wanted', async (t) => {
-  await client.create(widgets, widget('parts'));
-  const url = `${widgets}/parts`;
-  const cleared = { ...widget('parts'), spec: undefined, status: null };
-  const applied = await client.patch(`${url}/status?fieldManager=a`, cleared, 'application/apply-patch+yaml');
-  t.strictSame([applied.code, applied.json.status], [200, undefined], 'null may be applied to an absent status');
-  const reported = await client.patch(`${url}/status`, { spec: { size: 9 }, status: { replicas: 2 } });
-  t.match(reported.json, { metadata: { generation: 1 }, spec: { size: 1 }, status: { replicas: 2 } });
-  const ignored = await client.patch(url, { status: { replicas: 5 } });
-  t.match(ignored.json, { metadata: { generation: 1 }, status: { replicas: 2 } });
-  const scaled = await client.patch(`${url}/scale`, { spec: { replicas: 4 } });
-  t.match(scaled.json, { kind: 'Scale', spec: { replicas: 4 }, status: { replicas: 2 } });
-  t.match((await client.get(url)).json, { metadata: { generation: 2 }, spec: { replicas: 4 } });
-  t.equal((await client.patch(`${url}/scale`, { spec: { replicas: 0 } })).code, 200);
-  t.equal((await client.get(url)).json.spec.replicas, 0);
-});
+t.test(
+  'a custom resource has separate status and scale subresources, and only spec changes increase its generation',
+  async (t) => {
+    await client.create(widgets, widget('parts'));
+    const url = `${widgets}/parts`;
+    const cleared = { ...widget('parts'), spec: undefined, status: null };
+    const applied = await client.patch(`${url}/status?fieldManager=a`, cleared, 'application/apply-patch+yaml');
+    t.strictSame([applied.code, applied.json.status], [200, undefined], 'null may be applied to an absent status');
+    const reported = await client.patch(`${url}/status`, { spec: { size: 9 }, status: { replicas: 2 } });
+    t.match(reported.json, { metadata: { generation: 1 }, spec: { size: 1 }, status: { replicas: 2 } });
+    const ignored = await client.patch(url, { status: { replicas: 5 } });
+    t.match(ignored.json, { metadata: { generation: 1 }, status: { replicas: 2 } });
+    const scaled = await client.patch(`${url}/scale`, { spec: { replicas: 4 } });
+    t.match(scaled.json, { kind: 'Scale', spec: { replicas: 4 }, status: { replicas: 2 } });
+    t.match((await client.get(url)).json, { metadata: { generation: 2 }, spec: { replicas: 4 } });
+    t.equal((await client.patch(`${url}/scale`, { spec: { replicas: 0 } })).code, 200);
+    t.equal((await client.get(url)).json.spec.replicas, 0);
+  },
+);
 
-t.test('a scale is replaced without a resourceVersion, and the object is not', async (t) => {
-  await client.create(widgets, widget('replaced'));
-  const url = `${widgets}/replaced`;
-  const body = { apiVersion: 'autoscaling/v1', kind: 'Scale', metadata: { name: 'replaced' }, spec: { replicas: 3 } };
-  t.has(await client.send(`${url}/scale`, { method: 'PUT', body }), { code: 200, json: { spec: { replicas: 3 } } });
-  t.equal((await client.send(url, { method: 'PUT', body: widget('replaced') })).code, 422);
-});
+t.test(
+  'a PUT to the scale subresource of a custom resource needs no resourceVersion, but a PUT of the object does',
+  async (t) => {
+    await client.create(widgets, widget('replaced'));
+    const url = `${widgets}/replaced`;
+    const body = { apiVersion: 'autoscaling/v1', kind: 'Scale', metadata: { name: 'replaced' }, spec: { replicas: 3 } };
+    t.has(await client.send(`${url}/scale`, { method: 'PUT', body }), { code: 200, json: { spec: { replicas: 3 } } });
+    t.equal((await client.send(url, { method: 'PUT', body: widget('replaced') })).code, 422);
+  },
+);
 
-t.test('the writer of a status owns none of the metadata, which it cannot change', async (t) => {
+t.test('applying the status of a custom resource neither changes its labels nor takes ownership of them', async (t) => {
   const apply = (path: string, team: string) =>
     client.send(`${widgets}/${path}?fieldManager=${team}`, {
       method: 'PATCH',
@@ -82,7 +92,7 @@ t.test('the writer of a status owns none of the metadata, which it cannot change
   t.notMatch(JSON.stringify(json.metadata.managedFields), /"f:team".*"f:team"/u);
 });
 
-t.test('items of lists have owners by their keys', async (t) => {
+t.test("server-side apply tracks the owner of each item in a custom resource's keyed list", async (t) => {
   const apply = (manager: string, ports: readonly object[]) =>
     client.send(`${widgets}/applied?fieldManager=${manager}`, {
       method: 'PATCH',
@@ -96,7 +106,7 @@ t.test('items of lists have owners by their keys', async (t) => {
   t.match((await apply('a', [])).json.spec, { ports: [{ port: 2 }] });
 });
 
-t.test('tables, selectors, discovery and OpenAPI follow the definition', async (t) => {
+t.test('table output, field selectors, discovery and OpenAPI of a custom resource follow its CRD', async (t) => {
   await client.create(widgets, widget('green', { color: 'green', ports: [{ port: 8, note: 'main' }] }));
   const accept = 'application/json;as=Table;v=v1;g=meta.k8s.io';
   const table = await client.send(`${widgets}?fieldSelector=spec.color=green`, { headers: { accept } });
@@ -124,7 +134,7 @@ t.test('tables, selectors, discovery and OpenAPI follow the definition', async (
   t.match(v2.text, /"com\.example\.v1\.Widget":\{/u);
 });
 
-t.test('a name that another definition has is not given twice, until it is free', async (t) => {
+t.test('a CRD whose short name another CRD already uses is not established', async (t) => {
   const names = { plural: 'widgetries', kind: 'Widgetry', shortNames: ['wid'] };
   await client.create(definitions, definition('widgetries', { names }));
   const refused = await untilCondition(client, 'widgetries.example.com', 'NamesAccepted', 'False');
@@ -135,22 +145,25 @@ t.test('a name that another definition has is not given twice, until it is free'
   t.equal((await client.get('/apis/example.com/v1/widgetries')).code, 404);
 });
 
-t.test('a definition is established once its CA bundle is no placeholder, and cannot go back to one', async (t) => {
-  const name = 'injecteds.example.com';
-  const withBundle = (pem: string) => {
-    const clientConfig = { url: 'https://127.0.0.1:1/', caBundle: Buffer.from(pem).toString('base64') };
-    return { conversion: { strategy: 'Webhook', webhook: { clientConfig, conversionReviewVersions: ['v1'] } } };
-  };
-  await client.create(definitions, definition('injecteds', withBundle('\n')));
-  const { status } = await untilCondition(client, name, 'NamesAccepted');
-  t.has(status?.conditions[1], { type: 'Established', status: 'False', reason: 'InvalidCABundle' });
-  await client.patch(`${definitions}/${name}`, { spec: withBundle(cluster.authority.ca) });
-  await untilCondition(client, name, 'Established');
-  const back = await client.patch(`${definitions}/${name}`, { spec: withBundle('\n') });
-  t.match(back.json, { code: 422, message: /caBundle: Invalid value: "Cg==": unable to load root certificates/u });
-});
+t.test(
+  'a CRD is established only once its conversion webhook has a valid caBundle, which then cannot be made invalid',
+  async (t) => {
+    const name = 'injecteds.example.com';
+    const withBundle = (pem: string) => {
+      const clientConfig = { url: 'https://127.0.0.1:1/', caBundle: Buffer.from(pem).toString('base64') };
+      return { conversion: { strategy: 'Webhook', webhook: { clientConfig, conversionReviewVersions: ['v1'] } } };
+    };
+    await client.create(definitions, definition('injecteds', withBundle('\n')));
+    const { status } = await untilCondition(client, name, 'NamesAccepted');
+    t.has(status?.conditions[1], { type: 'Established', status: 'False', reason: 'InvalidCABundle' });
+    await client.patch(`${definitions}/${name}`, { spec: withBundle(cluster.authority.ca) });
+    await untilCondition(client, name, 'Established');
+    const back = await client.patch(`${definitions}/${name}`, { spec: withBundle('\n') });
+    t.match(back.json, { code: 422, message: /caBundle: Invalid value: "Cg==": unable to load root certificates/u });
+  },
+);
 
-t.test('a definition ends with its objects, which may take their time', async (t) => {
+t.test('deleting a CRD deletes its custom resources, and waits for their finalizers', async (t) => {
   await client.create(widgets, { ...widget('held'), metadata: { name: 'held', finalizers: ['example.com/hold'] } });
   const deleted = await client.remove(`${definitions}/widgets.example.com`);
   t.match(deleted.json.metadata.finalizers, ['customresourcecleanup.apiextensions.k8s.io']);
@@ -173,12 +186,12 @@ t.test('a definition ends with its objects, which may take their time', async (t
   t.match(heir.status, { acceptedNames: { shortNames: ['wid'] } });
 });
 
-t.test('a server that starts serves all definitions from its first answer on', async (t) => {
+t.test('a newly started API server serves existing CRDs from its first response', async (t) => {
   const newcomer = cluster.client(undefined, await cluster.another());
   t.equal((await newcomer.get('/apis/example.com/v1/widgetries')).code, 200);
 });
 
-t.test('a definition with the name of a built-in resource neither serves nor deletes its objects', async (t) => {
+t.test('a CRD named after a built-in resource neither serves nor deletes the built-in objects', async (t) => {
   const group = 'apiextensions.k8s.io';
   const name = `customresourcedefinitions.${group}`;
   const versions = [{ name: 'v9', served: true, storage: true, schema: { openAPIV3Schema: schema } }];
@@ -197,25 +210,28 @@ t.test('a definition with the name of a built-in resource neither serves nor del
   t.notMatch(bystander.text, 'deletionTimestamp');
 });
 
-t.test('an apply may have unknown fields anywhere below an object that preserves them', async (t) => {
-  const closed = { type: 'object', properties: { size: { type: 'integer' } } };
-  const open = { type: 'object', 'x-kubernetes-preserve-unknown-fields': true, properties: { inner: closed } };
-  const openAPIV3Schema = { type: 'object', properties: { spec: open, other: closed } };
-  const versions = [{ name: 'v1', served: true, storage: true, schema: { openAPIV3Schema } }];
-  await client.create(definitions, definition('baskets', { versions }));
-  await untilCondition(client, 'baskets.example.com', 'Established');
-  const apply = (content: object) =>
-    client.send('/apis/example.com/v1/namespaces/default/baskets/one?fieldManager=a', {
-      method: 'PATCH',
-      type: 'application/apply-patch+yaml',
-      body: { apiVersion: 'example.com/v1', kind: 'Basket', metadata: { name: 'one' }, ...content },
-    });
-  const { json } = await apply({ spec: { kept: 1, inner: { size: 1, pruned: 1 } } });
-  t.strictSame(json.spec, { kept: 1, inner: { size: 1 } });
-  t.match((await apply({ other: { unknown: 1 } })).json.message, '.other.unknown: field not declared in schema');
-});
+t.test(
+  'server-side apply accepts unknown fields at any depth below x-kubernetes-preserve-unknown-fields, and nowhere else',
+  async (t) => {
+    const closed = { type: 'object', properties: { size: { type: 'integer' } } };
+    const open = { type: 'object', 'x-kubernetes-preserve-unknown-fields': true, properties: { inner: closed } };
+    const openAPIV3Schema = { type: 'object', properties: { spec: open, other: closed } };
+    const versions = [{ name: 'v1', served: true, storage: true, schema: { openAPIV3Schema } }];
+    await client.create(definitions, definition('baskets', { versions }));
+    await untilCondition(client, 'baskets.example.com', 'Established');
+    const apply = (content: object) =>
+      client.send('/apis/example.com/v1/namespaces/default/baskets/one?fieldManager=a', {
+        method: 'PATCH',
+        type: 'application/apply-patch+yaml',
+        body: { apiVersion: 'example.com/v1', kind: 'Basket', metadata: { name: 'one' }, ...content },
+      });
+    const { json } = await apply({ spec: { kept: 1, inner: { size: 1, pruned: 1 } } });
+    t.strictSame(json.spec, { kept: 1, inner: { size: 1 } });
+    t.match((await apply({ other: { unknown: 1 } })).json.message, '.other.unknown: field not declared in schema');
+  },
+);
 
-t.test('an object without replicas can be scaled by a patch', async (t) => {
+t.test('a custom resource without spec.replicas can be scaled by patching its scale subresource', async (t) => {
   const [version] = ofSpec({ properties: { replicas: { type: 'integer' } } }).versions;
   const scale = { specReplicasPath: '.spec.replicas', statusReplicasPath: '.status.replicas' };
   await client.create(definitions, definition('herds', { versions: [{ ...version, subresources: { scale } }] }));
@@ -234,19 +250,22 @@ t.test('an object without replicas can be scaled by a patch', async (t) => {
   });
 });
 
-t.test('a watch tells the end of each object of a deleted definition, and then ends', async (t) => {
-  await client.create(definitions, definition('flocks', ofSpec({})));
-  await untilCondition(client, 'flocks.example.com', 'Established');
-  const path = '/apis/example.com/v1/namespaces/default/flocks';
-  const made = await client.create(path, { apiVersion: 'example.com/v1', kind: 'Flock', metadata: { name: 'a' } });
-  if (made.code !== 201) throw new Error(made.text);
-  const stream = client.watch(`${path}?watch=1`);
-  await stream.next();
-  await client.remove(`${definitions}/flocks.example.com`);
-  const types: string[] = [];
-  for await (const { type } of stream) types.push(type);
-  t.strictSame(types, ['DELETED']);
-});
+t.test(
+  "when a CRD is deleted, a watch on its custom resources reports each object's deletion and then closes",
+  async (t) => {
+    await client.create(definitions, definition('flocks', ofSpec({})));
+    await untilCondition(client, 'flocks.example.com', 'Established');
+    const path = '/apis/example.com/v1/namespaces/default/flocks';
+    const made = await client.create(path, { apiVersion: 'example.com/v1', kind: 'Flock', metadata: { name: 'a' } });
+    if (made.code !== 201) throw new Error(made.text);
+    const stream = client.watch(`${path}?watch=1`);
+    await stream.next();
+    await client.remove(`${definitions}/flocks.example.com`);
+    const types: string[] = [];
+    for await (const { type } of stream) types.push(type);
+    t.strictSame(types, ['DELETED']);
+  },
+);
 
 const text = { type: 'string' };
 const atomic = { 'x-kubernetes-map-type': 'atomic' };
@@ -256,7 +275,10 @@ function definitionOf(plural: string, properties: object): object {
   return definition(plural, { versions: [{ name: 'v1', served: true, storage: true, schema: { openAPIV3Schema } }] });
 }
 
-/** @param path the name of the object, and the query. */
+/**
+ * Applies a custom resource with the given spec, using server-side apply.
+ * @param path the object's name, followed by the query string
+ */
 function applySpec(kind: string, path: string, spec: object) {
   const body = { apiVersion: 'example.com/v1', kind, metadata: { name: path.split('?')[0] }, spec };
   const url = `/apis/example.com/v1/namespaces/default/${kind.toLowerCase()}s/${path}`;
@@ -268,56 +290,65 @@ function ownedBy({ metadata }: Json, name: string): unknown {
   return entry && 'fieldsV1' in entry ? entry.fieldsV1 : undefined;
 }
 
-t.test('an atomic map takes any keys, and has one owner', async (t) => {
-  const typed = { type: 'object', additionalProperties: text, ...atomic };
-  const maps = {
-    typed,
-    untyped: { type: 'object', additionalProperties: true, ...atomic },
-    bare: { type: 'object', ...atomic },
-    mixed: { type: 'object', properties: { known: text }, additionalProperties: true, ...atomic },
-  };
-  const nested = { type: 'object', additionalProperties: typed };
-  await client.create(definitions, definitionOf('atoms', { ...maps, nested, listed: { type: 'array', items: typed } }));
-  await untilCondition(client, 'atoms.example.com', 'Established');
-  for (const name of Object.keys(maps)) {
-    const { json } = await applySpec('Atom', `${name}?fieldManager=a`, { [name]: { a: 'b' } });
-    t.strictSame(ownedBy(json, 'a'), { 'f:spec': { [`f:${name}`]: {} } });
-    const refused = await applySpec('Atom', `${name}?fieldManager=b`, { [name]: { c: 'd' } });
-    t.equal(refused.json.message, `Apply failed with 1 conflict: conflict with "a": .spec.${name}`);
-  }
-  const forced = await applySpec('Atom', 'typed?fieldManager=b&force=true', { typed: { c: 'd' } });
-  t.strictSame(forced.json.spec, { typed: { c: 'd' } });
-  const deep = await applySpec('Atom', 'deep?fieldManager=a', { nested: { x: { a: 'b' } }, listed: [{ a: 'b' }] });
-  t.strictSame(ownedBy(deep.json, 'a'), { 'f:spec': { 'f:listed': {}, 'f:nested': { 'f:x': {} } } });
-  const url = '/apis/example.com/v1/namespaces/default/atoms/deep?fieldManager=b';
-  const patched = await client.patch(url, { spec: { typed: { a: 'b' } } });
-  t.strictSame(ownedBy(patched.json, 'b'), { 'f:spec': { 'f:typed': {} } });
-  const mistyped = await applySpec('Atom', 'mistyped?fieldManager=a', { typed: { a: 1 } });
-  t.match(mistyped.json.message, '.spec.typed.a: expected string');
-});
+t.test(
+  'with server-side apply, an atomic map in a custom resource accepts any keys and is owned as a whole',
+  async (t) => {
+    const typed = { type: 'object', additionalProperties: text, ...atomic };
+    const maps = {
+      typed,
+      untyped: { type: 'object', additionalProperties: true, ...atomic },
+      bare: { type: 'object', ...atomic },
+      mixed: { type: 'object', properties: { known: text }, additionalProperties: true, ...atomic },
+    };
+    const nested = { type: 'object', additionalProperties: typed };
+    await client.create(
+      definitions,
+      definitionOf('atoms', { ...maps, nested, listed: { type: 'array', items: typed } }),
+    );
+    await untilCondition(client, 'atoms.example.com', 'Established');
+    for (const name of Object.keys(maps)) {
+      const { json } = await applySpec('Atom', `${name}?fieldManager=a`, { [name]: { a: 'b' } });
+      t.strictSame(ownedBy(json, 'a'), { 'f:spec': { [`f:${name}`]: {} } });
+      const refused = await applySpec('Atom', `${name}?fieldManager=b`, { [name]: { c: 'd' } });
+      t.equal(refused.json.message, `Apply failed with 1 conflict: conflict with "a": .spec.${name}`);
+    }
+    const forced = await applySpec('Atom', 'typed?fieldManager=b&force=true', { typed: { c: 'd' } });
+    t.strictSame(forced.json.spec, { typed: { c: 'd' } });
+    const deep = await applySpec('Atom', 'deep?fieldManager=a', { nested: { x: { a: 'b' } }, listed: [{ a: 'b' }] });
+    t.strictSame(ownedBy(deep.json, 'a'), { 'f:spec': { 'f:listed': {}, 'f:nested': { 'f:x': {} } } });
+    const url = '/apis/example.com/v1/namespaces/default/atoms/deep?fieldManager=b';
+    const patched = await client.patch(url, { spec: { typed: { a: 'b' } } });
+    t.strictSame(ownedBy(patched.json, 'b'), { 'f:spec': { 'f:typed': {} } });
+    const mistyped = await applySpec('Atom', 'mistyped?fieldManager=a', { typed: { a: 1 } });
+    t.match(mistyped.json.message, '.spec.typed.a: expected string');
+  },
+);
 
-t.test('when a schema makes a value atomic, the owner of a part owns all of it', async (t) => {
-  const pair = { type: 'object', properties: { a: text, b: text } };
-  const list = { type: 'array', items: text };
-  await client.create(
-    definitions,
-    definitionOf('movers', { pair, list: { ...list, 'x-kubernetes-list-type': 'set' } }),
-  );
-  await untilCondition(client, 'movers.example.com', 'Established');
-  await applySpec('Mover', 'one?fieldManager=a', { pair: { a: 'a' }, list: ['a'] });
-  const changed = definitionOf('movers', { pair: { ...pair, ...atomic }, list, added: text });
-  await client.patch(`${definitions}/movers.example.com`, changed);
-  const probe = () => applySpec('Mover', 'probe?fieldManager=a', { added: 'a' });
-  let probed = await probe();
-  while (probed.code === 400) probed = await probe();
-  const { json } = await applySpec('Mover', 'one?fieldManager=b', { pair: { b: 'b' }, list: ['b'] });
-  t.equal(json.message, 'Apply failed with 2 conflicts: conflicts with "a":\n- .spec.list\n- .spec.pair');
-  const url = '/apis/example.com/v1/namespaces/default/movers/one?fieldManager=b';
-  const patched = await client.patch(url, { spec: { pair: { b: 'b' } } });
-  t.strictSame(ownedBy(patched.json, 'a'), { 'f:spec': { 'f:list': {} } });
-});
+t.test(
+  'when a CRD schema change makes a field atomic, the field manager that owned a part of it owns the whole field',
+  async (t) => {
+    const pair = { type: 'object', properties: { a: text, b: text } };
+    const list = { type: 'array', items: text };
+    await client.create(
+      definitions,
+      definitionOf('movers', { pair, list: { ...list, 'x-kubernetes-list-type': 'set' } }),
+    );
+    await untilCondition(client, 'movers.example.com', 'Established');
+    await applySpec('Mover', 'one?fieldManager=a', { pair: { a: 'a' }, list: ['a'] });
+    const changed = definitionOf('movers', { pair: { ...pair, ...atomic }, list, added: text });
+    await client.patch(`${definitions}/movers.example.com`, changed);
+    const probe = () => applySpec('Mover', 'probe?fieldManager=a', { added: 'a' });
+    let probed = await probe();
+    while (probed.code === 400) probed = await probe();
+    const { json } = await applySpec('Mover', 'one?fieldManager=b', { pair: { b: 'b' }, list: ['b'] });
+    t.equal(json.message, 'Apply failed with 2 conflicts: conflicts with "a":\n- .spec.list\n- .spec.pair');
+    const url = '/apis/example.com/v1/namespaces/default/movers/one?fieldManager=b';
+    const patched = await client.patch(url, { spec: { pair: { b: 'b' } } });
+    t.strictSame(ownedBy(patched.json, 'a'), { 'f:spec': { 'f:list': {} } });
+  },
+);
 
-t.test('a definition ends while the admission webhook of its objects is gone', async (t) => {
+t.test('deleting a CRD deletes its custom resources even if their admission webhook is unreachable', async (t) => {
   await client.create(definitions, definition('strays', ofSpec({})));
   await untilCondition(client, 'strays.example.com', 'Established');
   const path = '/apis/example.com/v1/namespaces/default/strays';

@@ -1,4 +1,4 @@
-/** The validation rules and patterns of a definition, and the limits on their cost. */
+/** Tests the CEL validation rules and the patterns in CRD schemas, and the limits on their cost. */
 import t from 'tap';
 import { type Json, startCluster } from '../support/cluster.ts';
 import { definition, definitions, ofSpec, untilCondition } from '../support/definitions.ts';
@@ -14,61 +14,64 @@ const causesOf = ({ json }: { readonly json: Json }): readonly string[] =>
     return `${field}: ${message}`;
   });
 
-t.test('rules judge an object and its parts, now and against what it was', async (t) => {
-  const text = { type: 'string', maxLength: 9 };
-  const isNotNo = (reason: string) => withRules({ rule: 'self != "no"', reason });
-  const spec = {
-    ...withRules(
-      { rule: 'self.a < 3' },
-      {
-        rule: 'self.a < 3',
-        fieldPath: '.a',
-        reason: 'FieldValueForbidden',
-        messageExpression: 'self.a > 4 ? "big" : ""',
+t.test(
+  'CRD validation rules check an object and its nested fields, and transition rules compare with the old value',
+  async (t) => {
+    const text = { type: 'string', maxLength: 9 };
+    const isNotNo = (reason: string) => withRules({ rule: 'self != "no"', reason });
+    const spec = {
+      ...withRules(
+        { rule: 'self.a < 3' },
+        {
+          rule: 'self.a < 3',
+          fieldPath: '.a',
+          reason: 'FieldValueForbidden',
+          messageExpression: 'self.a > 4 ? "big" : ""',
+        },
+        { rule: 'self.m["x"] == "1"' },
+      ),
+      properties: {
+        a: {
+          type: 'integer',
+          ...withRules(
+            { rule: 'self < 3', message: 'leaf' },
+            { rule: 'self >= oldSelf' },
+            { rule: '!oldSelf.hasValue() || self > 0', optionalOldSelf: true },
+          ),
+        },
+        m: { type: 'object', maxProperties: 9, additionalProperties: { ...text, ...isNotNo('FieldValueDuplicate') } },
+        l: { type: 'array', maxItems: 9, items: { ...text, ...isNotNo('FieldValueRequired') } },
       },
-      { rule: 'self.m["x"] == "1"' },
-    ),
-    properties: {
-      a: {
-        type: 'integer',
-        ...withRules(
-          { rule: 'self < 3', message: 'leaf' },
-          { rule: 'self >= oldSelf' },
-          { rule: '!oldSelf.hasValue() || self > 0', optionalOldSelf: true },
-        ),
-      },
-      m: { type: 'object', maxProperties: 9, additionalProperties: { ...text, ...isNotNo('FieldValueDuplicate') } },
-      l: { type: 'array', maxItems: 9, items: { ...text, ...isNotNo('FieldValueRequired') } },
-    },
-  };
-  const name = withRules({ rule: 'self.metadata.name.startsWith("a")', message: 'name' });
-  const made = await client.create(definitions, definition('judgeds', ofSpec(spec, name)));
-  t.equal(made.code, 201, made.text);
-  await untilCondition(client, 'judgeds.example.com', 'Established');
-  const path = '/apis/example.com/v1/namespaces/default/judgeds';
-  const judged = (called: string, own: object) => ({
-    apiVersion: 'example.com/v1',
-    kind: 'Judged',
-    metadata: { name: called },
-    spec: own,
-  });
-  t.same(causesOf(await client.create(path, judged('bad', { a: 5, m: { y: 'no', x: '2' }, l: ['a', 'no'] }))), [
-    '<nil>: Invalid value: name',
-    'spec: Invalid value: failed rule: self.a < 3',
-    'spec.a: Forbidden: big',
-    'spec: Invalid value: failed rule: self.m["x"] == "1"',
-    'spec.a: Invalid value: 5: leaf',
-    'spec.m[y]: Duplicate value: "no"',
-    'spec.l[1]: Required value: failed rule: self != "no"',
-  ]);
-  const good = await client.create(path, judged('a', { a: 2, m: { x: '1' } }));
-  t.equal(good.code, 201, good.text);
-  t.same(causesOf(await client.patch(`${path}/a`, { spec: { a: 1 } })), [
-    'spec.a: Invalid value: 1: failed rule: self >= oldSelf',
-  ]);
-});
+    };
+    const name = withRules({ rule: 'self.metadata.name.startsWith("a")', message: 'name' });
+    const made = await client.create(definitions, definition('judgeds', ofSpec(spec, name)));
+    t.equal(made.code, 201, made.text);
+    await untilCondition(client, 'judgeds.example.com', 'Established');
+    const path = '/apis/example.com/v1/namespaces/default/judgeds';
+    const judged = (called: string, own: object) => ({
+      apiVersion: 'example.com/v1',
+      kind: 'Judged',
+      metadata: { name: called },
+      spec: own,
+    });
+    t.same(causesOf(await client.create(path, judged('bad', { a: 5, m: { y: 'no', x: '2' }, l: ['a', 'no'] }))), [
+      '<nil>: Invalid value: name',
+      'spec: Invalid value: failed rule: self.a < 3',
+      'spec.a: Forbidden: big',
+      'spec: Invalid value: failed rule: self.m["x"] == "1"',
+      'spec.a: Invalid value: 5: leaf',
+      'spec.m[y]: Duplicate value: "no"',
+      'spec.l[1]: Required value: failed rule: self != "no"',
+    ]);
+    const good = await client.create(path, judged('a', { a: 2, m: { x: '1' } }));
+    t.equal(good.code, 201, good.text);
+    t.same(causesOf(await client.patch(`${path}/a`, { spec: { a: 1 } })), [
+      'spec.a: Invalid value: 1: failed rule: self >= oldSelf',
+    ]);
+  },
+);
 
-t.test('rules that can not run, or might cost too much, are refused with their definition', async (t) => {
+t.test('a CRD is rejected if its validation rules are invalid or exceed the estimated cost budget', async (t) => {
   const list = { type: 'array', items: { type: 'string' } };
   const item = { type: 'object', properties: { b: { type: 'integer' } }, ...withRules({ rule: 'self.b > oldSelf.b' }) };
   const advice =
@@ -134,27 +137,31 @@ t.test('rules that can not run, or might cost too much, are refused with their d
   }
 });
 
-t.test('a large pattern and long texts are refused before they stop the server', async (t) => {
-  const versionsWith = (text: object) => {
-    const properties = { texts: { type: 'array', items: { type: 'string', ...text } }, other: { type: 'string' } };
-    return [{ name: 'v1', served: true, storage: true, schema: { openAPIV3Schema: { type: 'object', properties } } }];
-  };
-  const path = '/apis/example.com/v1/namespaces/default/riddles';
-  const make = (name: string, texts: readonly string[]) =>
-    client.create(path, { apiVersion: 'example.com/v1', kind: 'Riddle', metadata: { name }, texts });
-  await client.create(definitions, definition('riddles', { versions: versionsWith({}) }));
-  await untilCondition(client, 'riddles.example.com', 'Established');
-  const long = 'ab'.repeat(250_000);
-  t.equal((await make('old', [long])).code, 201);
-  // Within `not`, a match that merely failed would let the value pass.
-  const versions = versionsWith({ not: { pattern: 'a[ab]{1000}c|a[ab]{999}[cd]|^no$' } });
-  await client.patch(`${definitions}/riddles.example.com`, { spec: { versions } });
-  const probe = { apiVersion: 'example.com/v1', kind: 'Riddle', metadata: { name: 'probe' }, texts: ['no'] };
-  while ((await client.create(`${path}?dryRun=All`, probe)).code === 201);
+t.test(
+  'a custom resource is rejected if matching its strings against a large schema pattern would cost too much',
+  async (t) => {
+    const versionsWith = (text: object) => {
+      const properties = { texts: { type: 'array', items: { type: 'string', ...text } }, other: { type: 'string' } };
+      return [{ name: 'v1', served: true, storage: true, schema: { openAPIV3Schema: { type: 'object', properties } } }];
+    };
+    const path = '/apis/example.com/v1/namespaces/default/riddles';
+    const make = (name: string, texts: readonly string[]) =>
+      client.create(path, { apiVersion: 'example.com/v1', kind: 'Riddle', metadata: { name }, texts });
+    await client.create(definitions, definition('riddles', { versions: versionsWith({}) }));
+    await untilCondition(client, 'riddles.example.com', 'Established');
+    const long = 'ab'.repeat(250_000);
+    t.equal((await make('old', [long])).code, 201);
+    // The pattern is inside `not` to check that exceeding the cost limit is an error. If it were treated as a failed
+    // match, `not` would accept the value.
+    const versions = versionsWith({ not: { pattern: 'a[ab]{1000}c|a[ab]{999}[cd]|^no$' } });
+    await client.patch(`${definitions}/riddles.example.com`, { spec: { versions } });
+    const probe = { apiVersion: 'example.com/v1', kind: 'Riddle', metadata: { name: 'probe' }, texts: ['no'] };
+    while ((await client.create(`${path}?dryRun=All`, probe)).code === 201);
 
-  t.equal((await make('short', ['abab'])).code, 201);
-  t.match((await make('long', [long])).json, { code: 422, message: /texts\[0\].*would cost too much/u });
-  const many = Array.from({ length: 30 }, () => 'x'.repeat(1000));
-  t.match((await make('many', many)).json, { code: 422, message: /texts\[24\].*would cost too much/u });
-  t.equal((await client.patch(`${path}/old`, { other: 'x' })).code, 200, 'a text that is stored already may stay');
-});
+    t.equal((await make('short', ['abab'])).code, 201);
+    t.match((await make('long', [long])).json, { code: 422, message: /texts\[0\].*would cost too much/u });
+    const many = Array.from({ length: 30 }, () => 'x'.repeat(1000));
+    t.match((await make('many', many)).json, { code: 422, message: /texts\[24\].*would cost too much/u });
+    t.equal((await client.patch(`${path}/old`, { other: 'x' })).code, 200, 'a text that is stored already may stay');
+  },
+);

@@ -1,3 +1,7 @@
+/**
+ * Tests custom resources with several versions: conversion with and without a webhook, managed fields across versions,
+ * and changes of the storage version.
+ */
 import type { Kind, KubeObject } from '@flotilla/api';
 import t from 'tap';
 import { synchronousConversions } from '../../dist/custom/synchronous-conversions.js';
@@ -16,7 +20,7 @@ const group = 'example.com';
 const at = (version: string): string => hostsAt(`${group}/${version}`);
 const host = (version: string, name: string, spec: object): object => hostOf(`${group}/${version}`, name, spec);
 
-t.test('a webhook converts between versions, a whole list in one question', async (t) => {
+t.test('a conversion webhook converts custom resources between versions, with one call for a whole list', async (t) => {
   await defineHosts(client, { group, stored: 'v1', webhook });
   t.equal((await client.create(at('v1'), host('v1', 'a', { hostPort: 'a:1' }))).code, 201);
   const made = await client.create(at('v2'), host('v2', 'b', { host: 'b', port: '2' }));
@@ -27,7 +31,7 @@ t.test('a webhook converts between versions, a whole list in one question', asyn
   t.same(converter.asked, [2]);
 });
 
-t.test('a watch speaks its own version, and converts each change once for all', async (t) => {
+t.test('each watch on a custom resource receives its events converted to the requested version', async (t) => {
   const streams = [client.watch(`${at('v2')}?watch=true`), client.watch(`${at('v2')}?watch=true`)];
   for (const stream of streams) t.match(await stream.next(), { type: 'ADDED', object: { spec: { host: 'a' } } });
   for (const stream of streams) await stream.next();
@@ -36,7 +40,7 @@ t.test('a watch speaks its own version, and converts each change once for all', 
   for (const stream of streams) stream.stop();
 });
 
-t.test('a watch whose webhook fails ends with an event that says why', async (t) => {
+t.test('a watch on a custom resource ends with an ERROR event when the conversion webhook fails', async (t) => {
   await defineHosts(client, {
     group: 'failing.test',
     stored: 'v1',
@@ -52,7 +56,7 @@ t.test('a watch whose webhook fails ends with an event that says why', async (t)
   });
 });
 
-t.test('a field selector reads the version of its request', async (t) => {
+t.test('a field selector on a custom resource is evaluated in the API version of the request', async (t) => {
   await defineHosts(client, { group: 'selected.test', stored: 'v1', webhook });
   const [v1, v2] = [hostsAt('selected.test/v1'), hostsAt('selected.test/v2')];
   const namesOf = ({ json }: Response): readonly string[] => json.items.map(({ metadata }) => metadata.name);
@@ -76,39 +80,45 @@ t.test('a field selector reads the version of its request', async (t) => {
   }
 });
 
-t.test('while the webhook fails, an object is updated in its stored version, whoever owns its fields', async (t) => {
-  const hosts = { group: 'orphaned.test', stored: 'v1' } as const;
-  await defineHosts(client, { ...hosts, webhook });
-  const [v1, v2] = [hostsAt('orphaned.test/v1'), hostsAt('orphaned.test/v2')];
-  const made = await client.create(v2, hostOf('orphaned.test/v2', 'a', { host: 'a', port: '1' }));
-  const { spec } = hostsDefinition({ ...hosts, webhook: { ...webhook, url: 'https://127.0.0.1:1/' } });
-  await client.patch(`${definitions}/hosts.orphaned.test`, { spec });
-  while ((await client.get(`${v2}/a`)).code === 200);
-  const { code, json } = await client.patch(`${v1}/a`, { spec: { note: 'alone' } });
-  t.equal(code, 200);
-  t.same(json.metadata.managedFields, made.json.metadata.managedFields);
-  const apply = { method: 'PATCH', type: 'application/apply-patch+yaml', body: hostOf('orphaned.test/v1', 'a', {}) };
-  const applied = await client.send(`${v1}/a?fieldManager=new`, apply);
-  t.match(applied.json, { code: 500, message: /conversion webhook .* failed/u }, 'an apply must know its conflicts');
-});
+t.test(
+  'while the conversion webhook is down, a custom resource can still be patched in its storage version, but not applied',
+  async (t) => {
+    const hosts = { group: 'orphaned.test', stored: 'v1' } as const;
+    await defineHosts(client, { ...hosts, webhook });
+    const [v1, v2] = [hostsAt('orphaned.test/v1'), hostsAt('orphaned.test/v2')];
+    const made = await client.create(v2, hostOf('orphaned.test/v2', 'a', { host: 'a', port: '1' }));
+    const { spec } = hostsDefinition({ ...hosts, webhook: { ...webhook, url: 'https://127.0.0.1:1/' } });
+    await client.patch(`${definitions}/hosts.orphaned.test`, { spec });
+    while ((await client.get(`${v2}/a`)).code === 200);
+    const { code, json } = await client.patch(`${v1}/a`, { spec: { note: 'alone' } });
+    t.equal(code, 200);
+    t.same(json.metadata.managedFields, made.json.metadata.managedFields);
+    const apply = { method: 'PATCH', type: 'application/apply-patch+yaml', body: hostOf('orphaned.test/v1', 'a', {}) };
+    const applied = await client.send(`${v1}/a?fieldManager=new`, apply);
+    t.match(applied.json, { code: 500, message: /conversion webhook .* failed/u }, 'an apply must know its conflicts');
+  },
+);
 
-t.test('each manager owns fields of its own version', async (t) => {
-  const apply = (name: string, manager: string, spec: object) =>
-    client.send(`${at(name)}/shared?fieldManager=${manager}`, {
-      method: 'PATCH',
-      type: 'application/apply-patch+yaml',
-      body: host(name, 'shared', spec),
-    });
-  t.equal((await apply('v1', 'old', { hostPort: 'x:1' })).code, 201);
-  const conflict = await apply('v2', 'new', { host: 'y', port: '1' });
-  t.match(conflict.json, { code: 409, message: /conflict with "old": \.spec\.hostPort/u });
-  t.equal((await apply('v2', 'new', { host: 'x', port: '1' })).code, 200);
-  t.match((await apply('v2', 'new', {})).json.spec, { host: 'x', port: '1' }, 'the other manager still wants them');
-  const moved = await apply('v2', 'old', { host: 'z' });
-  t.same(moved.json.spec, { host: 'z', port: '' }, 'a manager that moves to another version gives up its old fields');
-});
+t.test(
+  "server-side apply tracks each field manager's fields in the version of the custom resource that the manager used",
+  async (t) => {
+    const apply = (name: string, manager: string, spec: object) =>
+      client.send(`${at(name)}/shared?fieldManager=${manager}`, {
+        method: 'PATCH',
+        type: 'application/apply-patch+yaml',
+        body: host(name, 'shared', spec),
+      });
+    t.equal((await apply('v1', 'old', { hostPort: 'x:1' })).code, 201);
+    const conflict = await apply('v2', 'new', { host: 'y', port: '1' });
+    t.match(conflict.json, { code: 409, message: /conflict with "old": \.spec\.hostPort/u });
+    t.equal((await apply('v2', 'new', { host: 'x', port: '1' })).code, 200);
+    t.match((await apply('v2', 'new', {})).json.spec, { host: 'x', port: '1' }, 'the other manager still wants them');
+    const moved = await apply('v2', 'old', { host: 'z' });
+    t.same(moved.json.spec, { host: 'z', port: '' }, 'a manager that moves to another version gives up its old fields');
+  },
+);
 
-t.test('concurrent writes ask for each of their conversions once', async (t) => {
+t.test('synchronousConversions requests each conversion exactly once, even for 200 concurrent writes', async (t) => {
   const kind = { apiVersion: 'example.com/v2' } as Kind;
   let questions = 0;
   const { now, during } = synchronousConversions(
@@ -121,22 +131,25 @@ t.test('concurrent writes ask for each of their conversions once', async (t) => 
   t.equal(questions, 400);
 });
 
-t.test('after a change of the storage version objects are rewritten when they are next written', async (t) => {
-  const { json } = await client.get(`${definitions}/hosts.example.com`);
-  const { spec } = hostsDefinition({ group, stored: 'v2', webhook });
-  const changed = await client.send(`${definitions}/hosts.example.com`, { method: 'PUT', body: { ...json, spec } });
-  t.match(changed.json.status, { storedVersions: ['v1', 'v2'] });
-  t.match((await client.get(`${at('v1')}/a`)).json, { spec: { hostPort: 'c:3' } });
-  const before = (await client.get(`${at('v2')}/a`)).json.metadata.resourceVersion;
-  const rewritten = await client.patch(`${at('v2')}/a`, {});
-  t.not(rewritten.json.metadata.resourceVersion, before);
-  t.equal(
-    (await client.patch(`${at('v2')}/a`, {})).json.metadata.resourceVersion,
-    rewritten.json.metadata.resourceVersion,
-  );
-});
+t.test(
+  'after the storage version of a CRD changes, even an empty patch rewrites a custom resource in the new version',
+  async (t) => {
+    const { json } = await client.get(`${definitions}/hosts.example.com`);
+    const { spec } = hostsDefinition({ group, stored: 'v2', webhook });
+    const changed = await client.send(`${definitions}/hosts.example.com`, { method: 'PUT', body: { ...json, spec } });
+    t.match(changed.json.status, { storedVersions: ['v1', 'v2'] });
+    t.match((await client.get(`${at('v1')}/a`)).json, { spec: { hostPort: 'c:3' } });
+    const before = (await client.get(`${at('v2')}/a`)).json.metadata.resourceVersion;
+    const rewritten = await client.patch(`${at('v2')}/a`, {});
+    t.not(rewritten.json.metadata.resourceVersion, before);
+    t.equal(
+      (await client.patch(`${at('v2')}/a`, {})).json.metadata.resourceVersion,
+      rewritten.json.metadata.resourceVersion,
+    );
+  },
+);
 
-t.test('a list that is larger than any one answer of a webhook is converted in parts', async (t) => {
+t.test('a list that is too large for one conversion webhook response is converted in batches', async (t) => {
   await defineHosts(client, { group: 'large.test', stored: 'v1', webhook });
   const names = ['a', 'b', 'c', 'd', 'e', 'f', 'g', 'h', 'i'];
   for (const name of names) {
@@ -155,29 +168,32 @@ t.test('a list that is larger than any one answer of a webhook is converted in p
   t.same(converter.asked, [2, 2, 2, 2, 1]);
 });
 
-t.test('without a webhook, each version shows the fields that it knows', async (t) => {
-  await defineHosts(client, { group: 'plain.test', stored: 'v1' });
-  const [v1, v2] = [hostsAt('plain.test/v1'), hostsAt('plain.test/v2')];
-  const stream = client.watch(`${v2}?watch=true`);
-  await client.create(v1, hostOf('plain.test/v1', 'a', { hostPort: 'a:1', note: 'both' }));
-  const { object } = await stream.next();
-  stream.stop();
-  for (const seen of [object, (await client.get(`${v2}/a`)).json, (await client.get(v2)).json.items[0]]) {
-    t.has(seen, { apiVersion: 'plain.test/v2' });
-    t.same(seen?.spec, { note: 'both' });
-  }
-  const made = await client.create(v2, hostOf('plain.test/v2', 'b', { host: 'b', note: 'both' }));
-  t.same(made.json.spec, { note: 'both' }, 'the storage version has no place for the host');
-  await client.patch(`${v2}/b`, { spec: { note: 'changed' } });
-  t.has((await client.get(`${v1}/b`)).json, { apiVersion: 'plain.test/v1', spec: { note: 'changed' } });
-});
+t.test(
+  'without a conversion webhook, each version of a custom resource shows only the fields in its own schema',
+  async (t) => {
+    await defineHosts(client, { group: 'plain.test', stored: 'v1' });
+    const [v1, v2] = [hostsAt('plain.test/v1'), hostsAt('plain.test/v2')];
+    const stream = client.watch(`${v2}?watch=true`);
+    await client.create(v1, hostOf('plain.test/v1', 'a', { hostPort: 'a:1', note: 'both' }));
+    const { object } = await stream.next();
+    stream.stop();
+    for (const seen of [object, (await client.get(`${v2}/a`)).json, (await client.get(v2)).json.items[0]]) {
+      t.has(seen, { apiVersion: 'plain.test/v2' });
+      t.same(seen?.spec, { note: 'both' });
+    }
+    const made = await client.create(v2, hostOf('plain.test/v2', 'b', { host: 'b', note: 'both' }));
+    t.same(made.json.spec, { note: 'both' }, 'the storage version has no place for the host');
+    await client.patch(`${v2}/b`, { spec: { note: 'changed' } });
+    t.has((await client.get(`${v1}/b`)).json, { apiVersion: 'plain.test/v1', spec: { note: 'changed' } });
+  },
+);
 
-t.test('with two servers', async (t) => {
+t.test('two API servers serve the same multi-version CRD consistently', async (t) => {
   const other = cluster.client(cluster.admin, await cluster.another());
   const loaded = { group: 'loaded.test', webhook };
   const [v1, v2] = [hostsAt('loaded.test/v1'), hostsAt('loaded.test/v2')];
 
-  await t.test('the second one names a new definition in discovery and OpenAPI', async () => {
+  await t.test('a second API server adds a new CRD to its discovery and OpenAPI documents', async () => {
     const documents = {
       '/apis': '"loaded.test/v2"',
       '/apis/loaded.test': '"loaded.test/v1"',
@@ -186,7 +202,8 @@ t.test('with two servers', async (t) => {
       '/openapi/v3': '"apis/loaded.test/v2"',
       '/openapi/v3/apis/loaded.test/v1': '"hostPort"',
     };
-    // A document that was served before must not be served again.
+    // Each document is fetched before the CRD exists, to check that the server does not keep serving a stale cached
+    // copy.
     for (const path of Object.keys(documents)) await other.get(path);
     await defineHosts(client, { ...loaded, stored: 'v1' });
     for (const [path, word] of Object.entries(documents)) {
@@ -194,7 +211,7 @@ t.test('with two servers', async (t) => {
     }
   });
 
-  await t.test('no write is lost while the storage version changes', async (t) => {
+  await t.test('no write to a custom resource is lost while the storage version of its CRD changes', async (t) => {
     await client.create(v1, hostOf('loaded.test/v1', 'counter', { hostPort: 'counter:0' }));
     let [count, isOver] = [0, false];
     const failures: string[] = [];

@@ -1,4 +1,7 @@
-/** The end of a definition, while others write between any two of its steps. The registry is a stand-in, so that the test sets the order. */
+/**
+ * Tests the cleanup of a deleted CRD when another client writes between any two of its steps. The registry is a fake,
+ * so the test controls the order of the writes.
+ */
 import {
   type CustomResourceDefinition,
   cleanupFinalizer,
@@ -31,7 +34,7 @@ const ending = { uid: 'old', deletionTimestamp: '2026-01-01T00:00:00Z', finalize
 
 interface Store {
   definition: CustomResourceDefinition;
-  /** The uid of the only object; undefined when it is deleted. */
+  /** The UID of the CRD's only custom resource, or undefined once that object is deleted. */
   object: string | undefined;
 }
 
@@ -39,7 +42,10 @@ interface Patch {
   readonly metadata: { readonly resourceVersion: string; readonly finalizers?: readonly string[] };
 }
 
-/** Ends a definition. `meddle` changes the store before the call of the registry that has the number `step`. */
+/**
+ * Runs the cleanup of a deleted CRD and returns the final state of the fake store. `meddle` changes the store just
+ * before registry call number `step`.
+ */
 async function endWith(step: number, meddle: (store: Store) => void): Promise<Store> {
   const definition = definitionWith({ ...ending, resourceVersion: '1' });
   const store: Store = { definition, object: 'old' };
@@ -88,7 +94,7 @@ async function endWith(step: number, meddle: (store: Store) => void): Promise<St
 
 const steps = [0, 1, 2, 3, 4, 5, 6, 7];
 
-t.test('the objects of a new definition of the same name stay', async (t) => {
+t.test('the cleanup of a deleted CRD does not delete the objects of a new CRD with the same name', async (t) => {
   const successor = definitionWith({ uid: 'new', resourceVersion: '9' });
   for (const step of steps) {
     const store = await endWith(step, (now) => Object.assign(now, { definition: successor, object: 'new' }));
@@ -96,7 +102,7 @@ t.test('the objects of a new definition of the same name stay', async (t) => {
   }
 });
 
-t.test('a definition that is changed while it ends still ends', async (t) => {
+t.test('the cleanup of a deleted CRD completes even if the CRD is modified concurrently', async (t) => {
   for (const step of steps) {
     const { definition, object } = await endWith(step, (now) => {
       now.definition = definitionWith({ ...now.definition.metadata, resourceVersion: '2' });

@@ -1,11 +1,14 @@
-/** Custom objects and definitions that are made to keep the only thread busy, to fill the memory, or to be unreadable. */
-// First, so that it counts all that is loaded after it.
+/**
+ * Tests custom resources and CRDs that are crafted to block the event loop, exhaust memory, or make stored objects
+ * unreadable.
+ */
+// This import comes first so that the work counter covers every module that is loaded after it.
 import '../support/work.ts';
 import { type Kind, type KubeObject, customKinds, customResourceDefinitions, definitionSource } from '@flotilla/api';
 import t from 'tap';
 import { growth } from '../support/growth.ts';
 
-/** A definition whose objects have the one field `a`. */
+/** Builds a CRD whose objects have a single field, `a`, with the given schema. */
 function definitionOf(a: object, more: object = {}) {
   const schema = { openAPIV3Schema: { type: 'object', properties: { a } } };
   return customResourceDefinitions.codec.decode({
@@ -36,21 +39,24 @@ const listOf = <T>(length: number, item: (index: number) => T): T[] =>
   Array.from({ length }, (_, index) => item(index));
 const withRule = (schema: object, rule: string): object => ({ ...schema, 'x-kubernetes-validations': [{ rule }] });
 
-t.test('an update of a long list finds the earlier items in linear time', async (t) => {
-  const item = { type: 'object', properties: { key: { type: 'integer' } } };
-  const keyed = { 'x-kubernetes-list-type': 'map', 'x-kubernetes-list-map-keys': ['key'] };
-  const lists = [
-    { type: 'array', items: item, ...keyed },
-    { type: 'array', items: withRule(item, 'self.key < 0') },
-  ];
-  const inputOf = (size: number) => listOf(2, () => widget(listOf(size, (key) => ({ key }))));
-  for (const list of lists) {
-    const { resource } = kindOf(list);
-    const update = ([now = widget([]), old = now]: readonly KubeObject[]) => resource.validateUpdate(now, old);
-    t.same(update(inputOf(3)), []);
-    t.same(await growth(100, inputOf, update), []);
-  }
-});
+t.test(
+  'validating an update of a long list in a custom resource matches old and new items in linear time',
+  async (t) => {
+    const item = { type: 'object', properties: { key: { type: 'integer' } } };
+    const keyed = { 'x-kubernetes-list-type': 'map', 'x-kubernetes-list-map-keys': ['key'] };
+    const lists = [
+      { type: 'array', items: item, ...keyed },
+      { type: 'array', items: withRule(item, 'self.key < 0') },
+    ];
+    const inputOf = (size: number) => listOf(2, () => widget(listOf(size, (key) => ({ key }))));
+    for (const list of lists) {
+      const { resource } = kindOf(list);
+      const update = ([now = widget([]), old = now]: readonly KubeObject[]) => resource.validateUpdate(now, old);
+      t.same(update(inputOf(3)), []);
+      t.same(await growth(100, inputOf, update), []);
+    }
+  },
+);
 
 const text = { type: 'string' };
 const problemsOf = (schema: object, a: unknown): readonly string[] =>
@@ -58,8 +64,8 @@ const problemsOf = (schema: object, a: unknown): readonly string[] =>
     .resource.validate(widget(a))
     .map(({ message }) => message);
 
-// A regular expression that tried a text in more than one way would take hours for each of these.
-t.test('durations and spaces are read in one pass', (t) => {
+// A regular expression that backtracks would take hours on each input in the next test.
+t.test('duration validation and the CEL trim function handle long hostile strings without backtracking', (t) => {
   const duration = { ...text, format: 'duration' };
   t.same(problemsOf(duration, `${'11s'.repeat(60)}!`), []);
   t.same(problemsOf(withRule(duration, 'self == duration("1s")'), `1s ${'1'.repeat(2_000_000)}`), []);
@@ -67,14 +73,14 @@ t.test('durations and spaces are read in one pass', (t) => {
   t.end();
 });
 
-t.test('any URL has a path and a query', (t) => {
+t.test('the CEL URL functions handle a lone surrogate in the path and a query with 50,000 parameters', (t) => {
   t.same(problemsOf(withRule(text, 'url(self).getEscapedPath() == "/%EF%BF%BD"'), '/\ud800'), []);
   const query = listOf(50_000, (index) => `k${index}`).join('&');
   t.same(problemsOf(withRule(text, 'url(self).getQuery().k1 == ["", "b"]'), `/?${query}&k1=b`), []);
   t.end();
 });
 
-t.test('rules that cost little and read much are stopped', async (t) => {
+t.test('short CRD validation rules that scan large values are stopped by the runtime cost limit', async (t) => {
   const items = withRule(text, '!self.matches("x{1000}")');
   const texts = listOf(5, () => 'a'.repeat(40_000));
   t.match(problemsOf({ type: 'array', items }, texts), [/running out of cost budget/u]);
@@ -91,7 +97,7 @@ t.test('rules that cost little and read much are stopped', async (t) => {
   t.same(await growth(100, mapOf, (object) => resource.validate(object)), []);
 });
 
-t.test('a heavy pattern is refused before it is compiled', (t) => {
+t.test('an oversized regular expression in a CRD pattern or validation rule is rejected before it is compiled', (t) => {
   const { resource } = customResourceDefinitions;
   const refusals = (a: object): string =>
     resource
@@ -122,7 +128,7 @@ t.test('a heavy pattern is refused before it is compiled', (t) => {
   t.end();
 });
 
-t.test('the check of a list or a map ends when it has enough problems', (t) => {
+t.test('schema validation of a list or a map stops after 200 errors', (t) => {
   const word = { ...text, enum: ['yes'] };
   t.equal(problemsOf({ type: 'array', items: word }, listOf(1000, String)).length, 200);
   const map = Object.fromEntries(listOf(1000, (index) => [`k${index}`, 'no'] as const));
@@ -130,7 +136,7 @@ t.test('the check of a list or a map ends when it has enough problems', (t) => {
   t.end();
 });
 
-t.test('defaults cannot make an object of any size', (t) => {
+t.test('a custom resource is rejected with 413 if schema defaults would make it too large', (t) => {
   const items = { type: 'object', properties: { note: { ...text, default: 'a'.repeat(10_000) } } };
   const { codec } = kindOf({ type: 'array', items });
   t.doesNotThrow(() => codec.decode(widget(listOf(100, () => ({})))));
@@ -138,43 +144,47 @@ t.test('defaults cannot make an object of any size', (t) => {
   t.end();
 });
 
-t.test('a stored object that a later default would make too large is read without defaults', (t) => {
+t.test('a stored custom resource is read without defaults if defaults added later would make it too large', (t) => {
   const items = { type: 'object', properties: { note: { ...text, default: 'a'.repeat(10_000) } } };
   const stored = widget(listOf(1000, () => ({})));
   t.same(kindOf({ type: 'array', items }).conversion?.read(stored), stored);
   t.end();
 });
 
-t.test('an object that another schema has accepted can be read', (t) => {
-  const kind = kindOf({
-    type: 'object',
-    'x-kubernetes-embedded-resource': true,
-    'x-kubernetes-preserve-unknown-fields': true,
-  });
-  const malformed = widget({ apiVersion: 'v1', kind: 1, metadata: { name: 'a', labels: 5 } });
-  const mended = widget({ apiVersion: 'v1', metadata: { name: 'a' } });
-  t.throws(() => kind.codec.decode(malformed), /kind|labels/);
-  t.same(kind.conversion?.read(malformed), mended);
-  t.same(kind.conversion?.now({ ...malformed, apiVersion: 'example.com/v2' }, kind), mended);
-  // A default or a conversion webhook can bring such a number.
-  t.same(kind.conversion?.read(widget({ size: 2 ** 60 })), widget({ size: 2 ** 60 }));
-  t.end();
-});
+t.test(
+  'a custom resource that was stored under an earlier schema stays readable even if the current schema rejects it',
+  (t) => {
+    const kind = kindOf({
+      type: 'object',
+      'x-kubernetes-embedded-resource': true,
+      'x-kubernetes-preserve-unknown-fields': true,
+    });
+    const malformed = widget({ apiVersion: 'v1', kind: 1, metadata: { name: 'a', labels: 5 } });
+    const mended = widget({ apiVersion: 'v1', metadata: { name: 'a' } });
+    t.throws(() => kind.codec.decode(malformed), /kind|labels/);
+    t.same(kind.conversion?.read(malformed), mended);
+    t.same(kind.conversion?.now({ ...malformed, apiVersion: 'example.com/v2' }, kind), mended);
+    // An integer beyond the safe range can be stored through a schema default or a conversion webhook, so it must be
+    // readable.
+    t.same(kind.conversion?.read(widget({ size: 2 ** 60 })), widget({ size: 2 ** 60 }));
+    t.end();
+  },
+);
 
-t.test('the path of a column cannot double its values at each step', (t) => {
+t.test('the JSONPath of a printer column cannot cause exponential work by doubling its results at each step', (t) => {
   const additionalPrinterColumns = [{ name: 'Deep', type: 'integer', jsonPath: `.a${'[0,0]'.repeat(40)}` }];
   const [, column] = kindOf({ 'x-kubernetes-preserve-unknown-fields': true }, { additionalPrinterColumns }).columns;
   t.equal(column?.cell(widget(JSON.parse(`${'['.repeat(40)}7${']'.repeat(40)}`)), { nowMs: 0 }), 7);
   t.end();
 });
 
-t.test('a number beyond all doubles is refused, and not stored as null', (t) => {
+t.test('a number in a custom resource that overflows a double is rejected instead of being stored as null', (t) => {
   const { codec } = kindOf({ 'x-kubernetes-preserve-unknown-fields': true });
   t.throws(() => codec.decode(widget(JSON.parse('{"b":1e400}'))), /a\.b is an integer beyond/u);
   t.end();
 });
 
-t.test('all words of a long text are found, and a pattern that reads far behind each match is stopped', (t) => {
+t.test('CEL findAll handles a long string, but hits the cost limit if the pattern scans far past each match', (t) => {
   const problems = (pattern: string, value: string): unknown =>
     problemsOf(withRule({ type: 'string' }, `self.findAll('${pattern}').size() > 0`), value);
   for (const pattern of ['[a-z]+', '([a-z][a-z0-9]*)', '[a-z*|]{2,}'])

@@ -1,4 +1,7 @@
-/** One cluster with 1,000 definitions in 50 groups, as the providers of Crossplane bring them. Each has some 100 described fields, 25 KB. */
+/**
+ * Tests a cluster with 1,000 CRDs in 50 API groups, the scale that Crossplane providers install. Each CRD has about 100
+ * documented fields and is about 25 KB.
+ */
 import { sized } from '@flotilla/base/test/support/test-run';
 import t from 'tap';
 import { type RestClient, startCluster } from '../support/cluster.ts';
@@ -8,12 +11,15 @@ const groupCount = 50;
 const writers = 8;
 const definitions = '/apis/apiextensions.k8s.io/v1/customresourcedefinitions';
 
-/** The definitions that get objects. */
+/** Returns true for every ninth CRD. The test creates custom resources only for those CRDs. */
 const isSampled = (index: number): boolean => index % 9 === 0;
 const groupOf = (index: number): string => `group${index % groupCount}.example.com`;
 const pathOf = (index: number): string => `/apis/${groupOf(index)}/v1/namespaces/default/thing${index}s`;
 
-/** No two schemas are equal, so that the server can share nothing between them. */
+/**
+ * Builds the schema of the CRD with the given index. Every schema is different, so the API server cannot share work
+ * between CRDs.
+ */
 function schemaOf(index: number): object {
   const description =
     `A setting of the thing ${index}, described at the length that is usual for generated fields. `.repeat(2);
@@ -50,7 +56,10 @@ function thingOf(index: number, spec: object): object {
   return { apiVersion: `${groupOf(index)}/v1`, kind: `Thing${index}`, metadata: { generateName: 'a' }, spec };
 }
 
-/** @returns the indexes of the definitions for which the check fails. */
+/**
+ * Runs the check for every CRD, with several checks in parallel.
+ * @returns the indexes of the CRDs for which the check fails
+ */
 async function failing(check: (index: number) => Promise<boolean>): Promise<readonly number[]> {
   const failed: number[] = [];
   const work = async (first: number): Promise<void> => {
@@ -71,7 +80,7 @@ async function untilEstablished(client: RestClient): Promise<void> {
   stream.stop();
 }
 
-t.test(`${count} definitions are all served with their own schemas, also by a server that starts later`, async (t) => {
+t.test(`${count} CRDs are all served with their own schemas, also by an API server that starts later`, async (t) => {
   const cluster = await startCluster();
   t.teardown(() => cluster.stop());
   const client = cluster.client();

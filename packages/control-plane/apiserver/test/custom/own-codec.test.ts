@@ -1,4 +1,6 @@
-/** A kind that comes while the server runs, with a codec of its own, as custom resources will. */
+/**
+ * Tests a kind that is registered while the API server is running and that has its own codec, as custom resources do.
+ */
 import {
   type Codec,
   type KubeObject,
@@ -29,7 +31,7 @@ const model = {
   },
 } satisfies Model<Gadget>;
 
-/** Keeps what the model does not know, and knows what a gadget costs. */
+/** A codec that preserves fields unknown to the model and defaults `spec.price` to 1. */
 const codec: Codec<Gadget> = {
   isCompiled: false,
   decode(value) {
@@ -58,7 +60,7 @@ const path = '/apis/example.com/v1/namespaces/default/gadgets';
 const gadget = { metadata: { name: 'g' }, spec: { size: 2 }, extra: true };
 const protobuf = 'application/vnd.kubernetes.protobuf';
 
-t.test('it is served from the moment that it is registered', async (t) => {
+t.test('the API server serves a kind as soon as the kind is registered at runtime', async (t) => {
   t.equal((await client.create(path, gadget)).code, 404);
   kinds.replace(kindRegistry([...builtinKinds.kinds, gadgets]));
   const { code, json } = await client.create(path, gadget);
@@ -67,7 +69,7 @@ t.test('it is served from the moment that it is registered', async (t) => {
   t.match((await client.get('/openapi/v3/apis/example.com/v1')).text, 'com.example.v1.Gadget');
 });
 
-t.test('patches and applied configurations go through its codec', async (t) => {
+t.test('merge patches and server-side apply use the custom codec of a kind registered at runtime', async (t) => {
   const merged = await client.patch(`${path}/g`, { spec: { price: null, size: 3 } });
   t.match(merged.json, { spec: { size: 3, price: 1 }, extra: true });
   const applied = await client.patch(
@@ -78,7 +80,7 @@ t.test('patches and applied configurations go through its codec', async (t) => {
   t.match(applied.json, { spec: { size: 4, price: 1 }, metadata: { managedFields: [{ manager: 'm' }] } });
 });
 
-t.test('it has JSON and YAML only', async (t) => {
+t.test('a kind with a custom codec supports neither protobuf nor strategic merge patches', async (t) => {
   const strategic = await client.patch(`${path}/g`, { spec: {} }, 'application/strategic-merge-patch+json');
   t.equal(strategic.code, 415);
   t.equal((await client.send(path, { method: 'POST', type: protobuf, body: 'k8s\0' })).code, 415);

@@ -1,4 +1,7 @@
-/** Other API servers behind this one, as kube-aggregator has them. */
+/**
+ * Tests API aggregation: serving extension API servers through this API server with APIServices, as kube-aggregator
+ * does.
+ */
 import { once } from 'node:events';
 import { request as httpsRequest } from 'node:https';
 import type { Duplex } from 'node:stream';
@@ -51,7 +54,7 @@ const slice = (port: number): object => ({
   ports: [{ name: 'https', port, protocol: 'TCP' }],
 });
 
-/** Resolves with the condition once it has a reason. */
+/** Waits until the APIService's Available condition has the given reason, and returns the condition. */
 async function untilAvailability(reason: string): Promise<Json> {
   const watch = client.watch(`${apiServices}?watch=true&fieldSelector=metadata.name=${name}`);
   for (;;) {
@@ -64,7 +67,7 @@ async function untilAvailability(reason: string): Promise<Json> {
   }
 }
 
-t.test('the condition tells what an APIService lacks', async (t) => {
+t.test('the Available condition of an APIService reports a missing Service or missing endpoints', async (t) => {
   const made = await client.create(apiServices, apiService());
   t.match(made, { code: 201, json: { spec: { service: { port: 443 } } } }, made.text);
   t.match(await untilAvailability('ServiceNotFound'), {
@@ -79,75 +82,81 @@ t.test('the condition tells what an APIService lacks', async (t) => {
   t.match(await untilAvailability('Passed'), { status: 'True', message: 'all checks passed' });
 });
 
-t.test('a request is passed on with its user, whatever the client claims', async (t) => {
-  const answer = await client.send(`${root}/things/a?pretty=true`, {
-    headers: { 'x-remote-user': 'somebody', 'x-remote-group': 'system:masters', 'x-other': 'kept' },
+t.test(
+  'the aggregator forwards a request with the authenticated user, ignoring X-Remote headers sent by the client',
+  async (t) => {
+    const answer = await client.send(`${root}/things/a?pretty=true`, {
+      headers: { 'x-remote-user': 'somebody', 'x-remote-group': 'system:masters', 'x-other': 'kept' },
+    });
+    t.strictSame(answer.json, thing);
+    const asked = server.asked.find(({ url }) => url === `${root}/things/a?pretty=true`);
+    t.match(asked, {
+      method: 'GET',
+      proxy: 'front-proxy-client',
+      headers: {
+        'x-remote-user': ['admin'],
+        'x-remote-group': ['system:masters', 'system:authenticated'],
+        'x-other': ['kept'],
+      },
+    });
+    t.match(await client.get(`${root}/things/none`), { code: 404, json: { message: 'no such thing' } });
+  },
+);
+
+t.test("the aggregator strips every configured front-proxy user header from a client's request", async (t) => {
+  const url = `${root}/things/a?gate=true`;
+  await client.send(url, {
+    headers: { 'x-gate-user': 'somebody', 'x-gate-extra-scope': 'all', 'x-gate-way': 'kept' },
   });
-  t.strictSame(answer.json, thing);
-  const asked = server.asked.find(({ url }) => url === `${root}/things/a?pretty=true`);
-  t.match(asked, {
-    method: 'GET',
-    proxy: 'front-proxy-client',
-    headers: {
-      'x-remote-user': ['admin'],
-      'x-remote-group': ['system:masters', 'system:authenticated'],
-      'x-other': ['kept'],
-    },
-  });
-  t.match(await client.get(`${root}/things/none`), { code: 404, json: { message: 'no such thing' } });
+  const headers = Object.keys(server.asked.find((one) => one.url === url)?.headers ?? {});
+  t.strictSame(
+    headers.filter((header) => header.startsWith('x-gate-')),
+    ['x-gate-way'],
+  );
 });
 
 t.test(
-  'a client cannot name its user in the further headers that aggregated servers are told to believe',
+  'the aggregator forwards a chunked body as a body, so a client cannot smuggle a request as another user',
   async (t) => {
-    const url = `${root}/things/a?gate=true`;
-    await client.send(url, {
-      headers: { 'x-gate-user': 'somebody', 'x-gate-extra-scope': 'all', 'x-gate-way': 'kept' },
-    });
-    const headers = Object.keys(server.asked.find((one) => one.url === url)?.headers ?? {});
+    const [host, port] = cluster.server.address.split(':');
+    for (const method of ['GET', 'DELETE']) {
+      const [path, headers] = [`${root}/things/a?chunked=${method}`, { 'transfer-encoding': 'chunked' }];
+      const tls = { ...cluster.admin, ca: cluster.authority.ca, servername: 'localhost' };
+      const request = httpsRequest({ ...tls, host, port, method, path, headers, agent: false });
+      request.end(`GET ${root}/things/smuggled HTTP/1.1\r\nhost: a\r\nx-remote-user: somebody\r\n\r\n`);
+      const [response] = (await once(request, 'response')) as [Duplex];
+      await once(response.resume(), 'end');
+      t.match(
+        server.asked.find(({ url }) => url === path),
+        { headers: { 'transfer-encoding': ['chunked'] } },
+      );
+    }
     t.strictSame(
-      headers.filter((header) => header.startsWith('x-gate-')),
-      ['x-gate-way'],
+      server.asked.filter(({ url }) => url?.includes('smuggled')),
+      [],
     );
   },
 );
 
-t.test('a chunked body stays a body, and does not become a request of another user', async (t) => {
-  const [host, port] = cluster.server.address.split(':');
-  for (const method of ['GET', 'DELETE']) {
-    const [path, headers] = [`${root}/things/a?chunked=${method}`, { 'transfer-encoding': 'chunked' }];
-    const tls = { ...cluster.admin, ca: cluster.authority.ca, servername: 'localhost' };
-    const request = httpsRequest({ ...tls, host, port, method, path, headers, agent: false });
-    request.end(`GET ${root}/things/smuggled HTTP/1.1\r\nhost: a\r\nx-remote-user: somebody\r\n\r\n`);
-    const [response] = (await once(request, 'response')) as [Duplex];
-    await once(response.resume(), 'end');
-    t.match(
-      server.asked.find(({ url }) => url === path),
-      { headers: { 'transfer-encoding': ['chunked'] } },
-    );
-  }
-  t.strictSame(
-    server.asked.filter(({ url }) => url?.includes('smuggled')),
-    [],
-  );
-});
+t.test(
+  'an API server that can reach an aggregated server keeps forwarding requests when a peer marks the APIService unavailable',
+  async (t) => {
+    const conditions = [{ type: 'Available', status: 'False', reason: 'PeerFailed' }];
+    await client.patch(`${apiServices}/${name}/status`, { status: { conditions } });
+    for (let i = 0; i < 5; i++) t.equal((await client.get(`${root}/things/a`)).code, 200);
+    await client.patch(`${slices}/things-1`, { metadata: { labels: { asked: 'anew' } } });
+    await untilAvailability('Passed');
+  },
+);
 
-t.test("an API server that reaches the other server passes requests on, although one of its peers can't", async (t) => {
-  const conditions = [{ type: 'Available', status: 'False', reason: 'PeerFailed' }];
-  await client.patch(`${apiServices}/${name}/status`, { status: { conditions } });
-  for (let i = 0; i < 5; i++) t.equal((await client.get(`${root}/things/a`)).code, 200);
-  await client.patch(`${slices}/things-1`, { metadata: { labels: { asked: 'anew' } } });
-  await untilAvailability('Passed');
-});
-
-t.test('the other server cannot send a client elsewhere', async (t) => {
+t.test('the aggregator responds 503 instead of passing on a redirect from an aggregated server', async (t) => {
   const { code, headers, json } = await client.get(`${root}/things/moved`);
   t.equal(code, 503);
   t.equal(headers.location, undefined);
   t.match(json.message, 'attempted to redirect');
 });
 
-t.test('who may not ask is refused before the other server hears of it', async (t) => {
+t.test('an unauthorized request is rejected without being forwarded to the aggregated server', async (t) => {
   const user = cluster.client(await cluster.authority.client('jane', ['team']));
   const before = server.asked.length;
   const { code, json } = await user.get(`${root}/things?fieldSelector=metadata.name=a`);
@@ -156,14 +165,17 @@ t.test('who may not ask is refused before the other server hears of it', async (
   t.equal(server.asked.slice(before).filter(({ url }) => url?.includes('/things')).length, 0);
 });
 
-t.test('an escaped slash is a slash, for the authoriser and for the other server', async (t) => {
-  const user = cluster.client(await cluster.authority.client('jane', ['team']));
-  t.match((await user.get(`${root}/things/a%2Fconsole`)).json.message, 'cannot get resource "things/console"');
-  t.match((await user.get(`${root}/things/a%2f..%2f..%2fothers`)).json.message, 'cannot list resource "others"');
-  t.strictSame((await client.get(`${root}/things%2Fa`)).json, thing);
-});
+t.test(
+  'an escaped slash in an aggregated API path is treated as a slash by both the authorizer and the aggregated server',
+  async (t) => {
+    const user = cluster.client(await cluster.authority.client('jane', ['team']));
+    t.match((await user.get(`${root}/things/a%2Fconsole`)).json.message, 'cannot get resource "things/console"');
+    t.match((await user.get(`${root}/things/a%2f..%2f..%2fothers`)).json.message, 'cannot list resource "others"');
+    t.strictSame((await client.get(`${root}/things%2Fa`)).json, thing);
+  },
+);
 
-t.test('watches and other protocols pass through', async (t) => {
+t.test('the aggregator forwards watches and protocol upgrades', async (t) => {
   const watch = client.watch(`${root}/things?watch=true`);
   t.strictSame(await watch.next(), { type: 'ADDED', object: thing });
   watch.stop();
@@ -187,7 +199,7 @@ t.test('watches and other protocols pass through', async (t) => {
 
 const aggregated = { accept: 'application/json;g=apidiscovery.k8s.io;v=v2;as=APIGroupDiscoveryList' };
 
-t.test('discovery and OpenAPI tell of it, in the order of priorities', async (t) => {
+t.test('discovery and OpenAPI include an aggregated API, and discovery orders the groups by priority', async (t) => {
   const { json } = await client.send('/apis', { headers: aggregated });
   const names = json.items.map(({ metadata }) => metadata.name);
   t.strictSame(names.slice(0, 4), ['apiregistration.k8s.io', 'example.com', 'apps', 'events.k8s.io']);
@@ -220,17 +232,17 @@ t.test('discovery and OpenAPI tell of it, in the order of priorities', async (t)
   t.notOk('com.example.Unused' in whole.definitions);
 });
 
-t.test('components discover it over gRPC too', async (t) => {
+t.test('discovery over gRPC includes aggregated APIs', async (t) => {
   const { resources, close } = grpcClient(cluster, cluster.admin);
   t.teardown(close);
   const { documents } = await resources.Discover({});
   t.ok(documents.map(parseJson).some(({ items }) => items.some(({ metadata }) => metadata.name === 'example.com')));
 });
 
-t.test('while the server is away it is unavailable, and everything else is there', async (t) => {
+t.test('while an aggregated server is down, its API responds 503 and other APIs keep working', async (t) => {
   const { port } = server;
   await server.close();
-  // Something about its Service changes, as when its pod ends: the server is asked at once.
+  // Changing the EndpointSlice, as happens when the server's pod terminates, triggers an immediate availability check.
   await client.patch(`${slices}/things-1`, { metadata: { labels: { asked: 'again' } } });
   t.match(await untilAvailability('FailedDiscoveryCheck'), { status: 'False' });
   t.equal((await client.get(`${root}/things`)).code, 503);
@@ -251,22 +263,25 @@ t.test('while the server is away it is unavailable, and everything else is there
   t.equal((await client.get(`${root}/things`)).code, 200);
 });
 
-t.test('a server is used whose certificate is vouched for, or if its APIService asks for no proof', async (t) => {
-  const other = Buffer.from(proxies.ca).toString('base64');
-  await client.patch(`${apiServices}/${name}`, { spec: { caBundle: other } });
-  t.match((await untilAvailability('FailedDiscoveryCheck')).message, /certificate/);
-  await client.patch(`${apiServices}/${name}`, {
-    spec: { caBundle: Buffer.from(server.certificate).toString('base64') },
-  });
-  await untilAvailability('Passed');
-  await client.patch(`${apiServices}/${name}`, { spec: { caBundle: other } });
-  await untilAvailability('FailedDiscoveryCheck');
-  await client.patch(`${apiServices}/${name}`, { spec: { caBundle: null, insecureSkipTLSVerify: true } });
-  await untilAvailability('Passed');
-  t.equal((await client.get(`${root}/things`)).code, 200);
-});
+t.test(
+  "the aggregator verifies an aggregated server's certificate against caBundle unless insecureSkipTLSVerify is set",
+  async (t) => {
+    const other = Buffer.from(proxies.ca).toString('base64');
+    await client.patch(`${apiServices}/${name}`, { spec: { caBundle: other } });
+    t.match((await untilAvailability('FailedDiscoveryCheck')).message, /certificate/);
+    await client.patch(`${apiServices}/${name}`, {
+      spec: { caBundle: Buffer.from(server.certificate).toString('base64') },
+    });
+    await untilAvailability('Passed');
+    await client.patch(`${apiServices}/${name}`, { spec: { caBundle: other } });
+    await untilAvailability('FailedDiscoveryCheck');
+    await client.patch(`${apiServices}/${name}`, { spec: { caBundle: null, insecureSkipTLSVerify: true } });
+    await untilAvailability('Passed');
+    t.equal((await client.get(`${root}/things`)).code, 200);
+  },
+);
 
-t.test('a server outside the cluster is reached through a Service with an external name', async (t) => {
+t.test('an aggregated server outside the cluster is reached through an ExternalName Service', async (t) => {
   await client.remove(`${slices}/things-1`);
   await client.remove(`${services}/things`);
   await untilAvailability('ServiceNotFound');
@@ -279,14 +294,14 @@ t.test('a server outside the cluster is reached through a Service with an extern
   t.strictSame((await client.get(`${root}/things/a`)).json, thing);
 });
 
-t.test('its paths are gone with the APIService', async (t) => {
+t.test('the paths of an aggregated API respond 404 after its APIService is deleted', async (t) => {
   t.equal((await client.remove(`${apiServices}/${name}`)).code, 200);
   let answer = await client.get(`${root}/things`);
   while (answer.code !== 404) answer = await client.get(`${root}/things`);
   t.equal((await client.get('/apis/example.com')).code, 404);
 });
 
-t.test('what this server serves itself has APIServices too, custom resources while they are defined', async (t) => {
+t.test('built-in API groups have local APIServices, and so does the group of a CRD while the CRD exists', async (t) => {
   const watch = client.watch(`${apiServices}?watch=true&allowWatchBookmarks=true`);
   const until = async (type: string, wanted: string): Promise<Json> => {
     for (;;) {
@@ -316,43 +331,52 @@ t.test('what this server serves itself has APIServices too, custom resources whi
   watch.stop();
 });
 
-t.test('metrics-server can create its APIService, which takes the group over', async (t) => {
-  const spec = { group: 'metrics.k8s.io', version: 'v1beta1', service: { namespace: 'default', name: 'absent' } };
-  const metadata = { name: 'v1beta1.metrics.k8s.io' };
-  const untilCode = async (code: number): Promise<void> => {
-    let answer;
-    do answer = await client.get('/apis/metrics.k8s.io/v1beta1');
-    while (answer.code !== code);
-  };
-  if (!t.equal((await client.create(apiServices, { ...apiService(spec), metadata })).code, 201)) return;
-  await untilCode(503);
-  await client.remove(`${apiServices}/${metadata.name}`);
-  await untilCode(200);
-});
+t.test(
+  'an APIService for metrics.k8s.io, as metrics-server creates it, replaces the built-in metrics API',
+  async (t) => {
+    const spec = { group: 'metrics.k8s.io', version: 'v1beta1', service: { namespace: 'default', name: 'absent' } };
+    const metadata = { name: 'v1beta1.metrics.k8s.io' };
+    const untilCode = async (code: number): Promise<void> => {
+      let answer;
+      do answer = await client.get('/apis/metrics.k8s.io/v1beta1');
+      while (answer.code !== code);
+    };
+    if (!t.equal((await client.create(apiServices, { ...apiService(spec), metadata })).code, 201)) return;
+    await untilCode(503);
+    await client.remove(`${apiServices}/${metadata.name}`);
+    await untilCode(200);
+  },
+);
 
-t.test('aggregated servers learn whom they may trust', async (t) => {
-  const path = '/api/v1/namespaces/kube-system/configmaps';
-  const watch = client.watch(`${path}?watch=true&fieldSelector=metadata.name=extension-apiserver-authentication`);
-  const { object } = await watch.next();
-  watch.stop();
-  t.match(object.data, {
-    'requestheader-allowed-names': '["front-proxy-client"]',
-    'requestheader-username-headers': '["X-Gate-User","X-Remote-User"]',
-    'requestheader-group-headers': '["X-Remote-Group"]',
-    'requestheader-extra-headers-prefix': '["X-Remote-Extra-","X-Gate-Extra-"]',
-  });
-  t.equal(object.data['client-ca-file']?.trim(), cluster.authority.ca.trim());
-  t.equal(object.data['requestheader-client-ca-file']?.trim(), proxies.ca.trim());
-});
+t.test(
+  'the extension-apiserver-authentication ConfigMap publishes the client CA and the front-proxy settings',
+  async (t) => {
+    const path = '/api/v1/namespaces/kube-system/configmaps';
+    const watch = client.watch(`${path}?watch=true&fieldSelector=metadata.name=extension-apiserver-authentication`);
+    const { object } = await watch.next();
+    watch.stop();
+    t.match(object.data, {
+      'requestheader-allowed-names': '["front-proxy-client"]',
+      'requestheader-username-headers': '["X-Gate-User","X-Remote-User"]',
+      'requestheader-group-headers': '["X-Remote-Group"]',
+      'requestheader-extra-headers-prefix': '["X-Remote-Extra-","X-Gate-Extra-"]',
+    });
+    t.equal(object.data['client-ca-file']?.trim(), cluster.authority.ca.trim());
+    t.equal(object.data['requestheader-client-ca-file']?.trim(), proxies.ca.trim());
+  },
+);
 
-t.test('an APIService that makes no sense is refused', async (t) => {
-  const { code, json } = await client.create(apiServices, {
-    metadata: { name: 'v2.example.com' },
-    spec: { group: 'example.com', version: 'v1', groupPriorityMinimum: 0, versionPriority: 1_001, caBundle: 'YQ==' },
-  });
-  t.equal(code, 422);
-  t.strictSame(
-    json.details.causes.map(({ field }) => field),
-    ['metadata.name', 'spec.groupPriorityMinimum', 'spec.versionPriority', 'spec.caBundle'],
-  );
-});
+t.test(
+  'an APIService with a mismatched name, out-of-range priorities and a misplaced caBundle is rejected',
+  async (t) => {
+    const { code, json } = await client.create(apiServices, {
+      metadata: { name: 'v2.example.com' },
+      spec: { group: 'example.com', version: 'v1', groupPriorityMinimum: 0, versionPriority: 1_001, caBundle: 'YQ==' },
+    });
+    t.equal(code, 422);
+    t.strictSame(
+      json.details.causes.map(({ field }) => field),
+      ['metadata.name', 'spec.groupPriorityMinimum', 'spec.versionPriority', 'spec.caBundle'],
+    );
+  },
+);

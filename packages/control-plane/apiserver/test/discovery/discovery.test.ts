@@ -1,3 +1,7 @@
+/**
+ * Tests the discovery endpoints (aggregated and legacy), the OpenAPI v3 index, and the names of the API server's
+ * metrics.
+ */
 import { kinds } from '@flotilla/api';
 import t from 'tap';
 import { startCluster } from '../support/cluster.ts';
@@ -8,7 +12,7 @@ const client = cluster.client();
 
 const aggregated = (version: string) => `application/json;g=apidiscovery.k8s.io;v=${version};as=APIGroupDiscoveryList`;
 
-t.test('aggregated discovery is answered in the form that is asked for', async (t) => {
+t.test('aggregated discovery responds in the version that the Accept header requests, v2 or v2beta1', async (t) => {
   for (const version of ['v2', 'v2beta1']) {
     const accept = `${aggregated(version)},application/json`;
     const core = await client.send('/api', { headers: { accept } });
@@ -24,14 +28,14 @@ t.test('aggregated discovery is answered in the form that is asked for', async (
   }
 });
 
-t.test('a document that the client has is not sent again', async (t) => {
+t.test('aggregated discovery responds 304 when If-None-Match has the current ETag', async (t) => {
   const headers = { accept: aggregated('v2') };
   const { headers: first } = await client.send('/api', { headers });
   const again = await client.send('/api', { headers: { ...headers, 'if-none-match': first.etag ?? '' } });
   t.match(again, { code: 304, text: /^$/ });
 });
 
-t.test('old clients find their way', async (t) => {
+t.test('the API server serves the legacy, unaggregated discovery documents', async (t) => {
   t.match((await client.get('/api')).json, { kind: 'APIVersions', versions: ['v1'] });
   t.match((await client.get('/apis')).json, { kind: 'APIGroupList' });
   t.match((await client.get('/apis/apps')).json, { kind: 'APIGroup', preferredVersion: { groupVersion: 'apps/v1' } });
@@ -46,23 +50,26 @@ t.test('old clients find their way', async (t) => {
   t.equal((await client.get('/api/v9')).code, 404);
 });
 
-t.test('OpenAPI documents are found by their tag', async (t) => {
-  const index = (await client.get('/openapi/v3')).json as unknown as {
-    paths: Record<string, { serverRelativeURL: string }>;
-  };
-  const url = index.paths['apis/apps/v1']?.serverRelativeURL ?? '';
-  const document = await client.get(url);
-  t.match(document.json, {
-    openapi: '3.0.0',
-    components: { schemas: { 'io.k8s.api.apps.v1.Deployment': { type: 'object' } } },
-  });
-  t.match(document.headers['cache-control'], 'immutable');
-  const outdated = await client.get('/openapi/v3/apis/apps/v1?hash=0');
-  t.match(outdated, { code: 301, headers: { location: url } });
-  t.equal((await client.get('/openapi/v3/apis/none/v1')).code, 404);
-});
+t.test(
+  'OpenAPI v3 documents are served as immutable at their hashed URLs, and an outdated hash is redirected',
+  async (t) => {
+    const index = (await client.get('/openapi/v3')).json as unknown as {
+      paths: Record<string, { serverRelativeURL: string }>;
+    };
+    const url = index.paths['apis/apps/v1']?.serverRelativeURL ?? '';
+    const document = await client.get(url);
+    t.match(document.json, {
+      openapi: '3.0.0',
+      components: { schemas: { 'io.k8s.api.apps.v1.Deployment': { type: 'object' } } },
+    });
+    t.match(document.headers['cache-control'], 'immutable');
+    const outdated = await client.get('/openapi/v3/apis/apps/v1?hash=0');
+    t.match(outdated, { code: 301, headers: { location: url } });
+    t.equal((await client.get('/openapi/v3/apis/none/v1')).code, 404);
+  },
+);
 
-t.test('metrics have the names of kube-apiserver', async (t) => {
+t.test("the API server's request metrics have the same names as kube-apiserver's", async (t) => {
   const { text } = await client.get('/metrics');
   for (const name of [
     'apiserver_request_total',

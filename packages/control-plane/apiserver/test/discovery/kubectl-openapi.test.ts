@@ -1,4 +1,7 @@
-/** kubectl uses our OpenAPI documents (old ones use v2) to validate, to compute patches and to explain. */
+/**
+ * Tests that kubectl can use the API server's OpenAPI documents to validate manifests, compute patches and run
+ * `kubectl explain`. Old kubectl releases use OpenAPI v2.
+ */
 import { fullSizeOnly } from '@flotilla/base/test/support/test-run';
 import t, { type Test } from 'tap';
 import { parseJson, startCluster } from '../support/cluster.ts';
@@ -36,9 +39,13 @@ async function checkKubectl(t: Test, binary: string): Promise<void> {
 
 const [usual = 'kubectl', ...otherReleases] = kubectlBinaries();
 void t.test(usual, (t) => checkKubectl(t, usual));
-void t.test('the other releases of kubectl on this machine', fullSizeOnly, async (t) => {
-  for (const binary of otherReleases) await t.test(binary, (t) => checkKubectl(t, binary));
-});
+void t.test(
+  "every other installed kubectl release can apply, diff and explain with the API server's OpenAPI documents",
+  fullSizeOnly,
+  async (t) => {
+    for (const binary of otherReleases) await t.test(binary, (t) => checkKubectl(t, binary));
+  },
+);
 
 async function appliesChanges(t: Test, kubectl: Kubectl): Promise<void> {
   const apply = (text: string) => kubectl.run(['apply', '-f', '-'], text);

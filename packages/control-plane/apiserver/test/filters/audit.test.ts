@@ -1,4 +1,4 @@
-/** The audit log: what the policy wants written down of requests over REST and gRPC, and its rotation. */
+/** Tests the audit log: which REST and gRPC requests the audit policy records, and how the log file is rotated. */
 import { mkdirSync, mkdtempSync, readFileSync, readdirSync, rmSync, utimesSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -42,7 +42,7 @@ interface Event {
   readonly annotations?: Readonly<Record<string, string>>;
 }
 
-t.test('requests are written down as the policy says', async (t) => {
+t.test('the audit log records REST and gRPC requests at the level that the audit policy specifies', async (t) => {
   const authority = await createAuthority();
   const serving = await authority.server([{ type: 'ip', value: '127.0.0.1' }]);
   const [cert, key, file, log] = ['cert', 'key', 'policy.yaml', 'audit.log'].map((name) => join(directory, name)) as [
@@ -111,7 +111,7 @@ t.test('requests are written down as the policy says', async (t) => {
   t.notOk(events[2]?.requestObject);
 });
 
-t.test('nobody hides from the log: not by a wrong credential, by impersonation, or in a watch over gRPC', async (t) => {
+t.test('the audit log records failed authentication, impersonation and gRPC watches', async (t) => {
   const [file, path] = [join(directory, 'all.yaml'), join(directory, 'all.log')];
   writeFileSync(file, '{apiVersion: audit.k8s.io/v1, kind: Policy, rules: [{level: Metadata}]}');
   const log = { path, maxSizeBytes: 1_000_000, maxAgeMs: 0, maxBackups: 0, compress: false };
@@ -159,7 +159,9 @@ t.test('nobody hides from the log: not by a wrong credential, by impersonation, 
   );
 });
 
-/** The events of all requests that `act` makes, with their bodies. */
+/**
+ * Runs `act` against a new cluster and returns the audit events of its requests, including request and response bodies.
+ */
 async function eventsOf(name: string, act: (client: RestClient) => Promise<void>): Promise<readonly Event[]> {
   const [file, path] = [join(directory, `${name}.yaml`), join(directory, `${name}.log`)];
   const rules = [{ level: 'RequestResponse', users: ['admin'] }];
@@ -178,7 +180,7 @@ async function eventsOf(name: string, act: (client: RestClient) => Promise<void>
     .map((line) => JSON.parse(line) as Event);
 }
 
-t.test('a body of any shape is served and written down as it was sent', async (t) => {
+t.test('the audit log records unusual request bodies as they were sent, without affecting the response', async (t) => {
   const odd = { ...configMap('odd'), items: 'no list' };
   const patch = [{ op: 'add', path: '/data', value: { a: 'b' } }];
   const deep = `${'{"items":['.repeat(20_000)}${']}'.repeat(20_000)}`;
@@ -194,51 +196,54 @@ t.test('a body of any shape is served and written down as it was sent', async (t
   t.has(events[2], { verb: 'create', responseStatus: { code: 400 } });
 });
 
-t.test('pod security and policies that only audit let an object in, and leave a note', async (t) => {
-  const events = await eventsOf('notes', async (client) => {
-    const labels = { 'pod-security.kubernetes.io/audit': 'baseline' };
-    await client.create('/api/v1/namespaces', { metadata: { name: 'watched', labels } });
-    const [group, metadata] = ['/apis/admissionregistration.k8s.io/v1', { name: 'noted' }];
-    const resourceRules = [{ operations: ['CREATE'], apiGroups: [''], apiVersions: ['v1'], resources: ['pods'] }];
-    const validations = [{ expression: 'true' }, { expression: '!has(object.spec.hostPID)', message: 'no host' }];
-    await client.create(`${group}/validatingadmissionpolicies`, {
-      metadata,
-      spec: {
-        matchConstraints: { resourceRules },
-        validations,
-        auditAnnotations: [{ key: 'pod', valueExpression: 'string(object.metadata.name)' }],
-      },
+t.test(
+  'Pod Security and admission policies in audit mode admit a violating pod and annotate its audit event',
+  async (t) => {
+    const events = await eventsOf('notes', async (client) => {
+      const labels = { 'pod-security.kubernetes.io/audit': 'baseline' };
+      await client.create('/api/v1/namespaces', { metadata: { name: 'watched', labels } });
+      const [group, metadata] = ['/apis/admissionregistration.k8s.io/v1', { name: 'noted' }];
+      const resourceRules = [{ operations: ['CREATE'], apiGroups: [''], apiVersions: ['v1'], resources: ['pods'] }];
+      const validations = [{ expression: 'true' }, { expression: '!has(object.spec.hostPID)', message: 'no host' }];
+      await client.create(`${group}/validatingadmissionpolicies`, {
+        metadata,
+        spec: {
+          matchConstraints: { resourceRules },
+          validations,
+          auditAnnotations: [{ key: 'pod', valueExpression: 'string(object.metadata.name)' }],
+        },
+      });
+      await client.create(`${group}/validatingadmissionpolicybindings`, {
+        metadata,
+        spec: { policyName: 'noted', validationActions: ['Audit'] },
+      });
+      for (const object of [pod('wide', { hostPID: true }), pod('plain')]) {
+        const { code, headers } = await client.create('/api/v1/namespaces/watched/pods', object);
+        t.same([code, headers['warning']], [201, undefined]);
+      }
     });
-    await client.create(`${group}/validatingadmissionpolicybindings`, {
-      metadata,
-      spec: { policyName: 'noted', validationActions: ['Audit'] },
-    });
-    for (const object of [pod('wide', { hostPID: true }), pod('plain')]) {
-      const { code, headers } = await client.create('/api/v1/namespaces/watched/pods', object);
-      t.same([code, headers['warning']], [201, undefined]);
-    }
-  });
-  const [wide = {}, plain = {}] = events.slice(-2).map(({ annotations }) => annotations);
-  const [violations, failure] = [
-    'pod-security.kubernetes.io/audit-violations',
-    'validation.policy.admission.k8s.io/validation_failure',
-  ];
-  t.match(wide[violations], /would violate PodSecurity "baseline:latest": host namespaces \(hostPID=true\)/u);
-  t.same(JSON.parse(wide[failure] ?? 'null'), [
-    { message: 'no host', policy: 'noted', binding: 'noted', expressionIndex: 1, validationActions: ['Audit'] },
-  ]);
-  t.same([plain[violations], plain[failure]], [undefined, undefined]);
-  t.equal(plain['noted/pod'], 'plain');
-});
+    const [wide = {}, plain = {}] = events.slice(-2).map(({ annotations }) => annotations);
+    const [violations, failure] = [
+      'pod-security.kubernetes.io/audit-violations',
+      'validation.policy.admission.k8s.io/validation_failure',
+    ];
+    t.match(wide[violations], /would violate PodSecurity "baseline:latest": host namespaces \(hostPID=true\)/u);
+    t.same(JSON.parse(wide[failure] ?? 'null'), [
+      { message: 'no host', policy: 'noted', binding: 'noted', expressionIndex: 1, validationActions: ['Audit'] },
+    ]);
+    t.same([plain[violations], plain[failure]], [undefined, undefined]);
+    t.equal(plain['noted/pod'], 'plain');
+  },
+);
 
-t.test('a log that has become too large is set aside, and old ones go', async (t) => {
+t.test('the audit log is rotated at its size limit, and backups beyond maxBackups are deleted', async (t) => {
   const clock = createManualClock();
   const path = join(directory, 'rotated', 'audit.log');
   const options = { path, maxSizeBytes: 100, maxAgeMs: 0, maxBackups: 2, compress: true };
   const log = openAuditLog(options, { clock, logger: silentLogger });
   for (let index = 0; index < 5; index++) {
     log.write(`${String(index).repeat(80)}\n`);
-    // The names of old files are times.
+    // The clock is advanced because each rotated file is named by its timestamp.
     await clock.advance(1_000);
     await log.close();
   }
@@ -248,7 +253,7 @@ t.test('a log that has become too large is set aside, and old ones go', async (t
   t.equal(readFileSync(path, 'utf8'), `${'4'.repeat(80)}\n`);
 });
 
-t.test('logs that are too old go, and no other file does', async (t) => {
+t.test('audit log rotation deletes backups older than the maximum age and leaves other files alone', async (t) => {
   const place = join(directory, 'aged');
   mkdirSync(place);
   for (const name of ['audit-2001-01-01T00-00-00.000.log', 'audit-policy.yaml', 'audit-other.log']) {
@@ -270,7 +275,7 @@ t.test('logs that are too old go, and no other file does', async (t) => {
   t.match(readdirSync(place).toSorted().join(' '), /^audit-20[^0]\S+ audit-other.log audit-policy.yaml audit.log$/u);
 });
 
-t.test('a server does not start without its log', async (t) => {
+t.test('the API server fails to start if it cannot write its audit log', async (t) => {
   const cluster = await startCluster();
   t.teardown(() => cluster.stop());
   const log = { path: directory, maxSizeBytes: 0, maxAgeMs: 0, maxBackups: 0, compress: false };

@@ -1,4 +1,7 @@
-/** REST and gRPC share one filter chain: impersonation, audit and request metrics work the same on both. */
+/**
+ * Tests that REST and gRPC share one filter chain, so that impersonation, auditing and request metrics work the same
+ * way on both.
+ */
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { connect } from 'node:http2';
 import { tmpdir } from 'node:os';
@@ -82,8 +85,8 @@ t.test('impersonation over gRPC requires the verb impersonate', async (t) => {
   );
 });
 
-t.test('a gRPC call impersonates several groups, a UID and extra fields', async (t) => {
-  // Our own client sends one value per metadata key, so this call is made by hand.
+t.test('a gRPC call can impersonate several groups, a UID and extra fields', async (t) => {
+  // The call is built on a raw HTTP/2 session because Flotilla's gRPC client sends only one value per metadata key.
   const tls = { ca: cluster.authority.ca, servername: 'localhost', ...cluster.admin };
   const session = connect(`https://${cluster.server.address}`, tls);
   t.teardown(() => session.destroy());
@@ -114,39 +117,42 @@ t.test('a gRPC call impersonates several groups, a UID and extra fields', async 
   });
 });
 
-t.test('the audit log names the caller and the impersonated user of a gRPC call, and has the elections', async (t) => {
-  const server = await cluster.another({ audit });
-  const admin = grpcOf(t, cluster.admin, server);
-  await admin.resources.Create(creation('audited'), as('jane'));
-  await admin.resources.CreateMany({ requests: [creation('audited-1'), creation('audited-2')] }, as('jane'));
-  await t.rejects(
-    grpcOf(t, nobody, server).resources.List({ ref }, as('jane')),
-    rpcError(StatusCode.PERMISSION_DENIED),
-  );
-  const { ID } = await admin.leases.LeaseGrant({ TTL: 60 });
-  await t.rejects(admin.elections.Leader({ name: Buffer.from('no/name') }), rpcError(StatusCode.INVALID_ARGUMENT));
-  await admin.leases.LeaseRevoke({ ID });
-  await server.close();
+t.test(
+  'the audit log records the caller and the impersonated user of gRPC calls, and includes lease and election calls',
+  async (t) => {
+    const server = await cluster.another({ audit });
+    const admin = grpcOf(t, cluster.admin, server);
+    await admin.resources.Create(creation('audited'), as('jane'));
+    await admin.resources.CreateMany({ requests: [creation('audited-1'), creation('audited-2')] }, as('jane'));
+    await t.rejects(
+      grpcOf(t, nobody, server).resources.List({ ref }, as('jane')),
+      rpcError(StatusCode.PERMISSION_DENIED),
+    );
+    const { ID } = await admin.leases.LeaseGrant({ TTL: 60 });
+    await t.rejects(admin.elections.Leader({ name: Buffer.from('no/name') }), rpcError(StatusCode.INVALID_ARGUMENT));
+    await admin.leases.LeaseRevoke({ ID });
+    await server.close();
 
-  const events = readFileSync(path, 'utf8').trimEnd().split('\n').map(parseJson);
-  const created = {
-    user: { username: 'admin' },
-    impersonatedUser: { username: 'jane' },
-    responseStatus: { code: 201 },
-  };
-  t.match(events, [
-    { ...created, requestURI: configMaps, objectRef: { name: 'audited' } },
-    { ...created, objectRef: { name: /^audited-[12]$/u } },
-    { ...created, objectRef: { name: /^audited-[12]$/u } },
-    { verb: 'list', user: { username: 'nobody' }, impersonatedUser: undefined, responseStatus: { code: 403 } },
-    { verb: 'lease', requestURI: /LeaseGrant$/u, user: { username: 'admin' }, responseStatus: { code: 200 } },
-    { verb: 'get', requestURI: /Leader$/u, responseStatus: { code: 400 } },
-    { verb: 'lease', requestURI: /LeaseRevoke$/u, responseStatus: { code: 200 } },
-  ]);
-  t.equal(events.length, 7);
-});
+    const events = readFileSync(path, 'utf8').trimEnd().split('\n').map(parseJson);
+    const created = {
+      user: { username: 'admin' },
+      impersonatedUser: { username: 'jane' },
+      responseStatus: { code: 201 },
+    };
+    t.match(events, [
+      { ...created, requestURI: configMaps, objectRef: { name: 'audited' } },
+      { ...created, objectRef: { name: /^audited-[12]$/u } },
+      { ...created, objectRef: { name: /^audited-[12]$/u } },
+      { verb: 'list', user: { username: 'nobody' }, impersonatedUser: undefined, responseStatus: { code: 403 } },
+      { verb: 'lease', requestURI: /LeaseGrant$/u, user: { username: 'admin' }, responseStatus: { code: 200 } },
+      { verb: 'get', requestURI: /Leader$/u, responseStatus: { code: 400 } },
+      { verb: 'lease', requestURI: /LeaseRevoke$/u, responseStatus: { code: 200 } },
+    ]);
+    t.equal(events.length, 7);
+  },
+);
 
-t.test('gRPC calls are counted in the same series as REST requests', async (t) => {
+t.test('gRPC calls are counted in the same metric series as REST requests', async (t) => {
   const server = await cluster.another();
   const { resources, leases } = grpcOf(t, cluster.admin, server);
   await cluster.client(cluster.admin, server).create(configMaps, configMap('counted'));
@@ -176,7 +182,7 @@ t.test('gRPC calls are counted in the same series as REST requests', async (t) =
   ]);
 });
 
-t.test("label values are kube-apiserver's, and none is the client's choice", async (t) => {
+t.test("request metrics use kube-apiserver's label values, and a client cannot introduce new values", async (t) => {
   const server = await cluster.another();
   const client = cluster.client(cluster.admin, server);
   const headers = { 'content-type': 'application/apply-patch+yaml' };
@@ -198,7 +204,10 @@ t.test("label values are kube-apiserver's, and none is the client's choice", asy
   ]);
 });
 
-/** Each series of a metric as its label values that are not empty, and its value. */
+/**
+ * Returns each series of a metric as a string of its non-empty label values and its value, such as
+ * `GET /readyz 200: 1`.
+ */
 function seriesOf(page: string, name: string): readonly string[] {
   const series = [...page.matchAll(new RegExp(`^${name}\\{(.*)\\} (\\d+)$`, 'gmu'))];
   const valuesOf = (labels = ''): string =>
@@ -209,7 +218,7 @@ function seriesOf(page: string, name: string): readonly string[] {
   return series.map(([, labels, value]) => `${valuesOf(labels)}: ${value}`).toSorted();
 }
 
-t.test('an add-on does not escape its fence by impersonation', async (t) => {
+t.test('an add-on that impersonates another user must still send a valid leader fence with its writes', async (t) => {
   const identity = await cluster.authority.client('flotilla:operator', ['system:masters']);
   const { resources, leases, elections } = grpcOf(t, identity);
   const name = Buffer.from('operator');
@@ -232,7 +241,7 @@ t.test('an add-on does not escape its fence by impersonation', async (t) => {
   await t.rejects(resources.Create({ ...creation('deposed'), fence }, as('jane')), fenced);
 });
 
-t.test('impersonating a leader gives neither its fence nor its lease', async (t) => {
+t.test("a client that impersonates a leader can use neither the leader's fence nor its lease", async (t) => {
   const manager = 'system:kube-controller-manager';
   const own = grpcOf(t, await cluster.authority.client(manager));
   const name = Buffer.from('kube-controller-manager');
@@ -280,7 +289,7 @@ t.test('a lease that is granted under impersonation belongs to the authenticated
   await t.resolves(admin.leases.LeaseRevoke({ ID }));
 });
 
-t.test('a gRPC call with an invalid token is recorded once', async (t) => {
+t.test('a gRPC call with an invalid token is counted once in apiserver_request_total', async (t) => {
   const server = await cluster.another();
   const metadata = { authorization: 'Bearer sesame' };
   await t.rejects(

@@ -1,4 +1,7 @@
-/** Priority and fairness without a server: who gets a seat, counted and not timed. */
+/**
+ * Tests API Priority and Fairness without a running server. The tests count which requests get a seat instead of
+ * measuring time.
+ */
 import { setMaxListeners } from 'node:events';
 import { createManualClock } from '@flotilla/base';
 import * as fc from 'fast-check';
@@ -35,7 +38,10 @@ const request = (name: string, groups: readonly string[], attributes: Attributes
 const never = new AbortController().signal;
 setMaxListeners(0, never);
 
-/** Enters and says what came of it, without waiting for a seat that is not there yet. */
+/**
+ * Submits a request to flow control without waiting for a seat. Returns an object whose `seat` or `refused` field is
+ * set once the request is admitted or rejected.
+ */
 function enter(flow: FlowControl, asked: FlowRequest) {
   const outcome: { seat?: Seat; refused?: boolean } = {};
   const entered = flow.enter(asked, never);
@@ -50,103 +56,116 @@ function enter(flow: FlowControl, asked: FlowRequest) {
 
 const turn = (): Promise<void> => new Promise((resolve) => void setImmediate(resolve));
 
-t.test('10,000 lists of one client keep neither node leases nor elections waiting', async (t) => {
-  const clock = createManualClock();
-  const flow = createFlowControl({ seats: 600, maxWaitMs: 15_000, clock });
-  const heavy = Array.from({ length: 10_000 }, () => enter(flow, request('jane', [], lists, 10)));
-  for (let index = 0; index < 30; index++) {
-    t.ok(enter(flow, request(`system:node:n${index}`, ['system:nodes'], lease('kube-node-lease'))).seat, 'a node');
-  }
-  for (const name of ['system:kube-scheduler', 'system:kube-controller-manager']) {
-    t.ok(enter(flow, request(name, [], lease('kube-system'))).seat, name);
-  }
-  // Another user of the same level is served as soon as a seat is free, before those who came long ago.
-  const light = enter(flow, request('john', [], lists));
-  await turn();
-  const served = heavy.filter(({ seat }) => seat);
-  t.ok(served.length > 0 && served.length < 10, `${served.length} lists at a time`);
-  t.ok(heavy.filter(({ refused }) => refused).length > 9_000, 'what finds its queues full is refused');
-  for (const { seat } of served) seat?.leave();
-  await turn();
-  t.ok(light.seat);
-  await clock.advance(15_000);
-  t.ok(
-    heavy.every(({ seat, refused }) => seat ?? refused),
-    'nobody waits for ever',
-  );
-});
+t.test(
+  'flow control admits node lease renewals and leader elections immediately while one client sends 10,000 lists',
+  async (t) => {
+    const clock = createManualClock();
+    const flow = createFlowControl({ seats: 600, maxWaitMs: 15_000, clock });
+    const heavy = Array.from({ length: 10_000 }, () => enter(flow, request('jane', [], lists, 10)));
+    for (let index = 0; index < 30; index++) {
+      t.ok(enter(flow, request(`system:node:n${index}`, ['system:nodes'], lease('kube-node-lease'))).seat, 'a node');
+    }
+    for (const name of ['system:kube-scheduler', 'system:kube-controller-manager']) {
+      t.ok(enter(flow, request(name, [], lease('kube-system'))).seat, name);
+    }
+    // Fair queuing serves another user in the same priority level as soon as a seat is free, ahead of jane's older
+    // requests.
+    const light = enter(flow, request('john', [], lists));
+    await turn();
+    const served = heavy.filter(({ seat }) => seat);
+    t.ok(served.length > 0 && served.length < 10, `${served.length} lists at a time`);
+    t.ok(heavy.filter(({ refused }) => refused).length > 9_000, 'what finds its queues full is refused');
+    for (const { seat } of served) seat?.leave();
+    await turn();
+    t.ok(light.seat);
+    await clock.advance(15_000);
+    t.ok(
+      heavy.every(({ seat, refused }) => seat ?? refused),
+      'nobody waits for ever',
+    );
+  },
+);
 
-t.test('nobody fills the exempt level for others, and health checks always pass', async (t) => {
-  const flow = createFlowControl({ seats: 10, maxWaitMs: 15_000, clock: createManualClock() });
-  const check = request('stranger', [], { type: 'path', verb: 'get', path: '/livez' });
-  t.ok(Array.from({ length: 100 }, () => enter(flow, check)).every(({ seat }) => seat));
-  const master = (name: string) => enter(flow, request(name, ['system:masters'], lists));
-  t.ok(Array.from({ length: 10 }, () => master('one')).every(({ seat }) => seat));
-  t.throws(() => master('one'), { code: 429 });
-  t.ok(master('other').seat);
-});
+t.test(
+  'one user cannot exhaust the exempt priority level for other users, and health checks are always admitted',
+  async (t) => {
+    const flow = createFlowControl({ seats: 10, maxWaitMs: 15_000, clock: createManualClock() });
+    const check = request('stranger', [], { type: 'path', verb: 'get', path: '/livez' });
+    t.ok(Array.from({ length: 100 }, () => enter(flow, check)).every(({ seat }) => seat));
+    const master = (name: string) => enter(flow, request(name, ['system:masters'], lists));
+    t.ok(Array.from({ length: 10 }, () => master('one')).every(({ seat }) => seat));
+    t.throws(() => master('one'), { code: 429 });
+    t.ok(master('other').seat);
+  },
+);
 
-t.test('seats are lent and come back, and nobody who waits is forgotten', async () => {
-  const users = [
-    () => request('jane', [], lists, 3),
-    () => request('john', [], lists),
-    () => request('system:node:a', ['system:nodes'], lists, 2),
-    () => request('system:node:a', ['system:nodes'], lease('kube-node-lease')),
-    () => request('system:kube-scheduler', [], lists),
-    () => request('system:serviceaccount:x:y', ['system:serviceaccounts'], lists, 10),
-  ];
-  const step = fc.oneof(fc.record({ who: fc.nat(users.length - 1) }), fc.record({ leaves: fc.nat(1_000) }));
-  await fc.assert(
-    fc.asyncProperty(fc.integer({ min: 8, max: 60 }), fc.array(step, { maxLength: 120 }), async (seats, steps) => {
-      const flow = createFlowControl({ seats, maxWaitMs: 1_000_000, clock: createManualClock() });
-      const all: ReturnType<typeof enter>[] = [];
-      const open = (): ReturnType<typeof enter>[] => all.filter(({ seat }) => seat);
-      const leave = (one: ReturnType<typeof enter>): void => {
-        const { seat } = one;
-        delete one.seat;
-        one.refused = true;
-        seat?.leave();
-      };
-      for (const one of steps) {
-        if ('who' in one) {
-          const make = users[one.who];
-          if (make) all.push(enter(flow, make()));
-        } else {
-          const present = open();
-          const chosen = present[one.leaves % Math.max(1, present.length)];
-          if (chosen) leave(chosen);
+t.test(
+  'flow control stays within its seat limit while levels borrow seats, and eventually serves every queued request',
+  async () => {
+    const users = [
+      () => request('jane', [], lists, 3),
+      () => request('john', [], lists),
+      () => request('system:node:a', ['system:nodes'], lists, 2),
+      () => request('system:node:a', ['system:nodes'], lease('kube-node-lease')),
+      () => request('system:kube-scheduler', [], lists),
+      () => request('system:serviceaccount:x:y', ['system:serviceaccounts'], lists, 10),
+    ];
+    const step = fc.oneof(fc.record({ who: fc.nat(users.length - 1) }), fc.record({ leaves: fc.nat(1_000) }));
+    await fc.assert(
+      fc.asyncProperty(fc.integer({ min: 8, max: 60 }), fc.array(step, { maxLength: 120 }), async (seats, steps) => {
+        const flow = createFlowControl({ seats, maxWaitMs: 1_000_000, clock: createManualClock() });
+        const all: ReturnType<typeof enter>[] = [];
+        const open = (): ReturnType<typeof enter>[] => all.filter(({ seat }) => seat);
+        const leave = (one: ReturnType<typeof enter>): void => {
+          const { seat } = one;
+          delete one.seat;
+          one.refused = true;
+          seat?.leave();
+        };
+        for (const one of steps) {
+          if ('who' in one) {
+            const make = users[one.who];
+            if (make) all.push(enter(flow, make()));
+          } else {
+            const present = open();
+            const chosen = present[one.leaves % Math.max(1, present.length)];
+            if (chosen) leave(chosen);
+          }
+          await turn();
+          const levels = [...flow.levels];
+          const taken = levels.reduce((sum, level) => sum + level.taken, 0);
+          // The bound has some slack, because each level's share is rounded up and each level may always run one request.
+          if (taken > seats + 2 * levels.length + 10) throw new Error(`${taken} of ${seats} seats are taken`);
         }
-        await turn();
-        const levels = [...flow.levels];
-        const taken = levels.reduce((sum, level) => sum + level.taken, 0);
-        // Shares are rounded up, and each level may begin with one request.
-        if (taken > seats + 2 * levels.length + 10) throw new Error(`${taken} of ${seats} seats are taken`);
-      }
-      while (open().length > 0) {
-        for (const one of open()) leave(one);
-        await turn();
-      }
-      if (!all.every(({ refused }) => refused)) throw new Error('somebody still waits, and all seats are free');
-      if (![...flow.levels].every(({ isIdle }) => isIdle)) throw new Error('a seat was not given back');
-    }),
-    { numRuns: 60 },
-  );
-});
+        while (open().length > 0) {
+          for (const one of open()) leave(one);
+          await turn();
+        }
+        if (!all.every(({ refused }) => refused)) throw new Error('somebody still waits, and all seats are free');
+        if (![...flow.levels].every(({ isIdle }) => isIdle)) throw new Error('a seat was not given back');
+      }),
+      { numRuns: 60 },
+    );
+  },
+);
 
-t.test('a response for a client that has gone holds no memory of its priority level', async (t) => {
-  const flow = createFlowControl({ seats: 600, maxWaitMs: 15_000, clock: createManualClock() });
-  const abandoned = await flow.enter(request('jane', [], lists), never);
-  abandoned.leave();
-  abandoned.hold(256 * 1024 * 1024);
-  const next = await flow.enter(request('joe', [], lists), never);
-  t.doesNotThrow(() => next.hold(1));
-});
+t.test(
+  'a response for a disconnected client does not count against the memory budget of its priority level',
+  async (t) => {
+    const flow = createFlowControl({ seats: 600, maxWaitMs: 15_000, clock: createManualClock() });
+    const abandoned = await flow.enter(request('jane', [], lists), never);
+    abandoned.leave();
+    abandoned.hold(256 * 1024 * 1024);
+    const next = await flow.enter(request('joe', [], lists), never);
+    t.doesNotThrow(() => next.hold(1));
+  },
+);
 
 const account = (namespace: string, name: string): FlowRequest =>
   request(`system:serviceaccount:${namespace}:${name}`, ['system:serviceaccounts'], lists);
 
 t.test(
-  "stalled requests of a namespace's many ServiceAccounts leave seats and queues to other namespaces",
+  'stalled requests from many ServiceAccounts in one namespace do not block requests from other namespaces',
   async (t) => {
     const flow = createFlowControl({ seats: 600, maxWaitMs: 15_000, clock: createManualClock() });
     for (let i = 0; i < 10_000; i++) enter(flow, account('hostile', `account-${i % 200}`));
@@ -156,7 +175,7 @@ t.test(
   },
 );
 
-t.test("one user's unread responses leave memory for the responses of others", async (t) => {
+t.test("one user's unread responses cannot use up the response memory that other users need", async (t) => {
   const flow = createFlowControl({ seats: 600, maxWaitMs: 15_000, clock: createManualClock() });
   const hold = async (user: string, mebibytes: number) =>
     (await flow.enter(request(user, [], lists), never)).hold(mebibytes << 20);

@@ -1,3 +1,4 @@
+/** Tests how flow control batches node lease renewals when many of them arrive in a short time. */
 import { setImmediate as turn } from 'node:timers/promises';
 import { createManualClock } from '@flotilla/base';
 import t from 'tap';
@@ -8,14 +9,14 @@ function startServer() {
   const { heartbeats } = createFlowControl({ seats: 600, maxWaitMs: 15_000, clock });
   let waiting = 0;
   return {
-    /** Returns how many of the renewals begin at once. */
+    /** Submits `count` lease renewals and returns how many of them start immediately. */
     renew(count: number): number {
       const waits = Array.from({ length: count }, () => heartbeats.gather()).filter((wait) => wait !== undefined);
       waiting += waits.length;
       for (const wait of waits) void wait.then(() => waiting--);
       return count - waits.length;
     },
-    /** Advances the clock, and returns how many renewals still wait. */
+    /** Advances the clock and returns how many lease renewals are still waiting. */
     async waitingAfter(ms: number): Promise<number> {
       await clock.advance(ms);
       await turn();
@@ -24,17 +25,20 @@ function startServer() {
   };
 }
 
-t.test('a few renewals begin at once, and many wait for each other until the load is over', async (t) => {
-  const server = startServer();
-  t.equal(server.renew(20), 5);
-  t.equal(await server.waitingAfter(99), 15);
-  t.equal(await server.waitingAfter(1), 0);
-  t.equal(server.renew(5), 0, 'the period after a busy one gathers from its start');
-  t.equal(await server.waitingAfter(100), 0);
-  t.equal(server.renew(1), 1);
-});
+t.test(
+  'a few node lease renewals start immediately, and further ones are batched every 100 ms until the load drops',
+  async (t) => {
+    const server = startServer();
+    t.equal(server.renew(20), 5);
+    t.equal(await server.waitingAfter(99), 15);
+    t.equal(await server.waitingAfter(1), 0);
+    t.equal(server.renew(5), 0, 'the period after a busy one gathers from its start');
+    t.equal(await server.waitingAfter(100), 0);
+    t.equal(server.renew(1), 1);
+  },
+);
 
-t.test('at most 1,000 renewals wait, and further ones begin at once', async (t) => {
+t.test('at most 1,000 node lease renewals wait for a batch, and further ones start immediately', async (t) => {
   const server = startServer();
   t.equal(server.renew(1005), 5);
   t.equal(server.renew(3), 3);
@@ -43,7 +47,7 @@ t.test('at most 1,000 renewals wait, and further ones begin at once', async (t) 
   t.equal(server.renew(1001), 1, 'the next period has room again');
 });
 
-t.test('two servers of a process gather their renewals separately, each on its own clock', async (t) => {
+t.test('two API servers in one process batch their node lease renewals independently', async (t) => {
   const [busy, quiet] = [startServer(), startServer()];
   busy.renew(20);
   t.equal(quiet.renew(5), 5);

@@ -1,4 +1,7 @@
-/** The order in which handshakes and the requests of nodes begin. Streams stand in for sockets, so that all arrive in one turn. */
+/**
+ * Tests the order in which the pacer starts TLS handshakes and requests from nodes. In-memory streams replace sockets
+ * so that all connections arrive in the same event loop turn.
+ */
 import { createServer } from 'node:net';
 import { PassThrough } from 'node:stream';
 import { setImmediate as turn } from 'node:timers/promises';
@@ -10,7 +13,10 @@ import { TurnPacer } from '../../dist/flow-control/pacing.js';
 const newPacer = (clock = createManualClock()): TurnPacer =>
   createFlowControl({ seats: 600, maxWaitMs: 15_000, clock }).pacer;
 
-/** A listener behind a pacer. `begun` lists the ClientHellos whose handshakes have begun. */
+/**
+ * Creates a server whose handshakes the pacer controls. The returned `begun` array lists the ClientHellos of the
+ * handshakes that have started.
+ */
 function listenWith(pacer: TurnPacer) {
   const begun: string[] = [];
   const server = createServer((socket) => begun.push(String(socket.read())));
@@ -28,19 +34,22 @@ async function turns(count: number): Promise<void> {
   for (let i = 0; i < count; i++) await turn();
 }
 
-t.test('one handshake begins per turn, kinds of clients take turns, and one that has left gets none', async (t) => {
-  const { begun, connect } = listenWith(newPacer());
-  for (const hello of ['node-1', 'node-2', 'node-3', 'node-4', 'kubectl']) {
-    const socket = connect(hello);
-    if (hello === 'node-3') socket.end();
-  }
-  const counts = new Set([0]);
-  for (; !begun.includes('node-1'); await turn()) counts.add(begun.length);
-  t.strictSame(begun, ['node-4', 'kubectl', 'node-2', 'node-1']);
-  t.strictSame([...counts], [0, 1, 2, 3]);
-});
+t.test(
+  'the pacer starts one TLS handshake per event loop turn, alternates between client types, and skips closed connections',
+  async (t) => {
+    const { begun, connect } = listenWith(newPacer());
+    for (const hello of ['node-1', 'node-2', 'node-3', 'node-4', 'kubectl']) {
+      const socket = connect(hello);
+      if (hello === 'node-3') socket.end();
+    }
+    const counts = new Set([0]);
+    for (; !begun.includes('node-1'); await turn()) counts.add(begun.length);
+    t.strictSame(begun, ['node-4', 'kubectl', 'node-2', 'node-1']);
+    t.strictSame([...counts], [0, 1, 2, 3]);
+  },
+);
 
-t.test('the requests of one turn take each step together', async (t) => {
+t.test('the pacer runs requests that arrive in the same event loop turn in lockstep', async (t) => {
   const pacer = newPacer();
   const steps: string[] = [];
   const serve = async (name: string): Promise<void> => {
@@ -51,7 +60,7 @@ t.test('the requests of one turn take each step together', async (t) => {
   t.strictSame(steps, ['a1', 'b1', 'a2', 'b2']);
 });
 
-t.test('a wave of requests from nodes is spread over many turns', async (t) => {
+t.test('the pacer spreads a burst of node requests over many event loop turns', async (t) => {
   const pacer = newPacer();
   let begun = 0;
   const wave = Array.from({ length: 100 }, () => pacer.paceNodeRequest().then(() => begun++));
@@ -60,7 +69,7 @@ t.test('a wave of requests from nodes is spread over many turns', async (t) => {
   t.strictSame(await Promise.all(wave), [...wave.keys()]);
 });
 
-t.test('at most 20,000 requests of nodes wait: beyond that the oldest begin early, and none is lost', async (t) => {
+t.test('the pacer queues at most 20,000 node requests, then starts the oldest early and drops none', async (t) => {
   const pacer = newPacer();
   const begun: number[] = [];
   const send = (id: number): Promise<number> => pacer.paceNodeRequest().then(() => begun.push(id));
@@ -78,21 +87,24 @@ t.test('at most 20,000 requests of nodes wait: beyond that the oldest begin earl
   );
 });
 
-t.test('when too many handshakes wait, the oldest connections of the most frequent kind are closed', async (t) => {
-  const { begun, connect } = listenWith(new TurnPacer(createManualClock(), { maxRequests: 100, maxHandshakes: 3 }));
-  const sockets = ['kubectl', 'node-1', 'node-2', 'node-3', 'node-4'].map(connect);
-  await turns(6);
-  t.strictSame(
-    sockets.map(({ destroyed }) => destroyed),
-    [false, true, true, false, false],
-  );
-  t.strictSame(begun, ['kubectl', 'node-4', 'node-3']);
-  ['node-5', 'node-6', 'node-7'].forEach(connect);
-  await turns(6);
-  t.strictSame(begun.slice(3), ['node-7', 'node-6', 'node-5'], 'the queue has its whole room again');
-});
+t.test(
+  'when too many TLS handshakes are queued, the pacer closes the oldest connections of the most common client type',
+  async (t) => {
+    const { begun, connect } = listenWith(new TurnPacer(createManualClock(), { maxRequests: 100, maxHandshakes: 3 }));
+    const sockets = ['kubectl', 'node-1', 'node-2', 'node-3', 'node-4'].map(connect);
+    await turns(6);
+    t.strictSame(
+      sockets.map(({ destroyed }) => destroyed),
+      [false, true, true, false, false],
+    );
+    t.strictSame(begun, ['kubectl', 'node-4', 'node-3']);
+    ['node-5', 'node-6', 'node-7'].forEach(connect);
+    await turns(6);
+    t.strictSame(begun.slice(3), ['node-7', 'node-6', 'node-5'], 'the queue has its whole room again');
+  },
+);
 
-t.test("a connection that sends no ClientHello is closed after 30 s on the server's clock", async (t) => {
+t.test('the pacer closes a connection that sends no ClientHello within 30 s', async (t) => {
   const clock = createManualClock();
   const { connect } = listenWith(newPacer(clock));
   const [silent, greeting] = [connect(''), connect('kubectl')];
@@ -104,7 +116,7 @@ t.test("a connection that sends no ClientHello is closed after 30 s on the serve
 });
 
 t.test(
-  'a wave at one server does not delay the requests and handshakes of another server in the process',
+  'a burst at one API server does not delay the requests and handshakes of another API server in the same process',
   async (t) => {
     const [busy, quiet] = [newPacer(), newPacer()];
     const wave = Array.from({ length: 100 }, () => busy.paceNodeRequest());

@@ -1,4 +1,7 @@
-/** One client's requests and unread answers do not hold up other clients, and nodes least of all. */
+/**
+ * Tests API Priority and Fairness on a running server: one client's stalled requests and unread responses must not
+ * block other clients, especially nodes.
+ */
 import { once } from 'node:events';
 import { type TLSSocket, connect } from 'node:tls';
 import t from 'tap';
@@ -7,7 +10,7 @@ import { startCluster } from '../support/cluster.ts';
 import { grpcClient } from '../support/grpc.ts';
 import { configMap, configMaps } from '../support/objects.ts';
 
-/** The seats of all priority levels together. */
+/** The total number of seats (concurrent requests) across all priority levels. */
 const seats = 8;
 const cluster = await startCluster({ maxMutatingRequestsInFlight: 5, maxRequestsInFlight: 3 });
 t.teardown(() => cluster.stop());
@@ -42,7 +45,7 @@ async function until(condition: () => Promise<boolean>): Promise<void> {
 
 async function halfSend(identity: Identity, count: number): Promise<readonly TLSSocket[]> {
   const sockets = await Promise.all(Array.from({ length: count }, () => socketOf(identity)));
-  // Every user may create events.
+  // Clients other than the admin post Events, because they are allowed to create those.
   const path = identity === cluster.admin ? configMaps : '/api/v1/namespaces/default/events';
   for (const socket of sockets) socket.write(`${head('POST', path, 'Content-Length: 1000')}{`);
   return sockets;
@@ -51,7 +54,7 @@ async function halfSend(identity: Identity, count: number): Promise<readonly TLS
 const leases = '/apis/coordination.k8s.io/v1/namespaces/kube-node-lease/leases';
 const lease = (name: string) => ({ metadata: { name }, spec: { holderIdentity: name, leaseDurationSeconds: 40 } });
 
-t.test('half-sent writes of one client keep no lease from being renewed', async (t) => {
+t.test("one client's partially sent writes do not block the renewal of a node lease", async (t) => {
   const sockets = await halfSend(cluster.admin, seats);
   await until(async () => (await inFlight('mutating')) === seats);
   t.equal((await admin.create(configMaps, configMap('late'))).code, 429);
@@ -71,14 +74,14 @@ t.test('half-sent writes of one client keep no lease from being renewed', async 
   await until(async () => (await inFlight('mutating')) === 0);
 });
 
-t.test('nor do those of another node', async (t) => {
+t.test("one node's partially sent writes do not block another node's lease renewal", async (t) => {
   const sockets = await halfSend(otherNode, seats);
   await until(async () => (await inFlight('mutating')) > 0);
   t.equal((await cluster.client(node).patch(`${leases}/n1`, { spec: { leaseDurationSeconds: 42 } })).code, 200);
   for (const socket of sockets) socket.destroy();
 });
 
-t.test('an answer that nobody reads counts as in flight', async (t) => {
+t.test('a request counts as in flight until the client has read its response', async (t) => {
   const text = 'x'.repeat(900_000);
   for (const name of ['a', 'b', 'c', 'd', 'e', 'f', 'g', 'h', 'i', 'j']) {
     t.equal((await admin.create(configMaps, configMap(name, { text }))).code, 201);
@@ -86,54 +89,60 @@ t.test('an answer that nobody reads counts as in flight', async (t) => {
   const socket = await socketOf(cluster.admin);
   socket.pause();
   socket.write(head('GET', configMaps));
-  // One is the request for the metrics itself.
+  // Two requests are in flight: the unread list and the metrics request itself.
   await until(async () => (await inFlight('readOnly')) === 2);
   t.equal((await admin.get('/healthz')).code, 200);
   t.equal(await inFlight('readOnly'), 2);
-  // Once it is read, it counts no more.
+  // Once the client reads the response, the request no longer counts as in flight.
   socket.resume();
   await until(async () => (await inFlight('readOnly')) === 1);
 });
 
-t.test('stored priority levels and flow schemas count at once, and those of the system are there', async (t) => {
-  const flows = '/apis/flowcontrol.apiserver.k8s.io/v1';
-  const isDangling = async (name: string) =>
-    ((await admin.get(`${flows}/flowschemas/${name}`)).json.status?.conditions as readonly { status: string }[])?.[0]
-      ?.status;
-  await until(async () => (await isDangling('system-node-high')) === 'False');
-  const limited = { nominalConcurrencyShares: 0, borrowingLimitPercent: 0, limitResponse: { type: 'Reject' } };
-  const level = { metadata: { name: 'jail' }, spec: { type: 'Limited', limited } };
-  t.equal((await admin.create(`${flows}/prioritylevelconfigurations`, level)).code, 201);
-  const everything = { verbs: ['*'], apiGroups: ['*'], resources: ['*'], namespaces: ['*'], clusterScope: true };
-  const subjects = [{ kind: 'User', user: { name: 'jane' } }];
-  const spec = {
-    priorityLevelConfiguration: { name: 'jail' },
-    matchingPrecedence: 50,
-    rules: [{ subjects, resourceRules: [everything] }],
-  };
-  const schema = await admin.create(`${flows}/flowschemas`, { metadata: { name: 'jane' }, spec });
-  const jane = cluster.client(await authority.client('jane'));
-  await until(async () => (await jane.get('/api/v1/nodes')).code === 429);
-  t.match((await jane.get('/api/v1/nodes')).headers, { 'retry-after': '1' });
-  await admin.remove(`${flows}/flowschemas/jane`);
-  await until(async () => (await jane.get('/api/v1/nodes')).code === 403);
-  const { headers } = await jane.get('/api/v1/nodes');
-  const { json } = await admin.get(`${flows}/flowschemas/global-default`);
-  t.equal(headers['x-kubernetes-pf-flowschema-uid'], json.metadata.uid);
-  t.not(json.metadata.uid, schema.json.metadata.uid);
-  // The server restores a flow schema that every cluster has.
-  await admin.remove(`${flows}/flowschemas/catch-all`);
-  await until(async () => (await admin.get(`${flows}/flowschemas/catch-all`)).code === 200);
-});
+t.test(
+  'new PriorityLevelConfigurations and FlowSchemas take effect without a restart, and the default FlowSchemas exist',
+  async (t) => {
+    const flows = '/apis/flowcontrol.apiserver.k8s.io/v1';
+    const isDangling = async (name: string) =>
+      ((await admin.get(`${flows}/flowschemas/${name}`)).json.status?.conditions as readonly { status: string }[])?.[0]
+        ?.status;
+    await until(async () => (await isDangling('system-node-high')) === 'False');
+    const limited = { nominalConcurrencyShares: 0, borrowingLimitPercent: 0, limitResponse: { type: 'Reject' } };
+    const level = { metadata: { name: 'jail' }, spec: { type: 'Limited', limited } };
+    t.equal((await admin.create(`${flows}/prioritylevelconfigurations`, level)).code, 201);
+    const everything = { verbs: ['*'], apiGroups: ['*'], resources: ['*'], namespaces: ['*'], clusterScope: true };
+    const subjects = [{ kind: 'User', user: { name: 'jane' } }];
+    const spec = {
+      priorityLevelConfiguration: { name: 'jail' },
+      matchingPrecedence: 50,
+      rules: [{ subjects, resourceRules: [everything] }],
+    };
+    const schema = await admin.create(`${flows}/flowschemas`, { metadata: { name: 'jane' }, spec });
+    const jane = cluster.client(await authority.client('jane'));
+    await until(async () => (await jane.get('/api/v1/nodes')).code === 429);
+    t.match((await jane.get('/api/v1/nodes')).headers, { 'retry-after': '1' });
+    await admin.remove(`${flows}/flowschemas/jane`);
+    await until(async () => (await jane.get('/api/v1/nodes')).code === 403);
+    const { headers } = await jane.get('/api/v1/nodes');
+    const { json } = await admin.get(`${flows}/flowschemas/global-default`);
+    t.equal(headers['x-kubernetes-pf-flowschema-uid'], json.metadata.uid);
+    t.not(json.metadata.uid, schema.json.metadata.uid);
+    // The API server recreates a default FlowSchema after it is deleted.
+    await admin.remove(`${flows}/flowschemas/catch-all`);
+    await until(async () => (await admin.get(`${flows}/flowschemas/catch-all`)).code === 200);
+  },
+);
 
-t.test('a request without a credential is refused before its body is asked for', async (t) => {
-  const [stranger, known] = await Promise.all([socketOf(undefined), socketOf(cluster.admin)]);
-  const expecting = head('POST', configMaps, 'Content-Length: 1000000', 'Expect: 100-continue');
-  stranger.write(expecting);
-  known.write(expecting);
-  const answers = await Promise.all([once(stranger, 'data'), once(known, 'data')]);
-  t.match(
-    answers.map(([bytes]) => String(bytes)),
-    [/^HTTP\/1.1 403 /u, /^HTTP\/1.1 100 /u],
-  );
-});
+t.test(
+  'an anonymous request with Expect: 100-continue is rejected before the API server asks for its body',
+  async (t) => {
+    const [stranger, known] = await Promise.all([socketOf(undefined), socketOf(cluster.admin)]);
+    const expecting = head('POST', configMaps, 'Content-Length: 1000000', 'Expect: 100-continue');
+    stranger.write(expecting);
+    known.write(expecting);
+    const answers = await Promise.all([once(stranger, 'data'), once(known, 'data')]);
+    t.match(
+      answers.map(([bytes]) => String(bytes)),
+      [/^HTTP\/1.1 403 /u, /^HTTP\/1.1 100 /u],
+    );
+  },
+);

@@ -1,4 +1,6 @@
-/** Leases and candidacies are no API objects, so they have limits of their own. */
+/**
+ * Tests the limits on store leases and election candidacies. They are not API objects, so they need separate limits.
+ */
 import { createEtcdClient, prefixRange } from '@flotilla/etcd-client';
 import { StatusCode, clampInteger, isRpcError } from '@flotilla/wire';
 import t, { type Test } from 'tap';
@@ -21,7 +23,10 @@ async function connectAs(t: Test, user: string, groups = ['system:masters']): Pr
 const countKeys = async (prefix: string): Promise<number> =>
   (await store.kv.range({ ...prefixRange(prefix), countOnly: true })).count;
 
-/** Makes the calls at the same time, and returns how many succeeded. The others must be refused for a limit. */
+/**
+ * Makes `count` calls concurrently and returns how many succeeded. Throws if a call fails with a status other than
+ * RESOURCE_EXHAUSTED.
+ */
 async function countGranted(count: number, call: (index: number) => Promise<unknown>): Promise<number> {
   const refused = (error: unknown): boolean => {
     if (isRpcError(error, StatusCode.RESOURCE_EXHAUSTED)) return false;
@@ -31,7 +36,7 @@ async function countGranted(count: number, call: (index: number) => Promise<unkn
   return results.filter(Boolean).length;
 }
 
-t.test('the role `edit` alone allows neither a lease nor a campaign', async (t) => {
+t.test('the edit ClusterRole does not allow granting a store lease or campaigning in an election', async (t) => {
   const group = 'rbac.authorization.k8s.io';
   const bound = await cluster.client().create(`/apis/${group}/v1/namespaces/default/rolebindings`, {
     metadata: { name: 'editor' },
@@ -44,7 +49,7 @@ t.test('the role `edit` alone allows neither a lease nor a campaign', async (t) 
   await t.rejects(elections.Campaign({ name: Buffer.from('x'), lease: 1 }), { message: /forbidden/ });
 });
 
-t.test('a lease lasts at most an hour, and the response says so', async (t) => {
+t.test('LeaseGrant caps the TTL of a lease at one hour and returns the capped TTL', async (t) => {
   const { leases } = await connectAs(t, 'patient');
   t.equal(clampInteger((await leases.LeaseGrant({ TTL: 90 })).TTL), 90);
   const { ID, TTL } = await leases.LeaseGrant({ TTL: 1_000_000_000 });
@@ -52,7 +57,7 @@ t.test('a lease lasts at most an hour, and the response says so', async (t) => {
   t.equal(clampInteger((await leases.LeaseTimeToLive({ ID })).grantedTTL), 3600);
 });
 
-t.test('the ServiceAccounts of a namespace together have at most 256 leases', async (t) => {
+t.test('the ServiceAccounts of one namespace share a limit of 256 store leases', async (t) => {
   const first = await connectAs(t, 'system:serviceaccount:shop:first');
   const second = await connectAs(t, 'system:serviceaccount:shop:second');
   const { ID } = await first.leases.LeaseGrant({ TTL: 600 });
@@ -65,7 +70,7 @@ t.test('the ServiceAccounts of a namespace together have at most 256 leases', as
   await t.resolves(second.leases.LeaseGrant({ TTL: 600 }));
 });
 
-t.test("a candidate's value is at most 4 KiB", async (t) => {
+t.test('Campaign and Proclaim reject an election value larger than 4 KiB', async (t) => {
   const { leases, elections } = await connectAs(t, 'wordy');
   const campaign = { name: Buffer.from('wordy'), lease: (await leases.LeaseGrant({ TTL: 600 })).ID };
   const tooLarge = { message: /at most 4096 bytes/ };
@@ -74,7 +79,7 @@ t.test("a candidate's value is at most 4 KiB", async (t) => {
   await t.rejects(elections.Proclaim({ leader, value: Buffer.alloc(4097) }), tooLarge);
 });
 
-t.test('a user has at most 256 candidacies', async (t) => {
+t.test('a user can be a candidate in at most 256 elections at a time', async (t) => {
   const { leases, elections } = await connectAs(t, 'ambitious');
   const { ID } = await leases.LeaseGrant({ TTL: 600 });
   t.equal(await countGranted(270, (i) => elections.Campaign({ name: Buffer.from(`office-${i}`), lease: ID })), 256);
@@ -82,21 +87,24 @@ t.test('a user has at most 256 candidacies', async (t) => {
   await leases.LeaseRevoke({ ID });
 });
 
-t.test('only the newest 1024 elections without candidates keep the record of their last winner', async (t) => {
-  const { leases, elections } = await connectAs(t, 'steady');
-  const win = async (name: string) =>
-    elections.Campaign({ name: Buffer.from(name), lease: (await leases.LeaseGrant({ TTL: 600 })).ID });
-  await win('still-led');
-  for (let batch = 0; batch < 11; batch++) {
-    const keys = Array.from({ length: 100 }, (_, i) => `/flotilla/leaders/past-${batch}-${i}`);
-    await store.kv.txn({ success: keys.map((key) => ({ type: 'put', key, value: '1' })) });
-  }
-  const { leader } = await win('just-ended');
-  await leases.LeaseRevoke({ ID: leader?.lease ?? null });
-  const contested = await countKeys('/flotilla/elections/');
-  while ((await countKeys('/flotilla/leaders/')) > 1024 + contested)
-    await new Promise((resolve) => setTimeout(resolve, 20));
-  t.equal(await countKeys('/flotilla/leaders/still-led'), 1);
-  t.equal(await countKeys('/flotilla/leaders/past-10-'), 100);
-  t.equal(clampInteger((await win('just-ended')).previous_rev), clampInteger(leader?.rev));
-});
+t.test(
+  'the API server keeps the record of the last winner for only the newest 1024 elections that have no candidates',
+  async (t) => {
+    const { leases, elections } = await connectAs(t, 'steady');
+    const win = async (name: string) =>
+      elections.Campaign({ name: Buffer.from(name), lease: (await leases.LeaseGrant({ TTL: 600 })).ID });
+    await win('still-led');
+    for (let batch = 0; batch < 11; batch++) {
+      const keys = Array.from({ length: 100 }, (_, i) => `/flotilla/leaders/past-${batch}-${i}`);
+      await store.kv.txn({ success: keys.map((key) => ({ type: 'put', key, value: '1' })) });
+    }
+    const { leader } = await win('just-ended');
+    await leases.LeaseRevoke({ ID: leader?.lease ?? null });
+    const contested = await countKeys('/flotilla/elections/');
+    while ((await countKeys('/flotilla/leaders/')) > 1024 + contested)
+      await new Promise((resolve) => setTimeout(resolve, 20));
+    t.equal(await countKeys('/flotilla/leaders/still-led'), 1);
+    t.equal(await countKeys('/flotilla/leaders/past-10-'), 100);
+    t.equal(clampInteger((await win('just-ended')).previous_rev), clampInteger(leader?.rev));
+  },
+);

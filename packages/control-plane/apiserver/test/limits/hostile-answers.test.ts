@@ -1,4 +1,6 @@
-/** The API server limits what it reads from webhooks, aggregated API servers, kubelets and proxied pods. */
+/**
+ * Tests that the API server limits how much it reads from webhooks, aggregated API servers, kubelets and proxied pods.
+ */
 import { once } from 'node:events';
 import { request } from 'node:http';
 import { type AddressInfo, createServer } from 'node:net';
@@ -22,7 +24,7 @@ const ask = (url: URL): Promise<unknown> => askJson({ method: 'GET', url, timeou
 const hints = 'HTTP/1.1 103 Early Hints\r\n\r\n';
 const ok = 'HTTP/1.1 200 OK\r\n';
 
-t.test("a webhook's answer is bounded in size, and is never decompressed", async (t) => {
+t.test('the API server limits the size of a webhook response and never decompresses it', async (t) => {
   t.strictSame(await ask(await serve(t, `${hints}${ok}content-length: 2\r\n\r\n{}`)), {});
   await t.rejects(ask(await serve(t, `${ok}\r\n`, ' ')), { message: /too large: the limit is 3145728 bytes/ });
   await t.rejects(ask(await serve(t, `${ok}x: `, 'v')), { message: /Header overflow/ });
@@ -32,12 +34,12 @@ t.test("a webhook's answer is bounded in size, and is never decompressed", async
   await t.rejects(ask(await serve(t, Buffer.concat([head, zipped]))), { code: 'NO_ANSWER' });
 });
 
-t.test("only the beginning of a webhook's error is quoted", async (t) => {
+t.test('the error for a failed webhook call quotes only the first 2048 characters of the response', async (t) => {
   const url = await serve(t, `HTTP/1.1 500 Error\r\ncontent-length: 100000\r\n\r\n${'x'.repeat(100_000)}`);
   await t.rejects(ask(url), { message: /\("x{2048}"\)/ });
 });
 
-t.test('a proxied server may not send informational responses without end', async (t) => {
+t.test('a proxied request fails if the backend sends an endless stream of 1xx responses', async (t) => {
   const url = await serve(t, '', hints);
   await t.rejects(
     sendRequest(() => request(url)),

@@ -1,5 +1,8 @@
-/** Four times the object, at most about four times the work, for each kind that is served. */
-// First, so that it counts all that is loaded after it.
+/**
+ * Tests, for every served kind, that the API server's work grows linearly with object size: an object four times as
+ * large may take at most about four times the work.
+ */
+// This import comes first so that the work counter covers every module that is loaded after it.
 import '../support/work.ts';
 import { kinds } from '@flotilla/api';
 import { sampledTests } from '@flotilla/base/test/support/test-run';

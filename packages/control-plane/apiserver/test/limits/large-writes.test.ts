@@ -1,4 +1,7 @@
-/** A large write neither holds the thread nor gets a huge answer. `test/growth/` measures how the cost grows. */
+/**
+ * Tests that a large write neither blocks the event loop nor produces a huge error response. `test/growth/` measures
+ * how the cost grows with size.
+ */
 import { type KubeObject, type WriteRequest, configMaps, networkPolicies, objectWrite, pods } from '@flotilla/api';
 import { systemClock, systemRandomness } from '@flotilla/base';
 import t from 'tap';
@@ -32,7 +35,7 @@ function messageOf(act: () => unknown): string {
 
 const many = <T>(count: number, make: (index: number) => T): T[] => Array.from({ length: count }, (_, i) => make(i));
 
-t.test('errors that each repeat a long value end early', (t) => {
+t.test('the list of validation errors is cut short when each error repeats a long value', (t) => {
   const secret = { name: 'n'.repeat(100_000), items: many(50, () => ({ key: 'k', path: 'p' })) };
   const volumes = [{ name: 'v', projected: { sources: [{ secret }] } }];
   const rules = write(pods, { spec: { containers: [{ name: 'c', image: 'i' }], volumes } });
@@ -41,7 +44,7 @@ t.test('errors that each repeat a long value end early', (t) => {
   t.end();
 });
 
-t.test('an apply counts all its conflicts, and lists them until the text is long', (t) => {
+t.test('a server-side apply error counts all conflicts, but truncates their list when the message gets long', (t) => {
   const apply = (count: number, value: string, fieldManager: string, stored?: KubeObject): KubeObject => {
     const data = Object.fromEntries(many(count, (index) => [`${'k'.repeat(200)}${index}`, value]));
     return write(configMaps, { data }, { operation: 'patch', fieldManager }).propose(stored);
@@ -55,24 +58,27 @@ t.test('an apply counts all its conflicts, and lists them until the text is long
   t.end();
 });
 
-t.test('very many empty items that are invalid get the usual errors, before admission', (t) => {
-  const few = write(pods, { spec: { containers: many(2_000, () => ({})) } });
-  const usual = messageOf(() => few.settle(undefined, few.propose(undefined)));
-  t.match(usual, 'spec.containers[0].name: Required value');
-  t.equal(
-    messageOf(() => write(pods, { spec: { containers: many(60_000, () => ({})) } })),
-    usual,
-  );
-  t.end();
-});
+t.test(
+  'a pod with 60,000 empty containers is rejected before admission, with the same errors as a pod with 2,000',
+  (t) => {
+    const few = write(pods, { spec: { containers: many(2_000, () => ({})) } });
+    const usual = messageOf(() => few.settle(undefined, few.propose(undefined)));
+    t.match(usual, 'spec.containers[0].name: Required value');
+    t.equal(
+      messageOf(() => write(pods, { spec: { containers: many(60_000, () => ({})) } })),
+      usual,
+    );
+    t.end();
+  },
+);
 
-t.test('very many empty items that are valid are all kept', (t) => {
+t.test('a NetworkPolicy with 60,000 valid empty ingress rules keeps all of them', (t) => {
   const rules = write(networkPolicies, { spec: { ingress: many(60_000, () => ({})) } });
   t.has(rules.settle(undefined, rules.propose(undefined)).object, { spec: { ingress: { length: 60_000 } } });
   t.end();
 });
 
-t.test('a timer fires between two long steps', async (t) => {
+t.test('Turn.run yields to the event loop after a long step, so timers can fire', async (t) => {
   const events: string[] = [];
   function* steps(): Generator<void, void> {
     setTimeout(() => events.push('timer'), 0);

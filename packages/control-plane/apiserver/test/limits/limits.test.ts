@@ -1,3 +1,7 @@
+/**
+ * Tests the API server with slow or malicious clients: watchers that do not read, requests that cause many warnings,
+ * and random request bodies and paths.
+ */
 import * as fc from 'fast-check';
 import t from 'tap';
 import { startCluster } from '../support/cluster.ts';
@@ -7,7 +11,7 @@ const cluster = await startCluster({ watcherCapacity: 5 });
 t.teardown(() => cluster.stop());
 const client = cluster.client();
 
-t.test('a watcher that does not read is ended, and holds up nobody', async (t) => {
+t.test('the API server closes a watch whose client does not read, without delaying other watchers', async (t) => {
   const { json } = await client.get(configMaps);
   const query = `watch=1&resourceVersion=${json.metadata.resourceVersion}`;
   const lazy = client.watch(`${configMaps}?${query}`);
@@ -24,25 +28,28 @@ t.test('a watcher that does not read is ended, and holds up nobody', async (t) =
   t.ok(seen < count, `the stream ended after ${seen} of ${count}`);
 });
 
-t.test('warnings never make an answer that its client can not read', async (t) => {
-  const fields = Array.from(
-    { length: 400 },
-    (_, index) => `"${'f'.repeat(300)}${index}":1,"${'f'.repeat(300)}${index}":1`,
-  );
-  const body = `{"metadata":{"name":"warned"},${fields.join(',')}}`;
-  const { code, headers } = await client.send(`${configMaps}?dryRun=All`, { method: 'POST', body });
-  t.equal(code, 201);
-  const warnings = headers['warning'] ?? '';
-  t.match(warnings, /^299 - "duplicate field/u);
-  t.ok(warnings.length > 3_000 && warnings.length < 5_000, `${warnings.length} characters`);
-});
+t.test(
+  'the API server limits the total size of Warning headers so that clients can still parse the response',
+  async (t) => {
+    const fields = Array.from(
+      { length: 400 },
+      (_, index) => `"${'f'.repeat(300)}${index}":1,"${'f'.repeat(300)}${index}":1`,
+    );
+    const body = `{"metadata":{"name":"warned"},${fields.join(',')}}`;
+    const { code, headers } = await client.send(`${configMaps}?dryRun=All`, { method: 'POST', body });
+    t.equal(code, 201);
+    const warnings = headers['warning'] ?? '';
+    t.match(warnings, /^299 - "duplicate field/u);
+    t.ok(warnings.length > 3_000 && warnings.length < 5_000, `${warnings.length} characters`);
+  },
+);
 
-t.test('a timeout that is nearly a duration is refused at once', async (t) => {
+t.test('a long, malformed timeout parameter is rejected without regular expression backtracking', async (t) => {
   const { code } = await client.get(`${configMaps}?timeout=${'1111111111s'.repeat(100)}x`);
   t.equal(code, 400);
 });
 
-t.test('no body and no path is answered with an internal error', async (t) => {
+t.test('random request bodies and paths never make the API server respond with a 5xx error', async (t) => {
   const anything = fc.oneof(
     fc.json(),
     fc.jsonValue().map((value) => JSON.stringify({ metadata: value, spec: value, data: value })),

@@ -1,5 +1,8 @@
-/** Four times the request, at most about four times the work, whatever the request holds. Each kind: `kind-growth.long.test.ts`. */
-// First, so that it counts all that is loaded after it.
+/**
+ * Tests that the API server's work grows linearly with request size, for any request content: a request four times as
+ * large may take at most about four times the work. `kind-growth.long.test.ts` runs the same check for every kind.
+ */
+// This import comes first so that the work counter covers every module that is loaded after it.
 import { sampledTests } from '@flotilla/base/test/support/test-run';
 import '../support/work.ts';
 import { decodeBody, kinds } from '@flotilla/api';
@@ -10,9 +13,11 @@ import { patch, testGrowth } from '../support/kind-growth.ts';
 
 for (const kind of kinds.filter(({ kind }) => kind === 'ConfigMap' || kind === 'Pod')) testGrowth(kind);
 
-/** The parts of a strategic merge patch, of a merge patch and of a JSON patch that change lists and maps one by one. */
+/**
+ * Generators of large strategic merge, merge and JSON patches that change many list items or map entries individually.
+ */
 const patches = {
-  'an order for a long list': {
+  'a long $setElementOrder list': {
     form: 'strategic-merge',
     bodyOf: (size: number) => {
       const names = Array.from({ length: size }, (_, index) => ({ name: `v${index}` }));
@@ -24,7 +29,7 @@ const patches = {
       };
     },
   },
-  'texts that go from a list': {
+  'a long $deleteFromPrimitiveList list': {
     form: 'strategic-merge',
     bodyOf: (size: number) => {
       const texts = Array.from({ length: size }, (_, index) => `v${index}`);
@@ -35,7 +40,7 @@ const patches = {
     form: 'merge',
     bodyOf: (size: number) => Object.fromEntries(Array.from({ length: size }, (_, index) => [`k${index}`, index])),
   },
-  'copies, moves and tests': {
+  'copy, move and test operations': {
     form: 'json',
     bodyOf: (size: number) =>
       Array.from({ length: size / 4 }, (_, index) => [
@@ -50,7 +55,7 @@ const patches = {
 const pods = kinds.find(({ kind }) => kind === 'Pod');
 
 for (const [[name, { form, bodyOf }], sample] of sampledTests(Object.entries(patches), 2)) {
-  t.test(`a patch with ${name}`, sample, async (t) => {
+  t.test(`the work of applying a patch with ${name} grows linearly with the size of the patch`, sample, async (t) => {
     if (!pods) return t.fail('no pods');
     const inputOf = (size: number) => ({
       current: {
@@ -67,16 +72,19 @@ for (const [[name, { form, bodyOf }], sample] of sampledTests(Object.entries(pat
   });
 }
 
-t.test('duplicate fields below a long key', async (t) => {
-  const buildBody = (size: number): string =>
-    `{"${'k'.repeat(10 * size)}":{${Array.from({ length: size }, (_, index) => `"a${index}":1,"a${index}":1`).join(',')}}}`;
-  const [kind] = kinds;
-  if (!kind) return t.fail('no kinds');
-  t.ok(decodeBody(kind, buildBody(10), 'Warn').strictProblems.length >= 10);
-  t.same(await growth(2_000, buildBody, (text) => JSON.stringify(decodeBody(kind, text, 'Warn').strictProblems)), []);
-});
+t.test(
+  'the work of reporting duplicate JSON fields under a long key grows linearly with the size of the body',
+  async (t) => {
+    const buildBody = (size: number): string =>
+      `{"${'k'.repeat(10 * size)}":{${Array.from({ length: size }, (_, index) => `"a${index}":1,"a${index}":1`).join(',')}}}`;
+    const [kind] = kinds;
+    if (!kind) return t.fail('no kinds');
+    t.ok(decodeBody(kind, buildBody(10), 'Warn').strictProblems.length >= 10);
+    t.same(await growth(2_000, buildBody, (text) => JSON.stringify(decodeBody(kind, text, 'Warn').strictProblems)), []);
+  },
+);
 
-t.test('quadratic work would be seen', async (t) => {
+t.test('the growth helper of these tests detects quadratic work', async (t) => {
   const spread = (size: number): void => {
     let list: unknown[] = [];
     for (let index = 0; index < size; index++) list = [...list, {}];
@@ -89,7 +97,7 @@ t.test('quadratic work would be seen', async (t) => {
   t.match(await growth(400, (size) => size, searched), [/^items includes/u]);
 });
 
-/** Wire format: a field with a length. */
+/** Encodes a length-delimited protobuf field. */
 function field(number: number, bytes: Uint8Array | string): Buffer {
   const content = Buffer.from(bytes);
   return Buffer.concat([varint(number * 8 + 2), varint(content.length), content]);
@@ -117,7 +125,10 @@ const protobufMaxFields = 250_000;
 const readProtobuf = (body: Buffer): Promise<string> =>
   readObject('application/vnd.kubernetes.protobuf', () => Promise.resolve(body));
 
-/** A pod has its metadata in field 1 and its spec in field 2; a spec has its containers in field 2. */
+/**
+ * Generators of large protobuf request bodies. In a Pod, field 1 is the metadata and field 2 is the spec. In the spec,
+ * field 2 is the containers.
+ */
 const protobufBodies = {
   'empty items of a list': (size) =>
     protobufBody(
@@ -127,7 +138,7 @@ const protobufBodies = {
         times(size, () => field(2, '')),
       ),
     ),
-  'texts in a list': (size) =>
+  'strings in a list': (size) =>
     protobufBody(
       'Pod',
       field(
@@ -140,31 +151,31 @@ const protobufBodies = {
       'ConfigMap',
       times(size, (index) => field(2, Buffer.concat([field(1, `k${index}`), field(2, 'v')]))),
     ),
-  'the same field again': (size) =>
+  'repetitions of one field': (size) =>
     protobufBody(
       'Pod',
       times(size, () => field(2, field(2, field(1, 'a')))),
     ),
-  'fields that nobody knows': (size) =>
+  'unknown fields': (size) =>
     protobufBody(
       'Pod',
       times(size, (index) => field(1_000 + index, '')),
     ),
-  'heads of the envelope': (size) =>
+  'TypeMeta fields in the envelope': (size) =>
     Buffer.concat([protobufBody('Pod', Buffer.alloc(0)), times(size, () => field(1, field(2, 'Pod')))]),
 } satisfies Record<string, (size: number) => Buffer>;
 
 for (const [[name, bodyOf], sample] of sampledTests(Object.entries(protobufBodies), 2)) {
-  t.test(`protobuf: ${name}`, sample, async (t) => {
+  t.test(`the work of decoding a protobuf body grows linearly with the number of ${name}`, sample, async (t) => {
     t.same(await growth(2_000, bodyOf, readProtobuf), []);
   });
 }
 
-/** Text that a reader of YAML could go over again and again. */
+/** Generators of large YAML bodies that a naive parser would scan repeatedly. */
 const yamlBodies = {
   'entries of a map': (size) => `data:\n${Array.from({ length: size }, (_, index) => `  k${index}: v\n`).join('')}`,
   'items of a list': (size) => `a: [${'{}, '.repeat(size)}]`,
-  'lines of a text': (size) => `a: "${'x\n'.repeat(size)}"`,
+  'lines of a string': (size) => `a: "${'x\n'.repeat(size)}"`,
   anchors: (size) => `a:\n${Array.from({ length: size }, (_, index) => `  - &a${index} {}\n`).join('')}`,
 } satisfies Record<string, (size: number) => string>;
 
@@ -172,12 +183,12 @@ const readYaml = (text: string): Promise<string> =>
   readObject('application/yaml', () => Promise.resolve(Buffer.from(text)));
 
 for (const [[name, bodyOf], sample] of sampledTests(Object.entries(yamlBodies), 2)) {
-  t.test(`YAML: ${name}`, sample, async (t) => {
+  t.test(`the work of parsing a YAML body grows linearly with the number of ${name}`, sample, async (t) => {
     t.same(await growth(2_000, bodyOf, readYaml), []);
   });
 }
 
-t.test('a protobuf body has a bounded number of fields', async (t) => {
+t.test('a protobuf request body with more than 250,000 fields is rejected with 400', async (t) => {
   const bodyOf = protobufBodies['empty items of a list'];
   await t.resolves(readProtobuf(bodyOf(protobufMaxFields - 10)));
   await t.rejects(readProtobuf(bodyOf(protobufMaxFields + 1)), { code: 400, reason: 'BadRequest' });

@@ -1,4 +1,4 @@
-/** Objects in the encodings that clients ask for, and answers that are sent compressed. */
+/** Tests content negotiation: JSON, YAML and protobuf requests and responses, and response compression. */
 import { request } from 'node:https';
 import { gunzipSync } from 'node:zlib';
 import { decodeProtobuf, encodeProtobuf } from '@flotilla/api';
@@ -12,7 +12,7 @@ const client = cluster.client();
 const protobufType = 'application/vnd.kubernetes.protobuf';
 const accept = (type: string) => ({ headers: { accept: type } });
 
-t.test('a client that takes nothing but protobuf is served', async (t) => {
+t.test('the API server returns objects and lists as protobuf when the client asks for protobuf', async (t) => {
   await client.create(pods, pod('plain'));
   const read = await client.send(`${pods}/plain`, accept(protobufType));
   t.equal(read.headers['content-type'], protobufType);
@@ -26,12 +26,12 @@ t.test('a client that takes nothing but protobuf is served', async (t) => {
   });
 });
 
-t.test('a client that takes nothing but protobuf gets its failures in protobuf', async (t) => {
+t.test('the API server returns errors as protobuf to a client that accepts only protobuf', async (t) => {
   const { code, bytes } = await client.send(`${pods}/absent`, accept(protobufType));
   t.match([code, decodeProtobuf(bytes)], [404, { kind: 'Status', reason: 'NotFound' }]);
 });
 
-t.test('the data of a ControllerRevision keeps the bytes that a Go client gave it', async (t) => {
+t.test('the data of a ControllerRevision is returned byte for byte as a Go client sent it', async (t) => {
   const revisions = '/apis/apps/v1/namespaces/default/controllerrevisions';
   const data = String.raw`{"command":"a \u0026\u0026 b \u003e c","labels":{"$patch":"x","10":"x","9":"x"}}`;
   await client.create(revisions, `{"metadata":{"name":"and"},"revision":1,"data":${data}}`);
@@ -41,27 +41,27 @@ t.test('the data of a ControllerRevision keeps the bytes that a Go client gave i
   }
 });
 
-t.test('a write whose answer the client would not take is not done', async (t) => {
+t.test('a write with an unsupported Accept header gets 406 and is not performed', async (t) => {
   const { code } = await client.send(configMaps, { method: 'POST', body: configMap('unseen'), ...accept('text/html') });
   t.equal(code, 406);
   t.equal((await client.get(`${configMaps}/unseen`)).code, 404);
 });
 
-t.test('weights decide among the types that a client takes', async (t) => {
+t.test('the API server chooses the response type by the q-values of the Accept header', async (t) => {
   const typeFor = async (header: string) => (await client.send(pods, accept(header))).headers['content-type'];
   t.equal(await typeFor(`${protobufType};q=0.5,application/json`), 'application/json');
   t.equal(await typeFor('*/*;q=0.1,application/yaml'), 'application/yaml');
   t.equal(await typeFor(''), 'application/json');
 });
 
-t.test('a deleted collection is answered in the shape that was asked for', async (t) => {
+t.test('deleting a collection returns a PartialObjectMetadataList if the Accept header asks for one', async (t) => {
   await client.create(configMaps, configMap('swept', {}, { swept: 'yes' }));
   const headers = accept('application/json;as=PartialObjectMetadataList;g=meta.k8s.io;v=v1');
   const { json } = await client.send(`${configMaps}?labelSelector=swept`, { method: 'DELETE', ...headers });
   t.match(json, { kind: 'PartialObjectMetadataList', items: [{ metadata: { name: 'swept' } }] });
 });
 
-t.test('objects may come and go as protobuf', async (t) => {
+t.test('an object can be created and deleted with protobuf requests and responses', async (t) => {
   const body = encodeProtobuf({ apiVersion: 'apps/v1', kind: 'Deployment', ...deployment('binary') });
   const created = await sendBytes('POST', deployments, protobufType, body);
   t.equal(created.code, 201);
@@ -70,7 +70,7 @@ t.test('objects may come and go as protobuf', async (t) => {
   t.match(decodeProtobuf(removed.bytes), { kind: 'Status', status: 'Success' });
 });
 
-t.test('a watch in protobuf sends a frame a change', async (t) => {
+t.test('a protobuf watch sends one length-prefixed frame per event', async (t) => {
   const path = `${configMaps}?watch=1&timeoutSeconds=1&fieldSelector=metadata.name%3Dframed`;
   await client.create(configMaps, configMap('framed', { a: '1' }));
   const { headers, bytes } = await client.send(path, accept(`${protobufType};stream=watch`));
@@ -81,7 +81,7 @@ t.test('a watch in protobuf sends a frame a change', async (t) => {
   t.match(decodeProtobuf(bytes.subarray(start)), { kind: 'ConfigMap', metadata: { name: 'framed' }, data: { a: '1' } });
 });
 
-t.test('watchers of one change get it each in its own form', async (t) => {
+t.test('concurrent watches receive the same event, each in the encoding that it requested', async (t) => {
   await client.create(configMaps, configMap('shared', { a: '1' }));
   const path = `${configMaps}?watch=1&timeoutSeconds=1&fieldSelector=metadata.name%3Dshared`;
   const metadataOnly = ';as=PartialObjectMetadata;g=meta.k8s.io;v=v1';
@@ -105,7 +105,7 @@ t.test('watchers of one change get it each in its own form', async (t) => {
   t.match(objectOf(bookmark), { kind: 'PartialObjectMetadata', metadata: { resourceVersion: /^\d+$/u } });
 });
 
-t.test('metadata alone comes in protobuf, a table does not', async (t) => {
+t.test('a PartialObjectMetadataList is available as protobuf, but a Table is not', async (t) => {
   const as = (kind: string): string => `${protobufType};as=${kind};g=meta.k8s.io;v=v1`;
   const partial = await client.send(configMaps, accept(as('PartialObjectMetadataList')));
   t.match(decodeProtobuf(partial.bytes), { kind: 'PartialObjectMetadataList' });
@@ -114,7 +114,7 @@ t.test('metadata alone comes in protobuf, a table does not', async (t) => {
   t.equal(table.headers['content-type'], 'application/json');
 });
 
-t.test('an object may be written as YAML', async (t) => {
+t.test('the API server accepts a YAML request body and rejects malformed YAML with 400', async (t) => {
   const body = 'apiVersion: v1\nkind: ConfigMap\nmetadata:\n  name: from-yaml\ndata:\n  a: b\n';
   const { code, json } = await client.send(configMaps, { method: 'POST', type: 'application/yaml', body });
   t.match({ code, json }, { code: 201, json: { data: { a: 'b' } } });
@@ -122,30 +122,40 @@ t.test('an object may be written as YAML', async (t) => {
   t.match({ code: bad.code, json: bad.json }, { code: 400, json: { reason: 'BadRequest' } });
 });
 
-t.test('YAML is read as Kubernetes reads it', async (t) => {
-  const volumes = '[{name: v, secret: {secretName: s, defaultMode: 0644, optional: yes}}]';
-  const containers = '[&first {name: a, image: none}, {<<: *first, name: b}]';
-  const body = `{metadata: {name: old-yaml}, spec: {volumes: ${volumes}, containers: ${containers}}}`;
-  const { json } = await client.send(`${pods}?dryRun=All`, { method: 'POST', type: 'application/yaml', body });
-  t.match(json.spec, {
-    volumes: [{ secret: { defaultMode: 420, optional: true } }],
-    containers: [{ name: 'a' }, { name: 'b', image: 'none' }],
-  });
-});
+t.test(
+  'YAML request bodies are parsed as in Kubernetes, with octal numbers, yes as a boolean and merge keys',
+  async (t) => {
+    const volumes = '[{name: v, secret: {secretName: s, defaultMode: 0644, optional: yes}}]';
+    const containers = '[&first {name: a, image: none}, {<<: *first, name: b}]';
+    const body = `{metadata: {name: old-yaml}, spec: {volumes: ${volumes}, containers: ${containers}}}`;
+    const { json } = await client.send(`${pods}?dryRun=All`, { method: 'POST', type: 'application/yaml', body });
+    t.match(json.spec, {
+      volumes: [{ secret: { defaultMode: 420, optional: true } }],
+      containers: [{ name: 'a' }, { name: 'b', image: 'none' }],
+    });
+  },
+);
 
-t.test('aliases of YAML stand for what they name, up to the size of a body', async (t) => {
+t.test('YAML aliases in a request body are expanded, but not beyond the body size limit', async (t) => {
   const send = (body: string) => client.send(configMaps, { method: 'POST', type: 'application/yaml', body });
   const { code, json } = await send('metadata: {name: aliased}\ndata: {a: &text b, c: *text}\n');
   t.match({ code, json }, { code: 201, json: { data: { a: 'b', c: 'b' } } });
   const doubled = Array.from({ length: 40 }, (_, index) => `a${index + 1}: &a${index + 1} [*a${index}, *a${index}]\n`);
-  t.match((await send(`a0: &a0 x\n${doubled.join('')}`)).json, { code: 400, message: /aliases stand for too much/u });
+  t.match((await send(`a0: &a0 x\n${doubled.join('')}`)).json, {
+    code: 400,
+    message: /too large after its aliases are expanded/u,
+  });
   const listAsKey = `a: &a ${'x'.repeat(100_000)}\n? [${'*a,'.repeat(10_000)}]\n: 1\n`;
-  t.match((await send(listAsKey)).json, { code: 400, message: /aliases stand for too much/u }, 'a key of 1 GB');
+  t.match(
+    (await send(listAsKey)).json,
+    { code: 400, message: /too large after its aliases are expanded/u },
+    'a key of 1 GB',
+  );
   t.match((await send('a: &a [*a]\n')).json, { code: 400, message: /exceeded max depth/u });
   t.match((await send('a: .inf\n')).json, { code: 400, message: /Infinity is not a JSON value/u });
 });
 
-t.test('large answers are compressed for those who take that', async (t) => {
+t.test('the API server compresses large responses for clients that accept gzip', async (t) => {
   await client.create(configMaps, configMap('large', { text: 'x'.repeat(200_000) }));
   const plain = await client.get(`${configMaps}/large`);
   t.equal(plain.headers['content-encoding'], undefined);
@@ -173,7 +183,7 @@ function sendBytes(method: string, path: string, type: string, body: Buffer): Pr
 }
 
 t.test(
-  'the JSON of objects, lists, tables, errors and discovery ends with one newline, as in Kubernetes',
+  'JSON responses for objects, lists, tables, errors and discovery end with one newline, as in Kubernetes',
   async (t) => {
     const [small, large] = [`${configMaps}/line`, `${configMaps}/long-line`];
     const answers = {
@@ -197,19 +207,22 @@ t.test(
   },
 );
 
-t.test('the writer of a pod is warned of an AppArmor annotation that has no field', async (t) => {
-  const annotations = { 'container.apparmor.security.beta.kubernetes.io/c': 'localhost/mine' };
-  const warningFor = async (container: object, spec: object = {}) => {
-    const containers = [{ name: 'c', image: 'i', ...container }];
-    const body = { metadata: { name: 'annotated', annotations }, spec: { containers, ...spec } };
-    const { code, headers } = await client.create(`${pods}?dryRun=All`, body);
-    return [code, headers.warning];
-  };
-  const securityContext = { appArmorProfile: { type: 'Localhost', localhostProfile: 'mine' } };
-  t.same(await warningFor({}), [
-    201,
-    String.raw`299 - "metadata.annotations[container.apparmor.security.beta.kubernetes.io/c]: deprecated since v1.30; use the \"appArmorProfile\" field instead"`,
-  ]);
-  t.same(await warningFor({ securityContext }), [201, undefined]);
-  t.same(await warningFor({}, { securityContext }), [201, undefined]);
-});
+t.test(
+  'creating a pod with an AppArmor annotation but no appArmorProfile field returns a deprecation warning',
+  async (t) => {
+    const annotations = { 'container.apparmor.security.beta.kubernetes.io/c': 'localhost/mine' };
+    const warningFor = async (container: object, spec: object = {}) => {
+      const containers = [{ name: 'c', image: 'i', ...container }];
+      const body = { metadata: { name: 'annotated', annotations }, spec: { containers, ...spec } };
+      const { code, headers } = await client.create(`${pods}?dryRun=All`, body);
+      return [code, headers.warning];
+    };
+    const securityContext = { appArmorProfile: { type: 'Localhost', localhostProfile: 'mine' } };
+    t.same(await warningFor({}), [
+      201,
+      String.raw`299 - "metadata.annotations[container.apparmor.security.beta.kubernetes.io/c]: deprecated since v1.30; use the \"appArmorProfile\" field instead"`,
+    ]);
+    t.same(await warningFor({ securityContext }), [201, undefined]);
+    t.same(await warningFor({}, { securityContext }), [201, undefined]);
+  },
+);

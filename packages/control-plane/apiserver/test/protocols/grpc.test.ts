@@ -1,3 +1,4 @@
+/** Tests the gRPC Resources service: reads, writes, watches, subresources, batch creation and errors. */
 import { RpcError, StatusCode, toSafeInteger } from '@flotilla/wire';
 import t from 'tap';
 import { type Json, parseJson, startCluster } from '../support/cluster.ts';
@@ -25,25 +26,28 @@ async function status(call: Promise<unknown>): Promise<Json & { rpc: StatusCode 
   throw new Error('the call was not refused');
 }
 
-t.test('objects are the same over gRPC and REST', async (t) => {
-  const made = parsed(await resources.Create({ ref: maps, object: body(configMap('g', { a: '1' })) }));
-  const { json } = await rest.get('/api/v1/namespaces/default/configmaps/g');
-  t.strictSame(made, json);
-  t.strictSame(parsed(await resources.Get({ ref: { ...maps, name: 'g' } })), json);
-  const updated = parsed(
-    await resources.Update({ ref: { ...maps, name: 'g' }, object: body({ ...made, data: { a: '2' } }) }),
-  );
-  t.equal(updated.data['a'], '2');
-  const patch = {
-    ref: { ...maps, name: 'g' },
-    content_type: 'application/merge-patch+json',
-    patch: body({ data: { b: '3' } }),
-  };
-  t.strictSame(parsed(await resources.Patch(patch)).data, { a: '2', b: '3' });
-  t.match(parsed(await resources.Delete({ ref: { ...maps, name: 'g' } })), { kind: 'Status', status: 'Success' });
-});
+t.test(
+  'objects can be created, read, updated, patched and deleted over gRPC, and match those served over REST',
+  async (t) => {
+    const made = parsed(await resources.Create({ ref: maps, object: body(configMap('g', { a: '1' })) }));
+    const { json } = await rest.get('/api/v1/namespaces/default/configmaps/g');
+    t.strictSame(made, json);
+    t.strictSame(parsed(await resources.Get({ ref: { ...maps, name: 'g' } })), json);
+    const updated = parsed(
+      await resources.Update({ ref: { ...maps, name: 'g' }, object: body({ ...made, data: { a: '2' } }) }),
+    );
+    t.equal(updated.data['a'], '2');
+    const patch = {
+      ref: { ...maps, name: 'g' },
+      content_type: 'application/merge-patch+json',
+      patch: body({ data: { b: '3' } }),
+    };
+    t.strictSame(parsed(await resources.Patch(patch)).data, { a: '2', b: '3' });
+    t.match(parsed(await resources.Delete({ ref: { ...maps, name: 'g' } })), { kind: 'Status', status: 'Success' });
+  },
+);
 
-t.test('lists are paged and select', async (t) => {
+t.test('a gRPC List supports pagination and label selectors', async (t) => {
   for (const name of ['l1', 'l2', 'l3'])
     await resources.Create({ ref: maps, object: body(configMap(name, {}, { odd: name === 'l2' ? 'no' : 'yes' })) });
   const first = await resources.List({ ref: maps, limit: 2 });
@@ -59,7 +63,7 @@ t.test('lists are paged and select', async (t) => {
   );
 });
 
-t.test('a watch tells of changes and ends with its call', async (t) => {
+t.test('a gRPC Watch streams the creation and deletion of an object', async (t) => {
   const { resource_version } = await resources.List({ ref: maps });
   const controller = new AbortController();
   const seen: string[] = [];
@@ -77,7 +81,7 @@ t.test('a watch tells of changes and ends with its call', async (t) => {
   t.strictSame(seen, ['ADDED w', 'DELETED w']);
 });
 
-t.test('watchers of two versions of a resource each get their own', async (t) => {
+t.test('gRPC watches on two API versions of a resource each receive objects in their own version', async (t) => {
   const autoscalers = { group: 'autoscaling', resource: 'horizontalpodautoscalers', namespace: 'default' };
   const spec = { scaleTargetRef: { apiVersion: 'apps/v1', kind: 'Deployment', name: 'web' }, maxReplicas: 2 };
   const object = body({ apiVersion: 'autoscaling/v2', kind: 'HorizontalPodAutoscaler', metadata: { name: 'h' }, spec });
@@ -94,7 +98,7 @@ t.test('watchers of two versions of a resource each get their own', async (t) =>
   ]);
 });
 
-t.test('subresources: status, scale, binding, eviction', async (t) => {
+t.test('the status, scale and binding subresources work over gRPC', async (t) => {
   await resources.Create({ ref: deployments, object: body(deployment('d')) });
   const ref = { ...deployments, name: 'd' };
   const patch = { content_type: 'application/merge-patch+json', patch: body({ status: { replicas: 3 } }) };
@@ -115,7 +119,7 @@ t.test('subresources: status, scale, binding, eviction', async (t) => {
   t.equal(parsed(await resources.Get({ ref: { ...pods, name: 'p' } })).spec.nodeName, 'n');
 });
 
-t.test('many creations in one call have an outcome each', async (t) => {
+t.test('CreateMany returns a separate outcome for each request in the batch', async (t) => {
   const pods = { group: '', version: 'v1', resource: 'pods', namespace: 'default' };
   const names = ['m1', 'm2', 'm3'];
   const creations = names.map((name) => ({ ref: pods, object: body(pod(name)) }));
@@ -135,7 +139,7 @@ t.test('many creations in one call have an outcome each', async (t) => {
     told.slice(1, 3).map(({ code }) => code),
     [201, 404],
   );
-  // Two bindings of one pod: either may be the first, and only one is done.
+  // Two of the requests bind the same pod. Either may run first, and only the first succeeds.
   t.strictSame(new Set([told[0]?.code, told[3]?.code]), new Set([201, 409]));
   const nodeOf = async (name: string) => parsed(await resources.Get({ ref: { ...pods, name } })).spec.nodeName;
   t.equal(await nodeOf('m1'), told[0]?.code === 201 ? 'n1' : 'n3');
@@ -152,7 +156,7 @@ t.test('many creations in one call have an outcome each', async (t) => {
   t.strictSame((await resources.CreateMany({ requests: [] })).outcomes, []);
 });
 
-t.test('a large batch of creations is not taken for a leak of listeners', async (t) => {
+t.test("a large CreateMany batch does not trigger Node's warning about leaked event listeners", async (t) => {
   const warnings: string[] = [];
   const warned = ({ name }: Error): void => void warnings.push(name);
   process.on('warning', warned);
@@ -166,7 +170,7 @@ t.test('a large batch of creations is not taken for a leak of listeners', async 
   t.strictSame(warnings, []);
 });
 
-t.test('a refusal carries the Status of REST', async (t) => {
+t.test('a gRPC error carries the same Status object as the REST error', async (t) => {
   t.match(await status(resources.Get({ ref: { ...maps, name: 'none' } })), {
     rpc: StatusCode.NOT_FOUND,
     reason: 'NotFound',

@@ -1,3 +1,4 @@
+/** Tests the REST API over HTTP/2: multiplexing, large bodies, watches and clients that disconnect. */
 import { once } from 'node:events';
 import { type ClientHttp2Session, type IncomingHttpHeaders, connect } from 'node:http2';
 import t from 'tap';
@@ -31,7 +32,7 @@ async function send(client: ClientHttp2Session, path: string, method = 'GET', bo
   return { headers, code: headers[':status'], text: Buffer.concat(chunks).toString() };
 }
 
-t.test('a header that comes several times has several values', async (t) => {
+t.test('over HTTP/2, a repeated Impersonate-Group header yields separate values', async (t) => {
   const call = session().request({
     ':path': '/apis/authentication.k8s.io/v1/selfsubjectreviews',
     ':method': 'POST',
@@ -46,7 +47,7 @@ t.test('a header that comes several times has several values', async (t) => {
   t.match(status, { userInfo: { groups: ['cn=dev,dc=example', 'ops', 'system:authenticated'] } });
 });
 
-t.test('one connection carries all that a client asks at a time', async (t) => {
+t.test('one HTTP/2 connection serves 50 concurrent requests', async (t) => {
   const client = session();
   const names = Array.from({ length: 50 }, (_, i) => `at-once-${i}`);
   const created = await Promise.all(names.map((name) => send(client, configMaps, 'POST', configMap(name))));
@@ -58,7 +59,7 @@ t.test('one connection carries all that a client asks at a time', async (t) => {
   );
 });
 
-t.test('bodies and answers that are larger than any window arrive whole', async (t) => {
+t.test('request and response bodies larger than the HTTP/2 flow control window arrive intact', async (t) => {
   const client = session();
   const value = 'x'.repeat(900_000);
   const names = Array.from({ length: 12 }, (_, i) => `large-${i}`);
@@ -72,7 +73,7 @@ t.test('bodies and answers that are larger than any window arrive whole', async 
   t.match(head, { code: 200, headers: { 'content-length': headers['content-length'] }, text: /^$/ });
 });
 
-t.test('the answer to HEAD has no body, also for a watch', async (t) => {
+t.test('a HEAD request for a watch over HTTP/2 ends cleanly without a body', async (t) => {
   const client = session();
   const call = client.request({ ':path': '/api/v1/namespaces?watch=1&timeoutSeconds=1', ':method': 'HEAD' });
   await t.resolves(once(call.resume(), 'close'));
@@ -80,26 +81,29 @@ t.test('the answer to HEAD has no body, also for a watch', async (t) => {
   t.equal((await send(client, '/version')).code, 200);
 });
 
-t.test('a watch sends each change at once, and ends with its client', async (t) => {
-  const client = session();
-  const call = client.request({ ':path': `${configMaps}?watch=1&fieldSelector=metadata.name%3Dwatched` });
-  await once(call, 'response');
-  t.equal((await send(client, configMaps, 'POST', configMap('watched'))).code, 201);
-  const [line] = (await once(call, 'data')) as [Buffer];
-  t.match(parseJson(line), { type: 'ADDED', object: { metadata: { name: 'watched' } } });
-  call.close();
-  await once(call, 'close');
-  t.equal((await send(client, '/version')).code, 200, 'the connection goes on');
-});
+t.test(
+  'an HTTP/2 watch delivers each event immediately, and closing the watch leaves the connection usable',
+  async (t) => {
+    const client = session();
+    const call = client.request({ ':path': `${configMaps}?watch=1&fieldSelector=metadata.name%3Dwatched` });
+    await once(call, 'response');
+    t.equal((await send(client, configMaps, 'POST', configMap('watched'))).code, 201);
+    const [line] = (await once(call, 'data')) as [Buffer];
+    t.match(parseJson(line), { type: 'ADDED', object: { metadata: { name: 'watched' } } });
+    call.close();
+    await once(call, 'close');
+    t.equal((await send(client, '/version')).code, 200, 'the connection goes on');
+  },
+);
 
-t.test('a body beyond 3 MiB is refused, and the connection goes on', async (t) => {
+t.test('a request body larger than 3 MiB gets 413 and leaves the HTTP/2 connection usable', async (t) => {
   const client = session();
   const { code, text } = await send(client, configMaps, 'POST', configMap('big', { a: 'x'.repeat(3 * 1024 * 1024) }));
   t.match({ code, text }, { code: 413, text: /"reason":"RequestEntityTooLarge"/ });
   t.equal((await send(client, '/version')).code, 200);
 });
 
-t.test('a client that goes away in the middle of a large answer gives up its seat', async (t) => {
+t.test('an HTTP/2 client that disconnects during a large response releases its flow control seat', async (t) => {
   const busy = async (): Promise<string> => {
     const { text } = await send(session(), '/metrics');
     return /^apiserver_current_inflight_requests\{request_kind="readOnly"\} (\d+)/m.exec(text)?.[1] ?? '';
@@ -115,7 +119,7 @@ t.test('a client that goes away in the middle of a large answer gives up its sea
   t.match(before, /^\d+$/);
 });
 
-t.test('a certificate that no trusted authority signed is told so', async (t) => {
+t.test('an HTTP/2 client with a certificate from an untrusted CA gets 401', async (t) => {
   const stranger = await (await createAuthority()).client('admin', ['system:masters']);
   const { code, text } = await send(session(stranger), configMaps);
   t.match({ code, text }, { code: 401, text: /"reason":"Unauthorized"/ });

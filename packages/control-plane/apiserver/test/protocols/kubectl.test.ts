@@ -1,3 +1,4 @@
+/** Runs common commands of the real kubectl against the API server. */
 import type { ChildProcess } from 'node:child_process';
 import t from 'tap';
 import { parseJson, startCluster } from '../support/cluster.ts';
@@ -10,21 +11,24 @@ t.teardown(() => cluster.stop());
 const kubectl = await createKubectl(cluster.server.address, cluster.authority.ca, cluster.admin);
 t.teardown(() => kubectl.remove());
 
-/** Runs a command that must succeed; its output. */
+/** Runs a kubectl command that must succeed and returns its stdout. */
 async function ok(command: string, input?: string): Promise<string> {
   const { code, stdout, stderr } = await kubectl.run(command.split(' '), input);
   if (code !== 0) throw new Error(`kubectl ${command}: ${stderr}`);
   return stdout;
 }
 
-/** Runs a command that must fail; what it complains of. */
+/** Runs a kubectl command that must fail and returns its stderr. */
 async function fails(command: string, input?: string): Promise<string> {
   const { code, stdout, stderr } = await kubectl.run(command.split(' '), input);
   if (code === 0) throw new Error(`kubectl ${command} succeeded: ${stdout}`);
   return stderr;
 }
 
-/** Follows what a command that goes on prints. */
+/**
+ * Collects the stdout of a long-running command. The returned `printed` method waits until the output contains the
+ * given text.
+ */
 function follow(process: ChildProcess): { printed(wanted: string): Promise<string> } {
   let output = '';
   let wake: () => void = () => undefined;
@@ -64,7 +68,7 @@ metadata: {name: web}
 spec: {selector: {app: web}, ports: [{port: 8080}]}
 `;
 
-t.test('version, api-resources and explain', async (t) => {
+t.test('kubectl version, api-resources, api-versions and explain describe the API server', async (t) => {
   t.match(await ok('version'), 'Server Version: v1.36');
   const resources = await ok('api-resources');
   for (const row of [
@@ -79,21 +83,24 @@ t.test('version, api-resources and explain', async (t) => {
   t.match(await ok('explain pod --recursive'), /containers\t<\[\]Container> -required-/);
 });
 
-t.test('apply creates, changes, leaves alone, and refuses a misspelt field with its path', async (t) => {
-  t.equal(await ok('apply -f -', manifest('one')), 'deployment.apps/web created\nservice/web created\n');
-  t.equal(await ok('apply -f -', manifest('two')), 'deployment.apps/web configured\nservice/web unchanged\n');
-  t.match(
-    await fails('apply -f -', manifest('two', ', imagePullPolcy: Always')),
-    'unknown field "spec.template.spec.containers[0].imagePullPolcy"',
-  );
-  t.match(
-    await fails('create -f -', manifest('two').replace('name: web}', 'nme: web}')),
-    'unknown field "metadata.nme"',
-  );
-  t.equal((await kubectl.run(['diff', '-f', '-'], manifest('three'))).code, 1, 'diff finds a difference');
-});
+t.test(
+  'kubectl apply creates and updates objects, skips unchanged ones, and reports a misspelled field with its path',
+  async (t) => {
+    t.equal(await ok('apply -f -', manifest('one')), 'deployment.apps/web created\nservice/web created\n');
+    t.equal(await ok('apply -f -', manifest('two')), 'deployment.apps/web configured\nservice/web unchanged\n');
+    t.match(
+      await fails('apply -f -', manifest('two', ', imagePullPolcy: Always')),
+      'unknown field "spec.template.spec.containers[0].imagePullPolcy"',
+    );
+    t.match(
+      await fails('create -f -', manifest('two').replace('name: web}', 'nme: web}')),
+      'unknown field "metadata.nme"',
+    );
+    t.equal((await kubectl.run(['diff', '-f', '-'], manifest('three'))).code, 1, 'diff finds a difference');
+  },
+);
 
-t.test('get prints the columns of the kind', async (t) => {
+t.test('kubectl get prints the standard columns of each kind', async (t) => {
   t.match(await ok('get deploy'), /^NAME +READY +UP-TO-DATE +AVAILABLE +AGE\nweb +0\/3 +0 +0 +\d+s\n$/);
   t.match(
     await ok('get svc -o wide'),
@@ -105,7 +112,7 @@ t.test('get prints the columns of the kind', async (t) => {
   t.match(await ok('describe deploy web'), /Replicas: +3 desired/);
 });
 
-t.test('scale, label, annotate, patch, set and rollout change an object', async (t) => {
+t.test('kubectl scale, label, annotate, patch, set and rollout pause modify a Deployment', async (t) => {
   await ok('scale deploy/web --replicas=5');
   await ok('label deploy/web tier=front');
   await ok('label deploy/web tier-');
@@ -121,13 +128,13 @@ t.test('scale, label, annotate, patch, set and rollout change an object', async 
   t.notOk('tier' in (object.metadata.labels ?? {}));
 });
 
-t.test('edit-like replace with an outdated version is refused', async (t) => {
+t.test('kubectl replace with a stale resourceVersion fails with a conflict', async (t) => {
   const object = parseJson(await ok('get svc web -o json'));
   await ok('annotate svc/web changed=yes');
   t.match(await fails('replace -f -', JSON.stringify(object)), 'Error from server (Conflict)');
 });
 
-t.test('create makes what its flags say', async (t) => {
+t.test('kubectl create and kubectl expose create objects from their flags', async (t) => {
   t.equal(await ok('create ns made'), 'namespace/made created\n');
   t.equal(await ok('create configmap c --from-literal=a=b -n made'), 'configmap/c created\n');
   t.equal(await ok('create secret generic s --from-literal=password=x -n made'), 'secret/s created\n');
@@ -140,7 +147,7 @@ t.test('create makes what its flags say', async (t) => {
   t.match(await fails('create configmap c -n nowhere'), 'namespaces "nowhere" not found');
 });
 
-t.test('get -w shows changes as they come', async (t) => {
+t.test('kubectl get -w prints changes as they happen', async (t) => {
   const watching = kubectl.start(['get', 'cm', '-w', '-n', 'made']);
   const output = follow(watching);
   await output.printed('c ');
@@ -149,18 +156,21 @@ t.test('get -w shows changes as they come', async (t) => {
   watching.kill();
 });
 
-t.test('wait ends when its condition holds, delete when the object is gone', async (t) => {
-  await ok('run waiter --image=none');
-  const waiting = ok('wait pod/waiter --for=condition=Ready --timeout=30s');
-  const status = { status: { conditions: [{ type: 'Ready', status: 'True' }] } };
-  await ok(`patch pod waiter --subresource=status --type=merge -p ${JSON.stringify(status)}`);
-  t.equal(await waiting, 'pod/waiter condition met\n');
-  t.equal(await ok('delete pod waiter'), 'pod "waiter" deleted\n');
-  t.match(await fails('get pod waiter'), 'NotFound');
-  t.equal(await ok('delete deploy,svc web'), 'deployment.apps "web" deleted\nservice "web" deleted\n');
-});
+t.test(
+  'kubectl wait returns when its condition is met, and kubectl delete returns when the object is deleted',
+  async (t) => {
+    await ok('run waiter --image=none');
+    const waiting = ok('wait pod/waiter --for=condition=Ready --timeout=30s');
+    const status = { status: { conditions: [{ type: 'Ready', status: 'True' }] } };
+    await ok(`patch pod waiter --subresource=status --type=merge -p ${JSON.stringify(status)}`);
+    t.equal(await waiting, 'pod/waiter condition met\n');
+    t.equal(await ok('delete pod waiter'), 'pod "waiter" deleted\n');
+    t.match(await fails('get pod waiter'), 'NotFound');
+    t.equal(await ok('delete deploy,svc web'), 'deployment.apps "web" deleted\nservice "web" deleted\n');
+  },
+);
 
-t.test('cordon and drain empty a node', async (t) => {
+t.test('kubectl drain cordons a node and evicts its pods', async (t) => {
   await ok('create -f -', 'apiVersion: v1\nkind: Node\nmetadata: {name: n1}');
   const pod = {
     apiVersion: 'v1',

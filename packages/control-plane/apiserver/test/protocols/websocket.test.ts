@@ -1,4 +1,4 @@
-/** Watches over a websocket, as Java's fabric8 and browsers begin them. */
+/** Tests watches over WebSocket, which the Java fabric8 client and browsers use. */
 import { on, once } from 'node:events';
 import { decodeProtobuf } from '@flotilla/api';
 import t from 'tap';
@@ -17,13 +17,16 @@ function open(path: string, options: ClientOptions = cluster.admin, protocols: s
   return socket;
 }
 
-/** Messages that come while nobody waits are kept. */
+/**
+ * Returns a function that resolves with the socket's next JSON message. Messages that arrive between calls are
+ * buffered.
+ */
 function messagesOf(socket: WebSocket): () => Promise<Json> {
   const messages = on(socket, 'message');
   return async () => parseJson(((await messages.next()).value as [Buffer])[0]);
 }
 
-t.test('each change is a message', async (t) => {
+t.test('a WebSocket watch sends one message per event', async (t) => {
   await client.create(configMaps, configMap('here'));
   const socket = open(`${configMaps}?watch=true`);
   const next = messagesOf(socket);
@@ -35,7 +38,7 @@ t.test('each change is a message', async (t) => {
   t.equal(code, 1005, 'the client may end it');
 });
 
-t.test('a change in protobuf is one binary message', async (t) => {
+t.test('a protobuf WebSocket watch sends each event as one binary message', async (t) => {
   const headers = { accept: 'application/vnd.kubernetes.protobuf' };
   const socket = open('/api/v1/watch/namespaces/default/configmaps/here', { ...cluster.admin, headers });
   const [message, isBinary] = (await once(socket, 'message')) as [Buffer, boolean];
@@ -44,25 +47,28 @@ t.test('a change in protobuf is one binary message', async (t) => {
   t.match(decodeProtobuf(message.subarray(message.indexOf('k8s\0'))), { data: { text: 'two\nlines' } });
 });
 
-t.test('a browser names its token as a protocol, and the answer does not repeat the token', async (t) => {
-  const protocols = (token: string): string[] => [
-    `base64url.bearer.authorization.k8s.io.${Buffer.from(token).toString('base64url')}`,
-    'base64.binary.k8s.io',
-  ];
-  const socket = open(`${configMaps}?watch=true`, {}, protocols('secret'));
-  t.match(await messagesOf(socket)(), { type: 'ADDED' });
-  t.equal(socket.protocol, 'base64.binary.k8s.io');
-  const [error] = (await once(open(`${configMaps}?watch=true`, {}, protocols('wrong')), 'error')) as [Error];
-  t.match(error.message, /401/);
-});
+t.test(
+  'a WebSocket client can pass its bearer token as a subprotocol, and the response does not echo the token',
+  async (t) => {
+    const protocols = (token: string): string[] => [
+      `base64url.bearer.authorization.k8s.io.${Buffer.from(token).toString('base64url')}`,
+      'base64.binary.k8s.io',
+    ];
+    const socket = open(`${configMaps}?watch=true`, {}, protocols('secret'));
+    t.match(await messagesOf(socket)(), { type: 'ADDED' });
+    t.equal(socket.protocol, 'base64.binary.k8s.io');
+    const [error] = (await once(open(`${configMaps}?watch=true`, {}, protocols('wrong')), 'error')) as [Error];
+    t.match(error.message, /401/);
+  },
+);
 
-t.test('a watch that is over ends its websocket in good order', async (t) => {
+t.test('a WebSocket watch that times out closes with the normal close code 1000', async (t) => {
   const socket = open(`${configMaps}?watch=true&timeoutSeconds=1`);
   const [code] = (await once(socket, 'close')) as [number];
   t.equal(code, 1000);
 });
 
-t.test('changes of 200 KB arrive whole, one by one', async (t) => {
+t.test('a WebSocket watch delivers 200 KB events intact and in order', async (t) => {
   const socket = open(`${configMaps}?watch=true&fieldSelector=metadata.name%3Dlarge`);
   await once(socket, 'open');
   const next = messagesOf(socket);
@@ -76,18 +82,21 @@ t.test('changes of 200 KB arrive whole, one by one', async (t) => {
   );
 });
 
-t.test('who may not watch hears so by HTTP', async (t) => {
+t.test('an unauthorized WebSocket watch is rejected with HTTP 403 during the handshake', async (t) => {
   const nobody = await cluster.authority.client('nobody');
   const [error] = (await once(open(`${configMaps}?watch=true`, nobody), 'error')) as [Error];
   t.match(error.message, /403/);
 });
 
-t.test('a websocket for anything else is declined: the request is answered as ever', async (t) => {
-  const [error] = (await once(open(`${configMaps}/here`), 'error')) as [Error];
-  t.match(error.message, /200/);
-});
+t.test(
+  'a WebSocket upgrade on a plain GET of an object is ignored, and the request gets a normal response',
+  async (t) => {
+    const [error] = (await once(open(`${configMaps}/here`), 'error')) as [Error];
+    t.match(error.message, /200/);
+  },
+);
 
-t.test('a flood of pings is not answered one by one, but the last ping is', async (t) => {
+t.test('a WebSocket watch does not answer every ping of a flood, but answers the last one', async (t) => {
   const socket = open(`${configMaps}?watch=true`);
   await once(socket, 'open');
   const pongs = on(socket, 'pong') as AsyncIterable<[Buffer]>;

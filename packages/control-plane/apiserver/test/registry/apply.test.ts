@@ -1,10 +1,16 @@
-/** Server-side apply through the server; what each step makes of the managers is compared with apimachinery in test/conformance. */
+/**
+ * Tests server-side apply through the API server. The tests in test/conformance compare the resulting managedFields
+ * with those of apimachinery.
+ */
 import { systemClock } from '@flotilla/base';
 import t from 'tap';
 import { startCluster } from '../support/cluster.ts';
 import { configMaps, deployment, deployments, pod, pods, service, services } from '../support/objects.ts';
 
-/** The times of managers are whole seconds, so tests move the clock between writes. */
+/**
+ * Offset added to the API server's clock, in milliseconds. Tests increase it between writes because managedFields
+ * timestamps have a resolution of one second.
+ */
 let aheadMs = 0;
 const clock = { ...systemClock, wallMs: () => Date.now() + aheadMs };
 const cluster = await startCluster({ clock });
@@ -17,7 +23,7 @@ function apply(name: string, manager: string, data: Record<string, string>, quer
   return client.patch(`${configMaps}/${name}?fieldManager=${manager}${query}`, body, applyType);
 }
 
-t.test('an apply creates, changes, and gives up what it no longer names', async (t) => {
+t.test('server-side apply creates an object, and removes the fields that a later configuration omits', async (t) => {
   t.equal((await apply('applied', 'a', { one: '1', two: '2' })).code, 201);
   const again = await apply('applied', 'a', { one: '1', two: '2' });
   t.equal(again.code, 200);
@@ -31,22 +37,25 @@ t.test('an apply creates, changes, and gives up what it no longer names', async 
   );
 });
 
-t.test("keys of list items and kubectl's annotation have Go's escapes", async (t) => {
-  const lastApplied = 'kubectl.kubernetes.io/last-applied-configuration';
-  const applySecrets = (...names: readonly string[]) => {
-    const metadata = { name: 'escaped', annotations: { [lastApplied]: '{}' } };
-    const body = { apiVersion: 'v1', kind: 'ServiceAccount', metadata, secrets: names.map((name) => ({ name })) };
-    return client.patch('/api/v1/namespaces/default/serviceaccounts/escaped?fieldManager=kubectl', body, applyType);
-  };
-  await applySecrets('kept');
-  t.match((await applySecrets('a&b', '\\u0026', 'kept')).json.metadata, {
-    annotations: { [lastApplied]: '"a\\u0026b"' },
-    managedFields: [{ fieldsV1: { 'f:secrets': { 'k:{"name":"a\\u0026b"}': Object } } }],
-  });
-  t.notMatch((await applySecrets('kept')).text, /&|u0026/u, 'and such items can be given up');
-});
+t.test(
+  "server-side apply uses Go's JSON escapes in managedFields list keys and in the last-applied annotation",
+  async (t) => {
+    const lastApplied = 'kubectl.kubernetes.io/last-applied-configuration';
+    const applySecrets = (...names: readonly string[]) => {
+      const metadata = { name: 'escaped', annotations: { [lastApplied]: '{}' } };
+      const body = { apiVersion: 'v1', kind: 'ServiceAccount', metadata, secrets: names.map((name) => ({ name })) };
+      return client.patch('/api/v1/namespaces/default/serviceaccounts/escaped?fieldManager=kubectl', body, applyType);
+    };
+    await applySecrets('kept');
+    t.match((await applySecrets('a&b', '\\u0026', 'kept')).json.metadata, {
+      annotations: { [lastApplied]: '"a\\u0026b"' },
+      managedFields: [{ fieldsV1: { 'f:secrets': { 'k:{"name":"a\\u0026b"}': Object } } }],
+    });
+    t.notMatch((await applySecrets('kept')).text, /&|u0026/u, 'and such items can be given up');
+  },
+);
 
-t.test('a new struct conflicts only in the fields that the configuration names', async (t) => {
+t.test('server-side apply of a new struct conflicts only on the fields that the configuration sets', async (t) => {
   const claims = '/api/v1/namespaces/default/persistentvolumeclaims';
   const claimOf = (source: object) => ({
     apiVersion: 'v1',
@@ -58,43 +67,49 @@ t.test('a new struct conflicts only in the fields that the configuration names',
       dataSourceRef: { kind: 'K', name: 'a', ...source },
     },
   });
-  // A source with a namespace is dropped, but keeps its manager.
+  // The server drops a `dataSourceRef` that has a namespace, but the creator still owns its fields in managedFields.
   await client.create(claims, claimOf({ apiGroup: 'a.b', namespace: 'other' }));
   const { json } = await client.patch(`${claims}/cloned?fieldManager=a`, claimOf({}), applyType);
   t.match(json.message, 'Apply failed with 3 conflicts');
 });
 
-t.test('what another manager has set otherwise is a conflict, unless it is forced', async (t) => {
-  await apply('shared', 'a', { one: '1' });
-  const { code, json } = await apply('shared', 'b', { one: '2' });
-  t.equal(code, 409);
-  t.match(json, {
-    reason: 'Conflict',
-    message: 'Apply failed with 1 conflict: conflict with "a": .data.one',
-    details: { causes: [{ reason: 'FieldManagerConflict', message: 'conflict with "a"', field: '.data.one' }] },
-  });
-  const forced = await apply('shared', 'b', { one: '2' }, '&force=true');
-  t.strictSame(forced.json.data, { one: '2' });
-  t.strictSame(
-    forced.json.metadata.managedFields.map(({ manager }) => manager),
-    ['b'],
-  );
-});
+t.test(
+  'server-side apply reports a conflict on a field that another manager set to a different value, unless forced',
+  async (t) => {
+    await apply('shared', 'a', { one: '1' });
+    const { code, json } = await apply('shared', 'b', { one: '2' });
+    t.equal(code, 409);
+    t.match(json, {
+      reason: 'Conflict',
+      message: 'Apply failed with 1 conflict: conflict with "a": .data.one',
+      details: { causes: [{ reason: 'FieldManagerConflict', message: 'conflict with "a"', field: '.data.one' }] },
+    });
+    const forced = await apply('shared', 'b', { one: '2' }, '&force=true');
+    t.strictSame(forced.json.data, { one: '2' });
+    t.strictSame(
+      forced.json.metadata.managedFields.map(({ manager }) => manager),
+      ['b'],
+    );
+  },
+);
 
-t.test('an apply to the scale contends for the replicas, and leaves all other fields to their managers', async (t) => {
-  const url = `${deployments}/scaled`;
-  await client.create(`${deployments}?fieldManager=maker`, deployment('scaled'));
-  const scale = { apiVersion: 'autoscaling/v1', kind: 'Scale', metadata: { name: 'scaled' }, spec: { replicas: 7 } };
-  const refused = await client.patch(`${url}/scale?fieldManager=scaler`, scale, applyType);
-  t.match(refused.json, { code: 409, message: /conflict with "maker".*: \.spec\.replicas/ });
-  t.match((await client.patch(`${url}/scale?fieldManager=scaler&force=true`, scale, applyType)).json, scale);
-  t.match((await client.get(url)).json.metadata.managedFields, [
-    { manager: 'scaler', operation: 'Apply', subresource: 'scale', fieldsV1: { 'f:spec': { 'f:replicas': {} } } },
-    { manager: 'maker', fieldsV1: { 'f:spec': { 'f:template': {} } } },
-  ]);
-});
+t.test(
+  'server-side apply to the scale subresource conflicts on spec.replicas and leaves other fields to their managers',
+  async (t) => {
+    const url = `${deployments}/scaled`;
+    await client.create(`${deployments}?fieldManager=maker`, deployment('scaled'));
+    const scale = { apiVersion: 'autoscaling/v1', kind: 'Scale', metadata: { name: 'scaled' }, spec: { replicas: 7 } };
+    const refused = await client.patch(`${url}/scale?fieldManager=scaler`, scale, applyType);
+    t.match(refused.json, { code: 409, message: /conflict with "maker".*: \.spec\.replicas/ });
+    t.match((await client.patch(`${url}/scale?fieldManager=scaler&force=true`, scale, applyType)).json, scale);
+    t.match((await client.get(url)).json.metadata.managedFields, [
+      { manager: 'scaler', operation: 'Apply', subresource: 'scale', fieldsV1: { 'f:spec': { 'f:replicas': {} } } },
+      { manager: 'maker', fieldsV1: { 'f:spec': { 'f:template': {} } } },
+    ]);
+  },
+);
 
-t.test('the scale of a ReplicationController names its pods', async (t) => {
+t.test('the scale subresource of a ReplicationController reports the selector of its pods', async (t) => {
   const url = '/api/v1/namespaces/default/replicationcontrollers';
   const template = { metadata: { labels: { app: 'old' } }, spec: { containers: [{ name: 'old', image: 'old' }] } };
   await client.create(url, {
@@ -106,22 +121,25 @@ t.test('the scale of a ReplicationController names its pods', async (t) => {
   t.match((await client.get(`${url}/old/scale`)).json, { status: { selector: 'app=old' } });
 });
 
-t.test('other writes are recorded under the name of their client, status apart', async (t) => {
-  const url = `${deployments}/tracked`;
-  await client.create(deployments, deployment('tracked'));
-  await client.patch(`${url}?fieldManager=scaler`, { spec: { replicas: 5 } });
-  const { json } = await client.patch(`${url}/status?fieldManager=reporter`, { status: { replicas: 5 } });
-  const entries = json.metadata.managedFields;
-  t.match(
-    ['reporter', 'scaler'].map((name) => entries.find(({ manager }) => manager === name)),
-    [
-      { manager: 'reporter', subresource: 'status', fieldsV1: { 'f:status': { 'f:replicas': {} } } },
-      { manager: 'scaler', fieldsV1: { 'f:spec': { 'f:replicas': {} } } },
-    ],
-  );
-});
+t.test(
+  'writes other than apply are recorded in managedFields under their field manager, with status as a separate entry',
+  async (t) => {
+    const url = `${deployments}/tracked`;
+    await client.create(deployments, deployment('tracked'));
+    await client.patch(`${url}?fieldManager=scaler`, { spec: { replicas: 5 } });
+    const { json } = await client.patch(`${url}/status?fieldManager=reporter`, { status: { replicas: 5 } });
+    const entries = json.metadata.managedFields;
+    t.match(
+      ['reporter', 'scaler'].map((name) => entries.find(({ manager }) => manager === name)),
+      [
+        { manager: 'reporter', subresource: 'status', fieldsV1: { 'f:status': { 'f:replicas': {} } } },
+        { manager: 'scaler', fieldsV1: { 'f:spec': { 'f:replicas': {} } } },
+      ],
+    );
+  },
+);
 
-t.test('a configuration may be YAML; one that can not be meant is refused', async (t) => {
+t.test('server-side apply accepts YAML and rejects an invalid configuration or invalid options', async (t) => {
   const text = 'apiVersion: v1\nkind: ConfigMap\nmetadata: {name: yaml}\ndata:\n  a: "1"\n';
   const url = `${configMaps}/yaml?fieldManager=a`;
   t.equal((await client.send(url, { method: 'PATCH', body: text, type: applyType })).code, 201);
@@ -142,27 +160,30 @@ t.test('a configuration may be YAML; one that can not be meant is refused', asyn
   t.match(forced.json.message, /force: Forbidden: may not be specified for non-apply patch/);
 });
 
-t.test('an applier may move to another version, and what a manager of another version owns stays', async (t) => {
-  const apply = async (version: string, manager: string, more: object, labels: object = {}) => {
-    const apiVersion = `autoscaling/${version}`;
-    const spec = {
-      scaleTargetRef: { apiVersion: 'apps/v1', kind: 'Deployment', name: 'web' },
-      maxReplicas: 5,
-      ...more,
+t.test(
+  'a field manager can switch API versions, and fields that a manager owns in another version are kept',
+  async (t) => {
+    const apply = async (version: string, manager: string, more: object, labels: object = {}) => {
+      const apiVersion = `autoscaling/${version}`;
+      const spec = {
+        scaleTargetRef: { apiVersion: 'apps/v1', kind: 'Deployment', name: 'web' },
+        maxReplicas: 5,
+        ...more,
+      };
+      const body = { apiVersion, kind: 'HorizontalPodAutoscaler', metadata: { name: 'web', ...labels }, spec };
+      const url = `/apis/${apiVersion}/namespaces/default/horizontalpodautoscalers/web?fieldManager=${manager}`;
+      return (await client.patch(url, body, applyType)).json;
     };
-    const body = { apiVersion, kind: 'HorizontalPodAutoscaler', metadata: { name: 'web', ...labels }, spec };
-    const url = `/apis/${apiVersion}/namespaces/default/horizontalpodautoscalers/web?fieldManager=${manager}`;
-    return (await client.patch(url, body, applyType)).json;
-  };
-  await apply('v1', 'chart', { minReplicas: 2, targetCPUUtilizationPercentage: 50 }, { labels: { a: 'b' } });
-  const moved = await apply('v2', 'chart', { minReplicas: 3 });
-  t.match(moved.spec, { minReplicas: 3, metrics: [{ resource: { target: { averageUtilization: 80 } } }] });
-  t.match(moved.metadata, { labels: undefined, managedFields: { length: 1, 0: { apiVersion: 'autoscaling/v2' } } });
-  await apply('v1', 'other', { minReplicas: 3 });
-  t.match((await apply('v2', 'chart', {})).spec, { minReplicas: 3 });
-});
+    await apply('v1', 'chart', { minReplicas: 2, targetCPUUtilizationPercentage: 50 }, { labels: { a: 'b' } });
+    const moved = await apply('v2', 'chart', { minReplicas: 3 });
+    t.match(moved.spec, { minReplicas: 3, metrics: [{ resource: { target: { averageUtilization: 80 } } }] });
+    t.match(moved.metadata, { labels: undefined, managedFields: { length: 1, 0: { apiVersion: 'autoscaling/v2' } } });
+    await apply('v1', 'other', { minReplicas: 3 });
+    t.match((await apply('v2', 'chart', {})).spec, { minReplicas: 3 });
+  },
+);
 
-t.test('a volume with a claimRef can be applied again after it was bound', async (t) => {
+t.test('a PersistentVolume with a claimRef can be reapplied after it has been bound', async (t) => {
   const url = '/api/v1/persistentvolumes/reserved';
   const claimRef = { namespace: 'default', name: 'data' };
   const spec = { capacity: { storage: '1Gi' }, accessModes: ['ReadWriteOnce'], hostPath: { path: '/data' }, claimRef };
@@ -178,7 +199,7 @@ t.test('a volume with a claimRef can be applied again after it was bound', async
   }
 });
 
-t.test('embedded raw JSON has one owner', async (t) => {
+t.test('server-side apply treats an embedded raw JSON field as atomic, with one owner', async (t) => {
   const url = '/apis/apps/v1/namespaces/default/controllerrevisions/raw';
   const body = { apiVersion: 'apps/v1', kind: 'ControllerRevision', metadata: { name: 'raw' }, data: { a: 1 } };
   await client.patch(`${url}?fieldManager=a`, body, applyType);
@@ -204,13 +225,13 @@ const containers = [{ name: 'main', image: 'none', args: [], resources: { limits
 const unallocated = { type: 'NodePort', clusterIP: '', ipFamilies: [], ports: [{ port: 80, nodePort: 0 }] };
 
 for (const [what, collection, body] of [
-  ['defaults in atomic values', '/apis/rbac.authorization.k8s.io/v1/namespaces/default/rolebindings', binding],
+  ['defaults inside atomic fields', '/apis/rbac.authorization.k8s.io/v1/namespaces/default/rolebindings', binding],
   ['a write-only field', '/api/v1/namespaces/default/secrets', secret],
-  ['values that are not canonical', pods, pod('again', { containers, hostNetwork: false })],
+  ['non-canonical values', pods, pod('again', { containers, hostNetwork: false })],
   ['tolerations that admission adds', pods, pod('tolerant', { tolerations: [{ key: 'a', operator: 'Exists' }] })],
   ['values that the server allocates', services, service('again', unallocated)],
 ] as const) {
-  t.test(`a repeated apply is not written: ${what}`, async (t) => {
+  t.test(`repeating a server-side apply causes no write for an object with ${what}`, async (t) => {
     const url = `${collection}/${(body.metadata as typeof metadata).name}`;
     const first = await applyLater(url, body);
     t.equal(first.code, 201, first.text);
@@ -218,19 +239,23 @@ for (const [what, collection, body] of [
   });
 }
 
-t.test('a new owner or value is written, and appliers that take turns without a change are not', async (t) => {
-  const url = `${deployments}/turns`;
-  // The status is ignored, but it differs from the stored one each time.
-  const body = { ...deployment('turns'), status: { replicas: 3 } };
-  await applyLater(url, body, 'a');
-  const { json } = await applyLater(url, body, 'b');
-  t.match(json.metadata.managedFields, [{ manager: 'a' }, { manager: 'b' }]);
-  t.strictSame((await applyLater(url, body, 'a')).json, json);
-  const changed = await applyLater(url, { ...body, metadata: { name: 'turns', labels: { c: 'd' } } }, 'a');
-  t.match(changed.json, { metadata: { labels: { c: 'd' }, managedFields: [{ manager: 'b' }, { manager: 'a' }] } });
-});
+t.test(
+  'server-side apply writes a new owner or value, but alternating managers with the same configuration cause no write',
+  async (t) => {
+    const url = `${deployments}/turns`;
+    // The configuration includes a status, which apply ignores. It always differs from the stored status, and must not
+    // cause a write.
+    const body = { ...deployment('turns'), status: { replicas: 3 } };
+    await applyLater(url, body, 'a');
+    const { json } = await applyLater(url, body, 'b');
+    t.match(json.metadata.managedFields, [{ manager: 'a' }, { manager: 'b' }]);
+    t.strictSame((await applyLater(url, body, 'a')).json, json);
+    const changed = await applyLater(url, { ...body, metadata: { name: 'turns', labels: { c: 'd' } } }, 'a');
+    t.match(changed.json, { metadata: { labels: { c: 'd' }, managedFields: [{ manager: 'b' }, { manager: 'a' }] } });
+  },
+);
 
-t.test('an applier that only shares fields gets no time', async (t) => {
+t.test('a field manager that only co-owns unchanged fields gets no timestamp in managedFields', async (t) => {
   await apply('timed', 'a', { one: '1' });
   t.match((await apply('timed', 'b', { one: '1' })).json.metadata.managedFields, [
     { manager: 'b', time: undefined },
@@ -246,32 +271,41 @@ const withContainer = (name: string, fields: object) => ({
   },
 });
 
-t.test('an apply leaves alone the items of a list that it does not name, also if two have one key', async (t) => {
-  const env = ['1', '2'].map((value) => ({ name: 'A', value }));
-  await client.create(deployments, withContainer('twice', { env }));
-  const { json } = await applyLater(`${deployments}/twice`, withContainer('twice', { env: [{ name: 'B' }] }));
-  t.match(json, { spec: { template: { spec: { containers: [{ env: [...env, { name: 'B' }] }] } } } });
-});
+t.test(
+  'server-side apply keeps list items that the configuration omits, even if two of them have the same key',
+  async (t) => {
+    const env = ['1', '2'].map((value) => ({ name: 'A', value }));
+    await client.create(deployments, withContainer('twice', { env }));
+    const { json } = await applyLater(`${deployments}/twice`, withContainer('twice', { env: [{ name: 'B' }] }));
+    t.match(json, { spec: { template: { spec: { containers: [{ env: [...env, { name: 'B' }] }] } } } });
+  },
+);
 
-t.test('the empty structs that Go clients send are no change, and JSON patches may lead through them', async (t) => {
-  const url = `${deployments}/go-form`;
-  const { json } = await client.create(deployments, withContainer('go-form', {}));
-  const { spec } = withContainer('go-form', { resources: {} });
-  t.strictSame((await client.patch(url, { spec }, 'application/merge-patch+json')).json, json);
-  const add = { op: 'add', path: '/spec/template/spec/containers/0/resources/limits', value: { cpu: '1' } };
-  t.match((await client.patch(url, [add], 'application/json-patch+json')).json, { metadata: { generation: 2 } });
-});
+t.test(
+  'the empty structs that Go clients send do not count as changes, and a JSON patch can add fields inside them',
+  async (t) => {
+    const url = `${deployments}/go-form`;
+    const { json } = await client.create(deployments, withContainer('go-form', {}));
+    const { spec } = withContainer('go-form', { resources: {} });
+    t.strictSame((await client.patch(url, { spec }, 'application/merge-patch+json')).json, json);
+    const add = { op: 'add', path: '/spec/template/spec/containers/0/resources/limits', value: { cpu: '1' } };
+    t.match((await client.patch(url, [add], 'application/json-patch+json')).json, { metadata: { generation: 2 } });
+  },
+);
 
-t.test('nobody owns the replicas after a scale to 0, so an apply scales up again', async (t) => {
-  const url = `${deployments}/paused`;
-  const wanted = withContainer('paused', {});
-  const body = { ...wanted, spec: { ...wanted.spec, replicas: 2 } };
-  await applyLater(url, body);
-  await client.patch(`${url}/scale`, { spec: { replicas: 0 } }, 'application/merge-patch+json');
-  t.match((await applyLater(url, body)).json, { spec: { replicas: 2 } });
-});
+t.test(
+  'scaling to 0 leaves spec.replicas without an owner, so a later apply scales up without a conflict',
+  async (t) => {
+    const url = `${deployments}/paused`;
+    const wanted = withContainer('paused', {});
+    const body = { ...wanted, spec: { ...wanted.spec, replicas: 2 } };
+    await applyLater(url, body);
+    await client.patch(`${url}/scale`, { spec: { replicas: 0 } }, 'application/merge-patch+json');
+    t.match((await applyLater(url, body)).json, { spec: { replicas: 2 } });
+  },
+);
 
-t.test('an apply that names another uid is rejected', async (t) => {
+t.test("server-side apply rejects a configuration whose UID differs from the stored object's", async (t) => {
   await apply('reborn', 'a', {});
   const body = { apiVersion: 'v1', kind: 'ConfigMap', metadata: { name: 'reborn', uid: 'other' } };
   t.equal((await applyLater(`${configMaps}/reborn`, body)).code, 422);

@@ -1,3 +1,4 @@
+/** Tests the compactor, with which API servers discard old revisions from the store. */
 import { type Clock, createManualClock, silentLogger } from '@flotilla/base';
 import { createEtcdClient } from '@flotilla/etcd-client';
 import t from 'tap';
@@ -8,21 +9,24 @@ import { configMap, configMaps } from '../support/objects.ts';
 const cluster = await startCluster({ compactionIntervalMs: 100 });
 t.teardown(() => cluster.stop());
 
-t.test('servers race to compact the store, and reads of the past end', async (t) => {
-  await cluster.another();
-  const client = cluster.client();
-  const { json } = await client.create(configMaps, configMap('old'));
-  await client.patch(`${configMaps}/old`, { data: { a: '1' } });
-  const exact = `${configMaps}?resourceVersionMatch=Exact&resourceVersion=${json.metadata.resourceVersion}`;
-  while ((await client.get(exact)).code !== 410);
-  t.equal((await client.get(`${configMaps}/old`)).json.data['a'], '1');
-  const store = createEtcdClient({ endpoints: [cluster.etcd.endpoint] });
-  const { kvs } = await store.kv.range({ key: 'compact_rev_key' });
-  store.close();
-  t.ok(Number(Buffer.from(kvs[0]?.value ?? '').toString()) > 0, 'under the key that kube-apiserver uses');
-});
+t.test(
+  'API servers compact the store periodically, after which a list at an old resourceVersion gets 410',
+  async (t) => {
+    await cluster.another();
+    const client = cluster.client();
+    const { json } = await client.create(configMaps, configMap('old'));
+    await client.patch(`${configMaps}/old`, { data: { a: '1' } });
+    const exact = `${configMaps}?resourceVersionMatch=Exact&resourceVersion=${json.metadata.resourceVersion}`;
+    while ((await client.get(exact)).code !== 410);
+    t.equal((await client.get(`${configMaps}/old`)).json.data['a'], '1');
+    const store = createEtcdClient({ endpoints: [cluster.etcd.endpoint] });
+    const { kvs } = await store.kv.range({ key: 'compact_rev_key' });
+    store.close();
+    t.ok(Number(Buffer.from(kvs[0]?.value ?? '').toString()) > 0, 'under the key that kube-apiserver uses');
+  },
+);
 
-t.test('a store that grows fast is compacted before the interval is over', async (t) => {
+t.test('the compactor compacts a fast-growing store before the compaction interval has elapsed', async (t) => {
   const own = await startCluster();
   const client = createEtcdClient({ endpoints: [own.etcd.endpoint] });
   const manual = createManualClock();

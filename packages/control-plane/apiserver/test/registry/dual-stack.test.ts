@@ -1,4 +1,4 @@
-/** Addresses of services in a cluster of both IP families. */
+/** Tests the allocation of Service cluster IPs in a dual-stack (IPv4 and IPv6) cluster. */
 import t from 'tap';
 import type { Service, ServiceSpec } from '@flotilla/api';
 import { type Response, startCluster } from '../support/cluster.ts';
@@ -7,37 +7,40 @@ import { service, services } from '../support/objects.ts';
 const cluster = await startCluster({ serviceClusterIpRange: '127.96.0.0/24,fd00:10:96::/112' });
 t.teardown(() => cluster.stop());
 const client = cluster.client();
-/** An answer as the service that it is. */
+/** Parses a response as a Service and returns its spec. */
 const specOf = ({ text }: Response): ServiceSpec => (JSON.parse(text) as Service).spec;
 const addressesOf = (response: Response): readonly string[] => specOf(response).clusterIPs ?? [];
 const [four, six] = [/^127\.96\.0\.\d+$/u, /^fd00:10:96::[\da-f]+$/u];
 
-t.test('a service has the families that it asks for, in its order, and one of the first range otherwise', async (t) => {
-  const cases = [
-    [{}, [four], ['IPv4'], 'SingleStack'],
-    [{ ipFamilyPolicy: 'PreferDualStack' }, [four, six], ['IPv4', 'IPv6'], 'PreferDualStack'],
-    [{ ipFamilyPolicy: 'RequireDualStack', ipFamilies: ['IPv6'] }, [six, four], ['IPv6', 'IPv4'], 'RequireDualStack'],
-    [{ ipFamilies: ['IPv6'] }, [six], ['IPv6'], 'SingleStack'],
-    [{ clusterIP: 'fd00:10:96::7' }, [/^fd00:10:96::7$/u], ['IPv6'], 'SingleStack'],
-    [{ clusterIP: 'None' }, [/^None$/u], ['IPv4'], 'SingleStack'],
-    [{ clusterIP: 'None', selector: {} }, [/^None$/u], ['IPv4', 'IPv6'], 'RequireDualStack'],
-  ] as const;
-  for (const [index, [spec, clusterIPs, ipFamilies, ipFamilyPolicy]] of cases.entries()) {
-    const made = await client.create(services, service(`s${index}`, { selector: { app: 'web' }, ...spec }));
-    t.equal(made.code, 201, made.text);
-    t.match(specOf(made), { clusterIPs: [...clusterIPs], ipFamilies: [...ipFamilies], ipFamilyPolicy });
-    t.equal(addressesOf(made).length, clusterIPs.length);
-    t.equal(specOf(made).clusterIP, addressesOf(made)[0]);
-  }
-});
+t.test(
+  "a Service gets cluster IPs of the requested IP families in order, and defaults to the cluster's primary family",
+  async (t) => {
+    const cases = [
+      [{}, [four], ['IPv4'], 'SingleStack'],
+      [{ ipFamilyPolicy: 'PreferDualStack' }, [four, six], ['IPv4', 'IPv6'], 'PreferDualStack'],
+      [{ ipFamilyPolicy: 'RequireDualStack', ipFamilies: ['IPv6'] }, [six, four], ['IPv6', 'IPv4'], 'RequireDualStack'],
+      [{ ipFamilies: ['IPv6'] }, [six], ['IPv6'], 'SingleStack'],
+      [{ clusterIP: 'fd00:10:96::7' }, [/^fd00:10:96::7$/u], ['IPv6'], 'SingleStack'],
+      [{ clusterIP: 'None' }, [/^None$/u], ['IPv4'], 'SingleStack'],
+      [{ clusterIP: 'None', selector: {} }, [/^None$/u], ['IPv4', 'IPv6'], 'RequireDualStack'],
+    ] as const;
+    for (const [index, [spec, clusterIPs, ipFamilies, ipFamilyPolicy]] of cases.entries()) {
+      const made = await client.create(services, service(`s${index}`, { selector: { app: 'web' }, ...spec }));
+      t.equal(made.code, 201, made.text);
+      t.match(specOf(made), { clusterIPs: [...clusterIPs], ipFamilies: [...ipFamilies], ipFamilyPolicy });
+      t.equal(addressesOf(made).length, clusterIPs.length);
+      t.equal(specOf(made).clusterIP, addressesOf(made)[0]);
+    }
+  },
+);
 
-t.test('an address is taken however it is spelled', async (t) => {
+t.test('an allocated IPv6 cluster IP cannot be allocated again under another spelling', async (t) => {
   t.equal((await client.create(services, service('short', { clusterIP: 'fd00:10:96::a' }))).code, 201);
   const long = await client.create(services, service('long', { clusterIP: 'FD00:10:96:0::000A' }));
   t.match(long.text, 'provided IP is already allocated');
 });
 
-t.test('the second address comes and goes with the policy, and is free again', async (t) => {
+t.test("changing a Service's ipFamilyPolicy allocates or releases its secondary cluster IP", async (t) => {
   const url = `${services}/change`;
   const address = `/apis/networking.k8s.io/v1/ipaddresses`;
   const made = await client.create(services, service('change'));
@@ -48,7 +51,7 @@ t.test('the second address comes and goes with the policy, and is free again', a
     metadata: { labels: { 'ipaddress.kubernetes.io/ip-family': 'IPv6' } },
     spec: { parentRef: { name: 'change' } },
   });
-  // An old client, which knows one address, takes nothing away.
+  // An update from an old client that knows only `clusterIP` does not remove the secondary address.
   const { metadata } = grown.json;
   const replaced = await client.send(url, {
     method: 'PUT',
@@ -65,37 +68,43 @@ t.test('the second address comes and goes with the policy, and is free again', a
   t.equal((await client.get(`${address}/${second}`)).code, 404);
 });
 
-t.test('what contradicts itself is refused in Kubernetes’ words', async (t) => {
-  const cases = [
-    [
-      { ipFamilies: ['IPv4', 'IPv6'], ipFamilyPolicy: 'SingleStack' },
-      "must be 'RequireDualStack' or 'PreferDualStack' when multiple IP families are specified",
-    ],
-    [{ clusterIP: 'fd00:10:96::8', ipFamilies: ['IPv4'] }, 'expected an IPv4 value as indicated by `ipFamilies[0]`'],
-    [
-      { clusterIP: '127.96.0.8', clusterIPs: ['127.96.0.8', '127.96.0.9'], ipFamilyPolicy: 'RequireDualStack' },
-      'may specify no more than one IP for each IP family',
-    ],
-  ] as const;
-  for (const [spec, message] of cases) {
-    const { code, json } = await client.create(services, service('odd', spec));
-    t.equal(code, 422);
-    t.match(json.message, message);
-  }
-});
+t.test(
+  'a Service with contradictory IP family settings is rejected with the same messages as in Kubernetes',
+  async (t) => {
+    const cases = [
+      [
+        { ipFamilies: ['IPv4', 'IPv6'], ipFamilyPolicy: 'SingleStack' },
+        "must be 'RequireDualStack' or 'PreferDualStack' when multiple IP families are specified",
+      ],
+      [{ clusterIP: 'fd00:10:96::8', ipFamilies: ['IPv4'] }, 'expected an IPv4 value as indicated by `ipFamilies[0]`'],
+      [
+        { clusterIP: '127.96.0.8', clusterIPs: ['127.96.0.8', '127.96.0.9'], ipFamilyPolicy: 'RequireDualStack' },
+        'may specify no more than one IP for each IP family',
+      ],
+    ] as const;
+    for (const [spec, message] of cases) {
+      const { code, json } = await client.create(services, service('odd', spec));
+      t.equal(code, 422);
+      t.match(json.message, message);
+    }
+  },
+);
 
-t.test('a service keeps its addresses when the cluster loses a family', async (t) => {
-  const made = await client.create(services, service('stays', { ipFamilyPolicy: 'PreferDualStack' }));
-  const single = await cluster.another({ serviceClusterIpRange: '127.96.0.0/24' });
-  const labelled = await cluster
-    .client(cluster.admin, single)
-    .patch(`${services}/stays`, { metadata: { labels: { app: 'web' } } });
-  t.equal(labelled.code, 200, labelled.text);
-  t.strictSame(addressesOf(labelled), addressesOf(made));
-  t.equal(addressesOf(made).length, 2);
-});
+t.test(
+  'a dual-stack Service keeps both cluster IPs when it is updated through a single-stack API server',
+  async (t) => {
+    const made = await client.create(services, service('stays', { ipFamilyPolicy: 'PreferDualStack' }));
+    const single = await cluster.another({ serviceClusterIpRange: '127.96.0.0/24' });
+    const labelled = await cluster
+      .client(cluster.admin, single)
+      .patch(`${services}/stays`, { metadata: { labels: { app: 'web' } } });
+    t.equal(labelled.code, 200, labelled.text);
+    t.strictSame(addressesOf(labelled), addressesOf(made));
+    t.equal(addressesOf(made).length, 2);
+  },
+);
 
-t.test('a cluster of one family gives no other', async (t) => {
+t.test('a single-stack cluster rejects a Service that requires the other IP family', async (t) => {
   const single = await startCluster({ serviceClusterIpRange: '127.96.0.0/24' });
   t.teardown(() => single.stop());
   const refused = async (spec: Readonly<Record<string, unknown>>): Promise<string> =>

@@ -1,4 +1,7 @@
-/** Values that are sealed in the store: what lies there, and that nobody else notices. */
+/**
+ * Tests encryption at rest: the format of encrypted values in the store, and that encryption is transparent to API
+ * clients.
+ */
 import { createDecipheriv } from 'node:crypto';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -48,27 +51,30 @@ const stored = async (resource: string, name: string): Promise<Buffer> => {
 };
 const headOf = (value: Buffer): string => value.toString('latin1').split(':').slice(0, 5).join(':');
 
-t.test('a secret is sealed for its place in the store, and read, listed and watched as ever', async (t) => {
-  const watch = client.watch(`${secrets}?watch=1`);
-  const { code } = await client.create(secrets, { metadata: { name: 's' }, data: { password: 'aHVudGVyMg==' } });
-  t.equal(code, 201);
-  t.match((await watch.next()).object, { data: { password: 'aHVudGVyMg==' } });
-  watch.stop();
-  t.match((await client.get(secrets)).json.items, [{ metadata: { name: 's' }, data: { password: 'aHVudGVyMg==' } }]);
+t.test(
+  'a Secret is stored encrypted and bound to its store key, and can still be listed and watched normally',
+  async (t) => {
+    const watch = client.watch(`${secrets}?watch=1`);
+    const { code } = await client.create(secrets, { metadata: { name: 's' }, data: { password: 'aHVudGVyMg==' } });
+    t.equal(code, 201);
+    t.match((await watch.next()).object, { data: { password: 'aHVudGVyMg==' } });
+    watch.stop();
+    t.match((await client.get(secrets)).json.items, [{ metadata: { name: 's' }, data: { password: 'aHVudGVyMg==' } }]);
 
-  const value = await stored('secrets', 's');
-  t.equal(headOf(value), 'k8s:enc:aesgcm:v1:one');
-  const sealed = value.subarray('k8s:enc:aesgcm:v1:one:'.length);
-  const decipher = createDecipheriv('aes-256-gcm', secretOf(1), sealed.subarray(0, 12));
-  decipher.setAAD(Buffer.from('/registry/secrets/default/s')).setAuthTag(sealed.subarray(-16));
-  const text = Buffer.concat([decipher.update(sealed.subarray(12, -16)), decipher.final()]).toString();
-  t.match(JSON.parse(text), { kind: 'Secret', data: { password: 'aHVudGVyMg==' } });
+    const value = await stored('secrets', 's');
+    t.equal(headOf(value), 'k8s:enc:aesgcm:v1:one');
+    const sealed = value.subarray('k8s:enc:aesgcm:v1:one:'.length);
+    const decipher = createDecipheriv('aes-256-gcm', secretOf(1), sealed.subarray(0, 12));
+    decipher.setAAD(Buffer.from('/registry/secrets/default/s')).setAuthTag(sealed.subarray(-16));
+    const text = Buffer.concat([decipher.update(sealed.subarray(12, -16)), decipher.final()]).toString();
+    t.match(JSON.parse(text), { kind: 'Secret', data: { password: 'aHVudGVyMg==' } });
 
-  await client.create(configMaps, configMap('open', { text: 'x' }));
-  t.match((await stored('configmaps', 'open')).toString(), /^\{/u);
-});
+    await client.create(configMaps, configMap('open', { text: 'x' }));
+    t.match((await stored('configmaps', 'open')).toString(), /^\{/u);
+  },
+);
 
-t.test('a write that changes nothing renews what was sealed with an older key', async (t) => {
+t.test('a no-op update re-encrypts a Secret that was encrypted with an older key', async (t) => {
   const rotated = cluster.client(cluster.admin, await cluster.another({ encryption: await encryptionOf(box, gcm) }));
   const { json } = await rotated.get(`${secrets}/s`);
   t.equal((await rotated.send(`${secrets}/s`, { method: 'PUT', body: json })).code, 200);
@@ -79,28 +85,38 @@ t.test('a write that changes nothing renews what was sealed with an older key', 
   t.equal((await rotated.get(`${secrets}/s`)).json.metadata.resourceVersion, renewed.json.metadata.resourceVersion);
 });
 
-t.test('without the key nobody reads it, and the answer says which is missing', async (t) => {
+t.test('reading a Secret whose encryption key is not configured fails with an error that names the key', async (t) => {
   const { code, json } = await client.get(`${secrets}/s`);
   t.match(
     [code, json.message],
     [500, /no provider of the encryption configuration can decrypt k8s:enc:secretbox:v1:two:/u],
   );
   t.match((await client.get(secrets)).headers['warning'], /1 of the secrets are left out/u);
-  // A value that was moved does not open either.
+  // A ciphertext that is copied to another store key cannot be decrypted either.
   await client.create(secrets, { metadata: { name: 'own' }, data: {} });
   await store.kv.put({ key: '/registry/secrets/default/moved', value: await stored('secrets', 'own') });
   t.equal((await client.get(`${secrets}/moved`)).code, 500);
 });
 
-t.test('a plain value is read only where the configuration has `identity`', async (t) => {
-  const strict = cluster.client(cluster.admin, await cluster.another({ encryption: await encryptionOf(gcm) }));
-  const value = JSON.stringify({ apiVersion: 'v1', kind: 'Secret', metadata: { name: 'plain', namespace: 'default' } });
-  await store.kv.put({ key: '/registry/secrets/default/plain', value });
-  t.match((await strict.get(`${secrets}/plain`)).json, { code: 500, message: /add `identity` as the last provider/u });
-  t.equal((await client.get(`${secrets}/plain`)).code, 200);
-});
+t.test(
+  'an unencrypted Secret is readable only if the encryption configuration includes the identity provider',
+  async (t) => {
+    const strict = cluster.client(cluster.admin, await cluster.another({ encryption: await encryptionOf(gcm) }));
+    const value = JSON.stringify({
+      apiVersion: 'v1',
+      kind: 'Secret',
+      metadata: { name: 'plain', namespace: 'default' },
+    });
+    await store.kv.put({ key: '/registry/secrets/default/plain', value });
+    t.match((await strict.get(`${secrets}/plain`)).json, {
+      code: 500,
+      message: /add `identity` as the last provider/u,
+    });
+    t.equal((await client.get(`${secrets}/plain`)).code, 200);
+  },
+);
 
-t.test('a configuration that can not be meant is refused', async (t) => {
+t.test('an invalid EncryptionConfiguration is rejected at startup', async (t) => {
   const refused = (provider: object, message: RegExp) =>
     t.rejects(encryptionOf(provider), { code: 'INVALID_OPTIONS', message });
   await refused(

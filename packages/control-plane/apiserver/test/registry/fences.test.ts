@@ -1,3 +1,7 @@
+/**
+ * Tests leader elections and fencing. A fence is the leader's election key and its create revision. A leader sends the
+ * fence with each write, so that the write fails once another candidate has taken over.
+ */
 import { markHandled } from '@flotilla/base';
 import { createEtcdClient } from '@flotilla/etcd-client';
 import { RpcError, StatusCode, toSafeInteger } from '@flotilla/wire';
@@ -55,124 +59,136 @@ async function failsWith(t: Test, status: StatusCode, call: () => Promise<unknow
 const body = (object: unknown) => Buffer.from(JSON.stringify(object));
 const storeRevision = async () => (await store.kv.range({ key: 'x' })).header.revision;
 
-t.test('a leader writes with its fence; its identity writes nothing without one', async (t) => {
-  const unelected = await a.resources.Create({ ref: maps, object: body(configMap('before-election')) });
-  t.ok(unelected.object.length > 0, 'who campaigns nowhere needs no fence');
+t.test(
+  'an elected controller manager can write with its leader fence, and its writes without a fence are rejected',
+  async (t) => {
+    const unelected = await a.resources.Create({ ref: maps, object: body(configMap('before-election')) });
+    t.ok(unelected.object.length > 0, 'who campaigns nowhere needs no fence');
 
-  const { fence, leader, lease } = await lead(a);
-  t.equal(
-    Buffer.from(leader?.key ?? []).toString(),
-    `/flotilla/elections/kube-controller-manager/${lease.toString(16)}`,
-  );
-  await a.resources.Create({ ref: pods, object: body(pod('led')), fence });
-  const bare = await refusal(a.resources.Create({ ref: pods, object: body(pod('bare')) }));
-  t.match(bare, { reason: 'Forbidden', code: 403 });
-  t.match(bare.message, 'is a candidate in the election "kube-controller-manager": its writes must carry a fence');
-  const elsewhere = await refusal(b.resources.Delete({ ref: { ...pods, name: 'led' } }));
-  t.equal(elsewhere.reason, 'Forbidden', 'also on another API server');
+    const { fence, leader, lease } = await lead(a);
+    t.equal(
+      Buffer.from(leader?.key ?? []).toString(),
+      `/flotilla/elections/kube-controller-manager/${lease.toString(16)}`,
+    );
+    await a.resources.Create({ ref: pods, object: body(pod('led')), fence });
+    const bare = await refusal(a.resources.Create({ ref: pods, object: body(pod('bare')) }));
+    t.match(bare, { reason: 'Forbidden', code: 403 });
+    t.match(bare.message, 'is a candidate in the election "kube-controller-manager": its writes must carry a fence');
+    const elsewhere = await refusal(b.resources.Delete({ ref: { ...pods, name: 'led' } }));
+    t.equal(elsewhere.reason, 'Forbidden', 'also on another API server');
 
-  await t.test('a fence is no good to another identity', async (t) => {
-    const stolen = await refusal(other.resources.Delete({ ref: { ...pods, name: 'led' }, fence }));
-    t.equal(stolen.reason, 'LeaderFenced');
-  });
+    await t.test("a leader's fence is rejected when another user presents it", async (t) => {
+      const stolen = await refusal(other.resources.Delete({ ref: { ...pods, name: 'led' }, fence }));
+      t.equal(stolen.reason, 'LeaderFenced');
+    });
 
-  await t.test('a candidate that waits has no fence yet', async (t) => {
-    const { ID } = await b.leases.LeaseGrant({ TTL: 60 });
-    const controller = new AbortController();
-    const waiting = b.elections.Campaign({ name, lease: ID, value: Buffer.from('b') }, { signal: controller.signal });
-    markHandled(waiting);
-    const key = `/flotilla/elections/kube-controller-manager/${ID.toString(16)}`;
-    let createRevision = 0;
-    while (createRevision === 0) createRevision = (await store.kv.range({ key })).kvs[0]?.createRevision ?? 0;
-    const early = { key: Buffer.from(key), create_revision: createRevision };
-    const refused = await refusal(b.resources.Delete({ ref: { ...pods, name: 'led' }, fence: early }));
-    t.equal(refused.reason, 'LeaderFenced');
-    controller.abort();
-    await t.rejects(waiting, { name: 'RpcError', status: StatusCode.CANCELLED });
-    while ((await store.kv.range({ key, countOnly: true })).count > 0);
-    await b.leases.LeaseRevoke({ ID });
-  });
+    await t.test('a candidate that has not yet won the election cannot use its election key as a fence', async (t) => {
+      const { ID } = await b.leases.LeaseGrant({ TTL: 60 });
+      const controller = new AbortController();
+      const waiting = b.elections.Campaign({ name, lease: ID, value: Buffer.from('b') }, { signal: controller.signal });
+      markHandled(waiting);
+      const key = `/flotilla/elections/kube-controller-manager/${ID.toString(16)}`;
+      let createRevision = 0;
+      while (createRevision === 0) createRevision = (await store.kv.range({ key })).kvs[0]?.createRevision ?? 0;
+      const early = { key: Buffer.from(key), create_revision: createRevision };
+      const refused = await refusal(b.resources.Delete({ ref: { ...pods, name: 'led' }, fence: early }));
+      t.equal(refused.reason, 'LeaderFenced');
+      controller.abort();
+      await t.rejects(waiting, { name: 'RpcError', status: StatusCode.CANCELLED });
+      while ((await store.kv.range({ key, countOnly: true })).count > 0);
+      await b.leases.LeaseRevoke({ ID });
+    });
 
-  await a.elections.Resign({ leader });
-  await a.leases.LeaseRevoke({ ID: lease });
-  const afterwards = await a.resources.Create({ ref: maps, object: body(configMap('after-election')) });
-  t.ok(afterwards.object.length > 0, 'who has resigned needs no fence any more');
-});
+    await a.elections.Resign({ leader });
+    await a.leases.LeaseRevoke({ ID: lease });
+    const afterwards = await a.resources.Create({ ref: maps, object: body(configMap('after-election')) });
+    t.ok(afterwards.object.length > 0, 'who has resigned needs no fence any more');
+  },
+);
 
-t.test("a user's campaign does not lock out other clients of that user, and its term is still fenced", async (t) => {
-  const user = await cluster.authority.client('flotilla-admin', ['system:masters']);
-  const [controller, kubectl] = [grpcClient(cluster, user), cluster.client(user)];
-  t.teardown(() => controller.close());
-  const { fence, lease } = await lead(controller);
-  const created = await kubectl.send(configMaps, { method: 'POST', body: configMap('by-kubectl') });
-  t.match(created.json, { kind: 'ConfigMap' });
-  await controller.resources.Create({ ref: maps, object: body(configMap('by-leader')), fence });
+t.test(
+  "an ordinary user's campaign does not block that user's unfenced writes, but a write with an outdated fence still fails",
+  async (t) => {
+    const user = await cluster.authority.client('flotilla-admin', ['system:masters']);
+    const [controller, kubectl] = [grpcClient(cluster, user), cluster.client(user)];
+    t.teardown(() => controller.close());
+    const { fence, lease } = await lead(controller);
+    const created = await kubectl.send(configMaps, { method: 'POST', body: configMap('by-kubectl') });
+    t.match(created.json, { kind: 'ConfigMap' });
+    await controller.resources.Create({ ref: maps, object: body(configMap('by-leader')), fence });
 
-  await controller.leases.LeaseRevoke({ ID: lease });
-  const late = controller.resources.Create({ ref: maps, object: body(configMap('by-deposed-leader')), fence });
-  t.equal((await refusal(late)).reason, 'LeaderFenced');
-});
+    await controller.leases.LeaseRevoke({ ID: lease });
+    const late = controller.resources.Create({ ref: maps, object: body(configMap('by-deposed-leader')), fence });
+    t.equal((await refusal(late)).reason, 'LeaderFenced');
+  },
+);
 
-t.test('a deposed leader changes nothing, on any verb, and no revision moves', async (t) => {
-  const old = await lead(a);
-  const { object } = await a.resources.Create({
-    ref: maps,
-    object: body(configMap('fenced', { a: '1' })),
-    fence: old.fence,
-  });
-  const current = parseJson(object);
-  await a.leases.LeaseRevoke({ ID: old.lease });
-  const next = await lead(b);
+t.test(
+  'every kind of write by a deposed leader fails with LeaderFenced and leaves the store revision unchanged',
+  async (t) => {
+    const old = await lead(a);
+    const { object } = await a.resources.Create({
+      ref: maps,
+      object: body(configMap('fenced', { a: '1' })),
+      fence: old.fence,
+    });
+    const current = parseJson(object);
+    await a.leases.LeaseRevoke({ ID: old.lease });
+    const next = await lead(b);
 
-  const { fence } = old;
-  const ref = { ...maps, name: 'fenced' };
-  const type = 'application/merge-patch+json';
-  const before = await storeRevision();
-  const writes = {
-    create: () => a.resources.Create({ ref: pods, object: body(pod('late')), fence }),
-    update: () => a.resources.Update({ ref, object: body({ ...current, data: { a: '2' } }), fence }),
-    'update that changes nothing': () => a.resources.Update({ ref, object: body(current), fence }),
-    patch: () => a.resources.Patch({ ref, content_type: type, patch: body({ data: { a: '3' } }), fence }),
-    'patch that changes nothing': () =>
-      a.resources.Patch({ ref, content_type: type, patch: body({ data: { a: '1' } }), fence }),
-    delete: () => a.resources.Delete({ ref, fence }),
-  };
-  for (const [verb, call] of Object.entries(writes)) {
-    const refused = await refusal(call());
-    t.match(refused, { reason: 'LeaderFenced', code: 409 }, verb);
-    t.equal(refused.rpc.status, StatusCode.FAILED_PRECONDITION);
-  }
-  const { kvs } = await store.kv.range({ key: '/registry/configmaps/default/fenced' });
-  t.equal(String(kvs[0]?.modRevision), current.metadata.resourceVersion);
-  t.equal(await storeRevision(), before, 'nothing was written anywhere');
+    const { fence } = old;
+    const ref = { ...maps, name: 'fenced' };
+    const type = 'application/merge-patch+json';
+    const before = await storeRevision();
+    const writes = {
+      create: () => a.resources.Create({ ref: pods, object: body(pod('late')), fence }),
+      update: () => a.resources.Update({ ref, object: body({ ...current, data: { a: '2' } }), fence }),
+      'update that changes nothing': () => a.resources.Update({ ref, object: body(current), fence }),
+      patch: () => a.resources.Patch({ ref, content_type: type, patch: body({ data: { a: '3' } }), fence }),
+      'patch that changes nothing': () =>
+        a.resources.Patch({ ref, content_type: type, patch: body({ data: { a: '1' } }), fence }),
+      delete: () => a.resources.Delete({ ref, fence }),
+    };
+    for (const [verb, call] of Object.entries(writes)) {
+      const refused = await refusal(call());
+      t.match(refused, { reason: 'LeaderFenced', code: 409 }, verb);
+      t.equal(refused.rpc.status, StatusCode.FAILED_PRECONDITION);
+    }
+    const { kvs } = await store.kv.range({ key: '/registry/configmaps/default/fenced' });
+    t.equal(String(kvs[0]?.modRevision), current.metadata.resourceVersion);
+    t.equal(await storeRevision(), before, 'nothing was written anywhere');
 
-  await b.resources.Update({ ref, object: body({ ...current, data: { a: 'new' } }), fence: next.fence });
-  t.equal((await admin.get(`${configMaps}/fenced`)).json.data['a'], 'new');
-  await b.leases.LeaseRevoke({ ID: next.lease });
-});
+    await b.resources.Update({ ref, object: body({ ...current, data: { a: 'new' } }), fence: next.fence });
+    t.equal((await admin.get(`${configMaps}/fenced`)).json.data['a'], 'new');
+    await b.leases.LeaseRevoke({ ID: next.lease });
+  },
+);
 
-t.test('a fence travels in the headers of REST as well', async (t) => {
-  const rest = cluster.client(manager);
-  const { fence, lease } = await lead(a);
-  const headers = {
-    'Flotilla-Fence-Key': Buffer.from(fence.key ?? []).toString('base64'),
-    'Flotilla-Fence-Revision': String(toSafeInteger(fence.create_revision)),
-  };
-  t.equal((await rest.send(`${configMaps}/fenced`, { method: 'DELETE' })).code, 403);
-  t.equal(
-    (await rest.send(`${configMaps}/fenced`, { method: 'DELETE', headers: { 'Flotilla-Fence-Key': 'eA==' } })).code,
-    400,
-  );
-  const stale = { ...headers, 'Flotilla-Fence-Revision': '1' };
-  t.match((await rest.send(`${configMaps}/fenced`, { method: 'DELETE', headers: stale })).json, {
-    code: 409,
-    reason: 'LeaderFenced',
-  });
-  t.equal((await rest.send(`${configMaps}/fenced`, { method: 'DELETE', headers })).code, 200);
-  await a.leases.LeaseRevoke({ ID: lease });
-});
+t.test(
+  'a REST client can send its leader fence in the Flotilla-Fence-Key and Flotilla-Fence-Revision headers',
+  async (t) => {
+    const rest = cluster.client(manager);
+    const { fence, lease } = await lead(a);
+    const headers = {
+      'Flotilla-Fence-Key': Buffer.from(fence.key ?? []).toString('base64'),
+      'Flotilla-Fence-Revision': String(toSafeInteger(fence.create_revision)),
+    };
+    t.equal((await rest.send(`${configMaps}/fenced`, { method: 'DELETE' })).code, 403);
+    t.equal(
+      (await rest.send(`${configMaps}/fenced`, { method: 'DELETE', headers: { 'Flotilla-Fence-Key': 'eA==' } })).code,
+      400,
+    );
+    const stale = { ...headers, 'Flotilla-Fence-Revision': '1' };
+    t.match((await rest.send(`${configMaps}/fenced`, { method: 'DELETE', headers: stale })).json, {
+      code: 409,
+      reason: 'LeaderFenced',
+    });
+    t.equal((await rest.send(`${configMaps}/fenced`, { method: 'DELETE', headers })).code, 200);
+    await a.leases.LeaseRevoke({ ID: lease });
+  },
+);
 
-t.test('the election goes to the next candidate when a lease expires', async (t) => {
+t.test("the next candidate wins the election when the leader's lease expires", async (t) => {
   const first = await lead(a, 2);
   const { ID } = await b.leases.LeaseGrant({ TTL: 60 });
   const { leader } = await b.elections.Campaign({ name, lease: ID, value: Buffer.from('b') });
@@ -182,20 +198,23 @@ t.test('the election goes to the next candidate when a lease expires', async (t)
   await b.leases.LeaseRevoke({ ID });
 });
 
-t.test('Observe tells of each leader', async (t) => {
-  const controller = new AbortController();
-  const seen: string[] = [];
-  const { lease, leader } = await lead(a);
-  for await (const { kv } of b.elections.Observe({ name }, { signal: controller.signal })) {
-    seen.push(Buffer.from(kv?.value ?? []).toString());
-    if (seen.length === 1) await a.elections.Proclaim({ leader, value: Buffer.from('news') });
-    if (seen.length === 2) break;
-  }
-  t.strictSame(seen, ['me', 'news']);
-  await a.leases.LeaseRevoke({ ID: lease });
-});
+t.test(
+  "the election Observe call streams the leader's current value and each value that the leader proclaims",
+  async (t) => {
+    const controller = new AbortController();
+    const seen: string[] = [];
+    const { lease, leader } = await lead(a);
+    for await (const { kv } of b.elections.Observe({ name }, { signal: controller.signal })) {
+      seen.push(Buffer.from(kv?.value ?? []).toString());
+      if (seen.length === 1) await a.elections.Proclaim({ leader, value: Buffer.from('news') });
+      if (seen.length === 2) break;
+    }
+    t.strictSame(seen, ['me', 'news']);
+    await a.leases.LeaseRevoke({ ID: lease });
+  },
+);
 
-t.test('a lease belongs to the identity that granted it', async (t) => {
+t.test('only the user who created a store lease can renew, inspect, revoke or campaign with it', async (t) => {
   const { ID } = await a.leases.LeaseGrant({ TTL: 60 });
   const denied = StatusCode.PERMISSION_DENIED;
   await failsWith(t, denied, () => other.leases.LeaseRevoke({ ID }));
@@ -216,7 +235,7 @@ t.test('a lease belongs to the identity that granted it', async (t) => {
     t.equal(toSafeInteger(TTL), 0, 'a lease that is gone has no time left');
 });
 
-t.test('who may not campaign is told so, and names that lead astray are refused', async (t) => {
+t.test('LeaseGrant rejects an unauthorized user, and Campaign rejects an invalid election name', async (t) => {
   const nobody = grpcClient(cluster, await cluster.authority.client('nobody'));
   const { rpc } = await refusal(nobody.leases.LeaseGrant({ TTL: 60 }));
   t.equal(rpc.status, StatusCode.PERMISSION_DENIED);
@@ -235,7 +254,7 @@ t.test('who may not campaign is told so, and names that lead astray are refused'
   root.close();
 });
 
-t.test('an identity stands in its own election only', async (t) => {
+t.test("the scheduler can take part only in its own leader election, not in the controller manager's", async (t) => {
   const { ID } = await other.leases.LeaseGrant({ TTL: 60 });
   const foreign = await refusal(other.elections.Campaign({ name, lease: ID, value: Buffer.from('x') }));
   t.match(foreign, {

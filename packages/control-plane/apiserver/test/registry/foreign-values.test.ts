@@ -1,4 +1,7 @@
-/** An etcd that kube-apiserver has written. The recorded values and answers are those of Kubernetes 1.34.3. */
+/**
+ * Tests that the API server can use etcd data written by kube-apiserver. The stored values and the expected responses
+ * were recorded from Kubernetes 1.34.3.
+ */
 import { readFileSync } from 'node:fs';
 import { createEtcdClient } from '@flotilla/etcd-client';
 import t from 'tap';
@@ -7,7 +10,7 @@ import { configMap, configMaps } from '../support/objects.ts';
 
 interface Recorded {
   readonly key: string;
-  /** Base64. */
+  /** The value stored in etcd, base64-encoded. */
   readonly value: string;
   readonly path: string;
   readonly answer: object;
@@ -29,16 +32,19 @@ for (const key of ['services/specs/default/bad', 'servicecidrs/bad', 'ipaddresse
   await store.kv.put({ key: `/registry/${key}`, value: 'k8s\0\n\u007f' });
 const client = cluster.client(cluster.admin, await cluster.another());
 
-t.test('protobuf and beta versions are served as kube-apiserver serves them, and can be written', async (t) => {
-  for (const { path, answer } of recorded) {
-    const { json } = await client.get(path);
-    const { resourceVersion: _, ...metadata } = json.metadata;
-    t.same({ ...json, metadata }, answer, path);
-    t.equal((await client.patch(path, { metadata: { labels: { moved: 'yes' } } })).code, 200);
-  }
-});
+t.test(
+  'objects that kube-apiserver stored as protobuf or in beta versions are served identically and can be updated',
+  async (t) => {
+    for (const { path, answer } of recorded) {
+      const { json } = await client.get(path);
+      const { resourceVersion: _, ...metadata } = json.metadata;
+      t.same({ ...json, metadata }, answer, path);
+      t.equal((await client.patch(path, { metadata: { labels: { moved: 'yes' } } })).code, 200);
+    }
+  },
+);
 
-t.test('an undecodable value is reported, and hides no other', async (t) => {
+t.test('a list skips an undecodable stored object with a warning and still returns the other objects', async (t) => {
   for (const name of ['a', 'b', 'c']) await client.create(configMaps, configMap(name));
   const first = await client.get(`${configMaps}?limit=1`);
   t.match(first.headers['warning'], /1 of the configmaps are left out/u);

@@ -1,3 +1,4 @@
+/** Tests list requests: pagination, resourceVersion semantics, consistency across API servers, and selectors. */
 import { builtinKinds } from '@flotilla/api';
 import { createEtcdClient, prefixRange } from '@flotilla/etcd-client';
 import * as fc from 'fast-check';
@@ -14,7 +15,7 @@ t.teardown(() => store.close());
 const namesOf = ({ items }: Json): string[] => items.map(({ metadata }: Json) => metadata.name);
 const url = '/api/v1/namespaces/kube-public/configmaps';
 
-t.test('pages are of one snapshot, and count what remains', async (t) => {
+t.test('all pages of a list come from one snapshot and report remainingItemCount', async (t) => {
   for (const name of ['a', 'b', 'c', 'd', 'e']) await client.create(url, configMap(name));
   const first = (await client.get(`${url}?limit=2`)).json;
   t.strictSame(namesOf(first), ['a', 'b']);
@@ -30,25 +31,28 @@ t.test('pages are of one snapshot, and count what remains', async (t) => {
   t.notOk(third.metadata.remainingItemCount);
 });
 
-t.test('an exact version is read from the past, a future one is refused', async (t) => {
-  const { json: before } = await client.get(url);
-  await client.remove(`${url}/d`);
-  const exact = await client.get(
-    `${url}?resourceVersion=${before.metadata.resourceVersion}&resourceVersionMatch=Exact`,
-  );
-  t.strictSame(namesOf(exact.json), namesOf(before));
-  t.equal(exact.json.metadata.resourceVersion, before.metadata.resourceVersion);
-  const limited = await client.get(`${url}?resourceVersion=${before.metadata.resourceVersion}&limit=1`);
-  t.equal(limited.json.metadata.resourceVersion, before.metadata.resourceVersion, 'a limit makes a version exact');
-  const notOlder = await client.get(`${url}?resourceVersion=${before.metadata.resourceVersion}`);
-  t.notOk(namesOf(notOlder.json).includes('d'));
-  const future = await client.get(`${url}?resourceVersion=999999&resourceVersionMatch=Exact`);
-  t.equal(future.code, 504);
-  t.match(future.json.details.causes, [{ reason: 'ResourceVersionTooLarge' }]);
-  t.equal(future.headers['retry-after'], '1');
-});
+t.test(
+  'a list with resourceVersionMatch=Exact returns a past state, and fails with 504 for a future version',
+  async (t) => {
+    const { json: before } = await client.get(url);
+    await client.remove(`${url}/d`);
+    const exact = await client.get(
+      `${url}?resourceVersion=${before.metadata.resourceVersion}&resourceVersionMatch=Exact`,
+    );
+    t.strictSame(namesOf(exact.json), namesOf(before));
+    t.equal(exact.json.metadata.resourceVersion, before.metadata.resourceVersion);
+    const limited = await client.get(`${url}?resourceVersion=${before.metadata.resourceVersion}&limit=1`);
+    t.equal(limited.json.metadata.resourceVersion, before.metadata.resourceVersion, 'a limit makes a version exact');
+    const notOlder = await client.get(`${url}?resourceVersion=${before.metadata.resourceVersion}`);
+    t.notOk(namesOf(notOlder.json).includes('d'));
+    const future = await client.get(`${url}?resourceVersion=999999&resourceVersionMatch=Exact`);
+    t.equal(future.code, 504);
+    t.match(future.json.details.causes, [{ reason: 'ResourceVersionTooLarge' }]);
+    t.equal(future.headers['retry-after'], '1');
+  },
+);
 
-t.test('options that contradict each other are refused', async (t) => {
+t.test('a list with invalid or contradictory options is rejected', async (t) => {
   const cases: [string, number][] = [
     ['resourceVersionMatch=Exact', 422],
     ['resourceVersionMatch=Exact&resourceVersion=0', 422],
@@ -56,7 +60,8 @@ t.test('options that contradict each other are refused', async (t) => {
     ['resourceVersion=x', 422],
     ['continue=nonsense', 400],
     [`continue=${Buffer.from('{"v":"meta.k8s.io/v1","rv":5,"start":""}').toString('base64url')}`, 400],
-    // The token is older than the store's last restore: it names a version that the store has not reached again.
+    // This continue token has a revision that the store has not reached, as happens when the token predates a restore
+    // of the store.
     [`continue=${Buffer.from('{"v":"meta.k8s.io/v1","rv":999999,"start":"a"}').toString('base64url')}`, 410],
     ['limit=many', 400],
     ['labelSelector=%21%21', 400],
@@ -64,7 +69,7 @@ t.test('options that contradict each other are refused', async (t) => {
   for (const [query, code] of cases) t.equal((await client.get(`${url}?${query}`)).code, code, query);
 });
 
-t.test('an expired page says so and offers to go on', async (t) => {
+t.test('an expired continue token gets 410 with a new token that continues the list', async (t) => {
   const first = (await client.get(`${url}?limit=1`)).json;
   const { json } = await client.create(url, configMap('later'));
   await store.kv.compact({ revision: Number(json.metadata.resourceVersion) });
@@ -78,7 +83,7 @@ t.test('an expired page says so and offers to go on', async (t) => {
   t.match(exact.json, { code: 410, message: 'The resourceVersion for the provided list is too old.' });
 });
 
-t.test('what one server wrote, another lists and reads at once', async (t) => {
+t.test('a write through one API server is immediately visible to gets and lists on another', async (t) => {
   const other = cluster.client(cluster.admin, await cluster.another());
   await other.get(configMaps);
   for (let turn = 0; turn < 30; turn++) {
@@ -94,7 +99,7 @@ t.test('what one server wrote, another lists and reads at once', async (t) => {
   }
 });
 
-t.test('a list from the cache is the range of the store at its version', async (t) => {
+t.test("a list served from the watch cache matches the store's contents at the list's resourceVersion", async (t) => {
   const kind = builtinKinds.byResource({ group: '', version: 'v1', resource: 'configmaps' });
   const prefix = `${kind?.resource.storagePrefix}default/`;
   const step = fc.record({
@@ -142,7 +147,7 @@ function matches(selector: string, labels: Readonly<Record<string, string>>): bo
   return selector.includes('%21') ? labels['l'] !== 'x' : labels['l'] === 'x';
 }
 
-t.test('each API of events has its own words for the fields that select', async (t) => {
+t.test('the core and events.k8s.io Event APIs each accept only their own field selector names', async (t) => {
   const [core, newer] = ['/api/v1', '/apis/events.k8s.io/v1'].map((root) => `${root}/namespaces/default/events`);
   for (const name of ['one', 'two']) {
     await client.create(`${core}`, { metadata: { name }, involvedObject: { kind: 'Node', name } });
@@ -156,7 +161,7 @@ t.test('each API of events has its own words for the fields that select', async 
   t.equal((await client.get(`${core}?fieldSelector=regarding.name%3Dtwo`)).code, 400);
 });
 
-t.test('a delete with an empty name deletes nothing', async (t) => {
+t.test('a DELETE with an empty or dot-segment name does not delete the collection', async (t) => {
   const path = '/api/v1/namespaces/spared/configmaps';
   await client.create('/api/v1/namespaces', { metadata: { name: 'spared' } });
   await client.create(path, { metadata: { name: 'spared' } });
@@ -164,9 +169,12 @@ t.test('a delete with an empty name deletes nothing', async (t) => {
   t.equal((await client.get(`${path}/spared`)).code, 200);
 });
 
-t.test('a path may end with a slash, and a kind without namespaces may be selected by namespace', async (t) => {
-  const { json } = await client.get(
-    '/apis/rbac.authorization.k8s.io/v1/clusterroles/?fieldSelector=metadata.namespace!%3Da&limit=1',
-  );
-  t.equal(json.items.length, 1);
-});
+t.test(
+  'a list path may end with a slash, and a cluster-scoped list accepts a metadata.namespace field selector',
+  async (t) => {
+    const { json } = await client.get(
+      '/apis/rbac.authorization.k8s.io/v1/clusterroles/?fieldSelector=metadata.namespace!%3Da&limit=1',
+    );
+    t.equal(json.items.length, 1);
+  },
+);

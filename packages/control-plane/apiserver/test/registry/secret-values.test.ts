@@ -1,4 +1,7 @@
-/** An error goes into the audit log, and often into a CI log or a controller's status. So none may quote the value of a Secret. */
+/**
+ * Tests that no error message quotes a value of a Secret. Errors end up in the audit log, and often in CI logs or a
+ * controller's status.
+ */
 import t from 'tap';
 import { startCluster } from '../support/cluster.ts';
 
@@ -8,7 +11,10 @@ const admin = cluster.client();
 
 const [marked, markedNumber] = ['qzxhunter2qzx', 8_675_309_424];
 const encoded = Buffer.from(marked).toString('base64');
-/** Parsers quote a few characters around a fault, so a part of a value counts too. */
+/**
+ * Matches fragments of the secret values. Parsers quote a few characters around a syntax error, so a partial value also
+ * counts as a leak.
+ */
 const traces = new RegExp(`qzx|hunter|${encoded.slice(0, 6)}|${encoded.slice(-10, -4)}|8675309`);
 
 const collection = '/api/v1/namespaces/default/secrets';
@@ -75,7 +81,7 @@ const cases: readonly Case[] = [
   ['an apply that conflicts', 'PATCH', 'apply', secret({ data: { k: 'eA==' } }, 'stored')],
 ];
 
-await t.test('no error about a Secret quotes one of its values', async (t) => {
+await t.test("no API error about a Secret quotes one of the Secret's values", async (t) => {
   const metadata = { name: 'stored', annotations: lastApplied };
   t.equal((await admin.create(collection, secret({ metadata, immutable: true, data: { k: encoded } }))).code, 201);
   for (const [what, method, type, body] of cases) {

@@ -1,3 +1,7 @@
+/**
+ * Tests `--egress-selector-config-file`, which routes the API server's connections to the cluster network through a
+ * proxy.
+ */
 import { once } from 'node:events';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:http';
@@ -39,7 +43,7 @@ async function listening(test: Test, server: Server, where: string | number): Pr
   return server;
 }
 
-/** A CONNECT proxy that remembers what it was asked for, and knows one name. */
+/** Creates an HTTP CONNECT proxy that records each requested target in `asked` and can reach only the host `node-1`. */
 function connectProxy(asked: string[]): Server {
   return createServer().on('connect', ({ url = '' }, client) => {
     asked.push(url);
@@ -53,34 +57,41 @@ function connectProxy(asked: string[]): Server {
   });
 }
 
-t.test('connections into the cluster go through the proxy that the configuration names', async (t) => {
-  const greeter = await listening(
-    t,
-    createTcpServer((socket) => socket.end('hello')),
-    0,
-  );
-  const { port } = greeter.address() as AddressInfo;
-  const asked: string[] = [];
-  const socketPath = join(directory, 'proxy.sock');
-  await listening(t, connectProxy(asked), socketPath);
-  const overTcp = (await listening(t, connectProxy(asked), 0)).address() as AddressInfo;
-  for (const transport of [`uds: { udsName: ${socketPath} }`, `tcp: { url: http://127.0.0.1:${overTcp.port} }`]) {
-    const dial = await dialOf(configured(transport));
-    t.equal(await text((await dial?.({ host: 'node-1', port })) ?? Readable.from([])), 'hello');
-    t.match(await dial?.({ host: 'nobody', port }).catch(errorMessageOf), /the egress proxy responded with 502/);
-  }
-  t.same(asked, [`node-1:${port}`, `nobody:${port}`, `node-1:${port}`, `nobody:${port}`]);
-});
+t.test(
+  'the API server connects to the cluster network through the proxy in its EgressSelectorConfiguration',
+  async (t) => {
+    const greeter = await listening(
+      t,
+      createTcpServer((socket) => socket.end('hello')),
+      0,
+    );
+    const { port } = greeter.address() as AddressInfo;
+    const asked: string[] = [];
+    const socketPath = join(directory, 'proxy.sock');
+    await listening(t, connectProxy(asked), socketPath);
+    const overTcp = (await listening(t, connectProxy(asked), 0)).address() as AddressInfo;
+    for (const transport of [`uds: { udsName: ${socketPath} }`, `tcp: { url: http://127.0.0.1:${overTcp.port} }`]) {
+      const dial = await dialOf(configured(transport));
+      t.equal(await text((await dial?.({ host: 'node-1', port })) ?? Readable.from([])), 'hello');
+      t.match(await dial?.({ host: 'nobody', port }).catch(errorMessageOf), /the egress proxy responded with 502/);
+    }
+    t.same(asked, [`node-1:${port}`, `nobody:${port}`, `node-1:${port}`, `nobody:${port}`]);
+  },
+);
 
-t.test('a configuration that can not be followed is refused, with what is wrong', async (t) => {
-  const refusals: readonly (readonly [string, RegExp])[] = [
-    ['kind: Pod', /egress.yaml: .*kind must be EgressSelectorConfiguration/],
-    [configured('uds: { udsName: /a }, tcp: { url: http://b }'), /uds or tcp, and not both/],
-    [configured('tcp: { url: "http://b", tlsConfig: { caBundle: /nowhere } }'), /\/nowhere/],
-    [
-      configured('uds: { udsName: /a }').replace('HTTPConnect', 'GRPC'),
-      /proxyProtocol must be one of Direct, HTTPConnect/,
-    ],
-  ];
-  for (const [configuration, message] of refusals) t.match(await dialOf(configuration).catch(errorMessageOf), message);
-});
+t.test(
+  'an invalid or unsupported EgressSelectorConfiguration is rejected with a message that names the problem',
+  async (t) => {
+    const refusals: readonly (readonly [string, RegExp])[] = [
+      ['kind: Pod', /egress.yaml: .*kind must be EgressSelectorConfiguration/],
+      [configured('uds: { udsName: /a }, tcp: { url: http://b }'), /uds or tcp, and not both/],
+      [configured('tcp: { url: "http://b", tlsConfig: { caBundle: /nowhere } }'), /\/nowhere/],
+      [
+        configured('uds: { udsName: /a }').replace('HTTPConnect', 'GRPC'),
+        /proxyProtocol must be one of Direct, HTTPConnect/,
+      ],
+    ];
+    for (const [configuration, message] of refusals)
+      t.match(await dialOf(configuration).catch(errorMessageOf), message);
+  },
+);

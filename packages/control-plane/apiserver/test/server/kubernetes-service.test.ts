@@ -1,3 +1,4 @@
+/** Tests the `kubernetes` Service in the `default` namespace, whose endpoints are the running API servers. */
 import t from 'tap';
 import { type Json, type RestClient, startCluster } from '../support/cluster.ts';
 import { service, services } from '../support/objects.ts';
@@ -17,27 +18,30 @@ async function read(client: RestClient, path: string): Promise<Json | undefined>
 
 const slice = '/apis/discovery.k8s.io/v1/namespaces/default/endpointslices/kubernetes';
 
-t.test('pods find the servers that live behind the first address of the services', async (t) => {
-  const cluster = await startCluster({ advertised: { address: '10.243.0.1', port: 6443 } });
-  t.teardown(() => cluster.stop());
-  const client = cluster.client();
-  const kubernetes = await until(() => read(client, `${services}/kubernetes`));
-  t.match(kubernetes.spec, { clusterIP: '127.96.0.1', ports: [{ name: 'https', port: 443, targetPort: 6443 }] });
-  const addresses = async (): Promise<string> => {
-    const found = (await read(client, slice)) as unknown as { endpoints: { addresses: string[] }[] } | undefined;
-    return (found?.endpoints ?? []).flatMap((endpoint) => endpoint.addresses).join();
-  };
-  await until(async () => (await addresses()) === '10.243.0.1');
+t.test(
+  'the kubernetes Service gets the first cluster IP, and its endpoints track the running API servers',
+  async (t) => {
+    const cluster = await startCluster({ advertised: { address: '10.243.0.1', port: 6443 } });
+    t.teardown(() => cluster.stop());
+    const client = cluster.client();
+    const kubernetes = await until(() => read(client, `${services}/kubernetes`));
+    t.match(kubernetes.spec, { clusterIP: '127.96.0.1', ports: [{ name: 'https', port: 443, targetPort: 6443 }] });
+    const addresses = async (): Promise<string> => {
+      const found = (await read(client, slice)) as unknown as { endpoints: { addresses: string[] }[] } | undefined;
+      return (found?.endpoints ?? []).flatMap((endpoint) => endpoint.addresses).join();
+    };
+    await until(async () => (await addresses()) === '10.243.0.1');
 
-  const other = await cluster.another({ advertised: { address: '10.243.0.2', port: 6443 } });
-  await until(async () => (await addresses()) === '10.243.0.1,10.243.0.2');
-  await other.close();
-  await until(async () => (await addresses()) === '10.243.0.1');
-  const endpoints = await client.get('/api/v1/namespaces/default/endpoints/kubernetes');
-  t.match(endpoints.json, { subsets: [{ addresses: [{ ip: '10.243.0.1' }], ports: [{ port: 6443 }] }] });
-});
+    const other = await cluster.another({ advertised: { address: '10.243.0.2', port: 6443 } });
+    await until(async () => (await addresses()) === '10.243.0.1,10.243.0.2');
+    await other.close();
+    await until(async () => (await addresses()) === '10.243.0.1');
+    const endpoints = await client.get('/api/v1/namespaces/default/endpoints/kubernetes');
+    t.match(endpoints.json, { subsets: [{ addresses: [{ ip: '10.243.0.1' }], ports: [{ port: 6443 }] }] });
+  },
+);
 
-t.test('a service kept from a server with another range gets an address of the range in use', async (t) => {
+t.test('after the Service IP range changes, existing Services get cluster IPs from the new range', async (t) => {
   const cluster = await startCluster({ advertised: { address: '10.243.0.1', port: 6443 } });
   t.teardown(() => cluster.stop());
   const client = cluster.client();
@@ -54,7 +58,7 @@ t.test('a service kept from a server with another range gets an address of the r
 });
 
 t.test(
-  'a server whose own member fails answers through another, and is an endpoint only as the last one',
+  'an API server whose local store member fails uses another member, and is a kubernetes Service endpoint only as a last resort',
   async (t) => {
     const cluster = await startCluster({ advertised: { address: '10.243.0.1', port: 6443 } });
     t.teardown(() => cluster.stop());

@@ -1,10 +1,11 @@
+/** Tests the parsing and validation of the API server's command-line flags. */
 import { errorMessageOf, parseOptions } from '@flotilla/base';
 import { apiServerOptionTable, apiServerOptions } from '@flotilla/apiserver';
 import t from 'tap';
 
 const parse = (...argv: string[]) => parseOptions(apiServerOptionTable, { argv, env: {} });
 
-t.test("the flags are kube-apiserver's own", async (t) => {
+t.test("the API server parses flags with the same names as kube-apiserver's", async (t) => {
   const flags = parse(
     '--etcd-servers=http://a:1,http://b:2',
     '--secure-port=0',
@@ -14,7 +15,7 @@ t.test("the flags are kube-apiserver's own", async (t) => {
   t.match(flags, { 'etcd-servers': ['http://a:1', 'http://b:2'], 'secure-port': 0, 'request-timeout': 60 });
 });
 
-t.test('all that is missing is reported at once', async (t) => {
+t.test('apiServerOptions reports all missing flags and unreadable files in one error', async (t) => {
   const flags = parse('--client-ca-file=/nowhere/ca.crt', '--token-auth-file=/nowhere/tokens');
   const problems = await apiServerOptions(flags).catch(errorMessageOf);
   for (const flag of [

@@ -1,3 +1,4 @@
+/** Tests the pod subresources that the API server forwards to a kubelet: log, exec and portforward. */
 import { createServer } from 'node:https';
 import { once } from 'node:events';
 import type { IncomingMessage, ServerResponse } from 'node:http';
@@ -19,7 +20,10 @@ const cluster = await startCluster({ kubeletTls: { ...apiServerIdentity, ca: kub
 t.teardown(() => cluster.stop());
 const client = cluster.client();
 
-/** A kubelet as far as logs go: it wants the API server's certificate, and lets the test write to those who follow. */
+/**
+ * The requests that the fake kubelet below has received. That kubelet requires the API server's client certificate, and
+ * lets the test write to clients that follow a log.
+ */
 const asked: string[] = [];
 const following: ServerResponse[] = [];
 const used = new WeakSet<Duplex>();
@@ -65,7 +69,7 @@ await client.create(
 );
 await client.create(pods, pod('pending'));
 
-t.test('a log comes from the kubelet, which is asked with our certificate', async (t) => {
+t.test("the API server fetches a pod's log from the kubelet using its kubelet client certificate", async (t) => {
   const { code, text, headers } = await client.get(`${pods}/logged/log?tailLines=5&timestamps=true&unknown=1`);
   t.equal(code, 200);
   t.equal(text, 'one\ntwo\n');
@@ -73,7 +77,7 @@ t.test('a log comes from the kubelet, which is asked with our certificate', asyn
   t.equal(asked.at(-1), 'kube-apiserver-kubelet-client /containerLogs/default/logged/main?timestamps=true&tailLines=5');
 });
 
-t.test('a read is retried if the kubelet closes an idle connection just as it is reused', async (t) => {
+t.test('a GET to a kubelet is retried if the kubelet closes an idle connection just as it is reused', async (t) => {
   t.teardown(() => (hangsUpOn = 'none'));
   const [log, proxied] = [`${pods}/logged/log`, '/api/v1/nodes/n1/proxy/pods'];
   hangsUpOn = 'reused';
@@ -83,7 +87,7 @@ t.test('a read is retried if the kubelet closes an idle connection just as it is
   t.match((await client.get(log)).json.message, /is unreachable: socket hang up/u, 'nor a read on a new connection');
 });
 
-t.test('a log comes over a WebSocket too, as bytes or in base64', async (t) => {
+t.test("a pod's log can be read over a WebSocket, as raw bytes or as base64", async (t) => {
   const read = async (protocol: string): Promise<string> => {
     const tls = { ...cluster.admin, ca: cluster.authority.ca };
     const socket = new WebSocket(`wss://${cluster.server.address}${pods}/logged/log`, [protocol], tls);
@@ -93,7 +97,7 @@ t.test('a log comes over a WebSocket too, as bytes or in base64', async (t) => {
   t.equal(await read('base64.binary.k8s.io'), btoa('one\ntwo\n'));
 });
 
-t.test('a choice of containers must be made', async (t) => {
+t.test('a log request for a pod with several containers must name a valid container', async (t) => {
   const { code, json } = await client.get(`${pods}/two/log`);
   t.equal(code, 400);
   t.equal(json.message, 'a container name must be specified for pod two, choose one of: [a waiting]');
@@ -101,7 +105,7 @@ t.test('a choice of containers must be made', async (t) => {
   t.equal((await client.get(`${pods}/two/log?container=a`)).text, 'one\ntwo\n');
 });
 
-t.test('what the kubelet refuses is passed on', async (t) => {
+t.test("the API server passes a kubelet's error for a log request on to the client", async (t) => {
   const { code, json } = await client.get(`${pods}/two/log?container=waiting`);
   t.match(
     { code, json },
@@ -109,41 +113,51 @@ t.test('what the kubelet refuses is passed on', async (t) => {
   );
 });
 
-t.test('a pod without a node has an empty log, one without a pod none', async (t) => {
+t.test('the log of an unscheduled pod is empty, and a log request for a missing pod gets 404', async (t) => {
   t.match(await client.get(`${pods}/pending/log`), { code: 200, text: /^$/ });
   t.equal((await client.get(`${pods}/absent/log`)).code, 404);
 });
 
-t.test('kubectl logs -f shows lines as they come', { skip: !hasKubectl && 'no kubectl on this machine' }, async (t) => {
-  const kubectl = await createKubectl(cluster.server.address, cluster.authority.ca, cluster.admin);
-  t.equal((await kubectl.run(['logs', 'logged'])).stdout, 'one\ntwo\n');
-  const running = kubectl.start(['logs', '-f', 'logged']);
-  let output = '';
-  for await (const chunk of running.stdout ?? []) {
-    output += String(chunk);
-    if (output === 'first\n') following.at(-1)?.write('second\n');
-    if (output === 'first\nsecond\n') following.at(-1)?.end('last\n');
-  }
-  t.equal(output, 'first\nsecond\nlast\n');
-  await kubectl.remove();
-});
+t.test(
+  'kubectl logs -f prints log lines as the kubelet sends them',
+  { skip: !hasKubectl && 'no kubectl on this machine' },
+  async (t) => {
+    const kubectl = await createKubectl(cluster.server.address, cluster.authority.ca, cluster.admin);
+    t.equal((await kubectl.run(['logs', 'logged'])).stdout, 'one\ntwo\n');
+    const running = kubectl.start(['logs', '-f', 'logged']);
+    let output = '';
+    for await (const chunk of running.stdout ?? []) {
+      output += String(chunk);
+      if (output === 'first\n') following.at(-1)?.write('second\n');
+      if (output === 'first\nsecond\n') following.at(-1)?.end('last\n');
+    }
+    t.equal(output, 'first\nsecond\nlast\n');
+    await kubectl.remove();
+  },
+);
 
-t.test('a kubelet with a certificate of another authority is not believed', async (t) => {
+t.test("a log request fails with 503 if the kubelet's certificate is from an untrusted CA", async (t) => {
   const { ca } = await createAuthority();
   const strict = await cluster.another({ kubeletTls: { ...apiServerIdentity, ca } });
   const { code, json } = await cluster.client(cluster.admin, strict).get(`${pods}/logged/log`);
   t.match({ code, json }, { code: 503, json: { reason: 'ServiceUnavailable' } });
 });
 
-t.test('without a CA any kubelet is believed, at an address of the preferred type', async (t) => {
-  const kubeletTls = { ...apiServerIdentity, ca: undefined };
-  const trusting = cluster.client(cluster.admin, await cluster.another({ kubeletTls }));
-  t.equal((await trusting.get(`${pods}/logged/log`)).text, 'one\ntwo\n');
-  const choosy = cluster.client(cluster.admin, await cluster.another({ kubeletAddressTypes: ['ExternalIP'] }));
-  t.match((await choosy.get(`${pods}/logged/log`)).json.message, /no preferred addresses found/u);
-});
+t.test(
+  'the API server skips kubelet verification if no CA is set, and connects only to node addresses of the preferred types',
+  async (t) => {
+    const kubeletTls = { ...apiServerIdentity, ca: undefined };
+    const trusting = cluster.client(cluster.admin, await cluster.another({ kubeletTls }));
+    t.equal((await trusting.get(`${pods}/logged/log`)).text, 'one\ntwo\n');
+    const choosy = cluster.client(cluster.admin, await cluster.another({ kubeletAddressTypes: ['ExternalIP'] }));
+    t.match((await choosy.get(`${pods}/logged/log`)).json.message, /no preferred addresses found/u);
+  },
+);
 
-/** Streams as Kubernetes' kubelet has them: the newer protocols over SPDY only. Commands and ports echo their input. */
+/**
+ * Serves exec and port forwarding for the fake kubelet. Like Kubernetes' kubelet, it supports the newer stream
+ * protocols only over SPDY. Commands and forwarded ports echo their input.
+ */
 async function serveStreams(request: IncomingMessage, socket: Duplex): Promise<void> {
   asked.push(request.url ?? '');
   if (request.headers.upgrade !== 'SPDY/3.1')
@@ -182,9 +196,10 @@ t.test('exec over v5.channel.k8s.io is translated to SPDY', async (t) => {
   t.same([received.get(1)?.length, received.get(3)], [input.length, '{"status":"Success"}']);
 });
 
-t.test('SPDY in a WebSocket is tunneled to the kubelet', async (t) => {
+t.test('port forwarding with SPDY inside a WebSocket is tunneled to the kubelet', async (t) => {
   const protocol = 'SPDY/3.1+portforward.k8s.io';
-  // The library refuses the slash in this name, so the protocol is negotiated past it.
+  // The `ws` library rejects the slash in this protocol name, so the test sets the header by hand and removes it from
+  // the response.
   const socket = connect('portforward', [], { 'sec-websocket-protocol': protocol });
   socket.on('upgrade', ({ headers }) => {
     t.equal(headers['sec-websocket-protocol'], protocol);
@@ -197,7 +212,10 @@ t.test('SPDY in a WebSocket is tunneled to the kubelet', async (t) => {
   socket.terminate();
 });
 
-t.test('other protocols are left to the kubelet, which gets the ports as `port`', async (t) => {
-  await t.rejects(once(connect('portforward?ports=80,81', 'v4.channel.k8s.io'), 'open'), { message: /403/u });
-  t.equal(asked.at(-1), '/portForward/default/logged?port=80,81');
-});
+t.test(
+  'port forwarding with another WebSocket protocol is passed to the kubelet unchanged, with ports renamed to port',
+  async (t) => {
+    await t.rejects(once(connect('portforward?ports=80,81', 'v4.channel.k8s.io'), 'open'), { message: /403/u });
+    t.equal(asked.at(-1), '/portForward/default/logged?port=80,81');
+  },
+);

@@ -1,4 +1,7 @@
-/** An API server of another group, as simple as can be: it serves `things` of `example.com/v1`, and remembers who asked for what. */
+/**
+ * A minimal aggregated API server for tests. It serves the resource `things` in `example.com/v1` and records every
+ * request that it receives.
+ */
 import type { Duplex } from 'node:stream';
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { type Server, createServer } from 'node:https';
@@ -10,13 +13,13 @@ export interface AskedElsewhere {
   readonly method: string | undefined;
   readonly url: string | undefined;
   readonly headers: Readonly<Record<string, readonly string[] | undefined>>;
-  /** The common name in a certificate that the authority of front proxies signed. */
+  /** The common name of the client certificate, if the front-proxy CA signed that certificate. */
   readonly proxy: string | undefined;
 }
 
 export interface AggregatedServer {
   readonly port: number;
-  /** PEM: its own. */
+  /** The server's serving certificate, in PEM. */
   readonly certificate: string;
   readonly asked: AskedElsewhere[];
   close(): Promise<void>;
@@ -65,7 +68,10 @@ const documents: Readonly<Record<string, unknown>> = {
   [`${root}/things/a`]: thing,
 };
 
-/** @param port 0: any free one. */
+/**
+ * Starts the aggregated API server on loopback.
+ * @param port the port to listen on; 0 picks a free port
+ */
 export async function startAggregatedServer(
   { server: certify }: Authority,
   proxyAuthority: string,
@@ -95,7 +101,7 @@ export async function startAggregatedServer(
       };
       response.writeHead(404).end(JSON.stringify({ ...status, message: 'no such thing' }));
     } else if (query.includes('watch=true')) {
-      // The watch goes on until its client leaves.
+      // The response is not ended, so that the watch stays open until the client disconnects.
       response.write(`${JSON.stringify({ type: 'ADDED', object: thing })}\n`);
     } else response.end(JSON.stringify(document));
   };

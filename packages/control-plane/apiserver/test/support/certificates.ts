@@ -1,17 +1,17 @@
-/** Certificates for a test: an authority, a server's, and as many clients' as it likes. */
-// The certificate library expects it to be there first.
+/** Creates a certificate authority for tests, which issues server and client certificates. */
+// This import must come first, because the X.509 library needs it to be loaded already.
 import 'reflect-metadata';
 import { webcrypto } from 'node:crypto';
 import * as x509 from '@peculiar/x509';
 
 export interface Identity {
-  /** PEM. */
+  /** The certificate, in PEM. */
   readonly cert: string;
   readonly key: string;
 }
 
 export interface Authority {
-  /** PEM. */
+  /** The CA certificate, in PEM. */
   readonly ca: string;
   server(hosts: readonly { type: 'dns' | 'ip'; value: string }[]): Promise<Identity>;
   client(commonName: string, organizations?: readonly string[]): Promise<Identity>;

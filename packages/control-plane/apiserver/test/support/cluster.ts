@@ -1,4 +1,4 @@
-/** A store and API servers on it for a test, with credentials for those who call. */
+/** Starts a store and API servers for a test, and provides REST clients with client certificates. */
 import { Agent, request as httpsRequest } from 'node:https';
 import type { IncomingHttpHeaders, IncomingMessage, OutgoingHttpHeaders } from 'node:http';
 import { type ApiServerOptions, type RunningApiServer, startApiServer } from '@flotilla/apiserver';
@@ -14,8 +14,8 @@ export interface Response {
 }
 
 /**
- * The fields that tests read of an answer: objects, lists, tables, statuses and watch events in one shape. Which of it
- * is there depends on what was asked; an assertion on what is not there fails.
+ * A loose type for response bodies in tests, which combines the fields of objects, lists, Tables, Statuses and watch
+ * events. Which fields are really present depends on the request. An assertion on a missing field fails at runtime.
  */
 export interface Json {
   readonly kind: string;
@@ -51,7 +51,7 @@ export interface Json {
   readonly details: { readonly causes: readonly { readonly field: string; readonly reason: string }[] };
 }
 
-/** JSON that a test reads from elsewhere than an answer. */
+/** Parses JSON that does not come from a REST response, such as a gRPC payload or a stored value. */
 export function parseJson(text: string | Uint8Array): Json {
   return JSON.parse(Buffer.from(text).toString()) as Json;
 }
@@ -69,13 +69,13 @@ export interface RestClient {
   create(path: string, body: unknown): Promise<Response>;
   patch(path: string, body: unknown, type?: string): Promise<Response>;
   remove(path: string, body?: unknown): Promise<Response>;
-  /** The lines of a watch as they come; `stop` ends it. */
+  /** Starts a watch and returns its events as they arrive. Call `stop` on the result to end the watch. */
   watch(path: string, options?: RequestOptions): WatchedStream;
   close(): void;
 }
 
 export interface WatchedStream extends AsyncIterable<Json> {
-  /** Resolves with the next event. */
+  /** Resolves with the next watch event. Rejects if the watch has ended. */
   next(): Promise<Json>;
   stop(): void;
 }
@@ -85,7 +85,7 @@ export interface TestCluster {
   readonly authority: Authority;
   readonly admin: Identity;
   readonly server: RunningApiServer;
-  /** Another API server on the same store. */
+  /** Starts another API server on the same store. */
   another(options?: Partial<ApiServerOptions>): Promise<RunningApiServer>;
   client(identity?: Identity, server?: RunningApiServer): RestClient;
   stop(): Promise<void>;
@@ -136,7 +136,10 @@ export async function startCluster(options: Partial<ApiServerOptions> = {}): Pro
   };
 }
 
-/** @param identity undefined: without a certificate. */
+/**
+ * Creates a REST client for the API server at `address`.
+ * @param identity the client certificate and key, or undefined to connect without a certificate
+ */
 export function restClient(address: string, ca: string, identity: Identity | undefined): RestClient {
   const agent = new Agent({ keepAlive: true, ca, ...identity });
   const [host, port] = address.split(':');

@@ -1,4 +1,7 @@
-/** A webhook that converts custom resources, for a test: version v1 has `spec.hostPort`, version v2 `spec.host` and `spec.port`. */
+/**
+ * A CRD conversion webhook for tests. It converts between v1, which has `spec.hostPort`, and v2, which has `spec.host`
+ * and `spec.port`.
+ */
 import { once } from 'node:events';
 import { createServer } from 'node:https';
 import type { AddressInfo } from 'node:net';
@@ -16,7 +19,7 @@ interface Review {
 
 export interface Converter {
   readonly url: string;
-  /** How many objects each question had. */
+  /** The number of objects in each ConversionReview that the webhook has received. */
   readonly asked: number[];
   stop(): Promise<void>;
 }

@@ -1,20 +1,25 @@
-/** A TCP forwarder that a test can cut and mend, for what happens when a server can't reach its store. */
+/**
+ * A TCP proxy whose connections a test can break and restore, to simulate an API server that cannot reach its store.
+ */
 import { once } from 'node:events';
 import { type AddressInfo, type Socket, connect, createServer } from 'node:net';
 
 export interface Cuttable {
-  /** `http://host:port` of this side. */
+  /** The address on which the proxy listens, as `http://host:port`. */
   readonly endpoint: string;
   cut(): void;
-  /** Lets nothing come back from the target; what goes to it still does. */
+  /** Discards all data from the target. Data sent to the target is still delivered. */
   mute(): void;
-  /** Keeps back what comes from the target, until `mend`. */
+  /** Buffers all data from the target until `mend` is called. */
   hold(): void;
   mend(): void;
   close(): Promise<void>;
 }
 
-/** @param target `http://host:port`. */
+/**
+ * Starts a TCP proxy whose connections a test can break.
+ * @param target the address to forward to, as `http://host:port`
+ */
 export async function cuttable(target: string): Promise<Cuttable> {
   const { hostname, port } = new URL(target);
   const sockets = new Set<Socket>();

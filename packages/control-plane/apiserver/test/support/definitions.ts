@@ -1,4 +1,4 @@
-/** CustomResourceDefinitions of the group `example.com`. */
+/** Test helpers that build CustomResourceDefinitions in the group `example.com` and wait for their conditions. */
 import type { Json, RestClient } from './cluster.ts';
 
 export const definitions = '/apis/apiextensions.k8s.io/v1/customresourcedefinitions';
@@ -62,7 +62,7 @@ export function definition(plural: string, change: object = {}): object {
   };
 }
 
-/** Resolves once a definition has a condition, as clients wait for it. */
+/** Watches a CRD until it has a condition with the given type and status, and returns the CRD. */
 export async function untilCondition(client: RestClient, name: string, type: string, status = 'True'): Promise<Json> {
   const path = `${definitions}?watch=true&fieldSelector=metadata.name=${name}`;
   const stream = client.watch(path);
@@ -75,7 +75,9 @@ export async function untilCondition(client: RestClient, name: string, type: str
   }
 }
 
-/** A change for `definition`: one version, whose spec has this schema. */
+/**
+ * Builds an override for `definition()` that gives the CRD a single version whose `spec` field has the given schema.
+ */
 export const ofSpec = (spec: object, more: object = {}) => ({
   versions: [
     {

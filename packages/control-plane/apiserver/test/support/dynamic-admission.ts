@@ -1,4 +1,7 @@
-/** A server of webhooks whose answers a test chooses, and short ways to configure webhooks and policies. */
+/**
+ * An admission webhook server whose responses a test controls, and helpers for configuring webhooks and admission
+ * policies.
+ */
 import { once } from 'node:events';
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { createServer } from 'node:https';
@@ -16,7 +19,10 @@ export interface Asked {
   readonly object: { readonly data?: Readonly<Record<string, string>> };
 }
 
-/** Path → the answer of the webhook there; undefined: it never answers. */
+/**
+ * Maps a URL path to the function that builds that webhook's response. If the function returns undefined, the webhook
+ * never responds.
+ */
 type Answers = Map<string, (asked: Asked) => object | undefined>;
 
 async function answer(answers: Answers, request: IncomingMessage, response: ServerResponse): Promise<void> {
@@ -27,7 +33,7 @@ async function answer(answers: Answers, request: IncomingMessage, response: Serv
   const { pathname } = new URL(request.url ?? '', 'https://webhook');
   const own = answers.get(pathname.slice(1))?.(asked);
   if (!own) return;
-  // Webhooks of v1beta1 did not have to say what they answer.
+  // A v1beta1 response omits apiVersion and kind, because v1beta1 webhooks were not required to send them.
   const review = apiVersion.endsWith('/v1') ? { apiVersion, kind: 'AdmissionReview' } : {};
   response.end(JSON.stringify({ ...review, response: { uid: asked.uid, allowed: true, ...own } }));
 }
@@ -39,7 +45,10 @@ export const patch = (...operations: readonly object[]) => ({
   patchType: 'JSONPatch',
   patch: Buffer.from(JSON.stringify(operations)).toString('base64'),
 });
-/** Each test has its own objects: the webhooks of other tests are not asked about them. */
+/**
+ * Returns an objectSelector that matches only the objects of one test, so that each test's webhooks ignore the objects
+ * of other tests.
+ */
 export const only = (test: string) => ({ objectSelector: { matchLabels: { test } } });
 export const outcome = ({ code, json: object }: Response): unknown =>
   code < 300 ? object.data : `${code} ${object.message}`;

@@ -1,4 +1,7 @@
-/** A real etcd for a test: the machine's, or the one that `ETCD_PATH` names, on free ports, with a directory of its own. */
+/**
+ * Starts a real etcd for a test, on free ports and in a temporary data directory. The binary is the system's etcd
+ * unless `ETCD_PATH` names another.
+ */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdtemp, rm } from 'node:fs/promises';
@@ -10,12 +13,12 @@ import { reservePort } from '@flotilla/wire/test/support/reserve-ports';
 
 export interface TestEtcd {
   readonly endpoint: string;
-  /** Kills it, and starts it again on the same data and ports. */
+  /** Kills etcd and starts it again with the same data directory and ports. */
   restart(): Promise<void>;
   stop(): Promise<void>;
 }
 
-/** Anything that takes etcd's flags; what the tests hold for etcd must hold for it. */
+/** Path of the etcd binary. Any program that accepts etcd's flags can be used, and must pass the same tests. */
 const binary = process.env['ETCD_PATH'] ?? '/usr/bin/etcd';
 
 export async function startEtcd(): Promise<TestEtcd> {
@@ -43,7 +46,7 @@ export async function startEtcd(): Promise<TestEtcd> {
     await once(child, 'exit');
   };
   let running = start();
-  // A test that breaks must not leave it behind.
+  // etcd is killed on exit so that a crashed test does not leave it running.
   const killIt = (): void => void running.kill('SIGKILL');
   process.once('exit', killIt);
   await answers(clientUrl);

@@ -1,4 +1,4 @@
-/** gRPC calls on an API server with a client certificate. */
+/** Creates gRPC clients for the services of a test API server, authenticated with a client certificate. */
 import {
   type ServiceClient,
   connectService,

@@ -1,4 +1,7 @@
-/** A server outside of the cluster, such as an identity provider or a webhook, whose answers a test chooses. */
+/**
+ * An HTTPS server whose JSON responses a test controls. It stands in for an external service, such as an identity
+ * provider or a webhook.
+ */
 import { type Server, createServer } from 'node:https';
 import type { IncomingMessage } from 'node:http';
 import type { AddressInfo } from 'node:net';
@@ -6,16 +9,16 @@ import type { TLSSocket } from 'node:tls';
 import type { Identity } from './certificates.ts';
 
 export interface AskedOutside {
-  /** The parsed body; undefined without one. */
+  /** The parsed JSON request body, or undefined if the request has no body. */
   readonly body: unknown;
   readonly headers: IncomingMessage['headers'];
-  /** The common name in the client's certificate. */
+  /** The common name in the client's certificate, or undefined if the client sent no certificate. */
   readonly client: string | undefined;
 }
 
 export interface JsonServer {
   readonly url: string;
-  /** Answers requests to a path from now on. Other paths are not found. */
+  /** Sets the function that responds to requests for a path. A path without such a function gets 404. */
   answer(path: string, answer: (asked: AskedOutside) => unknown): void;
   close(): Promise<void>;
 }

@@ -1,4 +1,7 @@
-/** A kind's objects with long lists and maps everywhere: what a write does with them grows no faster than they do. */
+/**
+ * Builds objects of a kind in which every list and map is long, and tests that the work of writing such an object grows
+ * linearly with its size.
+ */
 import {
   type Kind,
   type KubeObject,
@@ -12,11 +15,15 @@ import type { SkipOption } from '@flotilla/base/test/support/test-run';
 import t from 'tap';
 import { growth } from './growth.ts';
 
-/** A value in which each list and map has `size` items. The first item has lists in turn, the others next to none. */
+/**
+ * Builds a value of the schema in which each list and map has `size` items. Only the first item of each contains long
+ * collections itself, which keeps the total size linear.
+ */
 function wideValue(schema: Schema, size: number, index = 0, around: readonly Schema[] = []): unknown {
   switch (schema.type) {
     case 'model': {
-      // A schema may hold schemas: the second one within has no lists.
+      // A model that is nested inside itself gets only its scalar fields, which ends the recursion. So does every item
+      // after the first.
       const isInner = index > 0 || around.includes(schema);
       const fields = Object.entries(schema.fields).filter(([, field]) => !isInner || isScalar(field.schema));
       const within = [...around, schema];
@@ -61,7 +68,10 @@ function wideObject(kind: Kind, size: number): KubeObject {
   return { ...object, apiVersion: kind.apiVersion, kind: kind.kind };
 }
 
-/** The work that writes do with an object before it is stored, and what they answer. */
+/**
+ * Runs the steps of a write without storing anything: decoding, defaulting, validation, building the error and Table
+ * responses, and a strategic merge patch.
+ */
 function write(kind: Kind, text: string): void {
   const object = kind.toStored(decodeBody(kind, text, 'Warn').object);
   const created = kind.resource.strategy.prepareForCreate(kind.resource.defaults(object));
@@ -91,8 +101,12 @@ export function patch(
 }
 
 export function testGrowth(kind: Kind, options?: SkipOption): void {
-  t.test(`a ${kind.kind} with long lists and maps everywhere`, { ...options }, async (t) => {
-    const buildBody = (size: number): string => JSON.stringify(wideObject(kind, size));
-    t.same(await growth(64, buildBody, (text) => write(kind, text)), []);
-  });
+  t.test(
+    `the work of writing a ${kind.kind} grows linearly with the length of its lists and maps`,
+    { ...options },
+    async (t) => {
+      const buildBody = (size: number): string => JSON.stringify(wideObject(kind, size));
+      t.same(await growth(64, buildBody, (text) => write(kind, text)), []);
+    },
+  );
 }

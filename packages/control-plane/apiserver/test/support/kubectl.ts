@@ -1,4 +1,7 @@
-/** The machine's own kubectl (and others that lie beside it), with a kubeconfig of one cluster. */
+/**
+ * Runs the kubectl installed on this machine, or another release installed next to it, with a kubeconfig for one test
+ * cluster.
+ */
 import { type ChildProcess, execFile, spawn } from 'node:child_process';
 import { existsSync, readdirSync, realpathSync } from 'node:fs';
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
@@ -9,7 +12,7 @@ import type { Identity } from './certificates.ts';
 const ownBinary = '/usr/bin/kubectl';
 export const hasKubectl = existsSync(ownBinary);
 
-/** The machine's own, and the oldest and the newest `kubectl.1.NN` beside it. */
+/** Returns the paths of the default kubectl and of the oldest and newest `kubectl.1.NN` in the same directory. */
 export function kubectlBinaries(): readonly string[] {
   const directory = dirname(realpathSync(ownBinary));
   const others = readdirSync(directory).filter((name) => /^kubectl\.1\.\d+$/.test(name));
@@ -24,9 +27,9 @@ export interface Ran {
 }
 
 export interface Kubectl {
-  /** Runs it to its end. */
+  /** Runs kubectl and waits for it to exit. */
   run(args: readonly string[], input?: string): Promise<Ran>;
-  /** Starts it, for commands that go on. */
+  /** Starts kubectl without waiting for it to exit, for long-running commands such as `get -w`. */
   start(args: readonly string[]): ChildProcess;
   remove(): Promise<void>;
 }

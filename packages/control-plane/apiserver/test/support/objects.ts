@@ -1,4 +1,4 @@
-/** Small valid objects for tests. */
+/** Builders of minimal valid API objects for tests, and the paths of their collections. */
 
 export type TestObject = Readonly<Record<string, unknown>>;
 

@@ -1,4 +1,4 @@
-/** Definitions with the two versions that `converter.ts` converts between. */
+/** Builds `Host` CRDs with the two versions, v1 and v2, that the webhook in `converter.ts` converts between. */
 import type { RestClient } from './cluster.ts';
 
 export const definitions = '/apis/apiextensions.k8s.io/v1/customresourcedefinitions';
@@ -19,7 +19,7 @@ function version(name: string, storage: boolean, properties: object): object {
 export interface HostsOptions {
   readonly group: string;
   readonly stored: 'v1' | 'v2';
-  /** Default: the strategy `None`. */
+  /** The URL and CA of the conversion webhook. Default: no webhook, so the conversion strategy is `None`. */
   readonly webhook?: { readonly url: string; readonly ca: string };
 }
 
@@ -51,7 +51,7 @@ export function host(apiVersion: string, name: string, spec: object): object {
   return { apiVersion, kind: 'Host', metadata: { name }, spec };
 }
 
-/** Resolves when the client's server serves the hosts. */
+/** Creates the `Host` CRD and waits until the client's API server serves it. */
 export async function defineHosts(client: RestClient, options: HostsOptions): Promise<void> {
   const made = await client.create(definitions, hostsDefinition(options));
   if (made.code !== 201) throw new Error(made.text);

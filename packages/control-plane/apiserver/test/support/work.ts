@@ -1,26 +1,30 @@
 /**
- * Counts what code does, in numbers that no other load of the machine changes: how often each of our functions runs its busiest block,
- * the items of long lists that built-in methods and spreads walk, and the bytes that are allocated. V8's inspector counts the first and
- * the last.
+ * Measures the work that code does with counts that do not depend on machine load. It counts how often the busiest
+ * block of each Flotilla function runs, how many items of long arrays built-in methods and spreads iterate over, and
+ * how many bytes are allocated. V8's inspector provides the block counts and the allocations.
  */
 import { type HeapProfiler, type Profiler, Session } from 'node:inspector';
 
-/** Counts by what is counted and where, such as `runs strategic-lists.js keyOf@503`. */
+/** Work counts, keyed by the type of count and the code location, such as `runs strategic-lists.js keyOf@503`. */
 export type Work = ReadonlyMap<string, number>;
 
 const longList = 32;
-/** Walk a list without running any code of ours. `Symbol.iterator` stands for spreads and loops. */
+/**
+ * The built-in array methods that iterate without calling any JavaScript function, so that coverage cannot see their
+ * work. `Symbol.iterator` covers spreads and for-of loops.
+ */
 const walkingMethods = ['includes', 'indexOf', 'lastIndexOf', 'splice', 'unshift', 'concat', Symbol.iterator] as const;
 
 const session = new Session();
 session.connect();
 command('Profiler.enable');
 command('HeapProfiler.enable');
-// Once for all measurements: each start walks the whole heap and throws all optimised code away. V8 counts the blocks of a function only
-// if its first call comes later, so a test imports this file ahead of the code that it measures.
+// Coverage is started once for all measurements, because each start scans the whole heap and discards all optimized
+// code. V8 counts a function's blocks only if the function is first called after this point, so a test must import this
+// file before the code that it measures.
 command('Profiler.startPreciseCoverage', { callCount: true, detailed: true });
 
-/** The inspector of this process answers at once. */
+/** Sends a command to V8's inspector and returns the result. An in-process inspector session responds synchronously. */
 function command(method: string, parameters: object = {}): unknown {
   let answer: unknown;
   session.post(method, parameters, (error, result) => {
@@ -30,7 +34,10 @@ function command(method: string, parameters: object = {}): unknown {
   return answer;
 }
 
-/** The reader of YAML gets whole bodies, and so counts as ours. */
+/**
+ * Returns true for scripts whose work is counted: Flotilla's own code, and js-yaml because it parses whole request
+ * bodies.
+ */
 function isOurs(url: string): boolean {
   return (url.includes('/packages/') && !url.includes('/dist-test/')) || url.includes('/js-yaml/');
 }
@@ -42,7 +49,8 @@ function fileOf(url: string): string {
 function countBlocks(scripts: readonly Profiler.ScriptCoverage[], add: (key: string, count: number) => void): void {
   for (const { url, functions } of scripts.filter((script) => isOurs(script.url))) {
     for (const { functionName, ranges } of functions) {
-      // V8 leaves out a block that ran as often as the one around it, so only the busiest block is comparable between two runs.
+      // V8 omits a block that ran as often as its enclosing block, so only the count of the busiest block can be
+      // compared between two runs.
       const count = ranges.reduce((most, range) => Math.max(most, range.count), 0);
       add(`runs ${fileOf(url)} ${functionName}@${ranges[0]?.startOffset}`, count);
     }
@@ -53,7 +61,10 @@ function bytesOf({ selfSize, children }: HeapProfiler.SamplingHeapProfileNode): 
   return children.reduce((sum, child) => sum + bytesOf(child), selfSize);
 }
 
-/** @returns what ends the counting. */
+/**
+ * Patches the built-in array methods to count the items of the long arrays that they are called on.
+ * @returns a function that restores the original methods
+ */
 function countItems(add: (key: string, count: number) => void): () => void {
   const prototype = Array.prototype as unknown as Record<string | symbol, (...values: unknown[]) => unknown>;
   const originals = walkingMethods.map((name) => [name, prototype[name]] as const);
@@ -74,10 +85,14 @@ function countItems(add: (key: string, count: number) => void): () => void {
   };
 }
 
-/** The place that called a walking method. The text of a whole stack, with its source maps, would cost more than the work that is counted. */
+/**
+ * Returns the file and line that called a patched array method. It avoids formatting a whole stack trace with source
+ * maps, which would cost more than the work being measured.
+ */
 function callerOf(): string {
   const { stackTraceLimit, prepareStackTrace } = Error;
-  // This function, the counting method, a built-in such as `Array.from`, and its caller.
+  // Four frames are enough: this function, the patched array method, a built-in such as `Array.from`, and that
+  // built-in's caller.
   Error.stackTraceLimit = 4;
   Error.prepareStackTrace = (_error, sites) => {
     const site = sites.slice(2).find((one) => one.getFileName());
@@ -88,11 +103,11 @@ function callerOf(): string {
   return stack;
 }
 
-/** Counts the work of `run`. Nothing else of this process may run meanwhile. */
+/** Counts the work that `run` does. No other code may run in this process during the measurement. */
 export async function countWork(run: () => unknown): Promise<Work> {
   const work = new Map<string, number>();
   const add = (key: string, count: number): void => void work.set(key, (work.get(key) ?? 0) + count);
-  // Taking the counts sets them back to zero.
+  // Taking the coverage resets V8's counters to zero before the measurement.
   command('Profiler.takePreciseCoverage');
   command('HeapProfiler.startSampling', {
     samplingInterval: 4096,
@@ -112,9 +127,13 @@ export async function countWork(run: () => unknown): Promise<Work> {
   return work;
 }
 
-/** The counts that have grown clearly more than the input, which is four times as large for `more` as for `less`. */
+/**
+ * Returns the counts that grew more than eightfold from `less` to `more`. The input measured in `more` is four times as
+ * large as the input measured in `less`.
+ */
 export function grownTooMuch(less: Work, more: Work): ReadonlyMap<string, string> {
-  // V8 may leave out a function that ran only as optimized code. Such a function is compared with the busiest one.
+  // V8 may omit a function that ran only as optimized code. If a function has no count for the smaller input, the
+  // highest count of any function is used as its baseline.
   const mostRuns = Math.max(0, ...[...less].filter(([key]) => isRuns(key)).map(([, count]) => count));
   const before = (key: string): number => less.get(key) || (isRuns(key) ? mostRuns : 0);
   return new Map(
@@ -126,7 +145,10 @@ export function grownTooMuch(less: Work, more: Work): ReadonlyMap<string, string
 
 const isRuns = (key: string): boolean => key.startsWith('runs ');
 
-/** Less may grow by chance. Linear work then grows 4 times, sorting a little more, quadratic work 16 times. */
+/**
+ * Returns the threshold below which a count is ignored, because small counts vary by chance. Above the threshold,
+ * linear work grows 4 times, sorting slightly more, and quadratic work 16 times.
+ */
 function noticed(key: string): number {
   return key === 'bytes' ? 2 ** 20 : 10_000;
 }

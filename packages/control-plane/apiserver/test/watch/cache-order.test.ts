@@ -1,11 +1,11 @@
-/** The order of a cache's keys, and the order in which its watchers send. */
+/** Tests that the watch cache keeps its keys sorted and wakes its watchers in order. */
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { seededRandomness } from '@flotilla/base';
 import t from 'tap';
 import { SortedKeys } from '../../dist/cache/sorted-keys.js';
 import { queueWake } from '../../dist/cache/wake-queue.js';
 
-t.test('keys stay in order while their number grows to thousands and falls to none', (t) => {
+t.test('SortedKeys keeps its keys sorted while it grows to thousands of keys and shrinks to none', (t) => {
   const randomness = seededRandomness(1);
   const draw = (count: number): number => Math.floor(randomness.next() * count);
   const [keys, model] = [new SortedKeys(), new Set<string>()];
@@ -33,7 +33,7 @@ t.test('keys stay in order while their number grows to thousands and falls to no
   t.end();
 });
 
-t.test('many watchers are woken in their order, over several turns but not over many', async (t) => {
+t.test('queueWake wakes 5,000 watchers in order, spread over a moderate number of event loop turns', async (t) => {
   const woken: number[] = [];
   const all = Array.from({ length: 5_000 }, (_, index) => index);
   for (const index of all) queueWake(() => woken.push(index));

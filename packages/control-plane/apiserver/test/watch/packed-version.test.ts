@@ -1,3 +1,7 @@
+/**
+ * Tests how the watch cache packs (compresses) object versions to save memory, and when its event window hands over
+ * events for packing.
+ */
 import { systemClock } from '@flotilla/base';
 import fc from 'fast-check';
 import t from 'tap';
@@ -14,7 +18,7 @@ const versionOf = (text: string) => ({
   bytes: Buffer.from(text),
 });
 
-t.test('a packed version gives back its bytes, whatever they are', async (t) => {
+t.test('a packed object version in the watch cache returns its original bytes for any content', async (t) => {
   const text = fc.string({ unit: fc.constantFrom('"', '\\', '3', 'ä', '😀', ''), maxLength: 4 });
   const pack = createPacker();
   let packedCount = 0;
@@ -28,31 +32,34 @@ t.test('a packed version gives back its bytes, whatever they are', async (t) => 
   t.ok(packedCount > 50);
 });
 
-t.test('versions that have little in common stay as they are', async (t) => {
+t.test("the watch cache's packer leaves object versions unpacked if they have little in common", async (t) => {
   const pack = createPacker();
   for (const version of ['a', 'b'].map((letter) => versionOf(JSON.stringify({ data: letter.repeat(200) }))))
     t.equal(pack(version), version);
 });
 
-t.test('a window replaces all but its newest eighth, and hands over each event once', async (t) => {
-  const aged: number[] = [];
-  const onAged = ({ revision }: CacheEvent): CacheEvent => {
-    aged.push(revision);
-    return new CacheEvent(revision, undefined, versionOf('aged'));
-  };
-  let nowMs = 0;
-  const clock = { ...systemClock, monotonicMs: () => nowMs };
-  const window = createEventWindow({ limits: { capacity: 16, maxBytes: Infinity, maxAgeMs: 10 }, clock, onAged }, 0);
-  const revisions = Array.from({ length: 100 }, (_, index) => index + 1);
-  for (const revision of revisions) window.push(new CacheEvent(revision, undefined, versionOf('young')));
-  t.equal(
-    window
-      .after(96)
-      .map(({ current }) => current?.bytes)
-      .join(),
-    'aged,aged,young,young',
-  );
-  nowMs = 11;
-  window.expire();
-  t.same(aged, revisions);
-});
+t.test(
+  "the watch cache's event window passes each event to onAged exactly once, leaving the newest eighth untouched",
+  async (t) => {
+    const aged: number[] = [];
+    const onAged = ({ revision }: CacheEvent): CacheEvent => {
+      aged.push(revision);
+      return new CacheEvent(revision, undefined, versionOf('aged'));
+    };
+    let nowMs = 0;
+    const clock = { ...systemClock, monotonicMs: () => nowMs };
+    const window = createEventWindow({ limits: { capacity: 16, maxBytes: Infinity, maxAgeMs: 10 }, clock, onAged }, 0);
+    const revisions = Array.from({ length: 100 }, (_, index) => index + 1);
+    for (const revision of revisions) window.push(new CacheEvent(revision, undefined, versionOf('young')));
+    t.equal(
+      window
+        .after(96)
+        .map(({ current }) => current?.bytes)
+        .join(),
+      'aged,aged,young,young',
+    );
+    nowMs = 11;
+    window.expire();
+    t.same(aged, revisions);
+  },
+);

@@ -1,3 +1,4 @@
+/** Tests how the API server recovers from store outages and lost store responses, and how it fills its watch cache. */
 import { EventEmitter, once } from 'node:events';
 import { silentLogger } from '@flotilla/base';
 import { createEtcdClient } from '@flotilla/etcd-client';
@@ -20,7 +21,10 @@ t.teardown(async () => {
   store.close();
 });
 
-/** Its limit is short, so that a cut shows soon. On a busy machine a healthy request may miss it too. */
+/**
+ * Sends a GET to the `far` API server and retries on 504. That server has a short request timeout so that a broken link
+ * shows quickly, and on a busy machine even a healthy request can time out.
+ */
 async function farPatiently(path: string): Promise<Response> {
   for (;;) {
     const answer = await far.get(path);
@@ -28,49 +32,56 @@ async function farPatiently(path: string): Promise<Response> {
   }
 }
 
-t.test('a server that missed changes which were compacted loads anew and ends its watches', async (t) => {
-  await near.create(configMaps, configMap('stays'));
-  await near.create(configMaps, configMap('goes'));
-  const { json: before } = await farPatiently(configMaps);
-  t.strictSame(
-    before.items.map(({ metadata }) => metadata.name),
-    ['goes', 'stays'],
-  );
-  const version = before.metadata.resourceVersion;
-  const stream = far.watch(`${configMaps}?watch=1&resourceVersion=${version}`);
-  await near.create(configMaps, configMap('seen'));
-  t.equal((await stream.next()).object.metadata.name, 'seen');
+t.test(
+  'an API server that missed changes which were since compacted reloads its cache and closes its watches',
+  async (t) => {
+    await near.create(configMaps, configMap('stays'));
+    await near.create(configMaps, configMap('goes'));
+    const { json: before } = await farPatiently(configMaps);
+    t.strictSame(
+      before.items.map(({ metadata }) => metadata.name),
+      ['goes', 'stays'],
+    );
+    const version = before.metadata.resourceVersion;
+    const stream = far.watch(`${configMaps}?watch=1&resourceVersion=${version}`);
+    await near.create(configMaps, configMap('seen'));
+    t.equal((await stream.next()).object.metadata.name, 'seen');
 
-  link.cut();
-  await near.remove(`${configMaps}/goes`);
-  const { json: last } = await near.create(configMaps, configMap('comes'));
-  await store.kv.compact({ revision: Number(last.metadata.resourceVersion) });
-  const unreachable = await far.get(configMaps);
-  t.ok(unreachable.code >= 500, 'a list that must be new is not answered from the old');
-  t.strictSame(
-    (await far.get(`${configMaps}?resourceVersion=0`)).json.items.map(({ metadata }) => metadata.name),
-    ['goes', 'seen', 'stays'],
-    'one that may be old is',
-  );
-  link.mend();
+    link.cut();
+    await near.remove(`${configMaps}/goes`);
+    const { json: last } = await near.create(configMaps, configMap('comes'));
+    await store.kv.compact({ revision: Number(last.metadata.resourceVersion) });
+    const unreachable = await far.get(configMaps);
+    t.ok(unreachable.code >= 500, 'a list that must be new is not answered from the old');
+    t.strictSame(
+      (await far.get(`${configMaps}?resourceVersion=0`)).json.items.map(({ metadata }) => metadata.name),
+      ['goes', 'seen', 'stays'],
+      'one that may be old is',
+    );
+    link.mend();
 
-  await t.rejects(stream.next(), /ended/, 'the watch that missed something ends');
-  const { json: after } = await farPatiently(configMaps);
-  t.strictSame(
-    after.items.map(({ metadata }) => metadata.name),
-    ['comes', 'seen', 'stays'],
-  );
-  const resumed = await farPatiently(`${configMaps}?watch=1&resourceVersion=${version}`);
-  t.equal(resumed.json.object.code, 410, 'and a client that resumes it is told to list again');
-});
+    await t.rejects(stream.next(), /ended/, 'the watch that missed something ends');
+    const { json: after } = await farPatiently(configMaps);
+    t.strictSame(
+      after.items.map(({ metadata }) => metadata.name),
+      ['comes', 'seen', 'stays'],
+    );
+    const resumed = await farPatiently(`${configMaps}?watch=1&resourceVersion=${version}`);
+    t.equal(resumed.json.object.code, 410, 'and a client that resumes it is told to list again');
+  },
+);
 
-t.test('a write whose answer from the store was lost is answered truly', async (t) => {
+t.test('the API server reports the true outcome of a write whose response from the store was lost', async (t) => {
   const key = '/registry/configmaps/default/lost';
   const present = async () => (await store.kv.range({ key })).kvs[0];
   const through = cluster.client(cluster.admin, await cluster.another({ etcdServers: [link.endpoint] }));
-  /** Sends a write, loses the answer to it, and lets the server find out. */
+  /**
+   * Sends a write, drops the store's response to it, and then restores the link so that the API server can determine
+   * the outcome.
+   */
   const loseAnswer = async (send: () => Promise<Response>): Promise<Response> => {
-    // Whatever the write reads first is in the caches, so that nothing but its transaction loses its answer.
+    // These requests warm the caches that the write reads, so that the only lost response is that of the write's
+    // transaction.
     for (const path of ['/api/v1/namespaces', configMaps]) await through.get(path);
     t.equal((await through.create(`${configMaps}?dryRun=All`, configMap('tried'))).code, 201);
     const before = (await present())?.modRevision;
@@ -92,7 +103,7 @@ t.test('a write whose answer from the store was lost is answered truly', async (
   t.match(removed, { code: 200, json: { status: 'Success' } }, removed.text);
 });
 
-t.test('a server that starts before its store waits for it', async (t) => {
+t.test('an API server that starts before its store is reachable waits for the store', async (t) => {
   link.cut();
   const starting = cluster.another({ etcdServers: [link.endpoint] });
   let hasStarted = false;
@@ -106,23 +117,24 @@ t.test('a server that starts before its store waits for it', async (t) => {
   t.equal((await cluster.client(cluster.admin, await starting).get('/readyz')).text, 'ok');
 });
 
-t.test('a start that waits can be given up', async (t) => {
+t.test('an abort signal cancels the startup of an API server that is waiting for its store', async (t) => {
   const controller = new AbortController();
   const starting = cluster.another({ etcdServers: ['http://127.0.0.1:1'], signal: controller.signal });
   controller.abort();
   await t.rejects(starting, /abort/i);
 });
 
-t.test('a request ends after the time that its client names', async (t) => {
+t.test('a request fails with 504 after the time given in its timeout parameter', async (t) => {
   const body = { method: 'POST', body: configMap('hurried') };
   t.match(await near.send(`${configMaps}?timeout=soon`, body), { code: 400, text: 'invalid timeout' });
   t.equal((await near.send(`${configMaps}?timeout=1m`, body)).code, 201);
-  // The server would wait for this version for seconds, and then call it too large.
+  // Without the timeout, the server would wait several seconds for this future resourceVersion and then reject it as
+  // too large.
   const ahead = await near.get(`${configMaps}?resourceVersion=999999999&timeout=10ms`);
   t.match(ahead, { code: 504, text: 'within the allotted timeout' });
 });
 
-t.test('a new server loads all pages of pods before anybody asks', async (t) => {
+t.test('a starting API server loads every page of pods into its cache before any client requests them', async (t) => {
   const { json: model } = await near.create(pods, pod('model'));
   const names = Array.from({ length: 2_100 }, (_, index) => `p-${1_000 + index}`);
   const put = (name: string, value: string) => store.kv.put({ key: `/registry/pods/many/${name}`, value });
@@ -140,19 +152,22 @@ t.test('a new server loads all pages of pods before anybody asks', async (t) => 
   t.equal(json.items.map(({ metadata }) => metadata.name).join(), names.join());
 });
 
-t.test('a watch that starts among the packed events of a large collection gets what was written', async (t) => {
-  const small = cluster.client(cluster.admin, await cluster.another({ windowCapacity: 40 }));
-  const path = '/api/v1/namespaces/packed/configmaps';
-  await small.create('/api/v1/namespaces', { metadata: { name: 'packed' } });
-  const start = (await small.get(path)).json.metadata.resourceVersion;
-  const written: unknown[] = [];
-  const names = Array.from({ length: 15 }, (_, index) => `c-${index}`);
-  for (const name of names) written.push((await small.create(path, configMap(name))).json);
-  for (const name of names) {
-    const body = { ...configMap(name), data: { changed: name } };
-    written.push((await small.send(`${path}/${name}`, { method: 'PUT', body })).json);
-  }
-  const stream = small.watch(`${path}?watch=1&resourceVersion=${start}`);
-  t.teardown(() => stream.stop());
-  for (const object of written) t.same((await stream.next()).object, object);
-});
+t.test(
+  'a watch that resumes from packed events in the watch cache receives the objects exactly as they were written',
+  async (t) => {
+    const small = cluster.client(cluster.admin, await cluster.another({ windowCapacity: 40 }));
+    const path = '/api/v1/namespaces/packed/configmaps';
+    await small.create('/api/v1/namespaces', { metadata: { name: 'packed' } });
+    const start = (await small.get(path)).json.metadata.resourceVersion;
+    const written: unknown[] = [];
+    const names = Array.from({ length: 15 }, (_, index) => `c-${index}`);
+    for (const name of names) written.push((await small.create(path, configMap(name))).json);
+    for (const name of names) {
+      const body = { ...configMap(name), data: { changed: name } };
+      written.push((await small.send(`${path}/${name}`, { method: 'PUT', body })).json);
+    }
+    const stream = small.watch(`${path}?watch=1&resourceVersion=${start}`);
+    t.teardown(() => stream.stop());
+    for (const object of written) t.same((await stream.next()).object, object);
+  },
+);

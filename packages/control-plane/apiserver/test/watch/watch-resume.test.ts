@@ -1,4 +1,7 @@
-/** Watches that begin in the past: on a server that has just started, and beyond what a server keeps. */
+/**
+ * Tests watches that start at an old resourceVersion: on a newly started API server, and at versions older than the
+ * watch cache retains.
+ */
 import { systemClock } from '@flotilla/base';
 import { createEtcdClient } from '@flotilla/etcd-client';
 import t from 'tap';
@@ -11,7 +14,7 @@ const steady = cluster.client();
 
 const versionNow = async (): Promise<string> => (await steady.get(configMaps)).json.metadata.resourceVersion;
 
-/** All that a watch tells, up to the creation of the config map `name`. */
+/** Watches ConfigMaps and returns all events up to and including the first event for the ConfigMap `name`. */
 async function eventsUntil(client: RestClient, query: string, name: string): Promise<Json[]> {
   const stream = client.watch(`${configMaps}?watch=1&${query}`);
   const events: Json[] = [];
@@ -20,7 +23,7 @@ async function eventsUntil(client: RestClient, query: string, name: string): Pro
   return events;
 }
 
-t.test('a restarted server takes up a watch where its client was: nothing is lost, nothing comes twice', async (t) => {
+t.test('a watch resumes on a restarted API server without losing or repeating events', async (t) => {
   const first = await cluster.another();
   const before = cluster
     .client(cluster.admin, first)
@@ -46,7 +49,7 @@ t.test('a restarted server takes up a watch where its client was: nothing is los
     const from = `${query}resourceVersion=${seen}`;
     const resumed = eventsUntil(second, from, 'end');
     const unbroken = eventsUntil(steady, from, 'end');
-    // Once the watches stand, some more changes reach them on the usual way.
+    // The writer keeps running briefly after the watches start, so that they also receive some live events.
     if (isWriting) await second.get(configMaps);
     isWriting = false;
     const told = await resumed;
@@ -59,7 +62,7 @@ t.test('a restarted server takes up a watch where its client was: nothing is los
   await writing;
 });
 
-t.test('what a window keeps is bounded in bytes', async (t) => {
+t.test('the watch cache drops old events when they exceed its byte limit', async (t) => {
   const narrow = cluster.client(cluster.admin, await cluster.another({ windowMaxBytes: 100_000 }));
   await steady.create(configMaps, configMap('large'));
   const start = (await narrow.get(configMaps)).json.metadata.resourceVersion;
@@ -72,7 +75,7 @@ t.test('what a window keeps is bounded in bytes', async (t) => {
   t.equal((await narrow.get(`${configMaps}?watch=1&resourceVersion=${start}`)).json.object.code, 410);
 });
 
-t.test('what a window keeps is bounded in age', async (t) => {
+t.test('the watch cache drops events that exceed its maximum age', async (t) => {
   let laterMs = 0;
   const clock = { ...systemClock, monotonicMs: () => systemClock.monotonicMs() + laterMs };
   const client = cluster.client(cluster.admin, await cluster.another({ clock }));
@@ -82,7 +85,7 @@ t.test('what a window keeps is bounded in age', async (t) => {
   const { json } = await steady.create(configMaps, configMap('young'));
   const version = json.metadata.resourceVersion;
   await client.get(`${configMaps}?resourceVersion=${version}`);
-  // Only the window still holds the changes that the store has forgotten.
+  // After this compaction, the old changes exist only in the watch cache's event window.
   const store = createEtcdClient({ endpoints: [cluster.etcd.endpoint] });
   await store.kv.compact({ revision: Number(version) });
   store.close();

@@ -1,3 +1,7 @@
+/**
+ * Tests watches over REST: event order, selectors, bookmarks, streaming lists, Table events and expired
+ * resourceVersions.
+ */
 import { setTimeout as delay } from 'node:timers/promises';
 import t from 'tap';
 import { type Json, startCluster } from '../support/cluster.ts';
@@ -15,7 +19,7 @@ async function take(stream: { next(): Promise<Json> }, count: number): Promise<J
   return events;
 }
 
-t.test('a watch from a list version sees every later change, once and in order', async (t) => {
+t.test("a watch from a list's resourceVersion receives every later change exactly once and in order", async (t) => {
   await client.create(configMaps, configMap('before'));
   const { json } = await client.get(configMaps);
   const stream = client.watch(`${configMaps}?watch=true&resourceVersion=${json.metadata.resourceVersion}`);
@@ -34,7 +38,7 @@ t.test('a watch from a list version sees every later change, once and in order',
   t.ok((versions[2] ?? 0) > (versions[1] ?? 0), 'at the version of the deletion');
 });
 
-t.test('a watch without a version begins with what is there', async (t) => {
+t.test('a watch without a resourceVersion starts with ADDED events for the existing objects', async (t) => {
   const stream = client.watch(`${configMaps}?watch=1&fieldSelector=metadata.name%3Dbefore`);
   t.equal(said(await stream.next()), 'ADDED before');
   await client.patch(`${configMaps}/before`, { data: { b: '2' } });
@@ -42,7 +46,7 @@ t.test('a watch without a version begins with what is there', async (t) => {
   stream.stop();
 });
 
-t.test('a path may ask for a watch, as in old clients', async (t) => {
+t.test('the API server supports the legacy /api/v1/watch/ paths', async (t) => {
   const paths = ['configmaps?fieldSelector=metadata.name%3Dbefore', 'namespaces/default/configmaps/before'];
   for (const path of paths) {
     const stream = client.watch(`/api/v1/watch/${path}`);
@@ -53,7 +57,7 @@ t.test('a path may ask for a watch, as in old clients', async (t) => {
   t.equal((await client.get('/api/v1/watch/namespaces/default/pods/p/exec')).code, 404);
 });
 
-t.test('an object is watched by its path, whatever its name holds', async (t) => {
+t.test('an object whose name contains a comma and an equals sign can be watched by its path', async (t) => {
   const roles = '/apis/rbac.authorization.k8s.io/v1/clusterroles';
   await client.create(roles, { metadata: { name: 'a=b,c' } });
   const stream = client.watch(`${roles}/a=b,c?watch=1`);
@@ -61,11 +65,11 @@ t.test('an object is watched by its path, whatever its name holds', async (t) =>
   stream.stop();
 });
 
-t.test("Python's `False` is false", async (t) => {
+t.test('the query parameter watch=False, as the Python client sends it, results in a plain list', async (t) => {
   t.equal((await client.get(`${pods}?watch=False&timeoutSeconds=1`)).json.kind, 'PodList');
 });
 
-t.test('an object that enters or leaves the selection is ADDED or DELETED', async (t) => {
+t.test('a watch reports ADDED or DELETED when an object starts or stops matching its label selector', async (t) => {
   const { json } = await client.get(configMaps);
   const stream = client.watch(
     `${configMaps}?watch=1&labelSelector=in%3Dyes&resourceVersion=${json.metadata.resourceVersion}`,
@@ -81,15 +85,18 @@ t.test('an object that enters or leaves the selection is ADDED or DELETED', asyn
   t.equal(events[2]?.object.metadata.labels['in'], 'yes', 'the last state that was selected');
 });
 
-t.test('a field selector follows the field', async (t) => {
-  const stream = client.watch(`${pods}?watch=1&fieldSelector=spec.nodeName%3Dn1`);
-  await client.create(pods, pod('p1'));
-  await client.create(`${pods}/p1/binding`, { metadata: { name: 'p1' }, target: { name: 'n1' } });
-  t.equal(said(await stream.next()), 'ADDED p1');
-  stream.stop();
-  const unknown = await client.get(`${pods}?watch=1&fieldSelector=spec.nonsense%3D1`);
-  t.match(unknown.json, { code: 400, message: 'field label not supported: spec.nonsense' });
-});
+t.test(
+  'a watch with a field selector reports a pod once the field matches, and rejects an unsupported field',
+  async (t) => {
+    const stream = client.watch(`${pods}?watch=1&fieldSelector=spec.nodeName%3Dn1`);
+    await client.create(pods, pod('p1'));
+    await client.create(`${pods}/p1/binding`, { metadata: { name: 'p1' }, target: { name: 'n1' } });
+    t.equal(said(await stream.next()), 'ADDED p1');
+    stream.stop();
+    const unknown = await client.get(`${pods}?watch=1&fieldSelector=spec.nonsense%3D1`);
+    t.match(unknown.json, { code: 400, message: 'field label not supported: spec.nonsense' });
+  },
+);
 
 t.test('a streaming list ends its initial events with a bookmark', async (t) => {
   const query = 'watch=1&sendInitialEvents=true&resourceVersionMatch=NotOlderThan&allowWatchBookmarks=true';
@@ -109,7 +116,7 @@ t.test('a streaming list ends its initial events with a bookmark', async (t) => 
   t.equal((await client.get(`${configMaps}?sendInitialEvents=true`)).code, 422);
 });
 
-t.test('a watch ends when its time is over, with a bookmark before', async (t) => {
+t.test('a watch sends a bookmark before it ends at timeoutSeconds', async (t) => {
   const stream = client.watch(
     `${configMaps}?watch=1&resourceVersion=0&timeoutSeconds=1&allowWatchBookmarks=true&fieldSelector=metadata.name%3Dnone`,
   );
@@ -121,7 +128,7 @@ t.test('a watch ends when its time is over, with a bookmark before', async (t) =
   );
 });
 
-t.test('a version that the window has lost is expired', async (t) => {
+t.test('a watch from a resourceVersion that has left the watch cache gets a 410 Expired event', async (t) => {
   const { json } = await client.create(configMaps, configMap('spinner'));
   for (let turn = 0; turn < 60; turn++) await client.patch(`${configMaps}/spinner`, { data: { turn: String(turn) } });
   const { code, json: event } = await client.get(
@@ -132,7 +139,7 @@ t.test('a version that the window has lost is expired', async (t) => {
   t.match(event, { type: 'ERROR', object });
 });
 
-t.test('a watch with Table events names its columns once', async (t) => {
+t.test('a list or get in Table format returns column definitions and rows, and honors includeObject', async (t) => {
   const accept = 'application/json;as=Table;v=v1;g=meta.k8s.io,application/json';
   const { json } = await client.send(configMaps, { headers: { accept } });
   t.match(json, { kind: 'Table', columnDefinitions: [{ name: 'Name' }, { name: 'Data' }, { name: 'Age' }] });
@@ -142,7 +149,7 @@ t.test('a watch with Table events names its columns once', async (t) => {
   t.notOk('object' in (single.json.rows[0] ?? {}));
 });
 
-t.test('the age in a watched table is that at the time of the event', async (t) => {
+t.test('the Age column of a Table watch event is computed when the event is sent', async (t) => {
   await client.create(configMaps, configMap('aging'));
   const headers = { accept: 'application/json;as=Table;v=v1;g=meta.k8s.io' };
   const stream = client.watch(`${configMaps}?watch=1&fieldSelector=metadata.name%3Daging`, { headers });
@@ -154,7 +161,7 @@ t.test('the age in a watched table is that at the time of the event', async (t) 
   stream.stop();
 });
 
-t.test('a watcher goes on when the store is restarted', async (t) => {
+t.test('a watch continues across a restart of the store', async (t) => {
   const { json } = await client.get(configMaps);
   const stream = client.watch(`${configMaps}?watch=1&resourceVersion=${json.metadata.resourceVersion}`);
   await client.create(configMaps, configMap('until'));
@@ -166,7 +173,7 @@ t.test('a watcher goes on when the store is restarted', async (t) => {
   stream.stop();
 });
 
-t.test("a node's lists and watches follow its own pods, from their binding to their deletion", async (t) => {
+t.test('lists and watches by spec.nodeName include a pod from its binding until its deletion', async (t) => {
   const ofNode = (node: string): string => `${pods}?fieldSelector=spec.nodeName%3D${node}`;
   const listed = async (path: string) => (await client.get(path)).json.items.map(({ metadata }: Json) => metadata.name);
   await client.create(pods, pod('on-z', { nodeName: 'here' }));
@@ -186,7 +193,7 @@ t.test("a node's lists and watches follow its own pods, from their binding to th
   t.strictSame((await take(stream, 3)).map(said), ['ADDED on-a', 'MODIFIED on-a', 'DELETED on-z']);
 });
 
-t.test('objects that the cache has packed are read, listed, changed and deleted like any other', async (t) => {
+t.test('objects that the watch cache has packed can be read, listed, patched and deleted normally', async (t) => {
   const created: Json[] = [];
   for (let index = 100; index < 160; index++) {
     const { metadata, spec } = pod(`packed-${index}`) as Record<string, object>;

@@ -1,10 +1,10 @@
-/** The match conditions: expressions that decide whether a webhook or a policy is asked about a request. */
+/** Evaluates `matchConditions`, the CEL expressions that decide whether a webhook or policy applies to a request. */
 import type { MatchCondition } from '@flotilla/api';
 import { errorMessageOf } from '@flotilla/base';
 import { type Compiled, type Scope, compileExpression } from '@flotilla/cel';
 import type { Evaluation } from './expressions.ts';
 
-/** The highest cost of all conditions of one webhook or policy together. */
+/** The total CEL cost budget for all match conditions of one webhook or policy. */
 const costMax = 2_500_000;
 
 const compiled = new WeakMap<MatchCondition, Compiled>();
@@ -16,8 +16,9 @@ function programOf(condition: MatchCondition, scope: Scope): Compiled {
 }
 
 /**
- * Whether all conditions are true. If one is false, the result is false, even if others fail.
- * @throws Error with the messages of the conditions that failed, if none is false.
+ * Returns true if all match conditions are true. Returns false if any condition is false, even if others fail with an
+ * error.
+ * @throws Error with the messages of the failed conditions, if some fail and none is false.
  */
 export async function conditionsHold(
   conditions: readonly MatchCondition[],

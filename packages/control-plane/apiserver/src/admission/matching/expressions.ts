@@ -1,4 +1,7 @@
-/** Runs the expressions of admission for one request, and gets the answers that they need from the authorizer. */
+/**
+ * Evaluates the CEL expressions of admission for one request, and queries the authorizer when an expression needs an
+ * authorization decision.
+ */
 import {
   type Decision,
   type Kind,
@@ -13,12 +16,12 @@ import { type User, accountUser } from '../../request/user.ts';
 import type { AdmissionAttributes, Allows } from '../plugin.ts';
 import { admissionRequest } from './request.ts';
 
-/** The cost that is left for a set of expressions about one request. */
+/** The remaining CEL cost budget, shared by a set of expressions for one request. */
 export interface Budget {
   left: number;
 }
 
-/** Ends all expressions that share a budget. */
+/** Thrown when the cost budget is exhausted. It aborts all expressions that share the budget. */
 export class OutOfBudget extends Error {
   constructor(text = 'validation failed due to running out of cost budget, no further validation rules will be run') {
     super(text);
@@ -26,15 +29,18 @@ export class OutOfBudget extends Error {
 }
 
 export interface Evaluation {
-  /** @throws OutOfBudget. @throws Error with the message of any other failure. */
+  /**
+   * Evaluates an expression and deducts its cost from `budget`.
+   * @throws OutOfBudget if the budget is exhausted, or Error if the expression fails for any other reason.
+   */
   run(compiled: Compiled, budget: Budget): Promise<Value>;
 }
 
 interface EvaluationContext {
-  /** The version in which expressions see the objects. */
+  /** The API version in which the expressions see the request's objects. */
   readonly kind: Kind;
   readonly allows: Allows;
-  /** The values besides those that all expressions of admission have. */
+  /** Extra values for the expressions, in addition to the standard ones such as `object` and `request`. */
   readonly values?: ReadonlyMap<string, Value>;
   /** Variables that are computed when an expression first uses them. */
   readonly variables?: ReadonlyMap<string, Compiled>;
@@ -87,7 +93,8 @@ export async function prepareEvaluation(
 
   let touchesLeft = objectTouchesMax;
   const evaluate = (program: Program, budget: Budget): Value => {
-    // Match conditions go on after a failure.
+    // The limit is also checked before evaluation, because the remaining match conditions are still evaluated after one
+    // has failed.
     if (touchesLeft < 0) throw new OutOfBudget();
     const { value, cost, touched } = program.evaluate((name) => valueOf(name, budget));
     budget.left -= cost;

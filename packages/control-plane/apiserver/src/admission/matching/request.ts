@@ -1,4 +1,4 @@
-/** A request as webhooks and expressions see it (`AdmissionRequest`). */
+/** Builds the `AdmissionRequest` that describes a request to webhooks and CEL expressions. */
 import { randomUUID } from 'node:crypto';
 import { type GroupVersionKind, type GroupVersionResource, type Kind, parseApiVersion } from '@flotilla/api';
 import type { User } from '../../request/user.ts';
@@ -11,7 +11,8 @@ export interface AdmissionRequest extends Omit<Shown, 'type'> {
   readonly resource: GroupVersionResource;
   readonly subResource?: string;
   /**
-   * The kind and resource of the original request. `kind` and `resource` are in the version that the receiver wants.
+   * The kind of the original request. It can differ from `kind`, which is in the version that the webhook or policy
+   * matched. The same holds for `requestResource` and `resource`.
    */
   readonly requestKind: GroupVersionKind;
   readonly requestResource: GroupVersionResource;
@@ -29,13 +30,19 @@ const resourceOf = ({ group, version, plural }: Kind): GroupVersionResource => (
 
 const optionKinds = { CREATE: 'CreateOptions', UPDATE: 'UpdateOptions', DELETE: 'DeleteOptions' } as const;
 
-/** The options of a connection are the request's object. */
+/**
+ * Returns the `options` of an AdmissionRequest. It is null for CONNECT, where the options are passed as the request's
+ * `object`.
+ */
 function optionsOf({ operation, options, dryRun }: AdmissionAttributes): object | null {
   if (operation === 'CONNECT') return null;
   return { ...options, ...(dryRun && { dryRun: ['All'] }), kind: optionKinds[operation], apiVersion: 'meta.k8s.io/v1' };
 }
 
-/** @param kind the version that the receiver wants */
+/**
+ * Builds the AdmissionRequest for a webhook or policy.
+ * @param kind the API version in which the webhook or policy receives the objects.
+ */
 export async function admissionRequest(attributes: AdmissionAttributes, kind: Kind): Promise<AdmissionRequest> {
   const { operation, subresource, name, dryRun } = attributes;
   // For a Namespace object, the request's namespace is the object's own name.

@@ -1,4 +1,7 @@
-/** Which requests a webhook or a policy is for, by its rules and selectors. */
+/**
+ * Decides whether a webhook or policy applies to a request, based on its resource rules, namespace selector and object
+ * selector.
+ */
 import {
   type admissionregistrationV1 as v1,
   type Kind,
@@ -12,15 +15,18 @@ import { shownIn } from './shown.ts';
 
 export interface Matching {
   readonly rules: readonly v1.NamedRuleWithOperations[];
-  /** Requests that never match, whatever `rules` say. */
+  /** Exclusion rules. A request that matches one of them is skipped, even if it also matches `rules`. */
   readonly excluded?: readonly v1.NamedRuleWithOperations[] | undefined;
-  /** `Exact`: a rule must name the very version of the request. */
+  /**
+   * With `Exact`, a rule must name the API version of the request. Otherwise a rule for any version of the same
+   * resource matches.
+   */
   readonly matchPolicy: string | undefined;
   readonly namespaceSelector: LabelSelector | undefined;
   readonly objectSelector: LabelSelector | undefined;
 }
 
-/** Webhooks and policies are never asked about these resources. Otherwise a policy could block its own removal. */
+/** Resources that webhooks and policies never apply to. Otherwise a policy could block its own removal. */
 const exempt = new Set([
   'validatingadmissionpolicies',
   'validatingadmissionpolicybindings',
@@ -52,7 +58,10 @@ function ruleFits(rule: v1.NamedRuleWithOperations, kind: Kind, attributes: Admi
   );
 }
 
-/** The version in which the object is wanted; undefined when no rule is for the request. */
+/**
+ * Returns the API version in which the rules match the request, preferring the request's own version. Returns undefined
+ * if no rule matches.
+ */
 function wantedVersion(
   rules: readonly v1.NamedRuleWithOperations[],
   matchPolicy: string | undefined,
@@ -75,8 +84,8 @@ async function namespaceFits(
   if (!selector || isEmpty(selector)) return true;
   const isNamespace = resource.group === '' && resource.resource === 'namespaces';
   if (!isNamespace && namespace === '') return true;
-  // A write to a Namespace's subresource is matched by the stored labels. Otherwise its writer could drop the label
-  // that selects the webhook.
+  // A write to a subresource of a Namespace is matched against the stored labels. Otherwise the client could bypass the
+  // webhook by omitting the label that selects it.
   const own = operation === 'DELETE' || subresource !== '' ? (current ?? object) : object;
   const found = isNamespace ? own : await existingNamespace(cluster, namespace);
   return matchesLabels(compileLabelSelector(selector), found.metadata.labels);
@@ -91,7 +100,10 @@ async function objectFits(selector: LabelSelector | undefined, attributes: Admis
   return fits(object) || fits(oldObject);
 }
 
-/** The version in which the object is wanted; undefined when the request does not concern the webhook or policy. */
+/**
+ * Returns the API version in which a webhook or policy receives the request's objects, or undefined if it does not
+ * apply to the request.
+ */
 export async function matchedVersion(
   { rules, excluded = [], matchPolicy, namespaceSelector, objectSelector }: Matching,
   attributes: AdmissionAttributes,

@@ -1,7 +1,7 @@
 /**
- * The objects of a request as webhooks and policies see them, and the conversion of their changes back to the stored
- * form. They see the type of the endpoint: a Scale at `deployments/scale`, an Eviction at `pods/eviction`,
- * PodExecOptions at `pods/exec`.
+ * Converts the objects of a request to the form that webhooks and policies see, and converts their changes back to the
+ * stored form. Webhooks and policies see the type of the endpoint: a Scale for `deployments/scale`, an Eviction for
+ * `pods/eviction`, and PodExecOptions for `pods/exec`.
  */
 import {
   type Kind,
@@ -17,18 +17,21 @@ import type { AdmissionAttributes, ShownType } from '../plugin.ts';
 
 export interface Shown {
   readonly type: ShownType;
-  /** Null for a deletion. */
+  /** The new object in the request. Null for a delete. */
   readonly object: Partial<KubeObject> | null;
   readonly oldObject: KubeObject | null;
 }
 
-/** The results of conversion webhooks: several receivers and expressions want the same object in the same version. */
+/**
+ * Cache of conversion webhook results, because several webhooks and expressions may need the same object in the same
+ * version.
+ */
 const converted = new WeakMap<KubeObject, WeakMap<Kind, KubeObject>>();
 
 /**
- * An object in the version that a receiver wants. By the strategy `None` the object keeps the fields that this version does not know, as in
- * Kubernetes: a patch of the receiver would otherwise remove them.
- * @throws ApiError when a conversion webhook fails.
+ * Converts an object to the API version that a webhook or policy receives. With the conversion strategy `None`, fields
+ * unknown to that version are kept, as in Kubernetes. Otherwise a mutation would drop them.
+ * @throws ApiError if a conversion webhook fails.
  */
 export async function inVersion(kind: Kind, object: KubeObject): Promise<KubeObject> {
   const { conversion, apiVersion } = kind;
@@ -41,8 +44,9 @@ export async function inVersion(kind: Kind, object: KubeObject): Promise<KubeObj
 }
 
 /**
- * @param kind the version of the resource that the receiver wants
- * @throws ApiError when a conversion webhook fails.
+ * Returns the `object` and `oldObject` that a webhook or policy sees for a request.
+ * @param kind the API version in which the webhook or policy receives the objects.
+ * @throws ApiError if a conversion webhook fails.
  */
 export async function shownIn(kind: Kind, attributes: AdmissionAttributes): Promise<Shown> {
   const { subject, operation, object, current } = attributes;
@@ -63,8 +67,8 @@ export async function shownIn(kind: Kind, attributes: AdmissionAttributes): Prom
 }
 
 /**
- * The `object` of the attributes, after a receiver has changed what it was shown.
- * @throws ApiError BadRequest when the result has another type, or another name or namespace than the request.
+ * Converts an object that a webhook or policy has mutated back to the form of `attributes.object`.
+ * @throws ApiError BadRequest if the result has a different type, name or namespace than the request.
  */
 export async function withChange(kind: Kind, attributes: AdmissionAttributes, changed: unknown): Promise<KubeObject> {
   const { subject, object, current, namespace, name, isCreatedByUpdate = false } = attributes;
@@ -75,15 +79,16 @@ export async function withChange(kind: Kind, attributes: AdmissionAttributes, ch
   const part = scalePartOf(attributes);
   const place = { kind, namespace, name: current || isCreatedByUpdate ? name : '' };
   const sent = matchToRequestUrl(decodeObject(part?.type ?? kind, changed).object, place);
-  // A change of scale records no time.
+  // The `now` argument is empty because merging a Scale does not record a timestamp.
   if (part) return part.merged(sent, object, '');
-  // A custom object goes back to the version of the request.
+  // A custom resource is converted back to the API version of the request.
   const own = attributes.kind;
   const back =
     kind !== own && kind.conversion?.strategy === 'None'
       ? matchToRequestUrl(decodeObject(own, { ...(changed as object), apiVersion: own.apiVersion }).object, place)
       : await servedObject(own, kind.toStored(sent));
-  // The next plugin must see the added parts with their defaults, as it would see them in a request.
+  // Defaults are applied again so that the next plugin sees any added fields with their defaults, as it would in a
+  // client's request.
   return own.resource.defaults(back);
 }
 
@@ -91,7 +96,10 @@ function scalePartOf({ kind, subresource }: AdmissionAttributes): ServedPart | u
   return subresource === 'scale' ? servedPart(kind, subresource) : undefined;
 }
 
-/** A custom object without its field of replicas has no Scale to read. It counts as one with no replicas. */
+/**
+ * Returns the Scale of the stored object. A custom resource without its replicas field has no readable Scale, so it is
+ * treated as having 0 replicas.
+ */
 function oldScale(part: ServedPart, { scale, current }: Readonly<Record<'scale' | 'current', KubeObject>>): KubeObject {
   try {
     return part.view(current);

@@ -1,7 +1,7 @@
 /**
- * Checks who may approve a request for a certificate, and who may sign it: a user with the verb `approve` or `sign` on
- * its signer. One request is always rejected: that for a client certificate of the API server in the group
- * `system:masters`, which may do everything.
+ * Admission plugins for CertificateSigningRequests. To approve or sign a request, a user needs the verb `approve` or
+ * `sign` on its signer. A request for an API server client certificate in the group `system:masters` is always
+ * rejected, because that group has unrestricted access.
  */
 import { type CertificateSigningRequest, deepEqual, requestedCertificate } from '@flotilla/api';
 import type { User } from '../../request/user.ts';
@@ -55,7 +55,10 @@ export const certificateSubjectRestriction: AdmissionPlugin = {
   },
 };
 
-/** A role may name one signer, or all signers of a domain: `example.com/*`. The signer is that of the stored request. */
+/**
+ * Rejects the request unless the user has `verb` on the signer of the stored CertificateSigningRequest. The permission
+ * may name that signer, or all signers of its domain, as in `example.com/*`.
+ */
 async function checkSigner(allows: Allows, attributes: AdmissionAttributes, verb: 'approve' | 'sign'): Promise<void> {
   const { signerName } = (attributes.current as CertificateSigningRequest).spec;
   const mayUse = async (user: User, name: string): Promise<boolean> =>
@@ -69,8 +72,8 @@ async function checkSigner(allows: Allows, attributes: AdmissionAttributes, verb
 }
 
 /**
- * Writes the user who requests a certificate into the request: signers rely on it, so clients can't set it. Kubernetes does so where it
- * prepares the object, and has no plugin for it.
+ * Records the requesting user in the spec of a new CertificateSigningRequest, overwriting any values from the client,
+ * because signers rely on them. Kubernetes does this in its registry strategy rather than in a plugin.
  */
 export const certificateRequester: AdmissionPlugin = {
   name: 'CertificateRequester',

@@ -31,11 +31,16 @@ const schema = record({
   ),
 });
 
-/** @throws OperatingError `INVALID_OPTIONS`, also for a plugin that has no settings here: they would have no effect */
+/**
+ * Reads the plugin settings from an AdmissionConfiguration file.
+ * @throws OperatingError `INVALID_OPTIONS` if the file is invalid, or configures a plugin that has no settings in
+ *   Flotilla.
+ */
 export async function readPluginSettings(file: string): Promise<PluginSettings> {
   let settings: PluginSettings = {};
   for (const { name, path, configuration } of (await readConfiguration(file, schema)).plugins) {
-    // As in Kubernetes, a path is relative to the file that names it, and an inline configuration wins over a path.
+    // As in Kubernetes, `path` is relative to the AdmissionConfiguration file, and an inline `configuration` takes
+    // precedence over `path`.
     const read = async <T>(pluginSchema: Schema<T>): Promise<T> =>
       configuration === undefined && path !== ''
         ? await readConfiguration(resolve(dirname(file), path), pluginSchema)

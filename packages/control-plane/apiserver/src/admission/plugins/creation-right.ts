@@ -1,6 +1,7 @@
 /**
- * An apply, and an update of some kinds, creates an object that is absent. Such a request was authorized for `patch` or `update`, and needs
- * the verb `create` too. Kubernetes checks this in its handlers, and has no plugin for it.
+ * Requires the `create` permission when a server-side apply or an update creates a missing object, because such a
+ * request was only authorized for `patch` or `update`. Kubernetes checks this in its request handlers rather than in a
+ * plugin.
  */
 import { type AdmissionPlugin, type Allows, admissionRejection } from '../plugin.ts';
 

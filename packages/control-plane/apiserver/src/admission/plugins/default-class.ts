@@ -1,4 +1,7 @@
-/** Claims and ingresses that name no class get the one that is marked as default. */
+/**
+ * Admission plugins that assign the default StorageClass or IngressClass to a new PersistentVolumeClaim or Ingress that
+ * does not specify a class.
+ */
 import {
   type Ingress,
   type KubeObject,

@@ -1,4 +1,7 @@
-/** Sets how long a pod stays on a node that is not ready or unreachable, unless the pod has its own toleration. */
+/**
+ * The DefaultTolerationSeconds admission plugin. It adds tolerations that limit how long a pod stays on a not-ready or
+ * unreachable node, unless the pod already tolerates those taints.
+ */
 import type { Pod, Toleration } from '@flotilla/api';
 import type { AdmissionPlugin } from '../plugin.ts';
 
@@ -17,7 +20,8 @@ export function defaultTolerationSeconds({ notReadySeconds, unreachableSeconds }
     resources: ['pods'],
     mutate({ object, operation, subresource }) {
       const pod = object as Pod;
-      // On update too: `tolerations` is an atomic list, so a repeated apply drops the defaults, which no update may do.
+      // The defaults are also added on update. `tolerations` is an atomic list, so a repeated apply would drop them,
+      // and removing a toleration from a pod is forbidden.
       if (subresource !== '' || (operation !== 'CREATE' && operation !== 'UPDATE')) return pod;
       const { tolerations = [] } = pod.spec;
       const missing = defaults.filter(({ key }) => !tolerations.some((known) => speaksOf(known, key)));
@@ -30,7 +34,9 @@ function toleration(key: string, tolerationSeconds: number): Toleration {
   return { key, operator: 'Exists', effect: 'NoExecute', tolerationSeconds };
 }
 
-/** Whether a toleration covers the taint. An empty key or effect matches all. */
+/**
+ * Returns true if a toleration applies to the NoExecute taint with the given key. An empty key or effect matches any.
+ */
 function speaksOf({ key = '', effect = '' }: Toleration, taint: string | undefined): boolean {
   return (key === '' || key === taint) && (effect === '' || effect === 'NoExecute');
 }

@@ -1,6 +1,7 @@
 /**
- * Rejects new `externalIPs` of services. Otherwise any user who may write a service could redirect the traffic for any
- * address to their own pods (CVE-2020-8554). Existing addresses may stay or be removed.
+ * The DenyServiceExternalIPs admission plugin, which rejects new `externalIPs` in Services. Otherwise any user who may
+ * write a Service could redirect the traffic for any address to their own pods (CVE-2020-8554). Existing addresses may
+ * be kept or removed.
  */
 import type { Service } from '@flotilla/api';
 import { type AdmissionPlugin, admissionRejection } from '../plugin.ts';

@@ -1,9 +1,9 @@
 /**
- * Rights that a write to a claim of devices needs beyond the right to the write itself. Administrative access reaches
- * devices that others use, so the namespace must allow it. Writing an allocation needs a right on
- * `resourceclaims/binding`, which is meant for schedulers. Writing a device's status needs a right on
- * `resourceclaims/driver` for that device's driver. Kubernetes checks this in the strategies of these kinds, and has no
- * plugin for it.
+ * Checks the additional permissions that some writes to a ResourceClaim or ResourceClaimTemplate need. Admin access
+ * reaches devices that other claims use, so the namespace must allow it with a label. Writing an allocation needs
+ * permission on `resourceclaims/binding`, which is meant for schedulers. Writing a device's status needs permission on
+ * `resourceclaims/driver` for that device's driver. Kubernetes checks this in its registry strategies rather than in a
+ * plugin.
  */
 import { type FieldError, deepEqual, forbiddenField, invalidObject, type resourceV1 as v1 } from '@flotilla/api';
 import { type User, accountOfUserName } from '../../request/user.ts';
@@ -18,7 +18,9 @@ import {
 } from '../plugin.ts';
 
 const adminLabel = 'resource.kubernetes.io/admin-access';
-/** Admission does not know which of these verbs the request has, so the right to either counts. */
+/**
+ * Permission for either verb is accepted, because admission cannot tell whether the request was an update or a patch.
+ */
 const writeVerbs = ['update', 'patch'];
 
 export function deviceRights(allows: Allows): AdmissionPlugin {
@@ -44,7 +46,10 @@ async function adminErrors(attributes: AdmissionAttributes, cluster: ClusterRead
   return [forbiddenField(field, detail)];
 }
 
-/** The first field by which a write brings administrative access in. A spec and an allocation never change once they are written. */
+/**
+ * Returns the path of the first field in which a write newly sets `adminAccess`, or undefined. Only a new spec and a
+ * first allocation are checked, because both are immutable afterwards.
+ */
 function newAdminField(attributes: AdmissionAttributes): string | undefined {
   const { resource, subresource, object, current } = attributes;
   const claim = object as v1.ResourceClaim;
@@ -75,7 +80,7 @@ async function statusErrors(attributes: AdmissionAttributes, allows: Allows): Pr
   if (!deepEqual([next.allocation, next.reservedFor ?? []], [old.allocation, old.reservedFor ?? []])) {
     await demand('status.allocation', writeVerbs, { subresource: 'binding', namespace: '', name: '' });
   }
-  // The statuses of devices end together with the allocation.
+  // Device statuses are removed together with the allocation, so deallocating needs no driver permission.
   if (!next.allocation) return errors;
   const reaches = runsBeside(user, next.allocation) ? ['associated-node', 'arbitrary-node'] : ['arbitrary-node'];
   const verbs = reaches.flatMap((reach) => writeVerbs.map((verb) => `${reach}:${verb}`));
@@ -85,7 +90,7 @@ async function statusErrors(attributes: AdmissionAttributes, allows: Allows): Pr
   return errors;
 }
 
-/** The drivers of the devices whose status was added, changed or removed. */
+/** Returns the drivers of the devices whose status was added, changed or removed. */
 function changedDrivers(next: v1.ResourceClaimStatus, old: v1.ResourceClaimStatus): ReadonlySet<string> {
   const byKey = ({ devices = [] }: v1.ResourceClaimStatus) =>
     new Map(devices.map((one) => [JSON.stringify([one.driver, one.pool, one.device, one.shareID]), one]));
@@ -97,7 +102,9 @@ function changedDrivers(next: v1.ResourceClaimStatus, old: v1.ResourceClaimStatu
   return new Set(changed.map(([, { driver }]) => driver));
 }
 
-/** Whether the user is a service account whose token names the one node that has the devices. */
+/**
+ * Returns true if the user is a ServiceAccount whose token is bound to the single node that has the allocated devices.
+ */
 function runsBeside({ name, extra }: User, { nodeSelector }: v1.AllocationResult): boolean {
   const nodes = extra?.['authentication.kubernetes.io/node-name'] ?? [];
   const [term, ...others] = nodeSelector?.nodeSelectorTerms ?? [];

@@ -1,4 +1,7 @@
-/** Warns the creator of an Ingress or a PersistentVolumeClaim that needs a disabled add-on. It is served once that is enabled. */
+/**
+ * Warns the client that creates an Ingress or PersistentVolumeClaim if the add-on that would serve it is disabled. The
+ * object is accepted, and is served once the add-on is enabled.
+ */
 import {
   type Ingress,
   type PersistentVolumeClaim,
@@ -14,7 +17,7 @@ import {
 import { type AdmissionAttributes, type AdmissionPlugin, type ClusterReader, isCreation } from '../plugin.ts';
 import { oldIngressClass } from './default-class.ts';
 
-/** The message for the user of an add-on that is on by default; undefined unless it is disabled. */
+/** Returns the warning to show if an add-on that is enabled by default has been disabled, and otherwise undefined. */
 export async function disabledAddon(cluster: ClusterReader, name: string): Promise<string | undefined> {
   return addonProblem({ name }, await cluster.get(configMaps, addonSettings.name, addonSettings.namespace));
 }

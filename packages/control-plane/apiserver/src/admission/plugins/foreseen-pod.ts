@@ -1,6 +1,6 @@
 /**
- * Admission without a server, for `flotilla simulate`: the plugins that affect a new pod's resource requests,
- * priority and placement.
+ * Runs admission for a new pod without an API server, for `flotilla simulate`. Only the plugins that affect the pod's
+ * resource requests, priority and placement are run.
  */
 import {
   type Kind,
@@ -22,7 +22,10 @@ const plugins = [limitRanger, priority, runtimeClass];
 /** The kinds that `foreseenPod` reads. */
 export const foreseeingKinds: readonly Kind[] = [limitRanges, priorityClasses, runtimeClasses];
 
-/** The pod as it would be stored in a cluster with these objects. @throws ApiError if admission would reject it. */
+/**
+ * Returns the pod as admission would store it in a cluster that contains `objects`.
+ * @throws ApiError if admission would reject the pod.
+ */
 export async function foreseenPod(pod: Pod, objects: readonly KubeObject[]): Promise<Pod> {
   const cluster = readerOf(objects);
   let admitted = pod;

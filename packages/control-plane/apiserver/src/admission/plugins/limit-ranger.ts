@@ -1,6 +1,6 @@
 /**
- * The limits of a namespace: containers that name no requests or limits get its defaults, and what is too small or too large is
- * rejected. Claims for storage have bounds too.
+ * The LimitRanger admission plugin, which enforces the LimitRanges of a namespace. It sets default requests and limits
+ * on containers, and rejects pods and PersistentVolumeClaims whose resources are outside the allowed range.
  */
 import {
   type Container,
@@ -19,7 +19,7 @@ import { type AdmissionAttributes, type AdmissionPlugin, isCreation, admissionRe
 
 const annotation = 'kubernetes.io/limit-ranger';
 
-/** The requests and limits of a container, a pod or a claim. */
+/** The requests and limits of a container, a pod or a PersistentVolumeClaim. */
 interface Amounts {
   readonly requests: ResourceList;
   readonly limits: ResourceList;
@@ -52,10 +52,14 @@ export const limitRanger: AdmissionPlugin = {
   },
 };
 
-/** Whether a request can change amounts. Those of a pod change only by a resize; a claim may grow at any time. */
+/**
+ * Returns true if the request can change resource amounts: a create, a resize of a pod, or an update of a
+ * PersistentVolumeClaim.
+ */
 function concerns({ operation, resource, subresource, current }: AdmissionAttributes): boolean {
   if (operation === 'CREATE') return subresource === '';
-  // A claim that is being deleted must be able to lose its finalizers, even if it breaks the current limits.
+  // A terminating claim is not checked, so that its finalizers can be removed even if it violates the current
+  // LimitRanges.
   if (operation === 'DELETE' || (current && isTerminating(current) && subresource === '')) return false;
   return subresource === (resource.resource === 'pods' ? 'resize' : '');
 }
@@ -99,7 +103,7 @@ function podProblems(item: LimitRangeItem, { spec }: Pod): readonly string[] {
         problems(item, { requests: resources?.requests ?? {}, limits: resources?.limits ?? {} }),
       );
     case 'Pod': {
-      // The overhead belongs to the runtime class, so the limits of a namespace leave it out.
+      // The pod overhead is excluded from the LimitRange check, because it is set by the RuntimeClass.
       const { overhead: _, ...own } = spec;
       return problems(item, { requests: podResources(own, 'requests'), limits: podResources(own, 'limits') });
     }
@@ -111,7 +115,7 @@ function podProblems(item: LimitRangeItem, { spec }: Pod): readonly string[] {
 function claimProblems(item: LimitRangeItem, { spec }: PersistentVolumeClaim): readonly string[] {
   if (item.type !== 'PersistentVolumeClaim') return [];
   const requests = spec.resources?.requests ?? {};
-  // A claim has no limits, only a request.
+  // Both the minimum and the maximum are checked against the request, because a claim has no limits.
   return [
     ...bounds(item.min).flatMap(([name, min]) => belowMin({ item, name, bound: min }, { requests, limits: {} })),
     ...bounds(item.max).flatMap(([name, max]) =>

@@ -1,6 +1,7 @@
 /**
- * Rejects the deletion of three system namespaces. (Creating objects in an absent or terminating namespace is prevented by
- * the creating transaction: see `registry/life-guard.ts`.)
+ * The NamespaceLifecycle admission plugin, which rejects the deletion of three system namespaces. Creating an object in
+ * a missing or terminating namespace is prevented elsewhere, in the transaction of the create (see
+ * `registry/life-guard.ts`).
  */
 import { forbidden } from '@flotilla/api';
 import type { AdmissionPlugin } from '../plugin.ts';

@@ -1,7 +1,7 @@
 /**
- * Keeps a node from posing as another in its own Node object, which NodeRestriction allows. With another node's
- * hostname label it would attract that node's pods, and with its address or pod CIDR, that node's traffic.
- * This plugin is Flotilla's own.
+ * The NodeIsolation admission plugin, which is specific to Flotilla. It stops a kubelet from impersonating another node
+ * in its own Node object, which NodeRestriction allows. With another node's hostname label, a node would attract that
+ * node's pods. With another node's address or pod CIDR, it would attract that node's traffic.
  */
 import { type Node, deepEqual, nodeAddressKey, nodeAddressKeys, nodes, serviceCidrs } from '@flotilla/api';
 import { isInRanges } from '@flotilla/base';
@@ -9,7 +9,10 @@ import { nodeNameOf } from '../../request/user.ts';
 import { type AdmissionPlugin, type ClusterReader, admissionRejection } from '../plugin.ts';
 
 const hostnameLabel = 'kubernetes.io/hostname';
-/** Each new address is compared with all nodes. */
+/**
+ * Maximum number of addresses that a node may add in one write. It limits the cost of comparing each new address with
+ * all other nodes.
+ */
 const addressesMax = 256;
 
 export const nodeIsolation: AdmissionPlugin = {
@@ -29,7 +32,8 @@ function forbiddenChange(next: Node, old: Node | undefined): string | undefined 
   const cidrsOf = (node: Node | undefined): unknown => [node?.spec.podCIDR ?? '', node?.spec.podCIDRs ?? []];
   if (!deepEqual(cidrsOf(next), cidrsOf(old))) return 'set its pod CIDR';
   const { name, labels, finalizers = [] } = next.metadata;
-  // NodeRestriction forbids only changing them. They would keep a removed node's name taken.
+  // NodeRestriction only forbids changing finalizers, not setting them on create. A finalizer would keep the node's
+  // name in use after the node is deleted.
   if (!old && finalizers.length > 0) return 'set finalizers';
   const allowed = [undefined, name, old?.metadata.labels?.[hostnameLabel]];
   return allowed.includes(labels?.[hostnameLabel]) ? undefined : `set ${hostnameLabel} to anything but its name`;
@@ -43,7 +47,7 @@ async function foreignAddress(next: Node, old: Node | undefined, cluster: Cluste
   for (const other of await cluster.list(nodes)) {
     if (other.metadata.name === next.metadata.name) continue;
     const others = new Set(nodeAddressKeys(other));
-    // A node's name is its own, even if another node has reported it as an address.
+    // A node may always report its own name as an address, even if another node has reported that name too.
     others.delete(nodeAddressKey(next.metadata.name));
     const taken = added.find((address) => others.has(address) || isInRanges(address, other.spec.podCIDRs ?? []));
     if (taken !== undefined) return `report the address ${taken}, which belongs to node "${other.metadata.name}"`;

@@ -1,8 +1,8 @@
 /**
- * Limits the writes of a kubelet's credential to its own node, lease and pods, and there to the fields that a kubelet
- * reports. An attacker who takes over a machine must not be able to move pods to it, nor to reach pods of other
- * machines. The rules and their messages are those of Kubernetes' plugin of this name. One rule is stricter: finalizers
- * belong to controllers, so a kubelet can't change them.
+ * The NodeRestriction admission plugin. It limits a kubelet's writes to its own Node, Lease and pods, and to the fields
+ * that a kubelet reports. An attacker who takes over a machine must not be able to move pods to it, or to reach the
+ * pods of other machines. The rules and messages match the Kubernetes plugin, with one stricter rule: a kubelet cannot
+ * change finalizers, which belong to controllers.
  */
 import {
   type CertificateSigningRequest,
@@ -22,7 +22,10 @@ import type { AdmissionAttributes, AdmissionPlugin, Allows, ClusterReader } from
 import { tokenRejection } from './node-tokens.ts';
 import { findApiReference } from './pod-references.ts';
 
-/** @returns why the request is rejected; undefined when it is allowed. */
+/**
+ * A rule for the requests of the kubelet on `node`. Returns the reason for rejecting the request, or undefined if it is
+ * allowed.
+ */
 type Rule = (node: string, attributes: AdmissionAttributes) => string | undefined;
 
 export function nodeRestriction(allows: Allows): AdmissionPlugin {
@@ -40,13 +43,14 @@ export function nodeRestriction(allows: Allows): AdmissionPlugin {
     ],
     seesOrders: true,
     seesBoundPods: true,
-    // This checks the stored object as an unchanged update, which is rejected only if the object is not the kubelet's
-    // own.
+    // At this stage the rule sees an update that changes nothing, so it rejects the request only if the object belongs
+    // to another node.
     screen(attributes) {
       const node = nodeNameOf(attributes.user);
       if (node !== undefined) reject(attributes, ruleOf(attributes)?.(node, attributes));
     },
-    // A request for a token is checked as the kubelet sent it, before the server completes it.
+    // A TokenRequest is checked in the mutating phase, so that the check sees it as the kubelet sent it, before the
+    // server fills in defaults.
     async mutate(attributes, cluster) {
       const { resource, subresource, object } = attributes;
       const node = nodeNameOf(attributes.user);
@@ -64,7 +68,10 @@ export function nodeRestriction(allows: Allows): AdmissionPlugin {
   };
 }
 
-/** @throws ApiError Forbidden, if there is a reason. */
+/**
+ * Rejects the request if `reason` is set.
+ * @throws ApiError Forbidden with that reason.
+ */
 function reject({ resource, name }: AdmissionAttributes, reason: string | undefined): void {
   if (reason !== undefined) throw forbidden(resource, name, reason);
 }
@@ -106,7 +113,10 @@ function noPodRule(node: string, { operation, subresource }: AdmissionAttributes
   return `unexpected operation ${quoted(operation)}, node ${quoted(node)} can only create and delete mirror pods`;
 }
 
-/** A mirror pod shows a static pod of the kubelet. It may not refer to objects of the API, which the kubelet could then read. */
+/**
+ * The rule for a kubelet that creates a pod, which must be a mirror pod bound to and owned by its node. The pod may not
+ * reference API objects, because the kubelet would gain read access to them.
+ */
 function createsMirrorPod(node: string, { object }: AdmissionAttributes): string | undefined {
   const { metadata, spec } = object as Pod;
   const only = `node ${quoted(node)} can only create`;
@@ -127,7 +137,10 @@ function createsMirrorPod(node: string, { object }: AdmissionAttributes): string
   return reference && `node ${quoted(node)} can not create pods that reference ${reference}`;
 }
 
-/** The owner of a mirror pod is the node that exists now, not an earlier one of its name. */
+/**
+ * Checks that the owner reference of a new mirror pod has the UID of the current Node, not that of an earlier Node with
+ * the same name. Returns the reason for rejection, or undefined.
+ */
 async function foreignOwner(
   node: string,
   { operation, resource, subresource, object }: AdmissionAttributes,
@@ -158,7 +171,7 @@ function reportsPod(node: string, { object, current }: AdmissionAttributes): str
 
 function nodeRule(node: string, { operation, name, object, current }: AdmissionAttributes): string | undefined {
   if (name !== node) return `node ${quoted(node)} is not allowed to modify node ${quoted(name)}`;
-  // Roles decide whether a kubelet may delete its own node; the standard role of nodes does not allow it.
+  // RBAC decides whether a kubelet may delete its own Node. The standard node role does not allow it.
   if (operation === 'DELETE') return undefined;
   const next = object as Node;
   const old = current as Node | undefined;
@@ -182,7 +195,10 @@ function leaseRule(node: string, { namespace, name }: AdmissionAttributes): stri
   return name === node ? undefined : 'can only access node lease with the same name as the requesting node';
 }
 
-/** A kubelet reports how far a volume has grown, and nothing else. */
+/**
+ * The rule for a kubelet that writes a PersistentVolumeClaim. It may update only the status fields that report the
+ * progress of a volume expansion.
+ */
 function claimRule(node: string, { subresource, object, current }: AdmissionAttributes): string | undefined {
   if (subresource !== 'status') return 'may only update PVC status';
   const fixedPart = ({ metadata, status }: PersistentVolumeClaim): unknown => [
@@ -225,9 +241,9 @@ function quoted(text: string): string {
   return JSON.stringify(text);
 }
 
-// Labels of a Node object that its kubelet may set. Labels decide where pods run. So only an administrator may set
-// labels in Kubernetes' own domains, except for a few that a kubelet reports. A node can never set a label below
-// `node-restriction.kubernetes.io/`.
+// The well-known labels that a kubelet may set on its Node. Labels determine where pods run, so other labels in the
+// Kubernetes domains are reserved for administrators, except those under `kubelet.kubernetes.io` and
+// `node.kubernetes.io`. A kubelet can never set a label under `node-restriction.kubernetes.io/`.
 
 const reported = new Set([
   'kubernetes.io/hostname',

@@ -1,4 +1,7 @@
-/** Tokens of service accounts that a kubelet may ask for: those of pods that run on its node, for audiences that such a pod names or a role grants. */
+/**
+ * Restricts which ServiceAccount tokens a kubelet may request. The token must be bound to a pod on the kubelet's node,
+ * and its audience must be used by that pod or granted to the kubelet by a role.
+ */
 import {
   type Pod,
   type authenticationV1,
@@ -12,7 +15,10 @@ import type { AdmissionAttributes, Allows, ClusterReader } from '../plugin.ts';
 
 type Volume = NonNullable<Pod['spec']['volumes']>[number];
 
-/** Says why not, or undefined. @throws ApiError NotFound for a pod that is not there. */
+/**
+ * Returns the reason for rejecting a kubelet's TokenRequest, or undefined if it is allowed.
+ * @throws ApiError NotFound if the bound pod does not exist.
+ */
 export async function tokenRejection(
   node: string,
   { object, namespace, name, user }: AdmissionAttributes,
@@ -33,13 +39,15 @@ export async function tokenRejection(
   const [audience = '', ...more] = audiences;
   if (more.length > 0) return 'node may only request 0 or 1 audiences';
   if (await namesAudience(pod, audience, cluster)) return undefined;
-  // A rule names the audience as its resource, and the account as its object.
+  // In an RBAC rule for this verb, the resource is the audience and the resource name is the ServiceAccount.
   const verb = 'request-serviceaccounts-token-audience';
   if (await allows(user, { verb, group: '', resource: audience, namespace, name })) return undefined;
   return `audience ${JSON.stringify(audience)} not found in pod spec volume, ${user.name} is not authorized to request tokens for this audience`;
 }
 
-/** Whether the pod has a volume with a token for the audience, or one of a driver that needs such tokens. */
+/**
+ * Returns true if the pod has a projected token for the audience, or a volume whose CSI driver requests tokens for it.
+ */
 async function namesAudience({ metadata, spec }: Pod, audience: string, cluster: ClusterReader): Promise<boolean> {
   const { volumes = [] } = spec;
   const mounts = ({ projected }: Volume): boolean =>
@@ -53,7 +61,10 @@ async function namesAudience({ metadata, spec }: Pod, audience: string, cluster:
   return false;
 }
 
-/** The driver of a volume that a container storage interface provides. */
+/**
+ * Returns the name of the CSI driver of a pod's volume, following its PersistentVolumeClaim if it has one. Returns
+ * undefined for a non-CSI volume.
+ */
 async function driverOf(
   { name, csi, ephemeral, persistentVolumeClaim: claimed }: Volume,
   { pod, namespace }: { readonly pod: string; readonly namespace: string },

@@ -1,4 +1,4 @@
-/** The plugins in Kubernetes' order, and which of them run. */
+/** Lists the admission plugins in the same order as Kubernetes, and selects the plugins that are enabled. */
 import { type KindRegistry } from '@flotilla/api';
 import { OperatingError } from '@flotilla/base';
 import type { ClusterDial } from '../../egress/dial.ts';
@@ -106,7 +106,10 @@ function allPlugins({
   ];
 }
 
-/** @throws OperatingError `INVALID_OPTIONS` for a name that is unknown, or both enabled and disabled. */
+/**
+ * Returns the admission plugins to run, in order.
+ * @throws OperatingError `INVALID_OPTIONS` if a plugin name is unknown, or is both enabled and disabled.
+ */
 export function chosenPlugins(
   dependencies: PluginDependencies,
   { enabled, disabled }: PluginChoice,
@@ -123,8 +126,9 @@ export function chosenPlugins(
   const isChosen = ({ name }: AdmissionPlugin): boolean =>
     !disabled.includes(name) && (enabled.includes(name) || !offByDefault.has(name));
   const { rights, kinds } = dependencies;
-  // These six cannot be disabled: in Kubernetes they are not plugins. The requester is written after all other
-  // changes, so that no webhook or policy can name another one.
+  // The six plugins outside `all` cannot be disabled, because they are not plugins in Kubernetes.
+  // `certificateRequester` runs after all other mutations, so that no webhook or policy can change the recorded
+  // requester.
   return [
     creationRight(rights.allows),
     roleGrants(rights),

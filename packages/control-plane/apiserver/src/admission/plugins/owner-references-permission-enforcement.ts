@@ -1,6 +1,7 @@
 /**
- * A user who sets an owner reference lets the garbage collector delete the object, and may delay the deletion of the owner. So the user
- * must be allowed to delete the object, and to set finalizers on an owner whose deletion waits for the object.
+ * The OwnerReferencesPermissionEnforcement admission plugin. An owner reference lets the garbage collector delete the
+ * object, and with `blockOwnerDeletion` it can delay the deletion of the owner. So a user who changes owner references
+ * must be allowed to delete the object, and to update the finalizers of each newly blocked owner.
  */
 import { type KindRegistry, type KubeObject, type OwnerReference, deepEqual } from '@flotilla/api';
 import { type AdmissionAttributes, type AdmissionPlugin, type Allows, admissionRejection } from '../plugin.ts';
@@ -47,7 +48,7 @@ export function ownerReferencesPermissionEnforcement(allows: Allows, kinds: () =
   }
 }
 
-/** A binding and an eviction change no owner references. */
+/** Returns true for pod bindings and evictions, which cannot change owner references. */
 function isExempt({ resource, subresource }: AdmissionAttributes): boolean {
   return resource.group === '' && resource.resource === 'pods' && ['binding', 'eviction'].includes(subresource);
 }
@@ -57,7 +58,7 @@ function ownersOf({ metadata }: KubeObject): readonly OwnerReference[] {
 }
 
 function newlyBlocking(owners: readonly OwnerReference[], old: readonly OwnerReference[]): readonly OwnerReference[] {
-  // The first old reference with a uid counts.
+  // The list is reversed so that the first old reference wins if several have the same UID.
   const blocked = new Map(old.toReversed().map(({ uid, blockOwnerDeletion }) => [uid, blockOwnerDeletion]));
   return owners.filter(({ uid, blockOwnerDeletion }) => blockOwnerDeletion === true && blocked.get(uid) !== true);
 }

@@ -1,6 +1,7 @@
 /**
- * A policy reads its parameters with the server's rights, and can show them in a message. So the writer of a policy or of a binding must
- * be allowed to read them. Kubernetes checks this in the strategies of these kinds, and has no plugin for it.
+ * Requires the writer of an admission policy or policy binding to have read permission on its parameters. A policy
+ * reads its parameters with the API server's permissions, and could reveal them in a message. Kubernetes checks this in
+ * its registry strategies rather than in a plugin.
  */
 import {
   type KindRegistry,
@@ -12,7 +13,7 @@ import {
 import { type AdmissionPlugin, type Allows, type ClusterReader, admissionRejection } from '../plugin.ts';
 import type { Binding, Policy } from '../policy/invocations.ts';
 
-/** The fields of a policy or a binding that choose parameters. */
+/** Returns the fields of a policy or binding that select its parameters. */
 function choiceOf(object: KubeObject) {
   const { paramKind, paramRef, policyName } = (object as Policy & Binding).spec;
   return { paramKind, paramRef, policyName };
@@ -39,7 +40,7 @@ export function parameterRights(allows: Allows, kinds: () => KindRegistry): Admi
         return;
       const { apiVersion = '', kind = '' } =
         paramKind ?? (await policyOf(object as Binding, cluster))?.spec.paramKind ?? {};
-      // A kind that is not known yet could become any resource, so require the right to all.
+      // An unknown parameter kind could later be defined as any resource, so permission on all resources is required.
       const { group = '*', plural: resource = '*' } = kinds().byType({ apiVersion, kind }) ?? {};
       const { namespace = '', name = '' } = paramRef ?? {};
       if (await allows(user, { verb: 'get', group, resource, namespace, name })) return;

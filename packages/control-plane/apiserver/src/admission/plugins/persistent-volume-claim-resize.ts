@@ -1,4 +1,7 @@
-/** A claim may grow once it is bound, and only where its class says that volumes can. */
+/**
+ * The PersistentVolumeClaimResize admission plugin. It allows a claim to be expanded only if the claim is bound and its
+ * StorageClass has `allowVolumeExpansion`.
+ */
 import { type PersistentVolumeClaim, compareQuantities, parseQuantity, storageClasses } from '@flotilla/api';
 import { type AdmissionPlugin, admissionRejection } from '../plugin.ts';
 

@@ -1,10 +1,13 @@
-/** Which other objects of the API a pod would reach: what it mounts, reads into variables, or acts as. */
+/**
+ * Finds the API objects that a pod references through its volumes, environment variables, resource claims, image pull
+ * secrets or ServiceAccount.
+ */
 import type { Container, EphemeralContainer, PodSpec } from '@flotilla/api';
 
 type Volume = NonNullable<PodSpec['volumes']>[number];
 type Projection = NonNullable<NonNullable<Volume['projected']>['sources']>[number];
 
-/** The kinds of volume that stand for an object of the API. */
+/** The volume types that reference an API object, each with the text that names the reference in an error message. */
 const referencingVolumes: Readonly<Partial<Record<keyof Volume, string>>> = {
   configMap: 'configmaps (via configmap volumes)',
   secret: 'secrets (via secret volumes)',
@@ -23,7 +26,10 @@ const referencingProjections: Readonly<Partial<Record<keyof Projection, string>>
   podCertificate: 'podcertificates',
 };
 
-/** Returns the resource that the pod refers to, in Kubernetes' words; undefined if it refers to none. */
+/**
+ * Returns the first resource that the pod references, worded as in Kubernetes' error messages. Returns undefined if the
+ * pod references no API object.
+ */
 export function findApiReference(spec: PodSpec): string | undefined {
   const { serviceAccountName = '', imagePullSecrets = [], resourceClaims = [], volumes = [] } = spec;
   if (serviceAccountName !== '') return 'serviceaccounts';
@@ -53,7 +59,7 @@ function ofVolume(volume: Volume): string | undefined {
   );
 }
 
-/** Network disks may take their password from a secret. */
+/** Returns `secrets` if the volume is a network disk that reads its credentials from a Secret. */
 function ofDisk({ cephfs, cinder, flexVolume, iscsi, rbd, scaleIO, storageos }: Volume): string | undefined {
   const disks = [cephfs, cinder, flexVolume, iscsi, rbd, scaleIO, storageos];
   return disks.some((disk) => disk?.secretRef) ? 'secrets' : undefined;

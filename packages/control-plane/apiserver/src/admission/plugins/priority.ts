@@ -1,6 +1,6 @@
 /**
- * Sets a new pod's priority from its priority class. A pod without a class gets the priority of the default class, or
- * 0.
+ * The Priority admission plugin sets a new pod's priority from its PriorityClass. A pod that names no class gets the
+ * priority of the default class, or 0 if there is no default class.
  */
 import { type Pod, type PriorityClass, priorityClasses } from '@flotilla/api';
 import { type AdmissionAttributes, type AdmissionPlugin, type ClusterReader, admissionRejection } from '../plugin.ts';
@@ -27,7 +27,7 @@ export const priority: AdmissionPlugin = {
       },
     } as Pod;
   },
-  /** Two classes can't both be the default. */
+  /** Rejects a PriorityClass with `globalDefault` if another class is already the default. */
   async validate(attributes, cluster) {
     const { object, operation, resource, subresource } = attributes;
     if (resource.resource === 'pods' || operation === 'DELETE' || subresource !== '') return;
@@ -41,7 +41,10 @@ export const priority: AdmissionPlugin = {
   },
 };
 
-/** Keeps the fields that admission added. A client that sends its manifest again does not know them. */
+/**
+ * Copies `priority` and `preemptionPolicy` from the old pod if an update omits them. Admission set these fields, so
+ * they are missing when a client sends its original manifest again.
+ */
 function withKeptUrgency(pod: Pod, { spec: old }: Pod): Pod {
   const { priority: value = old.priority, preemptionPolicy = old.preemptionPolicy } = pod.spec;
   const kept = { ...(value !== undefined && { priority: value }), ...(preemptionPolicy && { preemptionPolicy }) };
@@ -60,7 +63,7 @@ async function urgencyOf({ spec }: Pod, attributes: AdmissionAttributes, cluster
   };
 }
 
-/** A client may set these fields only to the values that the class gives. */
+/** Rejects a pod that sets `priority` or `preemptionPolicy` to a value that differs from its PriorityClass. */
 function checkGiven(
   attributes: AdmissionAttributes,
   { spec }: Pod,
@@ -80,7 +83,8 @@ function checkGiven(
 }
 
 /**
- * Two servers may each have created a default class at the same moment. The one with the lowest priority is then used.
+ * Returns the default PriorityClass. If there are several, because two API servers each created one at the same time,
+ * returns the class with the lowest priority.
  */
 async function defaultClass(cluster: ClusterReader): Promise<PriorityClass | undefined> {
   const defaults = (await cluster.list(priorityClasses)).filter(({ globalDefault }) => globalDefault === true);

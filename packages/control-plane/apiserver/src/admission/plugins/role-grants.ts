@@ -1,7 +1,7 @@
 /**
- * Prevents privilege escalation. To write a role, a user needs all of its rules, or the verb `escalate` on it. To bind
- * a role, a user needs all of its rules, or the verb `bind` on it. Kubernetes checks this where it stores roles, and
- * has no plugin for it.
+ * Prevents RBAC privilege escalation. To write a role, a user must already have all permissions in the role, or the
+ * `escalate` verb on it. To bind a role, a user must have all permissions in the role, or the `bind` verb on it.
+ * Kubernetes performs this check in its RBAC storage layer, not in an admission plugin.
  */
 import {
   type ClusterRole,
@@ -25,7 +25,7 @@ import {
 
 export interface RoleRights {
   readonly allows: Allows;
-  /** All that a user may do in a namespace. */
+  /** Returns all RBAC rules that apply to a user in a namespace. */
   readonly rulesFor: (user: User, namespace: string) => Promise<UserRules>;
 }
 
@@ -36,11 +36,11 @@ const everything: readonly Rule[] = [
 ];
 
 /**
- * The most comparisons for one role. They take some tenths of a second, and are enough to compare 1,000 rules with
- * 1,000 others.
+ * Maximum number of comparison steps for checking one role. That many steps take a few tenths of a second, and are
+ * enough to compare 1,000 rules with 1,000 other rules.
  */
 const stepsMax = 10_000_000;
-/** A rejection names missing actions until their text is about this long. */
+/** Approximate maximum length, in characters, of the list of missing permissions in a rejection message. */
 const namedMaxLength = 50_000;
 
 export function roleGrants(rights: RoleRights): AdmissionPlugin {
@@ -57,7 +57,10 @@ export function roleGrants(rights: RoleRights): AdmissionPlugin {
   };
 }
 
-/** Leaves out owner references and finalizers. They only affect the object's deletion, and grant no rights. */
+/**
+ * Returns the object without the metadata that grants no permissions: owner references, finalizers, managed fields and
+ * the resourceVersion.
+ */
 function withoutEnding({ metadata, ...content }: KubeObject): unknown {
   const { ownerReferences: _, finalizers: __, managedFields: ___, resourceVersion: ____, ...rest } = metadata;
   return { ...content, metadata: rest };
@@ -65,7 +68,7 @@ function withoutEnding({ metadata, ...content }: KubeObject): unknown {
 
 async function checkRole({ allows, rulesFor }: RoleRights, attributes: AdmissionAttributes): Promise<void> {
   const { user, operation, resource, namespace, name, object, current, isCreatedByUpdate } = attributes;
-  // A right to one object name applies only if that name is in the request's path.
+  // A rule with `resourceNames` applies only if the name is in the request's path, which is not the case for a POST.
   const at = { namespace, name: operation === 'CREATE' && isCreatedByUpdate !== true ? '' : name };
   if (await allows(user, { verb: 'escalate', ...resource, ...at })) return;
   const own = await rulesFor(user, namespace);
@@ -91,7 +94,10 @@ async function checkBinding(
   rejectMissing(attributes, await rulesFor(user, namespace), role.rules ?? []);
 }
 
-/** @throws ApiError Forbidden, naming what the user lacks. */
+/**
+ * Checks that the user already has all of the `wanted` permissions.
+ * @throws ApiError Forbidden, listing the missing permissions, if the user lacks any.
+ */
 function rejectMissing(attributes: AdmissionAttributes, own: UserRules, wanted: readonly Rule[]): void {
   const missing = firstMissing(attributes, own, wanted);
   if (missing.length === 0) return;
@@ -103,7 +109,10 @@ function rejectMissing(attributes: AdmissionAttributes, own: UserRules, wanted: 
   );
 }
 
-/** @throws ApiError Forbidden for rules that take too long to compare. */
+/**
+ * Returns the `wanted` rules that the user does not have, stopping once the list is too long for an error message.
+ * @throws ApiError Forbidden if the rules take too many steps to compare.
+ */
 function firstMissing(attributes: AdmissionAttributes, own: UserRules, wanted: readonly Rule[]): readonly Rule[] {
   let [steps, length] = [0, 0];
   const spend = (more: number): void => {

@@ -1,4 +1,7 @@
-/** Adds the fields of a pod's runtime class to the pod: the overhead of the runtime, and the nodes that have it. */
+/**
+ * The RuntimeClass admission plugin copies the overhead, node selector and tolerations of a pod's RuntimeClass into the
+ * pod.
+ */
 import { type Pod, type RuntimeClass, type Toleration, deepEqual, runtimeClasses } from '@flotilla/api';
 import {
   type AdmissionAttributes,

@@ -1,4 +1,7 @@
-/** A pod acts as a service account of its namespace: `default` unless it names one. One that does not exist is rejected. */
+/**
+ * The ServiceAccount admission plugin assigns the ServiceAccount `default` to a pod that names none, and mounts the
+ * account's token. It rejects a pod whose ServiceAccount does not exist.
+ */
 import {
   type Container,
   type Pod,
@@ -20,13 +23,13 @@ import {
 } from '../plugin.ts';
 
 const enforcesSecrets = 'kubernetes.io/enforce-mountable-secrets';
-/** The annotation is read as Go reads a boolean. */
+/** The annotation values that mean true, as in Go's `strconv.ParseBool`. */
 const spellingsOfTrue = new Set(['1', 't', 'T', 'true', 'True', 'TRUE']);
 
 export interface AccountDependencies {
   readonly clock: Clock;
   readonly randomness: Randomness;
-  /** Whether this server issues tokens. */
+  /** True if this API server issues ServiceAccount tokens. */
   readonly givesTokens: boolean;
 }
 
@@ -36,7 +39,7 @@ export function serviceAccount({ clock, randomness, givesTokens }: AccountDepend
     resources: ['pods'],
     async mutate(attributes, cluster) {
       const pod = attributes.object as Pod;
-      // A mirror pod shows a static pod of a kubelet, which has no service account.
+      // Mirror pods are skipped because they represent static pods, which have no ServiceAccount.
       if (!isCreation(attributes) || isMirrorPod(pod)) return pod;
       const { serviceAccountName: given = '', imagePullSecrets = [] } = pod.spec;
       const name = given === '' ? 'default' : given;
@@ -64,7 +67,8 @@ export function serviceAccount({ clock, randomness, givesTokens }: AccountDepend
       if (isMirrorPod(pod)) {
         if (serviceAccountName !== '')
           throw admissionRejection(attributes, 'a mirror pod may not reference service accounts');
-        // Leave out the metadata, because a mirror pod would count as naming no objects.
+        // Pass only the name as metadata, because `namedObjects` returns nothing for a pod that is marked as a mirror
+        // pod.
         const { secrets } = namedObjects({ ...pod, metadata: { name: pod.metadata.name } });
         if (secrets.size > 0) throw admissionRejection(attributes, 'a mirror pod may not reference secrets');
         const hasToken = volumes.some(({ projected }) => projected?.sources?.some((one) => one.serviceAccountToken));
@@ -75,18 +79,25 @@ export function serviceAccount({ clock, randomness, givesTokens }: AccountDepend
       if (serviceAccountName === '') return;
       const account = await accountOf(attributes, cluster, { name: serviceAccountName, clock });
       if (!account || !spellingsOfTrue.has(account.metadata.annotations?.[enforcesSecrets] ?? '')) return;
-      // The rest of a running pod was judged when the pod was made.
+      // When ephemeral containers are added, only they are checked. The rest of the pod was checked when it was
+      // created.
       const { ephemeralContainers = [] } = pod.spec;
       checkSecrets(attributes, addsContainers ? { containers: [], ephemeralContainers } : pod.spec, account);
     },
   };
 }
 
-/** Several tries are needed because the controller creates the account `default` a moment after its namespace. */
+/**
+ * Maximum number of lookups of the ServiceAccount `default`. Retries are needed because the controller creates that
+ * account shortly after its namespace.
+ */
 const triesMax = 10;
 const retryMs = 100;
 
-/** Undefined in a cluster that has no accounts `default`, such as one without controllers. */
+/**
+ * Looks up a pod's ServiceAccount, and rejects the request if it does not exist. For the name `default`, returns
+ * undefined instead if the cluster has no default ServiceAccounts at all, for example because it runs no controllers.
+ */
 async function accountOf(
   attributes: AdmissionAttributes,
   cluster: ClusterReader,
@@ -109,7 +120,10 @@ async function accountOf(
 
 type Variables = Pick<Container, 'env' | 'envFrom'>;
 
-/** The containers of all sorts, each with the words by which a rejection names it. */
+/**
+ * Returns the environment settings of all init, regular and ephemeral containers, each with the label that names the
+ * container in an error message.
+ */
 function allContainers(spec: Pod['spec']): readonly (Variables & { readonly container: string })[] {
   const named = (sort: string, list: readonly (Variables & { readonly name: string })[] = []) =>
     list.map(({ name, env, envFrom }) => ({ container: `${sort} ${name}`, env, envFrom }));
@@ -120,7 +134,10 @@ function allContainers(spec: Pod['spec']): readonly (Variables & { readonly cont
   ];
 }
 
-/** An account may say that its pods get no secrets but those that it lists. */
+/**
+ * Rejects a pod that references a Secret that its ServiceAccount does not list. Called for accounts that enforce
+ * mountable secrets.
+ */
 function checkSecrets(attributes: AdmissionAttributes, spec: Pod['spec'], account: ServiceAccount): void {
   const listed = new Set((account.secrets ?? []).map(({ name }) => name));
   const rule = `is not allowed because service account ${account.metadata.name} does not reference that`;
@@ -148,11 +165,15 @@ function checkSecrets(attributes: AdmissionAttributes, spec: Pod['spec'], accoun
   }
 }
 
-// The volume by which containers reach the API as their service account: a token, the authority of the API server, and their namespace.
+// The mount path of the volume that lets containers call the API as their ServiceAccount. The volume contains a token,
+// the API server's CA certificate, and the namespace.
 
 const mountPath = '/var/run/secrets/kubernetes.io/serviceaccount';
 const tokenVolumePrefix = 'kube-api-access-';
-/** One hour and 7 seconds: Kubernetes recognises its own mounted tokens by this number. */
+/**
+ * The lifetime of a mounted token: one hour and 7 seconds. Kubernetes recognizes automatically mounted tokens by this
+ * exact value.
+ */
 const expirationSeconds = 3_607;
 
 function tokenVolume(name: string): Volume {
@@ -170,18 +191,25 @@ function tokenVolume(name: string): Volume {
   };
 }
 
-/** Whether the pod gets a token. The setting of the pod replaces that of its account. Default: true. */
+/**
+ * Returns true if a token should be mounted into the pod. The pod's setting overrides the setting of its
+ * ServiceAccount. Default: true.
+ */
 function wantsToken({ spec }: Pod, { automountServiceAccountToken: ofAccount = true }: ServiceAccount): boolean {
   return spec.automountServiceAccountToken ?? ofAccount;
 }
 
-/** The pod with the volume in each container that mounts nothing else at its path. @param freshName a name that no volume has yet. */
+/**
+ * Returns the pod with the token volume mounted in each container that has no other mount at the token path.
+ * @param freshName an unused volume name, for the case that the pod has no token volume yet.
+ */
 function withTokenVolume(pod: Pod, freshName: string): Pod {
   const { containers, initContainers = [], volumes = [] } = pod.spec;
   const lacks = ({ volumeMounts = [] }: Container): boolean =>
     volumeMounts.every((mount) => mount.mountPath !== mountPath);
   if (![...containers, ...initContainers].some(lacks)) return pod;
-  // Each container repeats the name, and validation rejects a longer one only later.
+  // Reuse an existing token volume unless its name is too long. The name is copied into every container before
+  // validation runs, so a huge name would inflate the pod.
   const present = volumes.find(({ name }) => name.startsWith(tokenVolumePrefix) && name.length <= 253)?.name;
   const mount: VolumeMount = { name: present ?? freshName, readOnly: true, mountPath };
   const mounted = (container: Container): Container =>

@@ -1,9 +1,10 @@
 /**
- * Keeps a Service from taking the traffic of another namespace, in a cluster whose nodes serve load balancers at their own addresses and
- * serve `externalIPs` from an allow list. This plugin is Flotilla's own.
+ * The ServiceIsolation admission plugin prevents a Service from capturing the traffic of another namespace. That is
+ * possible because nodes serve load balancers on their own addresses and serve `externalIPs` from an allow list.
+ * Kubernetes has no such plugin.
  *
- * An address and port belongs to the namespace that used it first. A proxy can't tell who was first, because the older Service may have
- * been edited later. So the later write is rejected here.
+ * An address and port belong to the namespace that used them first. A proxy cannot determine which Service was first,
+ * because the older Service may have been edited later. So this plugin rejects the later write.
  */
 import {
   type ConfigMap,
@@ -38,7 +39,7 @@ export const serviceIsolation: AdmissionPlugin = {
     const { rules } = await readCluster(cluster);
     for (const problem of judgeExternalIps(service, rules).problems) attributes.warn(problem);
   },
-  // Only this step sees the node ports that the server has chosen.
+  // Conflicts are checked in `reserve`, because earlier admission steps run before the server allocates node ports.
   async reserve(attributes, after, cluster) {
     const service = after as Service | undefined;
     if (attributes.resource.resource !== 'services' || !service || !writesSpec(attributes)) return undefined;
@@ -99,15 +100,18 @@ async function readCluster(cluster: ClusterReader): Promise<ClusterState> {
   };
 }
 
-/** A Service uses each of the ports at each of the addresses. */
+/** A set of ports that a Service occupies on each of a set of addresses. */
 interface Claim {
   readonly use: 'load balancer port' | 'node port' | 'port of an external IP';
   readonly addresses: ReadonlySet<string>;
-  /** For example `80/TCP`. */
+  /** The ports with their protocols, for example `80/TCP`. */
   readonly ports: ReadonlySet<string>;
 }
 
-/** Returns one claim for each use, always in the same order. */
+/**
+ * Returns the ports that a Service occupies, always as three claims in this order: load balancer ports, node ports, and
+ * ports of external IPs.
+ */
 function listClaims(
   { spec }: Service,
   externalIps: readonly string[],
@@ -126,7 +130,10 @@ function listClaims(
   ];
 }
 
-/** Only what the write adds can conflict, so a Service that already shares a port can still be updated. */
+/**
+ * Returns an error message if the Service claims an address and port that a Service in another namespace uses. Only
+ * addresses and ports that this write adds are checked, so a Service that already shares a port can still be updated.
+ */
 function findConflict(
   service: Service,
   old: Service | undefined,
@@ -144,7 +151,8 @@ function findConflict(
     const { namespace, name } = other.metadata;
     if (namespace === service.metadata.namespace || (!hasNodePorts(other.spec) && !other.spec.externalIPs)) continue;
     for (const held of listClaims(other, judgeExternalIps(other, rules).served, nodeAddresses)) {
-      // The load balancer controller decides between two load balancers, and lets the later one wait for the port.
+      // Two load balancers may request the same port, because the load balancer controller makes the later one wait
+      // until the port is free.
       const rivals = added.filter(({ use }) => use !== 'load balancer port' || held.use !== use);
       const shared = rivals.map((claim) => describeOverlap(claim, held)).find((text) => text !== undefined);
       if (shared !== undefined)
@@ -160,7 +168,10 @@ function describeOverlap(claim: Claim, held: Claim): string | undefined {
   return address === undefined ? undefined : `port ${port} of ${address}`;
 }
 
-/** Takes time in proportion to the smaller set. */
+/**
+ * Returns a member of both sets, or undefined if there is none. The running time is proportional to the size of the
+ * smaller set.
+ */
 function findCommon(a: ReadonlySet<string>, b: ReadonlySet<string>): string | undefined {
   const [smaller, larger] = a.size < b.size ? [a, b] : [b, a];
   return [...smaller].find((member) => larger.has(member));

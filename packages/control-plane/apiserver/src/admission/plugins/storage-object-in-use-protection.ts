@@ -1,6 +1,6 @@
 /**
- * Adds finalizers to claims, volumes and volume attributes classes, so that they are not deleted while in use.
- * Controllers remove the finalizer once nothing uses the object.
+ * Adds protection finalizers to PersistentVolumeClaims, PersistentVolumes and VolumeAttributesClasses, so that they are
+ * not deleted while in use. Controllers remove the finalizer once nothing uses the object.
  */
 import type { KubeObject } from '@flotilla/api';
 import { type AdmissionPlugin, isCreation } from '../plugin.ts';

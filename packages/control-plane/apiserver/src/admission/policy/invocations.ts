@@ -1,4 +1,6 @@
-/** Finds the admission policies for a request, by their own rules and those of their bindings, and their parameters. */
+/**
+ * Finds the admission policies and bindings whose match rules select a request, and looks up their parameter objects.
+ */
 import {
   type admissionregistrationV1 as v1,
   type Kind,
@@ -28,16 +30,16 @@ export interface PolicyKinds<P extends Policy, B extends Binding> {
   readonly bindings: Kind<B>;
 }
 
-/** A policy that checks a request, once for each of its parameters. */
+/** A policy and binding that match a request. The policy is evaluated once for each parameter object. */
 export interface Invocation<P extends Policy, B extends Binding> {
   readonly policy: P;
-  /** Undefined when the policy itself can't be used. */
+  /** The binding that matched. Undefined if the policy itself is misconfigured. */
   readonly binding?: B;
-  /** The kind in the version in which the policy gets the object. */
+  /** The kind, in the API version to which the object is converted for the policy. */
   readonly kind: Kind;
-  /** The parameters, as JSON. For a run without a parameter, the list is `[undefined]`. */
+  /** The parameter objects, as JSON. If the policy is evaluated without parameters, the list is `[undefined]`. */
   readonly params: readonly (KubeObject | undefined)[];
-  /** The error of the policy's configuration, if there is one. */
+  /** The error message if the policy or its binding is misconfigured. */
   readonly problem?: string;
 }
 
@@ -56,7 +58,11 @@ function matchedBy(match: v1.MatchResources | undefined, attributes: AdmissionAt
   return matchedVersion({ rules, excluded, matchPolicy, namespaceSelector, objectSelector }, attributes, cluster);
 }
 
-/** @throws Error that says why the reference can't be used. */
+/**
+ * Returns the parameter objects that a binding's `paramRef` selects.
+ * @throws Error if the reference's namespace does not fit the kind's scope, or if nothing is found and
+ *   `parameterNotFoundAction` is `Deny`.
+ */
 async function paramsOf(
   kind: Kind,
   { name = '', namespace = '', selector, parameterNotFoundAction }: v1.ParamRef,
@@ -95,7 +101,7 @@ async function invoked<P extends Policy, B extends Binding>(
 
 const byName = (a: KubeObject, b: KubeObject): number => (a.metadata.name < b.metadata.name ? -1 : 1);
 
-/** The invocations for a request, in the order of the names of policies, then of bindings. */
+/** Returns the policies and bindings that match a request, sorted by policy name and then by binding name. */
 export async function findPolicyInvocations<P extends Policy, B extends Binding>(
   { policies, bindings }: PolicyKinds<P, B>,
   attributes: AdmissionAttributes,

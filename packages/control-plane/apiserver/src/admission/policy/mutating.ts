@@ -1,4 +1,6 @@
-/** Policies that change an object, by a JSON patch or by the fields that they want. */
+/**
+ * The MutatingAdmissionPolicy plugin runs policies that change an object with a JSON patch or an apply configuration.
+ */
 import {
   ApiError,
   applyJsonPatch,
@@ -41,13 +43,15 @@ function patched(object: object, patch: unknown): unknown {
   try {
     return applyJsonPatch(object, patch);
   } catch (error) {
-    // A patch with a test that fails is not for this object.
+    // A failed `test` operation means that the patch does not apply to this object, so the object stays unchanged.
     if (error instanceof FailedTest) return object;
     throw error;
   }
 }
 
-/** The object with one change. Each sees what those before it did. */
+/**
+ * Applies one mutation of a policy and returns the changed object. The mutation sees the results of earlier mutations.
+ */
 async function changedBy(
   { patchType, jsonPatch, applyConfiguration }: Mutation,
   { policy, kind }: Changing,
@@ -69,7 +73,10 @@ function policyRejection({ policy, binding }: Changing, problem: string, attribu
   return new ApiError({ ...status, message, reason: 'Invalid', details: { ...status.details, causes: [{ message }] } });
 }
 
-/** @throws ApiError when a change fails and the policy's failures may not be ignored. */
+/**
+ * Applies all mutations of a policy, if its match conditions are true, and returns the changed object.
+ * @throws ApiError if an expression or mutation fails and `failurePolicy` is not `Ignore`.
+ */
 async function changedByPolicy(invocation: Changing, param: KubeObject | undefined, where: Where): Promise<KubeObject> {
   const { mutations = [], failurePolicy } = invocation.policy.spec;
   let { object } = where.attributes;

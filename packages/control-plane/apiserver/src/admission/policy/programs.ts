@@ -1,4 +1,7 @@
-/** Compiles the expressions of each version of a policy once, and runs them with a request and its parameters. */
+/**
+ * Compiles the CEL expressions of an admission policy, once for each version of the policy, and evaluates them against
+ * a request and a parameter object.
+ */
 import {
   type KubeObject,
   type PolicyScope,
@@ -14,11 +17,11 @@ import { type Evaluation, prepareEvaluation } from '../matching/expressions.ts';
 import type { AdmissionAttributes, Allows, ClusterReader } from '../plugin.ts';
 import type { Binding, Invocation, Policy } from './invocations.ts';
 
-/** The highest cost of all expressions of a policy together, for one parameter. */
+/** The CEL cost budget that all expressions of a policy share, for one parameter object. */
 export const policyBudget = 10_000_000;
 
 interface Programs extends PolicyScope {
-  /** The program of an expression. */
+  /** Returns the compiled program for an expression, compiling it on first use. */
   of(expression: string, scope: Scope): Compiled;
 }
 
@@ -43,14 +46,16 @@ export function compilePolicyPrograms(policy: Policy): Programs {
   return programs;
 }
 
-/** The namespace of the request, as expressions see it. */
+/** Returns the value of the CEL variable `namespaceObject`: the request's Namespace, or null if there is none. */
 async function namespaceValue({ namespace, resource }: AdmissionAttributes, cluster: ClusterReader): Promise<Value> {
   const isNamespace = resource.group === '' && resource.resource === 'namespaces';
   const found = namespace === '' || isNamespace ? undefined : await cluster.get(namespaces, namespace);
   return found ? readNamespace(found) : null;
 }
 
-/** Runs the policy's expressions on the object as it is now. */
+/**
+ * Prepares the evaluation of a policy's expressions against the current state of the object and one parameter object.
+ */
 export async function evaluationOfPolicy(
   { policy, kind }: Pick<Invocation<Policy, Binding>, 'policy' | 'kind'>,
   param: KubeObject | undefined,
@@ -71,7 +76,10 @@ export async function evaluationOfPolicy(
   return prepareEvaluation(attributes, { kind, allows, values, variables: compilePolicyPrograms(policy).variables });
 }
 
-/** @throws Error with the text of a condition that fails. */
+/**
+ * Returns true if all `matchConditions` of the policy are true for the request.
+ * @throws Error with the evaluation error if a condition cannot be evaluated.
+ */
 export function isWanted({ spec }: Policy, evaluation: Evaluation): Promise<boolean> {
   const scope = spec.paramKind ? conditionScopeWithParams : conditionScope;
   return conditionsHold(spec.matchConditions ?? [], scope, evaluation);

@@ -1,6 +1,6 @@
 /**
- * Validating policies. Each rule that an object breaks causes a rejection, a warning or a note in the audit log, as their
- * bindings say.
+ * The ValidatingAdmissionPolicy plugin. Each failed validation causes a rejection, a warning or an audit annotation,
+ * depending on the `validationActions` of the policy's binding.
  */
 import {
   ApiError,
@@ -27,18 +27,21 @@ import { evaluationOfPolicy, isWanted, policyBudget, compilePolicyPrograms } fro
 
 type Judged = Invocation<ValidatingAdmissionPolicy, ValidatingAdmissionPolicyBinding>;
 
-/** A rule of a policy that an object breaks. */
+/** A validation of a policy that an object failed. */
 interface Objection {
   readonly message: string;
   readonly reason: string;
-  /** The index of the rule in its policy. */
+  /** The index of the failed validation in the policy's `validations`. */
   readonly index: number;
 }
 
 const kinds = { policies: validatingAdmissionPolicies, bindings: validatingAdmissionPolicyBindings };
 const messageMaxBytes = 5 * 1024;
 
-/** The message for a broken rule: the value of `messageExpression`, else `message`, else a text with the rule itself. */
+/**
+ * Returns the message for a failed validation: the value of `messageExpression` if it is usable, otherwise `message`,
+ * otherwise a default text that quotes the expression.
+ */
 async function messageFor(
   { expression, message = '', messageExpression = '' }: Validation,
   policy: ValidatingAdmissionPolicy,
@@ -90,7 +93,11 @@ function denialOf({ policy, binding }: Judged, objection: Objection, attributes:
   });
 }
 
-/** Warns and notes as the binding says. @returns whether it says that the request is to be rejected. */
+/**
+ * Emits the warning and the audit annotation for a failed validation, if the binding's `validationActions` include
+ * them.
+ * @returns true if the request must be rejected.
+ */
 function isDenied(
   { policy, binding }: Judged,
   { message, index }: Objection,
@@ -155,8 +162,8 @@ export function validatingPolicies(allows: Allows, registry: () => KindRegistry)
 const valueMaxLength = 10 * 1024;
 
 /**
- * Computes a policy's audit annotations, whether or not the object breaks one of its rules.
- * @throws Error when an annotation cannot be computed and the policy's failures may not be ignored.
+ * Computes a policy's audit annotations and adds them to the request, whether or not a validation failed.
+ * @throws Error if an annotation cannot be computed and `failurePolicy` is not `Ignore`.
  */
 async function publishAnnotations(
   policy: ValidatingAdmissionPolicy,

@@ -1,4 +1,7 @@
-/** Calls the webhooks that may change an object, one after the other. A webhook can ask for a second call if others change it later. */
+/**
+ * Calls the mutating admission webhooks one after another. A webhook with `reinvocationPolicy: IfNeeded` is called a
+ * second time if the object was changed after its first call.
+ */
 import {
   applyJsonPatch,
   deepEqual,
@@ -13,7 +16,10 @@ import { type AdmissionAttributes, type AdmissionPlugin, type Allows, type Clust
 import { type Answer, type AskWebhook, webhookDenialError, webhookCallError } from './review.ts';
 import { type ConfiguredWebhook, configuredWebhooks, wantedBy } from './webhooks.ts';
 
-/** @param text a JSON patch; empty: none. */
+/**
+ * Applies the patch from a webhook's response to the object, and returns the result.
+ * @param text the JSON patch. An empty string means that there is no patch.
+ */
 async function patched(attributes: AdmissionAttributes, kind: Kind, text: string): Promise<KubeObject> {
   try {
     const patch: unknown = text === '' ? null : JSON.parse(text);
@@ -28,7 +34,10 @@ async function patched(attributes: AdmissionAttributes, kind: Kind, text: string
 }
 
 export function mutatingWebhooks(allows: Allows, askWebhook: AskWebhook): AdmissionPlugin {
-  /** @returns undefined when the webhook does not answer, and its failure may be ignored. */
+  /**
+   * Calls one webhook and returns its response. Returns undefined if the call fails and the webhook's `failurePolicy`
+   * is `Ignore`.
+   */
   const answerOf = async (
     { webhook, index }: ConfiguredWebhook<MutatingWebhook>,
     { attributes, kind }: { readonly attributes: AdmissionAttributes; readonly kind: Kind },
@@ -80,7 +89,7 @@ export function mutatingWebhooks(allows: Allows, askWebhook: AskWebhook): Admiss
 
 const round = ({ repeats }: AdmissionAttributes): number => (repeats?.isSecond === true ? 1 : 0);
 
-/** Passes on the warnings and audit annotations of a webhook. */
+/** Adds the warnings and audit annotations from a webhook's response to the API request. */
 export function forwardWarningsAndAnnotations(
   name: string,
   { warnings, annotations }: Answer,

@@ -1,4 +1,4 @@
-/** The request to a webhook, and the meaning of its answer (`AdmissionReview` v1 and v1beta1). */
+/** Sends an `AdmissionReview` (v1 or v1beta1) to an admission webhook and parses the response. */
 import {
   ApiError,
   type Kind,
@@ -20,7 +20,10 @@ type Webhook = MutatingWebhook | ValidatingWebhook;
 export interface Answer {
   readonly isAllowed: boolean;
   readonly status: Partial<Status>;
-  /** The text of a JSON patch, which need not be valid: a rejection counts all the same. Empty: none. */
+  /**
+   * The JSON patch as unparsed text, or empty if there is no patch. It is parsed later, so that a denial is honored
+   * even if the patch is malformed.
+   */
   readonly patch: string;
   readonly warnings: readonly string[];
   readonly annotations: Readonly<Record<string, string>>;
@@ -30,7 +33,10 @@ type Json = Readonly<Record<string, unknown>>;
 
 const isText = (value: unknown): value is string => typeof value === 'string';
 
-/** Only v1 answers must state their kind, version and uid. @throws Error */
+/**
+ * Validates the kind, version, uid and patch type of a v1 response. A v1beta1 response does not need these fields.
+ * @throws Error if one of the fields is wrong.
+ */
 function checkLabelled(review: Json, response: Json, uid: string): void {
   const got = `${stringOrEmpty(review['apiVersion'])}, Kind=${stringOrEmpty(review['kind'])}`;
   const wanted = 'admission.k8s.io/v1, Kind=AdmissionReview';
@@ -68,7 +74,10 @@ interface Question {
   readonly kind: Kind;
 }
 
-/** @throws Error when the webhook gives no answer that can be used. */
+/**
+ * Calls an admission webhook and returns its response.
+ * @throws Error if the call fails or the response is invalid.
+ */
 export type AskWebhook = (webhook: Webhook, question: Question, reader: ClusterReader) => Promise<Answer>;
 
 export function webhookCaller(type: StepType, dial: ClusterDial, metrics: AdmissionMetrics): AskWebhook {
@@ -91,7 +100,7 @@ async function askWebhook(webhook: Webhook, { attributes, kind }: Question, netw
   return readAnswer(review, { version, uid: request.uid });
 }
 
-/** The rejection that the caller gets, in the webhook's own words. */
+/** Builds the error that the client receives when a webhook denies a request. It includes the webhook's message. */
 export function webhookDenialError(name: string, { status }: Answer): ApiError {
   const denied = `admission webhook ${JSON.stringify(name)} denied the request`;
   const { message = '', reason, code = 0 } = status;
@@ -107,7 +116,7 @@ export function webhookDenialError(name: string, { status }: Answer): ApiError {
   });
 }
 
-/** The error that the caller gets when a required webhook does not answer. */
+/** Builds the error that the client receives when a call to a webhook fails and its `failurePolicy` is not `Ignore`. */
 export function webhookCallError(name: string, error: unknown): ApiError {
   return internalError(`failed calling webhook ${JSON.stringify(name)}: ${errorMessageOf(error)}`);
 }

@@ -1,6 +1,6 @@
 /**
- * Calls the validating webhooks, all at the same time. If several reject, the caller gets the rejection of the first in
- * their order.
+ * Calls the validating admission webhooks in parallel. If several webhooks deny the request, the client receives the
+ * error of the first one in configuration order.
  */
 import { type ValidatingWebhook, validatingWebhookConfigurations } from '@flotilla/api';
 import type { AdmissionAttributes, AdmissionPlugin, Allows, ClusterReader } from '../plugin.ts';
@@ -9,7 +9,10 @@ import { type Answer, type AskWebhook, webhookDenialError, webhookCallError } fr
 import { type ConfiguredWebhook, configuredWebhooks, wantedBy } from './webhooks.ts';
 
 export function validatingWebhooks(allows: Allows, askWebhook: AskWebhook): AdmissionPlugin {
-  /** @throws ApiError when the webhook rejects, or must answer and does not. */
+  /**
+   * Calls one webhook if it matches the request.
+   * @throws ApiError if the webhook denies the request, or if the call fails and `failurePolicy` is not `Ignore`.
+   */
   const judge = async (
     { webhook, index }: ConfiguredWebhook<ValidatingWebhook>,
     attributes: AdmissionAttributes,

@@ -1,4 +1,7 @@
-/** The configured webhooks, in the order in which they are called, and the choice of those that a request concerns. */
+/**
+ * Lists the configured admission webhooks in the order in which they are called, and decides which of them match a
+ * request.
+ */
 import {
   conditionScope,
   forbidden,
@@ -23,11 +26,11 @@ export interface ConfiguredWebhook<W extends MutatingWebhook | ValidatingWebhook
   readonly webhook: W;
   /** Identifies the webhook and the version of its configuration. */
   readonly id: string;
-  /** The index among the webhooks that are called for one request, for audit annotations. */
+  /** The webhook's position among all configured webhooks of its type. It is used in the keys of audit annotations. */
   readonly index: number;
 }
 
-/** All webhooks, in the order of the names of their configurations. */
+/** Returns all configured webhooks of one type, sorted by the names of their configurations. */
 export async function configuredWebhooks<W extends MutatingWebhook | ValidatingWebhook>(
   kind: Kind<Configuration<W>>,
   cluster: ClusterReader,
@@ -42,20 +45,24 @@ export async function configuredWebhooks<W extends MutatingWebhook | ValidatingW
 }
 
 /**
- * The version in which the webhook wants the object; undefined when the request does not concern it.
- * @throws ApiError when the object can't be converted, or when the webhook's conditions fail and its failures may not be ignored.
+ * Returns the kind, in the API version in which the webhook expects the object. Returns undefined if the webhook does
+ * not match the request.
+ * @throws ApiError if the object cannot be converted, or if a match condition cannot be evaluated and `failurePolicy`
+ *   is not `Ignore`.
  */
 export async function wantedBy(
   webhook: MutatingWebhook | ValidatingWebhook,
   attributes: AdmissionAttributes,
   { cluster, allows }: { readonly cluster: ClusterReader; readonly allows: Allows },
 ): Promise<Kind | undefined> {
-  // No webhook is asked about webhook configurations, or a broken webhook could not be removed. Policies are asked.
+  // Webhooks are never called for this API group, because otherwise a broken webhook could block its own removal.
+  // Admission policies are not subject to this rule.
   if (attributes.resource.group === 'admissionregistration.k8s.io') return undefined;
   const { rules = [], matchPolicy, namespaceSelector, objectSelector, matchConditions, failurePolicy } = webhook;
   const kind = await matchedVersion({ rules, matchPolicy, namespaceSelector, objectSelector }, attributes, cluster);
   if (!kind) return undefined;
-  // A failed conversion is no failure of this webhook, so its failure policy must not hide one.
+  // Convert the object now, because a conversion error is not a failure of this webhook and `failurePolicy: Ignore`
+  // must not hide it.
   if (kind.conversion)
     await shownIn(kind, attributes).catch((error: unknown) => {
       throw internalError(error);

@@ -3,7 +3,10 @@ import type { JWTPayload } from 'jose';
 import { type User, authenticatedUser } from '../../request/user.ts';
 import type { PlainClaims } from './settings.ts';
 
-/** @throws Error that says which claim is missing or wrong. */
+/**
+ * Returns the user that the claims of an ID token describe.
+ * @throws Error naming the claim if a claim is missing or invalid.
+ */
 export function claimedUser(claims: JWTPayload, settings: PlainClaims): User {
   const name = userName(claims, settings);
   const groups = readGroupsClaim(claims, settings);
@@ -11,7 +14,10 @@ export function claimedUser(claims: JWTPayload, settings: PlainClaims): User {
   return authenticatedUser(name, groups);
 }
 
-/** @throws Error for a claim that is missing or has another value. */
+/**
+ * Checks the required claims of an ID token.
+ * @throws Error if a required claim is missing or has a different value.
+ */
 export function checkClaims(claims: JWTPayload, required: PlainClaims['requiredClaims']): void {
   for (const [claim, wanted] of Object.entries(required)) {
     if (!(claim in claims)) throw new Error(`oidc: required claim ${claim} not present in ID token`);
@@ -37,7 +43,10 @@ export function userName(
   return usernamePrefix + name;
 }
 
-/** A single group may be a string instead of a list. */
+/**
+ * Returns the groups from the token's groups claim, with the configured prefix. The claim may be a list of strings or a
+ * single string.
+ */
 export function readGroupsClaim(
   claims: JWTPayload,
   { groupsClaim, groupsPrefix }: Pick<PlainClaims, 'groupsClaim' | 'groupsPrefix'>,

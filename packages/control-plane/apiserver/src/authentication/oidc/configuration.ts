@@ -11,11 +11,11 @@ import { type OidcSettings, issuerProblem, signingAlgorithms } from './settings.
 
 export interface AuthenticationFile {
   readonly oidc: readonly OidcSettings[];
-  /** If undefined, `--anonymous-auth` decides. */
+  /** The settings for anonymous requests. If undefined, the `--anonymous-auth` flag applies. */
   readonly anonymous: { readonly enabled: boolean; readonly paths: readonly string[] | undefined } | undefined;
 }
 
-const word = text(/\S/u, 'a text that is not empty');
+const word = text(/\S/u, 'a non-empty string');
 const anyText = text(/^/u, 'a text');
 const perhapsEmpty = optional<string | undefined>(anyText, undefined);
 const many = { min: 0, max: 64 };
@@ -60,7 +60,7 @@ const provider = record({
     extra: optional(
       list(
         record({
-          key: text(/^[a-z0-9.-]+\/[^A-Z]+$/u, 'a path of small letters in a domain, such as example.com/team'),
+          key: text(/^[a-z0-9.-]+\/[^A-Z]+$/u, 'a lowercase, domain-prefixed path such as example.com/team'),
           valueExpression: celExpressionSchema(claimsScope, ['string', 'list']),
         }),
         many,
@@ -75,7 +75,7 @@ const provider = record({
 });
 type ProviderConfig = ReturnType<typeof provider>;
 
-/** A user attribute comes from a claim or from an expression. */
+/** The source of a user attribute: either a token claim or a CEL expression. */
 interface Mapping {
   readonly claim: string;
   readonly prefix: string | undefined;
@@ -98,7 +98,10 @@ const schema = record({
   ),
 });
 
-/** @throws OperatingError `INVALID_OPTIONS` */
+/**
+ * Reads and validates an AuthenticationConfiguration file.
+ * @throws OperatingError `INVALID_OPTIONS` if the file is unreadable or invalid.
+ */
 export async function readAuthentication(file: string): Promise<AuthenticationFile> {
   const { jwt, anonymous } = await readConfiguration(file, schema);
   const problems = jwt.flatMap((config, i) => problemsOf(config).map((problem) => `jwt[${i}].${problem}`));
@@ -119,7 +122,7 @@ export async function readAuthentication(file: string): Promise<AuthenticationFi
   };
 }
 
-/** Returns the problems that involve more than one field. */
+/** Returns the validation errors of a JWT authenticator that involve more than one field. */
 function problemsOf({ claimMappings, claimValidationRules }: ProviderConfig): readonly string[] {
   const { username, groups, uid, extra } = claimMappings;
   const problems = Object.entries({ username, groups, uid }).flatMap(([name, mapping]) => {
@@ -130,7 +133,8 @@ function problemsOf({ claimMappings, claimValidationRules }: ProviderConfig): re
     const needsPrefix = 'prefix' in mapping && mapping.claim !== '' && mapping.prefix === undefined;
     return needsPrefix ? [`${field}.prefix: required when claim is set; it may be empty`] : [];
   });
-  // A user who can choose their email address at the provider could otherwise pose as anybody.
+  // A username that is derived from `claims.email` requires a check of `claims.email_verified`. Otherwise a user who
+  // can choose their email address at the provider could impersonate anybody.
   const sources = [
     username.expression,
     ...extra.map(({ valueExpression }) => valueExpression),
@@ -186,7 +190,10 @@ function requireString(value: Value, what: string): string {
   throw new Error(`oidc: the ${what} is not a string`);
 }
 
-/** Accepts a list of strings or a single string. An empty string and null give an empty list. */
+/**
+ * Converts the result of a claim expression to a list of strings. Accepts a list of strings or a single string. An
+ * empty string and null become an empty list.
+ */
 function textsOf(value: Value, what: string): readonly string[] {
   if (value === null || value === '') return [];
   if (typeof value !== 'object' || !('kind' in value) || value.kind !== 'list') return [requireString(value, what)];

@@ -1,4 +1,4 @@
-/** The `--oidc-*` flags. */
+/** Defines the `--oidc-*` flags and converts them to the settings of an OIDC authenticator. */
 import type { OptionTable, OptionValues } from '@flotilla/base';
 import type { JWTPayload } from 'jose';
 import type { FlagFiles } from '../../config/files.ts';
@@ -49,7 +49,7 @@ export const oidcOptionTable = {
 
 type Flags = OptionValues<typeof oidcOptionTable>;
 
-/** Undefined if OIDC is not configured. */
+/** Builds the OIDC settings from the `--oidc-*` flags. Returns undefined if OIDC is not configured. */
 export async function oidcSettings(flags: Flags, files: FlagFiles): Promise<OidcSettings | undefined> {
   const { 'oidc-issuer-url': issuer = '', 'oidc-client-id': clientId = '' } = flags;
   const ca = await files.read('oidc-ca-file', flags['oidc-ca-file']);
@@ -80,7 +80,7 @@ export async function oidcSettings(flags: Flags, files: FlagFiles): Promise<Oidc
   return { issuer, audiences: [clientId], ca, algorithms: flags['oidc-signing-algs'], userOf };
 }
 
-/** True if any flag differs from its default. */
+/** Returns true if any `--oidc-*` flag differs from its default. */
 function isConfigured(flags: Flags): boolean {
   return Object.entries(oidcOptionTable).some(([name, option]) => {
     const value = flags[name as keyof Flags];

@@ -9,7 +9,9 @@ import type { OidcSettings } from './settings.ts';
 /** Allowed clock skew for a token issued in the future. */
 const leewaySeconds = 60;
 
-/** Google's tokens name their issuer in two ways. */
+/**
+ * Maps alternative issuer names to the issuer URL. Google's tokens name their issuer either with or without `https://`.
+ */
 const issuerNames: Readonly<Record<string, string>> = { 'accounts.google.com': 'https://accounts.google.com' };
 
 export function idTokens(settings: OidcSettings, clock: Clock): TokenAuthenticator {
@@ -34,7 +36,10 @@ export function idTokens(settings: OidcSettings, clock: Clock): TokenAuthenticat
   };
 }
 
-/** @throws Error while the provider is unreachable. */
+/**
+ * Fetches the provider's signing keys for the first time.
+ * @throws Error if the provider is unreachable.
+ */
 async function firstKeys(provider: Provider): Promise<void> {
   try {
     await provider.readKeys();
@@ -43,7 +48,10 @@ async function firstKeys(provider: Provider): Promise<void> {
   }
 }
 
-/** The claims of a token signed by one of the provider's keys. The keys are refetched before a token is rejected. */
+/**
+ * Verifies a token with the provider's keys and returns its claims. If no cached key verifies the signature, the keys
+ * are fetched again before the token is rejected.
+ */
 async function verifiedClaims(token: string, provider: Provider, options: JWTVerifyOptions): Promise<JWTPayload> {
   const { keys } = provider;
   try {
@@ -59,7 +67,7 @@ async function claimsBy(keys: KeySet, token: string, options: JWTVerifyOptions):
     return (await jwtVerify(token, keys, options)).payload;
   } catch (error) {
     if (!(error instanceof errors.JWKSMultipleMatchingKeys)) throw error;
-    // A token without a key ID may be signed by any of them.
+    // A token without a key ID may be signed by any of the matching keys, so try each of them.
     for await (const key of error) {
       try {
         return (await jwtVerify(token, key, options)).payload;

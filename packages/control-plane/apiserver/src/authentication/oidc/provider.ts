@@ -1,4 +1,7 @@
-/** An OIDC provider. Its JWKS is located by discovery, and refetched when a token is signed by an unknown key. */
+/**
+ * A client for an OIDC provider. It finds the provider's signing keys (JWKS) through OIDC discovery, and fetches them
+ * again when a token is signed by an unknown key.
+ */
 import { type JSONWebKeySet, createLocalJWKSet } from 'jose';
 import { askJson } from '../../egress/ask-json.ts';
 import type { OidcSettings } from './settings.ts';

@@ -9,19 +9,22 @@ export interface OidcSettings {
   readonly discoveryUrl?: string | undefined;
   /** A token must have one of these audiences. */
   readonly audiences: readonly string[];
-  /** PEM: the CA bundle that verifies the provider. Default: the system's roots. */
+  /** The CA bundle, in PEM format, that verifies the provider's TLS certificate. Default: the system's root CAs. */
   readonly ca?: string | undefined;
-  /** JOSE names of asymmetric signing algorithms. */
+  /** The accepted signing algorithms, by their JOSE names such as `RS256`. All of them are asymmetric. */
   readonly algorithms: readonly string[];
-  /** @throws Error that says what is wrong with the claims */
+  /**
+   * Maps the claims of a verified token to a user.
+   * @throws Error if a claim is missing or invalid.
+   */
   userOf(claims: JWTPayload): User;
 }
 
-/** The claim mappings that flags can express. */
+/** The claim mappings that can be configured with the `--oidc-*` flags, without CEL expressions. */
 export interface PlainClaims {
   readonly usernameClaim: string;
   readonly usernamePrefix: string;
-  /** Empty if tokens carry no groups. */
+  /** The name of the claim that lists the user's groups. Empty if groups are not read from tokens. */
   readonly groupsClaim: string;
   readonly groupsPrefix: string;
   /** Required claims and their values. */
@@ -30,7 +33,7 @@ export interface PlainClaims {
 
 export const signingAlgorithms = ['RS256', 'RS384', 'RS512', 'ES256', 'ES384', 'ES512', 'PS256', 'PS384', 'PS512'];
 
-/** Returns the problem with the URL of an issuer, if any. */
+/** Validates an issuer URL. Returns an error message, or undefined if the URL is valid. */
 export function issuerProblem(issuer: string): string | undefined {
   if (!URL.canParse(issuer)) return `${JSON.stringify(issuer)} is not a URL`;
   const { protocol, username, password, search, hash } = new URL(issuer);

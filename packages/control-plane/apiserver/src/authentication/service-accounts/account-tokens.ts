@@ -13,11 +13,11 @@ import { signedPayloads } from './signed-payload.ts';
 export interface AccountTokensOptions {
   readonly keys: readonly VerifyingKey[];
   readonly issuers: readonly string[];
-  /** The audiences of this API server, for which legacy tokens are valid. */
+  /** The audiences of this API server. Legacy tokens are valid for these audiences only. */
   readonly audiences: readonly string[];
   readonly objects: KnownObjects;
   readonly clock: Clock;
-  /** Called with the Secret of a legacy token on each use. */
+  /** Called with the Secret of a legacy token each time the token is used. */
   readonly noteUse: (secret: Secret) => void;
 }
 
@@ -26,7 +26,7 @@ interface Signed {
   readonly user: User;
   readonly audiences: readonly string[];
   readonly kinds: readonly Kind[];
-  /** @returns why the token is no longer valid; undefined when it is. */
+  /** Returns the reason why the token is no longer valid, or undefined if it is still valid. */
   fallen(find: FindObject): string | undefined;
 }
 
@@ -78,7 +78,8 @@ function signedOf(payload: JWTPayload, token: string, { audiences, clock, noteUs
       fallen: (find) => (claims ? fallenLegacyClaim(claims, token, { find, noteUse }) : 'sub claim is invalid'),
     };
   }
-  // It is signed with this server's key, so it has the form that this server issues.
+  // The cast is safe because the token was signed with a trusted ServiceAccount key, so its claims have the format that
+  // this server issues.
   const claims = payload['kubernetes.io'] as AccountClaims;
   const aud = payload.aud ?? audiences;
   return {

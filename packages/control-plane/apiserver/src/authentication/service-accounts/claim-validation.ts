@@ -1,6 +1,6 @@
 /**
- * A token is valid only while its ServiceAccount and its bound object (pod, node or Secret) exist with the UIDs in its
- * claims.
+ * Validates the claims of a ServiceAccount token against the cluster's objects. A token is valid only while its
+ * ServiceAccount and its bound object (pod, node or Secret) exist with the UIDs in its claims.
  */
 import {
   type Kind,
@@ -15,7 +15,10 @@ import {
 import type { KnownObjects } from '../../cache/known-objects.ts';
 import type { AccountClaims, LegacyClaims, ObjectClaim } from './claims.ts';
 
-/** Grace period after an object's deletion timestamp: a terminating pod may still need its token. */
+/**
+ * How long a token stays valid after the deletion timestamp of its bound object, because a terminating pod may still
+ * need its token.
+ */
 const endingGraceMs = 60_000;
 
 const invalidated = 'service account token has been invalidated';
@@ -26,13 +29,16 @@ function hasEnded({ metadata }: KubeObject, nowMs: number): boolean {
   return metadata.deletionTimestamp !== undefined && Date.parse(metadata.deletionTimestamp) < nowMs - endingGraceMs;
 }
 
-/** The kinds that a token's validity depends on. */
+/** Returns the kinds of the objects that a token's validity depends on. */
 export function decidingKinds({ pod, node, secret }: AccountClaims): readonly Kind[] {
   const bound = pod ? [pods] : node ? [nodes] : secret ? [secrets] : [];
   return [serviceAccounts, ...bound];
 }
 
-/** Why the token is no longer valid, in Kubernetes' wording; undefined if it is valid. */
+/**
+ * Returns the reason why a bound token is no longer valid, in Kubernetes' wording. Returns undefined if the token is
+ * valid.
+ */
 export function invalidClaim(claims: AccountClaims, find: FindObject, nowMs: number): string | undefined {
   const { namespace, serviceaccount, pod, node, secret } = claims;
   const { name, uid } = serviceaccount;
@@ -56,8 +62,9 @@ export function invalidClaim(claims: AccountClaims, find: FindObject, nowMs: num
 }
 
 /**
- * Like `invalidClaim`, for a legacy token: the Secret must still hold it. `noteUse` is called for every genuine token,
- * even an invalidated one: somebody still uses it, so it must not be cleaned up.
+ * Returns the reason why a legacy token is no longer valid, or undefined if it is valid. The token's Secret must still
+ * contain the token. `noteUse` is called even if the Secret is labeled as invalid, because a token that is still in use
+ * must not be cleaned up.
  */
 export function fallenLegacyClaim(
   claims: LegacyClaims,

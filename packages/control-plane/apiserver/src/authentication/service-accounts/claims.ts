@@ -11,11 +11,14 @@ export interface ObjectClaim {
 export interface AccountClaims {
   readonly namespace: string;
   readonly serviceaccount: ObjectClaim;
-  /** The token is bound to at most one of pod, node and secret. If it is bound to a pod, `node` only names the pod's node. */
+  /**
+   * The pod that the token is bound to. A token is bound to at most one of `pod`, `node` and `secret`. In a token that
+   * is bound to a pod, `node` is informational and names the pod's node.
+   */
   readonly pod?: ObjectClaim;
   readonly node?: ObjectClaim;
   readonly secret?: ObjectClaim;
-  /** When the client should have asked for a new token, seconds since the epoch. */
+  /** The time, in seconds since the epoch, after which the client should have refreshed the token. */
   readonly warnafter?: number;
 }
 
@@ -40,7 +43,10 @@ export interface LegacyClaims extends AccountName {
   readonly secret: string;
 }
 
-/** Undefined for claims that are incomplete or contradict each other. */
+/**
+ * Extracts the claims of a legacy token. Returns undefined if a claim is missing or the `sub` claim does not match the
+ * other claims.
+ */
 export function readLegacyClaims(payload: Readonly<Record<string, unknown>>): LegacyClaims | undefined {
   const claim = (name: string): string => {
     const value = payload[legacyPrefix + name];

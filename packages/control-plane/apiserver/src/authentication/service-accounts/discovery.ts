@@ -8,17 +8,21 @@ const headers = { 'cache-control': 'public, max-age=3600' };
 
 export interface DiscoveryOptions {
   readonly issuer: string;
-  /** The JWKS URL. Default: this server's. */
+  /** The JWKS URL to publish in the discovery document. Default: the JWKS endpoint of this API server. */
   readonly jwksUri: string | undefined;
   /** `host:port` of this server. */
   readonly address: () => string;
   readonly keys: readonly VerifyingKey[];
 }
 
-/** Serves the discovery document and the JWKS; undefined for any other path. */
+/**
+ * Returns a handler that serves the OIDC discovery document and the JWKS. The handler returns undefined for any other
+ * path.
+ */
 export function accountDiscovery(options: DiscoveryOptions): (exchange: Exchange) => Answer | undefined {
   const { issuer, jwksUri, address } = options;
-  // Both documents are for OIDC clients, which accept no other issuers.
+  // Serve nothing unless the issuer is an https URL without a query or fragment, because OIDC clients reject any other
+  // issuer.
   if (!issuer.startsWith('https://') || /[?#]/.test(issuer)) return () => undefined;
   const keys = options.keys.map(({ id, algorithm, key }) => ({
     use: 'sig',

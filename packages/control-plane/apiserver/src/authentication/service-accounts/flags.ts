@@ -1,4 +1,4 @@
-/** The `--service-account-*` flags. */
+/** Defines the `--service-account-*` flags and converts them to the settings for ServiceAccount tokens. */
 import { type OptionTable, type OptionValues, durationMs, durationProblem } from '@flotilla/base';
 import type { FlagFiles } from '../../config/files.ts';
 import type { ServiceAccountSettings } from './settings.ts';
@@ -43,7 +43,10 @@ export const serviceAccountOptionTable = {
 
 type Flags = OptionValues<typeof serviceAccountOptionTable>;
 
-/** Undefined without an issuer, which disables ServiceAccount tokens. */
+/**
+ * Builds the ServiceAccount token settings from the flags. Returns undefined if no issuer is set, which disables
+ * ServiceAccount tokens.
+ */
 export async function serviceAccountSettings(
   flags: Flags,
   files: FlagFiles,

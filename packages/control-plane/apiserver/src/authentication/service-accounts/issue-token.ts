@@ -4,7 +4,7 @@ import type { SigningKey } from '@flotilla/base/token-signing';
 import { accountUserName } from '../../request/user.ts';
 import { type AccountClaims, type TokenClaims, toObjectClaim } from './claims.ts';
 
-/** One year: the extended lifetime of projected tokens, whatever the kubelet requested. */
+/** The extended lifetime of a projected token: one year. It replaces the lifetime that the kubelet requested. */
 const extendedSeconds = 365 * 24 * 60 * 60;
 
 export interface TokenOrder {
@@ -13,7 +13,10 @@ export interface TokenOrder {
   /** The objects that the token is bound to: it is valid only while they exist. */
   readonly bound: Pick<AccountClaims, 'pod' | 'node' | 'secret'>;
   readonly lifeSeconds: number;
-  /** True if the expiration is extended to a year. The `warnafter` claim then has the requested one. */
+  /**
+   * True if the token's lifetime is extended to one year. The `warnafter` claim then contains the expiration time that
+   * was requested.
+   */
   readonly isExtended: boolean;
   /** Identifies the token in audit logs. */
   readonly id: string;

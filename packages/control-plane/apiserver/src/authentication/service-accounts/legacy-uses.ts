@@ -1,6 +1,7 @@
 /**
- * Tracks the last-used date of legacy tokens in a label on their Secrets, so that a controller can clean up unused
- * ones. A request only records the use in memory: it never waits for the write, and never fails with it.
+ * Records the date of a legacy token's last use in a label on its Secret, so that a controller can clean up unused
+ * tokens. A request only notes the use in memory. The label is written in the background, so a slow or failed write
+ * does not affect the request.
  */
 import { type Kind, type Secret, formatDate, legacyTokenLabels, legacyTokenTracking, secrets } from '@flotilla/api';
 import { type Clock, createBoundedMap, errorMessageOf, sleep } from '@flotilla/base';
@@ -8,9 +9,12 @@ import { buildMergePatchWrite } from '../../registry/own-writes.ts';
 import { type Data, type Keeping, keepSystemConfigMap } from '../../registry/system-config-map.ts';
 
 const dayMs = 86_400_000;
-/** A Secret that still lacks today's label is tried again at a later use, but no sooner than this. */
+/** Minimum interval between two attempts to write the last-used label of the same Secret. */
 const retryMs = 60_000;
-/** Maximum number of Secrets waiting for their label. Further uses are dropped; the token's next use is recorded. */
+/**
+ * Maximum number of Secrets that are queued for a label update. If the queue is full, a use is dropped, and a later use
+ * of the token is recorded instead.
+ */
 const waitingMax = 4096;
 
 export interface LegacyUses {
@@ -23,7 +27,7 @@ export interface LegacyUses {
 }
 
 export function legacyUses(clock: Clock): LegacyUses {
-  /** Uid of a Secret → the Secret, and the day of the use. */
+  /** The queued label updates, by Secret UID. Each entry has the Secret and the day on which its token was used. */
   const waiting = new Map<string, Use>();
   const notedAtMs = createBoundedMap<string, number>(waitingMax);
   let noted = new AbortController();
@@ -47,7 +51,8 @@ export function legacyUses(clock: Clock): LegacyUses {
       const { uid = '', labels } = secret.metadata;
       const [nowMs, lastUsed] = [clock.wallMs(), labels?.[legacyTokenLabels.lastUsed]];
       const day = formatDate(nowMs);
-      // Another server's clock may be past midnight already. The two servers must not undo each other's label.
+      // Tomorrow's date is also up to date, because another API server's clock may already be past midnight. Otherwise
+      // the two servers would keep overwriting each other's label.
       if (lastUsed === day || lastUsed === formatDate(nowMs + dayMs)) return;
       if (clock.monotonicMs() < (notedAtMs.get(uid) ?? -Infinity) + retryMs || waiting.size >= waitingMax) return;
       notedAtMs.set(uid, clock.monotonicMs());
@@ -72,7 +77,7 @@ function isDay(text: string): boolean {
 
 async function writeLabel({ secret, day }: Use, { registry, context, logger }: Keeping): Promise<void> {
   const { namespace = '', name, uid } = secret.metadata;
-  // The uid makes the patch fail on another Secret of the same name.
+  // Include the UID so that the patch fails if the Secret has been replaced by a new one with the same name.
   const patch = { metadata: { uid, labels: { [legacyTokenLabels.lastUsed]: day } } };
   try {
     await registry.write(buildMergePatchWrite({ kind: secrets as unknown as Kind, namespace, name }, patch), context);

@@ -3,13 +3,13 @@ import { OperatingError, errorMessageOf } from '@flotilla/base';
 import { type SigningKey, type VerifyingKey, readSigningKey, readVerifyingKeys } from '@flotilla/base/token-signing';
 
 export interface ServiceAccountSettings {
-  /** The issuer of new tokens, then other issuers whose tokens are still accepted. */
+  /** The accepted issuers. The first is used for new tokens, and tokens from the other issuers are still accepted. */
   readonly issuers: readonly [string, ...string[]];
-  /** PEM; each may hold several keys, public or private. */
+  /** The keys that verify tokens, in PEM format. Each entry may contain several public or private keys. */
   readonly keys: readonly string[];
-  /** A private key as PEM. */
+  /** The private key that signs new tokens, in PEM format. */
   readonly signingKey: string;
-  /** The public JWKS URL. Default: this server's. */
+  /** The JWKS URL to publish in the discovery document. Default: the JWKS endpoint of this API server. */
   readonly jwksUri?: string | undefined;
   /** Maximum token lifetime. Default: no limit. */
   readonly maxExpirationSeconds?: number | undefined;
@@ -24,7 +24,10 @@ export interface AccountKeys {
   readonly verifying: readonly VerifyingKey[];
 }
 
-/** @throws OperatingError `INVALID_OPTIONS` */
+/**
+ * Parses the signing key and the verification keys from the settings.
+ * @throws OperatingError `INVALID_OPTIONS` if a key cannot be parsed.
+ */
 export function readAccountKeys({ keys, signingKey }: ServiceAccountSettings): AccountKeys {
   const read = <T>(flag: string, use: () => T): T => {
     try {

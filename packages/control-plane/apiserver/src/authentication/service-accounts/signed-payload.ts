@@ -9,9 +9,12 @@ const leewaySeconds = 60;
 const rememberedMax = 10_000;
 
 export interface SignedPayloads {
-  /** The cached claims of a token; undefined for a token that was not verified yet, or has expired. */
+  /** Returns the cached claims of a token. Returns undefined if the token has not been verified yet, or has expired. */
   known(token: string): JWTPayload | undefined;
-  /** @throws Error that says what is wrong with the token. */
+  /**
+   * Verifies a token's signature and validity period, caches its claims and returns them.
+   * @throws Error with the reason if the token is invalid.
+   */
   verify(token: string): Promise<JWTPayload>;
 }
 

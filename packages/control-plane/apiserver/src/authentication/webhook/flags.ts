@@ -1,4 +1,4 @@
-/** The `--authentication-token-webhook-*` flags. */
+/** Defines the `--authentication-token-webhook-*` flags and converts them to the settings of the token webhook. */
 import { type OptionTable, type OptionValues, durationMs, durationProblem } from '@flotilla/base';
 import { webhookSettings } from '../../egress/review-webhook.ts';
 import type { TokenWebhookSettings } from './reviewed-tokens.ts';
@@ -24,7 +24,7 @@ export const tokenWebhookOptionTable = {
   },
 } as const satisfies OptionTable;
 
-/** Undefined if no webhook is configured. */
+/** Builds the token webhook settings from the flags. Returns undefined if no webhook is configured. */
 export async function tokenWebhookSettings(
   flags: OptionValues<typeof tokenWebhookOptionTable>,
   problems: string[],

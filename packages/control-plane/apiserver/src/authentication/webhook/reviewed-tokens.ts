@@ -1,4 +1,4 @@
-/** Webhook token authentication. */
+/** Authenticates bearer tokens by sending a TokenReview to an external webhook. */
 import { createHash } from 'node:crypto';
 import type { UserInfo } from '@flotilla/api';
 import { createTtlCache } from '@flotilla/base';
@@ -20,7 +20,10 @@ interface Status {
 
 const rememberedMax = 10_000;
 
-/** @param ownAudiences this API server's; assumed if the webhook's response has none. */
+/**
+ * Creates an authenticator that sends each token to the webhook and caches the response.
+ * @param ownAudiences the audiences of this API server, which are assumed if the webhook's response lists none.
+ */
 export function reviewedTokens(
   settings: TokenWebhookSettings,
   ownAudiences: readonly string[],

@@ -28,14 +28,15 @@ export const clusterBindings: readonly BindingRow[] = [
   { name: 'system:kube-dns', subjects: [account('kube-dns')] },
   { name: 'system:kube-scheduler', subjects: [scheduler] },
   { name: 'system:monitoring', subjects: [group('system:monitoring')] },
-  // Kubelets get their permissions from the Node authorizer.
+  // This binding has no subjects, because kubelets get their permissions from the Node authorizer.
   { name: 'system:node', subjects: [] },
   { name: 'system:node-proxier', subjects: [user('system:kube-proxy')] },
   { name: 'system:public-info-viewer', subjects: [group('system:authenticated'), group('system:unauthenticated')] },
   { name: 'system:service-account-issuer-discovery', subjects: [group('system:serviceaccounts')] },
   { name: 'system:volume-scheduler', subjects: [scheduler] },
-  // Kubernetes binds each role to a controller's own ServiceAccount. Ours share one identity, unless they run with
-  // `--use-service-account-credentials`.
+  // Kubernetes binds each controller role only to that controller's ServiceAccount. Flotilla also binds it to the
+  // controller manager's user, because the controllers share that identity unless `--use-service-account-credentials`
+  // is set.
   ...controllerRoles.map(({ name }) => ({ name: controllerPrefix + name, subjects: [account(name), manager] })),
   { name: 'flotilla:kube-scheduler', subjects: [scheduler] },
   { name: 'flotilla:kube-controller-manager', subjects: [manager] },
@@ -49,7 +50,7 @@ export const clusterBindings: readonly BindingRow[] = [
   { name: 'flotilla:kube-proxy', subjects: [user('system:kube-proxy')] },
 ];
 
-/** RoleBindings; `name` is `namespace/name`. */
+/** The default RoleBindings. Each `name` has the form `namespace/name`. */
 export const namespaceBindings: readonly BindingRow[] = [
   { name: 'kube-public/system:controller:bootstrap-signer', subjects: [account('bootstrap-signer')] },
   {

@@ -1,7 +1,7 @@
 /** The default roles of Kubernetes 1.36, for users and for components. `role-table.ts` explains the format. */
 import { roleTable } from './role-table.ts';
 
-/** ClusterRoles. */
+/** The default ClusterRoles, except those of the controllers. */
 export const clusterRoles = roleTable(`
 admin
 cluster-admin
@@ -177,7 +177,7 @@ system:volume-scheduler
 view -> edit
 `);
 
-/** Roles in system namespaces, as `namespace/name`. */
+/** The default Roles in the system namespaces. Each name has the form `namespace/name`. */
 export const namespaceRoles = roleTable(`
 kube-public/system:controller:bootstrap-signer
   read core configmaps

@@ -1,7 +1,9 @@
 /** The `system:controller:…` ClusterRoles of Kubernetes 1.36. */
 import { roleTable } from './role-table.ts';
 
-/** The name of each role is that of the controller, without the prefix. */
+/**
+ * The roles of the controllers. Each is listed under the controller's name, without the `system:controller:` prefix.
+ */
 export const controllerRoles = roleTable(`
 attachdetach-controller
   list,watch core persistentvolumeclaims,persistentvolumes

@@ -1,13 +1,15 @@
 /**
- * Roles as a table. A line at the margin names a role; the lines below are its rules: verbs, API groups, resources, and the names of
- * objects where a rule is for some only. Or verbs and paths. What does not fit on a line goes on in the next one, four spaces in.
+ * Parses the compact text format in which the default roles are written. An unindented line names a role, and the
+ * indented lines below it are its rules. A rule lists verbs, API groups, resources and, optionally, resource names. A
+ * non-resource rule lists verbs and paths. A long rule continues on the next line, indented by four spaces.
  *
  *     system:kube-dns                                a role
  *       list,watch core endpoints,services           two verbs on two resources of the core group
- *       get /healthz                                 a path
- *     view -> edit                                   its rules are also those of the role `edit`
+ *       get /healthz                                 a non-resource path
+ *     view -> edit                                   a role whose rules aggregate to the role `edit`
  *
- * `read` stands for get, list and watch; `write` for create, update, patch, delete and deletecollection; `all` for both.
+ * `read` is short for get, list and watch. `write` is short for create, update, patch, delete and deletecollection.
+ * `all` is short for both.
  */
 import type { rbacV1 } from '@flotilla/api';
 

@@ -1,4 +1,4 @@
-/** The addresses that services may have, counted from 0. */
+/** Parses Service CIDRs into ranges of allocatable addresses, which are indexed from 0. */
 import { type IpFamily, OperatingError, ipNumber, ipText, parseIpRange } from '@flotilla/base';
 import type { Candidates } from './reservations.ts';
 
@@ -9,17 +9,23 @@ export interface AddressRange extends Candidates {
 }
 
 /**
- * The first addresses are kept for services that ask for a specific one. Other services get them only when all higher
- * ones are taken.
+ * Returns the number of addresses at the start of a range that are reserved for Services that request a specific
+ * address. Other Services get them only when all higher addresses are allocated.
  */
 function keptForRequests(size: number): number {
   return size < 16 ? 0 : Math.min(Math.max(16, Math.floor(size / 16)), 256);
 }
 
-/** Addresses of a larger IPv6 range are drawn from this many at its beginning; a service may ask for any of the range. */
+/**
+ * Maximum number of addresses, from the start of a range, that automatic allocation chooses from. A Service can still
+ * request any address of a larger IPv6 range.
+ */
 const drawnMax = 2 ** 32;
 
-/** Without the network's own address and, for IPv4, the last one. @returns undefined for what is no such range */
+/**
+ * Parses a Service CIDR. The range excludes the network address and, for IPv4, the broadcast address. Returns undefined
+ * if the CIDR is invalid or its prefix length is not supported.
+ */
 export function parseAddressRange(cidr: string): AddressRange | undefined {
   const range = parseIpRange(cidr);
   if (!range || range.prefixLength < 8 || range.prefixLength > (range.family === 'IPv4' ? 30 : 126)) return undefined;
@@ -41,7 +47,11 @@ export function parseAddressRange(cidr: string): AddressRange | undefined {
   };
 }
 
-/** One range, or one of each family with a comma between them; services have the family of the first one unless they ask. @throws OperatingError `INVALID_ADDRESS_RANGE` */
+/**
+ * Parses one Service CIDR, or a comma-separated pair with one CIDR of each IP family. The first CIDR determines the
+ * default family of Services.
+ * @throws OperatingError `INVALID_ADDRESS_RANGE` if a CIDR is invalid or both have the same family.
+ */
 export function addressRanges(cidrs: string): readonly AddressRange[] {
   const ranges = cidrs.split(',').map((cidr) => {
     const range = parseAddressRange(cidr.trim());

@@ -1,6 +1,6 @@
 /**
- * Addresses of services in the cluster. Each allocated address is an IPAddress object, which the service's own
- * transaction writes.
+ * Allocates the cluster IPs of Services. Each allocated address is recorded as an IPAddress object, which is written in
+ * the same transaction as the Service.
  */
 import {
   type IPAddress,
@@ -29,9 +29,11 @@ export const managedByServer = 'ipallocator.k8s.io';
 
 export interface AddressesOptions {
   readonly client: EtcdClient;
-  /** The ranges that the server was started with, one of each family; none if it was started without. */
+  /**
+   * The Service CIDRs that this server was started with, at most one of each IP family. Empty if none was configured.
+   */
   readonly ownRanges: readonly AddressRange[];
-  /** Resolves once those ranges have their ServiceCIDR. */
+  /** Resolves once the ServiceCIDR object for `ownRanges` exists. */
   readonly prepared: Promise<void>;
   readonly clock: Clock;
   readonly randomness: Randomness;
@@ -63,7 +65,10 @@ export function serviceAddresses({ client, ownRanges, prepared, clock, randomnes
     release: (service) => clusterIpsOf(service).map((address) => addresses.release(address)),
   };
 
-  /** The plan that gives the service these addresses, and gives back those that it had and loses. */
+  /**
+   * Returns the plan that assigns the addresses in `parts` to the Service, and releases the addresses in `had` that it
+   * no longer uses.
+   */
   function planOf(service: Service, had: readonly string[], parts: readonly Part[]): Plan {
     const given = parts.map(({ address }) => address);
     return {
@@ -80,7 +85,8 @@ export function serviceAddresses({ client, ownRanges, prepared, clock, randomnes
     const keeps = before !== undefined && (wanted === '' || wanted === before);
     if (keeps && isServed(before, ownRanges)) return { address: before, guards: [], operations: [] };
     const ofFamily = (await readRanges(signal)).filter((range) => range.family === family);
-    // An address outside of all ranges is not served: the service gets another, if the cluster still has that family.
+    // Keep the current address if it is in a range, or if its family has no range left. Otherwise the Service gets a
+    // new address, because one outside all ranges would not be served.
     if (keeps && (ofFamily.length === 0 || isServed(before, ofFamily))) {
       return { address: before, guards: [], operations: [] };
     }
@@ -116,16 +122,16 @@ interface Part extends Omit<Plan, 'object'> {
 }
 
 interface AddressInput {
-  /** Empty for any. */
+  /** The requested address. Empty to allocate any free address. */
   readonly wanted: string;
-  /** The one that the service has so far. */
+  /** The Service's current address of this IP family, if it has one. */
   readonly before: string | undefined;
   readonly family: IpFamily;
   readonly signal: AbortSignal;
 }
 
 interface TakeOptions {
-  /** Empty for any. */
+  /** The requested address. Empty to allocate any free address. */
   readonly wanted: string;
   readonly ranges: readonly ServiceRange[];
   readonly signal: AbortSignal;
@@ -144,7 +150,10 @@ function choose(service: Service, address: string, ranges: readonly ServiceRange
   throw rejection(service, address, detail);
 }
 
-/** The addresses that a service has for itself, one of each of its families. */
+/**
+ * Returns the allocated cluster IPs of a Service, one for each of its IP families. The result is empty for a headless
+ * Service.
+ */
 export function clusterIpsOf({ spec: { clusterIP = '', clusterIPs = [clusterIP] } }: Service): readonly string[] {
   return clusterIPs.filter((address) => address !== '' && address !== headless);
 }
@@ -178,7 +187,10 @@ function rejection(service: Service, address: string, detail: string): Error {
   return invalidObject(services, service.metadata.name, [invalidField('spec.clusterIPs', [address], detail)]);
 }
 
-/** An ExternalName has neither addresses nor families. */
+/**
+ * Returns the Service with the given cluster IPs. If `addresses` is undefined, as for an ExternalName Service, the
+ * cluster IP and IP family fields are removed.
+ */
 function withAddresses(service: Service, addresses: readonly string[] | undefined): Service {
   const { clusterIP: _, clusterIPs: __, ipFamilies, ipFamilyPolicy, ...spec } = service.spec;
   if (!addresses) return { ...service, spec };

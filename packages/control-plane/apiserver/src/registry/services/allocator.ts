@@ -17,11 +17,17 @@ import { type Reservations, createReservations } from './reservations.ts';
 export interface ServiceAllocatorOptions {
   readonly client: EtcdClient;
   readonly storeWatch: StoreWatch;
-  /** At most one per IP family. If empty, Services get addresses from ServiceCIDRs that others created. */
+  /**
+   * The Service CIDRs of this server, at most one per IP family. If empty, Services get addresses from ServiceCIDR
+   * objects that others created.
+   */
   readonly ownRanges: readonly AddressRange[];
-  /** E.g. `30000-32767`. */
+  /** The range of node ports, for example `30000-32767`. */
   readonly nodePortRange: string;
-  /** Returns the Services whose own ports may be served at the nodes' addresses. No such port is drawn as a node port while others are free. */
+  /**
+   * Returns the Services whose ports may be served on the nodes' own addresses. Automatic node port allocation avoids
+   * those ports while others are free.
+   */
   readonly servicesOnNodes: () => readonly Service[];
   readonly clock: Clock;
   readonly randomness: Randomness;
@@ -30,13 +36,19 @@ export interface ServiceAllocatorOptions {
 
 export interface ServiceAllocator {
   readonly behavior: Behavior;
-  /** Must finish before the server is ready. */
+  /**
+   * Creates this server's ServiceCIDR and reassigns cluster IPs that are outside all ranges. It must finish before the
+   * server is ready.
+   */
   prepare(registry: Registry, context: WriteContext): Promise<void>;
-  /** Runs until the context's signal is aborted. */
+  /** Maintains the ServiceCIDRs and repairs allocations, until the context's signal is aborted. */
   keep(registry: Registry, context: WriteContext): Promise<void>;
 }
 
-/** @throws OperatingError `INVALID_PORT_RANGE` */
+/**
+ * Creates the allocator for cluster IPs and node ports.
+ * @throws OperatingError `INVALID_PORT_RANGE` if the node port range is invalid.
+ */
 export function serviceAllocator(options: ServiceAllocatorOptions): ServiceAllocator {
   const { client, ownRanges, nodePortRange, randomness } = options;
   const ports = createReservations({ client, prefix: nodePortsPrefix, randomness });
@@ -71,7 +83,10 @@ export function serviceAllocator(options: ServiceAllocatorOptions): ServiceAlloc
   };
 }
 
-/** The same reservations for one write, which prefer to draw a port that none of the Services has. */
+/**
+ * Wraps the port reservations for one write, so that automatic allocation prefers a port that none of the listed
+ * Services uses.
+ */
 function avoidingPorts(ports: Reservations, listServices: () => readonly Service[]): Reservations {
   let avoided: ReadonlySet<string> | undefined;
   return {
@@ -85,8 +100,9 @@ function avoidingPorts(ports: Reservations, listServices: () => readonly Service
 }
 
 /**
- * Kubernetes rejects these addresses in every cluster. A Service that an earlier version stored with one can still be updated.
- * @throws ApiError Invalid
+ * Rejects loopback addresses that a write adds to `externalIPs`, as Kubernetes does. Existing ones are tolerated, so
+ * that a Service stored by an earlier version can still be updated.
+ * @throws ApiError Invalid if a new external IP is a loopback address.
  */
 function rejectLoopbackExternalIps({ metadata, spec }: Service, old: Service | undefined): void {
   const known = new Set(old?.spec.externalIPs);
@@ -99,16 +115,16 @@ function rejectLoopbackExternalIps({ metadata, spec }: Service, old: Service | u
   if (errors.length > 0) throw invalidObject(services, metadata.name, errors);
 }
 
-/** Allocates one type of resource to Services. */
+/** Allocates and releases either the cluster IPs or the node ports of Services. */
 export interface Allocator {
   allocate(service: Service, old: Service | undefined, signal: AbortSignal): Promise<Plan>;
   release(service: Service): readonly Operation[];
 }
 
 /**
- * A cluster IP or node port is allocated in the transaction that needs it, and released in the one that deletes the
- * Service or changes its type.
- * @param onLoopback whether pods and Services have loopback addresses, as under the process runtime
+ * Combines the allocators into the write behavior of Services. A cluster IP or node port is allocated in the
+ * transaction that writes the Service, and released in the transaction that deletes the Service or changes its type.
+ * @param onLoopback true if pods and Services use loopback addresses, as with the process runtime.
  */
 function serviceBehavior(allocators: readonly Allocator[], { onLoopback }: { readonly onLoopback: boolean }): Behavior {
   return {

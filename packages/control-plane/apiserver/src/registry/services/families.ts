@@ -1,7 +1,7 @@
 /**
- * Completes the IP families of a service from its policy, families and addresses, or rejects them with Kubernetes'
- * message. A service becomes dual-stack, or single-stack again, only when its policy asks for it, never because the
- * cluster changed.
+ * Defaults and validates the IP families of a Service from its `ipFamilyPolicy`, `ipFamilies` and `clusterIPs`, with
+ * Kubernetes' error messages. A Service changes between single-stack and dual-stack only when its policy requests that,
+ * never because the cluster's families changed.
  */
 import {
   type FieldError,
@@ -25,7 +25,10 @@ export interface FamiliesInput {
   readonly configured: readonly IpFamily[];
 }
 
-/** @param service one that is no ExternalName */
+/**
+ * Returns the Service with `ipFamilies` and `ipFamilyPolicy` filled in.
+ * @param service a Service of any type except ExternalName.
+ */
 export function withFamilies(service: Service, { old, configured }: FamiliesInput): Service {
   const { spec } = service;
   if (old && isUnchanged(spec, old.spec)) return service;
@@ -47,7 +50,10 @@ export function withFamilies(service: Service, { old, configured }: FamiliesInpu
   return { ...service, spec: { ...spec, clusterIPs, ipFamilies: families, ipFamilyPolicy } };
 }
 
-/** @throws ApiError Invalid, for addresses and families alone. */
+/**
+ * Validates only the cluster IPs and IP families of a Service.
+ * @throws ApiError Invalid if they are malformed or inconsistent.
+ */
 export function checkFamilies(service: Service, input: FamiliesInput): void {
   if (service.spec.type === 'ExternalName') return;
   const malformed = validateClusterIps(service.spec);
@@ -55,7 +61,10 @@ export function checkFamilies(service: Service, input: FamiliesInput): void {
   if (input.configured.length > 0) withFamilies(service, input);
 }
 
-/** A service that accepts whatever families are available keeps its own when the cluster's families change. */
+/**
+ * Returns true if an update of a PreferDualStack Service leaves its addresses and families unchanged. Such a Service
+ * keeps its families even if the cluster's families have changed.
+ */
 function isUnchanged(spec: ServiceSpec, old: ServiceSpec): boolean {
   return (
     spec.ipFamilyPolicy === 'PreferDualStack' &&
@@ -67,14 +76,17 @@ function isUnchanged(spec: ServiceSpec, old: ServiceSpec): boolean {
 
 type Lists = Pick<ServiceSpec, 'clusterIPs' | 'ipFamilies'>;
 
-/** An update that asks for a single stack, and leaves the rest as it was, removes the second address. */
+/**
+ * For an update to SingleStack, drops the second entry of `clusterIPs` and of `ipFamilies` if the update left that list
+ * unchanged.
+ */
 function withoutSecond(spec: ServiceSpec, old: ServiceSpec): Lists {
   const cut = (field: keyof Lists): readonly string[] | undefined =>
     deepEqual(spec[field], old[field]) ? spec[field]?.slice(0, 1) : spec[field];
   return { clusterIPs: cut('clusterIPs'), ipFamilies: cut('ipFamilies') };
 }
 
-/** The families that the service names, and those of the addresses that it asks for. */
+/** Returns the families listed in `ipFamilies`, followed by the families of any additional requested cluster IPs. */
 function familiesOf(clusterIPs: readonly string[], ipFamilies: readonly string[]): readonly IpFamily[] {
   const asked = clusterIPs.filter((address) => address !== headless).map(ipFamilyOf);
   return [...ipFamilies, ...asked.slice(ipFamilies.length)] as IpFamily[];
@@ -87,7 +99,7 @@ const fieldLabels = [
   ['ipFamilies', 'IP family', 'IP families'],
 ] as const;
 
-/** The policy and the number of addresses and families contradict each other. */
+/** Returns errors if the number of cluster IPs or IP families contradicts `ipFamilyPolicy`. */
 function countErrors(spec: FamilyFields, old: ServiceSpec | undefined): readonly FieldError[] {
   const { ipFamilyPolicy } = spec;
   const reject = (detail: string): FieldError => invalidField('spec.ipFamilyPolicy', ipFamilyPolicy, detail);
@@ -103,7 +115,7 @@ function countErrors(spec: FamilyFields, old: ServiceSpec | undefined): readonly
   });
 }
 
-/** The service asks for what the cluster does not have. */
+/** Returns errors if the Service requests an IP family, or dual-stack, that the cluster is not configured for. */
 function configurationErrors(
   { ipFamilyPolicy, clusterIPs, ipFamilies }: FamilyFields,
   configured: readonly IpFamily[],

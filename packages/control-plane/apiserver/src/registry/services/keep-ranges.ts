@@ -1,6 +1,7 @@
 /**
- * Maintains the ServiceCIDRs. The server's own range is the one named `kubernetes`. Each is ready from the start. A
- * finalizer keeps a deleted one until no service has an address that only this range covers.
+ * Maintains the ServiceCIDR objects. The one named `kubernetes` holds this server's configured ranges. Every
+ * ServiceCIDR is marked Ready immediately. A finalizer keeps a deleted ServiceCIDR until no Service has an address that
+ * only this ServiceCIDR covers.
  */
 import { type ServiceCIDR, deepEqual, ipAddresses, isReady, isReason, serviceCidrs, timestamp } from '@flotilla/api';
 import { type Clock, type Logger, errorMessageOf, sleep } from '@flotilla/base';
@@ -15,7 +16,7 @@ import { type RepairOptions, repairAllocations } from './repair.ts';
 
 const ownName = 'kubernetes';
 const finalizer = 'networking.k8s.io/service-cidr-finalizer';
-/** As in Kubernetes. */
+/** Interval between repairs of the IP and node port allocations, the same as in Kubernetes. */
 const repairEveryMs = 180_000;
 const retryMs = 5_000;
 
@@ -24,7 +25,10 @@ export interface KeepRangesOptions extends RepairOptions {
   readonly logger: Logger;
 }
 
-/** Makes the server's own ServiceCIDR, or replaces that of an earlier start with other ranges. */
+/**
+ * Creates the ServiceCIDR `kubernetes` with this server's ranges. If it exists with different ranges from an earlier
+ * start, it is replaced.
+ */
 export async function ensureOwnRange(
   { registry, context, clock }: RepairOptions,
   ranges: readonly AddressRange[],
@@ -46,12 +50,15 @@ export async function ensureOwnRange(
     await registry.write(buildCreateWrite(target, { apiVersion, kind, metadata, spec: { cidrs } }), context);
     await registry.write(readyPatch(target.name, clock), context);
   } catch (error) {
-    // Another server that starts at the same time was faster.
+    // These errors mean that another API server, starting at the same time, made the change first.
     if (!isReason(error, 'AlreadyExists') && !isReason(error, 'NotFound')) throw error;
   }
 }
 
-/** Runs until the context's signal is aborted. */
+/**
+ * Reconciles the ServiceCIDRs on every change and repairs allocations periodically, until the context's signal is
+ * aborted.
+ */
 export async function keepRanges(options: KeepRangesOptions): Promise<void> {
   const { context, storeWatch, clock, logger } = options;
   const { signal } = context;
@@ -85,7 +92,11 @@ export async function keepRanges(options: KeepRangesOptions): Promise<void> {
   for (const unsubscribe of subscriptions) unsubscribe();
 }
 
-/** @returns whether a terminating range still has addresses in use */
+/**
+ * Adds the finalizer and the Ready condition to each ServiceCIDR, and removes the finalizer from terminating ones that
+ * are unused.
+ * @returns true if a terminating ServiceCIDR still has addresses in use.
+ */
 async function settleRanges(options: KeepRangesOptions): Promise<boolean> {
   const { registry, client, context, clock } = options;
   const { kvs } = await client.kv.range(prefixRange(serviceCidrs.resource.storagePrefix), { signal: context.signal });
@@ -114,7 +125,7 @@ async function settleRanges(options: KeepRangesOptions): Promise<boolean> {
   return isWaiting;
 }
 
-/** Whether an address that services have lies in this range and in no other that stays. */
+/** Returns true if an allocated address is in this terminating ServiceCIDR and in none of the remaining ones. */
 async function isUsed(
   { client, context }: KeepRangesOptions,
   { spec }: ServiceCIDR,

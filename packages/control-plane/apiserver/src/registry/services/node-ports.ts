@@ -1,6 +1,6 @@
 /**
- * Allocates node ports, at which clients outside of the cluster reach services, and health check ports, at which a load balancer asks a
- * node whether it has pods of a service. A port number belongs to one service, which may use it with several protocols.
+ * Allocates the node ports of Services, and the health check node ports on which a load balancer checks whether a node
+ * has pods of a Service. A port number belongs to one Service, which may use it with several protocols.
  */
 import {
   type Service,
@@ -22,7 +22,10 @@ export interface PortRange extends Candidates {
   contains(port: number): boolean;
 }
 
-/** Reads `30000-32767`. @throws OperatingError `INVALID_PORT_RANGE` */
+/**
+ * Parses a port range such as `30000-32767`.
+ * @throws OperatingError `INVALID_PORT_RANGE` if the range is invalid.
+ */
 export function portRange(text: string): PortRange {
   const [, first = 0, last = 0] = (/^(\d{1,5})-(\d{1,5})$/.exec(text) ?? []).map(Number);
   if (first < 1 || last > 65_535 || last < first) {
@@ -38,14 +41,20 @@ export function portRange(text: string): PortRange {
   };
 }
 
-/** Makes the error for a port number that the service can't have. Node ports and health check ports have different errors. */
+/**
+ * Builds the error for a requested port that cannot be allocated. Node ports and health check ports use different
+ * errors.
+ */
 type Reject = (port: number, problem: string) => Error;
 
 export function serviceNodePorts(range: PortRange, reserved: Reservations): Allocator {
   return {
     async allocate(service, old, signal) {
       const had = new Set(old ? nodePortsOf(old) : []);
-      /** New port number → the function for its error; undefined for a number that this server has drawn. */
+      /**
+       * The ports that this write allocates. A requested port maps to the function that builds its conflict error, and
+       * an automatically chosen port maps to undefined.
+       */
       const taken = new Map<number, Reject | undefined>();
       const except = new Set([...had].map(String));
       const draw = async (what: string): Promise<number> => {
@@ -87,7 +96,10 @@ export function serviceNodePorts(range: PortRange, reserved: Reservations): Allo
   };
 }
 
-/** All port numbers that a service owns, each once. An ExternalName may name any number as its node port, and owns none. */
+/**
+ * Returns the node ports that a Service owns, without duplicates. A Service of a type without node ports, such as
+ * ExternalName, owns none even if it sets `nodePort`.
+ */
 export function nodePortsOf({ spec }: Service): readonly number[] {
   if (!hasNodePorts(spec)) return [];
   const { ports = [], healthCheckNodePort = 0 } = spec;
@@ -108,7 +120,8 @@ async function completed({ metadata, spec }: Service, { draw, request }: PortSou
     (index: number): Reject =>
     (port, problem) =>
       invalidObject(services, metadata.name, [invalidField(`spec.ports[${index}].nodePort`, port, problem)]);
-  // The same port of another protocol shares the node port: the first one that is named, or else the one that is drawn.
+  // Ports with the same number but different protocols share one node port: the first one that is requested explicitly,
+  // or else the first one that is allocated.
   const shared = new Map(ports.toReversed().flatMap(({ port, nodePort }) => (nodePort ? [[port, nodePort]] : [])));
   const served: ServicePort[] = [];
   for (const [index, port] of ports.entries()) {

@@ -1,4 +1,4 @@
-/** The ranges of services' addresses, as the ServiceCIDRs in the store say. */
+/** Reads the ranges of Service addresses from the ServiceCIDR objects in the store. */
 import { type ServiceCIDR, serviceCidrs } from '@flotilla/api';
 import { type EtcdClient, prefixRange } from '@flotilla/etcd-client';
 import { decodeStored, ifDecodable } from '../../cache/version.ts';
@@ -9,7 +9,8 @@ export interface ServiceRange extends AddressRange {
   /** Whether the range is being deleted. Services then get no new addresses from it. */
   readonly isEnding: boolean;
   /**
-   * Holds while the ServiceCIDR is unchanged, so that no address is taken from a range whose deletion has just begun.
+   * A transaction guard that requires the ServiceCIDR to be unchanged, so that no address is allocated from a range
+   * whose deletion has just begun.
    */
   readonly guard: Guard;
 }
@@ -33,7 +34,7 @@ export async function serviceRanges(client: EtcdClient, signal: AbortSignal): Pr
   });
 }
 
-/** Those from which services can have addresses. */
+/** Parses CIDRs into address ranges, skipping those that are not valid Service CIDRs. */
 export function usableRanges(cidrs: readonly string[] | undefined): readonly AddressRange[] {
   return (cidrs ?? []).flatMap((cidr) => parseAddressRange(cidr) ?? []);
 }

@@ -1,6 +1,7 @@
 /**
- * Compares the allocated addresses and ports with the services: an IPAddress or a port without its service is freed, and a missing one is
- * allocated again. Both happen only if the service has not changed meanwhile, so several servers may do it at once.
+ * Repairs the allocations of cluster IPs and node ports by comparing them with the Services. An allocation without a
+ * Service is freed, and a missing allocation is recreated. Each repair is conditional on the revision that was read, so
+ * several API servers can repair concurrently.
  */
 import { type KubeObject, type Service, ipAddresses, services } from '@flotilla/api';
 import { type Clock, type Randomness, ipFamilyOf } from '@flotilla/base';
@@ -38,7 +39,7 @@ export async function moveServicesIntoRanges({ registry, client, context }: Repa
       ranges.some(({ family }) => family === ipFamilyOf(address)) && !isServed(address, ranges);
     if (!clusterIpsOf(service).some(isMisplaced)) continue;
     const { namespace = '', name } = service.metadata;
-    // Any write does it: see `addresses.ts`.
+    // An empty patch is enough, because every write of a Service replaces an out-of-range address (see `addresses.ts`).
     await registry.write(buildMergePatchWrite({ kind: services, namespace, name }, {}), context);
   }
 }
@@ -47,8 +48,8 @@ export async function repairAllocations(options: RepairOptions): Promise<void> {
   const { client, context } = options;
   const { signal } = context;
   const addressPrefix = ipAddresses.resource.storagePrefix;
-  // Read the services last: every address or port found here was written together with its service, so that service is
-  // found too.
+  // Read the allocations before the Services. Each allocation is written together with its Service, so the later read
+  // is sure to include the Service of every allocation found here.
   const found = await Promise.all(
     [addressPrefix, nodePortsPrefix].map((prefix) => client.kv.range(prefixRange(prefix), { signal })),
   );
@@ -61,7 +62,7 @@ export async function repairAllocations(options: RepairOptions): Promise<void> {
     }
   }
   for (const [key, again] of wanted) if (!present.has(key)) await again();
-  // An undecodable Service may own any allocation.
+  // Free nothing if a Service could not be decoded, because that Service may own any of the allocations.
   if (!isComplete) return;
   for (const [key, one] of present) {
     const isOurs = !key.startsWith(addressPrefix) || decodableObjects([one]).some(isFromServer);
@@ -87,7 +88,7 @@ function allocationsOf(
   ];
 }
 
-/** Whether the server has made an IPAddress. Users may reserve addresses with their own IPAddresses. */
+/** Returns true if the API server created this IPAddress. Users may also create IPAddresses to reserve addresses. */
 function isFromServer({ metadata }: KubeObject): boolean {
   return metadata.labels?.[managedByLabel] === managedByServer;
 }
@@ -116,7 +117,10 @@ interface Step {
   readonly operation: Operation;
 }
 
-/** Runs a step of the repair. If its compare fails, another server was faster, and nothing is left to repair. */
+/**
+ * Runs one repair transaction. A failed compare is ignored, because it means that another writer has changed the key in
+ * the meantime.
+ */
 async function transact(client: EtcdClient, { compare, operation }: Step, signal: AbortSignal): Promise<void> {
   await client.kv.txn({ compare, success: [operation], failure: [] }, { signal });
 }

@@ -1,41 +1,50 @@
 /**
- * Reserves things that may have only one owner, such as addresses. Each reserved thing has a key in the store. The transaction that writes
- * the owner also checks and writes this key, so two owners can't get the same thing, on any number of API servers.
+ * Reserves values that may have only one owner, such as cluster IPs and node ports. Each reserved value has a key in
+ * the store. The transaction that writes the owner also checks and writes this key, so two owners cannot get the same
+ * value, with any number of API servers.
  */
 import type { Randomness } from '@flotilla/base';
 import { type EtcdClient, type Operation, prefixRange } from '@flotilla/etcd-client';
 import type { Guard } from '../../store/guard.ts';
 
-/** The candidates, numbered. */
+/** An indexed range of values that can be allocated. */
 export interface Candidates {
   readonly size: number;
-  /** The index of the first candidate to draw. Candidates before it are drawn only when no other is free. */
+  /**
+   * The first index that automatic allocation chooses from. Lower indexes are chosen only when no other value is free.
+   */
   readonly drawnFrom: number;
   at(index: number): string;
 }
 
 export interface DrawOptions {
-  /** Free things that must not be drawn. */
+  /** Values that must not be chosen even if they are free. */
   readonly except?: Pick<ReadonlySet<string>, 'has'>;
   readonly signal: AbortSignal;
 }
 
 export interface Claim {
-  /** The value of the key in the store. */
+  /** The content to store under the reservation's key. */
   readonly value: string | Uint8Array;
-  /** Called when the thing already has an owner. @returns the error, or `retry` to draw another one. */
+  /** Called if the value is already reserved. Returns the error to throw, or `retry` to choose another value. */
   taken(): Error | 'retry';
 }
 
 export interface Reservations {
   readonly prefix: string;
-  /** Draws a free thing; undefined when none is left. It is reserved only by a transaction with the guard and operation of `take`. */
+  /**
+   * Chooses a free value, or returns undefined if none is left. The value is not reserved until a transaction commits
+   * the guard and operation from `take`.
+   */
   draw(candidates: Candidates, options: DrawOptions): Promise<string | undefined>;
   take(thing: string, claim: Claim): { readonly guard: Guard; readonly operation: Operation };
   release(thing: string): Operation;
 }
 
-/** The number of random draws before the reserved things are listed. Most often, a random draw finds a free thing. */
+/**
+ * The number of random candidates that are tried before all reservations are listed. A random candidate is usually
+ * free.
+ */
 const blindDraws = 4;
 
 export interface ReservationsOptions {
@@ -62,7 +71,7 @@ export function createReservations({ client, prefix, randomness }: ReservationsO
       const { kvs } = await client.kv.range({ ...prefixRange(prefix), keysOnly: true }, { signal });
       const taken = new Set(kvs.map(({ key }) => Buffer.from(key).toString().slice(prefix.length)));
       const start = drawn();
-      // Try the candidates that may be drawn first, then those that are kept for explicit requests.
+      // Scan the normal candidates from a random start, and then those that are set aside for explicit requests.
       for (let step = 0; step < size; step++) {
         const isRound = step < size - drawnFrom;
         const index = isRound ? drawnFrom + ((start - drawnFrom + step) % (size - drawnFrom)) : size - 1 - step;

@@ -1,6 +1,6 @@
 /**
- * The rules of the level `baseline`, which block the known ways for a pod to take over its node. Their order is that of
- * the messages.
+ * The checks of the Pod Security level `baseline`, which block the known ways for a pod to take over its node.
+ * Violations are reported in the order of these checks.
  */
 import type { LifecycleHandler, PodSpec, Probe } from '@flotilla/api';
 import {
@@ -92,7 +92,10 @@ const hostPorts: Find = (pod) => {
   return { reason: 'hostPort', detail: `${formatNamedItems('container', bad)} ${uses} ${ports.join(', ')}` };
 };
 
-/** A probe with a host makes the node send a request to any address that the pod's author chooses. */
+/**
+ * Finds probes and lifecycle hooks that set a `host`. They would make the node send a request to any address that the
+ * pod's author chooses.
+ */
 const probedHosts: Find = (pod) => {
   const hostsOf = (container: AnyContainer): readonly string[] => {
     const { livenessProbe, readinessProbe, startupProbe, lifecycle } = container;

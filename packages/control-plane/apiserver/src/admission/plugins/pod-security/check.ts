@@ -1,7 +1,7 @@
-/** One rule of the Pod Security Standards, and its messages. */
+/** Defines the type of a Pod Security Standards check, and the functions that checks use to format their messages. */
 import type { Container, EphemeralContainer, ObjectMeta, PodSpec } from '@flotilla/api';
 
-/** A pod, or the template of one. */
+/** A pod or a pod template. */
 export interface PodLike {
   readonly metadata: Pick<ObjectMeta, 'annotations'>;
   readonly spec: PodSpec;
@@ -16,9 +16,12 @@ export type Find = (pod: PodLike) => Violation | undefined;
 
 export interface Check {
   readonly id: string;
-  /** The rule's forms, each with its first minor version of Kubernetes. The last one that is not newer than the policy counts. */
+  /**
+   * The variants of the check, each with the Kubernetes minor version that introduced it. The newest variant that is
+   * not newer than the policy's version is used.
+   */
   readonly versions: readonly (readonly [minor: number, find: Find])[];
-  /** The weaker rule of the level below, which this rule replaces. */
+  /** The id of the weaker `baseline` check that this check replaces. */
   readonly replaces?: string;
 }
 
@@ -28,14 +31,14 @@ export function allContainers({ initContainers = [], containers, ephemeralContai
   return [...initContainers, ...containers, ...ephemeralContainers];
 }
 
-/** The names of the containers for which `isSo` returns true. */
+/** Returns the names of the pod's containers for which `isSo` returns true. */
 export function namesWhere({ spec }: PodLike, isSo: (container: AnyContainer) => boolean): readonly string[] {
   return allContainers(spec)
     .filter(isSo)
     .map(({ name }) => name);
 }
 
-/** `container "a"`, or `containers "a", "b"`. */
+/** Formats a noun and a list of names for a message: `container "a"`, or `containers "a", "b"`. */
 export function formatNamedItems(word: string, names: readonly string[]): string {
   return `${word}${names.length === 1 ? '' : 's'} ${quotedList(names)}`;
 }
@@ -44,12 +47,15 @@ export function quotedList(names: readonly string[]): string {
   return names.map((name) => JSON.stringify(name)).join(', ');
 }
 
-/** Each value once, in order. */
+/** Returns the values sorted and without duplicates. */
 export function sortedUnique(values: readonly string[]): readonly string[] {
   return [...new Set(values)].toSorted();
 }
 
-/** The places where a field was set: `pod and container "a"`; undefined when it was not set. */
+/**
+ * Describes where a field was set, for example `pod and container "a"`. Returns undefined if neither the pod nor a
+ * container set it.
+ */
 export function describeSetters(ofPod: boolean, containers: readonly string[]): string | undefined {
   const setters = [
     ...(ofPod ? ['pod'] : []),

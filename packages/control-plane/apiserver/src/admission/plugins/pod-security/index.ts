@@ -1,7 +1,8 @@
 /**
- * Pod Security: the labels of a namespace limit the power that its pods may have over their nodes. A pod that breaks the level of `enforce`
- * is rejected; one that breaks the level of `audit` is noted in the audit log; one that breaks the level of `warn` gets a warning. Objects
- * that make pods, such as Deployments, are never rejected.
+ * The PodSecurity admission plugin. The labels of a namespace select the Pod Security Standards that its pods must
+ * meet. A pod that violates the `enforce` level is rejected, a violation of the `audit` level is recorded in the audit
+ * log, and a violation of the `warn` level returns a warning. Objects that create pods, such as Deployments, are never
+ * rejected.
  */
 import {
   type CronJob,
@@ -34,7 +35,10 @@ import {
 } from './policy.ts';
 import type { Exemptions, PodSecuritySettings } from './settings.ts';
 
-/** Resource → its pod template, for objects that make pods. */
+/**
+ * Maps a resource to a function that returns the pod template of its objects, for resources whose template is not at
+ * `spec.template`.
+ */
 const templates: Readonly<Record<string, (object: unknown) => PodLike | undefined>> = {
   podtemplates: (object) => asPod((object as PodTemplate).template),
   'cronjobs.batch': (object) => asPod((object as CronJob).spec.jobTemplate.spec?.template),
@@ -48,7 +52,7 @@ const withTemplate = [
   'jobs.batch',
 ];
 
-/** The most pods that are checked when a namespace becomes stricter. */
+/** Maximum number of existing pods that are checked when the `enforce` level of a namespace becomes stricter. */
 const checkedPodsMax = 3_000;
 
 export function podSecurity(settings: PodSecuritySettings): AdmissionPlugin {
@@ -80,7 +84,10 @@ export function podSecurity(settings: PodSecuritySettings): AdmissionPlugin {
   };
 }
 
-/** Returns the reason why a pod is exempt from all policies, in Kubernetes' word for the audit log. */
+/**
+ * Returns the reason why a pod is exempt from all policies, as Kubernetes writes it in the audit log. Returns undefined
+ * if the pod is not exempt.
+ */
 function exemptionOf(
   { namespaces: exempt, usernames, runtimeClasses }: Exemptions,
   { namespace, user }: AdmissionAttributes,
@@ -116,7 +123,10 @@ function judge(attributes: AdmissionAttributes, policy: Policy, pod: PodLike, is
   if (warned) warn(`would ${told(policy.warn, warned.details)}`);
 }
 
-/** Whether an update changes anything that the rules check: only images, seccomp annotations and new ephemeral containers can. */
+/**
+ * Returns true if a pod update must be checked again, which is the case if it changes an image or a seccomp annotation,
+ * or adds an ephemeral container.
+ */
 function isSignificant(pod: Pod, old: Pod): boolean {
   const view = ({ metadata, spec }: Pod): unknown => [
     allContainers(spec).map(({ name, image }: AnyContainer) => [name, image]),
@@ -125,7 +135,10 @@ function isSignificant(pod: Pod, old: Pod): boolean {
   return !deepEqual(view(pod), view(old));
 }
 
-/** Checks the labels of a namespace. If they become stricter, a warning lists the pods that would now be rejected. */
+/**
+ * Validates the Pod Security labels of a namespace. If the `enforce` level becomes stricter, warnings list the existing
+ * pods that violate the new level.
+ */
 async function checkNamespace(
   attributes: AdmissionAttributes,
   cluster: ClusterReader,
@@ -170,7 +183,10 @@ async function checkNamespace(
   for (const text of [...byReasons].map(([reasons, names]) => `${listed(names)}: ${reasons}`).toSorted()) warn(text);
 }
 
-/** The limits that the labels of a namespace set: `enforce=baseline:latest, warn=restricted:v1.30`. */
+/**
+ * Formats the non-privileged standards that the labels of a namespace select, for example
+ * `enforce=baseline:latest, warn=restricted:v1.30`.
+ */
 function labelledStandards(policy: Policy, labels: Readonly<Record<string, string>> = {}): string {
   return (['enforce', 'audit', 'warn'] as const)
     .filter((mode) => policy[mode].level !== 'privileged')

@@ -1,4 +1,4 @@
-/** The rules of a namespace, as its labels say, and the rules that a pod breaks. */
+/** Reads the Pod Security policy of a namespace from its labels, and finds the checks that a pod violates. */
 import { type FieldError, invalidField, kubernetesVersion } from '@flotilla/api';
 import { baselineChecks } from './baseline.ts';
 import type { Check, Find, PodLike } from './check.ts';
@@ -11,7 +11,7 @@ type Mode = (typeof modes)[number];
 
 export interface Standard {
   readonly level: Level;
-  /** `latest`, or such as `v1.25`. */
+  /** The version of the standard: `latest`, or a Kubernetes version such as `v1.25`. */
   readonly version: string;
 }
 
@@ -24,7 +24,7 @@ export const openPolicy: Policy = { enforce: open, audit: open, warn: open };
 export const labelPrefix = 'pod-security.kubernetes.io/';
 
 export interface ReadPolicy {
-  /** The policy; if there are errors, it enforces the strictest level. */
+  /** The policy that the labels select. An invalid `enforce` level is treated as `restricted`, the strictest level. */
   readonly policy: Policy;
   readonly errors: readonly FieldError[];
 }
@@ -50,7 +50,8 @@ export function readPolicyLabels(
     };
   };
   const [enforce, audit, warn] = [standardOf('enforce'), standardOf('audit'), standardOf('warn')];
-  // The writer of a Deployment should hear that its pods will be rejected.
+  // The `warn` level defaults to the `enforce` level, so that the author of a Deployment is warned that its pods will
+  // be rejected.
   const warnsAsEnforced = isLevel(labels[`${labelPrefix}enforce`] ?? '') && labels[`${labelPrefix}warn`] === undefined;
   if (!warnsAsEnforced || !isStricter(enforce.level, warn.level)) return { policy: { enforce, audit, warn }, errors };
   const { version } = labels[`${labelPrefix}warn-version`] === undefined ? enforce : warn;
@@ -65,7 +66,7 @@ export function isVersion(text: string): boolean {
   return text === 'latest' || /^v1\.(0|[1-9][0-9]*)$/u.test(text);
 }
 
-/** `baseline:latest`, in quotes. */
+/** Formats a standard for a message, including the quotes: `"baseline:latest"`. */
 export function standardText({ level, version }: Standard): string {
   return JSON.stringify(`${level}:${version}`);
 }
@@ -75,13 +76,13 @@ export function isStricter(a: Level, b: Level): boolean {
 }
 
 export interface Findings {
-  /** `privileged, hostPort`. */
+  /** The short reasons of all violations, separated by commas. For example `privileged, hostPort`. */
   readonly reasons: string;
   /** The reasons with their details: `privileged (container "a" must not set …)`. */
   readonly details: string;
 }
 
-/** The rules of a standard that a pod breaks; undefined when it breaks none. */
+/** Checks a pod against a Pod Security standard and returns the violations. Returns undefined if there are none. */
 export function findPodSecurityViolations(standard: Standard, pod: PodLike): Findings | undefined {
   const found = findersOf(standard).flatMap((find) => find(pod) ?? []);
   if (found.length === 0) return undefined;

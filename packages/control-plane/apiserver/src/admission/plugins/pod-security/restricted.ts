@@ -1,4 +1,7 @@
-/** The rules that the level `restricted` adds: a pod must give up all rights that it does not need. Their order is that of the messages. */
+/**
+ * The checks that the Pod Security level `restricted` adds to `baseline`: a pod must drop all privileges that it does
+ * not need. Violations are reported in the order of these checks.
+ */
 import type { PodSpec } from '@flotilla/api';
 import { isSafeSeccomp, seccomp } from './baseline.ts';
 import {
@@ -69,7 +72,7 @@ const volumes: Find = ({ spec }) => {
   };
 };
 
-/** The setting of a container replaces the setting of its pod. */
+/** Requires `runAsNonRoot: true`. A container's setting overrides the setting of its pod. */
 const nonRoot: Find = (pod) => {
   const said = ({ securityContext }: PodSpec | AnyContainer): boolean | undefined => securityContext?.runAsNonRoot;
   const reason = 'runAsNonRoot != true';
@@ -92,7 +95,10 @@ const rootUser: Find = (pod) => {
   return setters === undefined ? undefined : { reason: 'runAsUser=0', detail: `${setters} must not set runAsUser=0` };
 };
 
-/** The root of a pod with `hostUsers: false` is not the node's. A node that can't give a pod its own users does not start it. */
+/**
+ * Wraps a check so that it skips pods with `hostUsers: false`. Root in such a pod is not root on the node, and a node
+ * that cannot create a user namespace does not start the pod.
+ */
 function unlessOwnUsers(find: Find): Find {
   return (pod) => (pod.spec.hostUsers === false ? undefined : find(pod));
 }

@@ -1,4 +1,7 @@
-/** Reads a PodSecurityConfiguration: the policy of namespaces without labels, and the exemptions. */
+/**
+ * Parses a PodSecurityConfiguration, which contains the default policy for namespaces without labels, and the
+ * exemptions.
+ */
 import { type Schema, list, optional, record, text } from '@flotilla/base/schema';
 import { type Policy, isLevel, isVersion, openPolicy } from './policy.ts';
 

@@ -1,4 +1,4 @@
-/** The change of a quota's usage when an object of its namespace changes. */
+/** Computes how the usage of a ResourceQuota changes when an object in its namespace is created, updated or deleted. */
 import {
   type Amounts,
   type KubeObject,
@@ -17,14 +17,17 @@ import {
 
 export interface ObjectChange {
   readonly resource: Resource;
-  /** Undefined for a new object. */
+  /** The object before the write. Undefined if the object is being created. */
   readonly before: KubeObject | undefined;
-  /** Undefined for an object that is removed. */
+  /** The object after the write. Undefined if the object is being deleted. */
   readonly after: KubeObject | undefined;
   readonly nowMs: number;
 }
 
-/** The amounts by which the usage rises, or falls if they are negative; empty when the quota does not change. */
+/**
+ * Returns the amounts that a change adds to the quota's usage. Negative amounts lower the usage. The result is empty if
+ * the change does not affect the quota.
+ */
 export function computeQuotaCharge(quota: ResourceQuota, { resource, before, after, nowMs }: ObjectChange): Amounts {
   const { hard = {} } = quota.status ?? {};
   const share = (object: KubeObject | undefined): Amounts => {
@@ -34,7 +37,10 @@ export function computeQuotaCharge(quota: ResourceQuota, { resource, before, aft
   return subtractAmounts(share(after), share(before));
 }
 
-/** Why a quota can't count a new object; undefined when it can. */
+/**
+ * Returns the reason why a new object cannot be charged to a quota: the object lacks a required request or limit, or
+ * the quota's status is not computed yet. Otherwise returns undefined.
+ */
 export function whyQuotaCannotCount(
   quota: ResourceQuota,
   { resource, before, after }: ObjectChange,
@@ -52,7 +58,9 @@ export function whyQuotaCannotCount(
   return `status unknown for quota: ${name}, resources: ${unknown.toSorted().join(',')}`;
 }
 
-/** The quota with the new usage, or the reason why that is too much. */
+/**
+ * Returns the quota with the charge added to its usage, or an error message if the new usage would exceed the quota.
+ */
 export function chargeQuota(quota: ResourceQuota, charge: Amounts): ResourceQuota | string {
   const { status } = quota;
   const [hard, used] = [parseAmounts(status?.hard), parseAmounts(status?.used)];

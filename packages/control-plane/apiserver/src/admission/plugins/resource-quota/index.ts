@@ -1,10 +1,11 @@
 /**
- * Exact quotas on any number of servers: the transaction that writes an object also writes the new usage to the quotas
- * of its namespace, and fails if one of them has changed since it was read. So at each revision of the store,
- * `status.used` is the exact usage of the objects of that revision. A deletion lowers the usage in the same way.
+ * The ResourceQuota admission plugin enforces quotas exactly, with any number of API servers. The transaction that
+ * writes an object also writes the new usage to the quotas of its namespace, and fails if one of those quotas has
+ * changed since it was read. So at each revision of the store, `status.used` is the exact usage of the objects at that
+ * revision. A deletion lowers the usage in the same way.
  *
- * Within one server, the writes to a namespace's quotas run one after another. So only other servers can make a compare
- * fail.
+ * Within one API server, writes to a namespace's quotas are serialized, so only other API servers can make the
+ * transaction's compare fail.
  */
 import { type ResourceQuota, isCounted, resourceQuotas } from '@flotilla/api';
 import type { Clock } from '@flotilla/base';
@@ -27,12 +28,18 @@ interface Stored {
   readonly revision: number;
 }
 
-/** A quota that is gone was last seen at its revision. */
+/**
+ * The latest known state of a quota. For a deleted quota, `quota` is undefined and `revision` is the last revision at
+ * which the quota was seen.
+ */
 type Learned = Stored | { readonly quota: undefined; readonly revision: number };
 
 export function resourceQuota(clock: Clock, limited: readonly LimitedResource[] = []): AdmissionPlugin {
   const locks = createKeyedLock();
-  /** Key → the state of a quota that this server knows before its cache does. */
+  /**
+   * Quota states that this server has learned from its own transactions and that its cache does not have yet, by
+   * storage key.
+   */
   const newest = new Map<string, Learned>();
 
   const quotasOf = async (attributes: AdmissionAttributes, cluster: ClusterReader): Promise<readonly Stored[]> => {
@@ -76,7 +83,8 @@ export function resourceQuota(clock: Clock, limited: readonly LimitedResource[] 
 
   return {
     name: 'ResourceQuota',
-    // A limited resource is refused where it has no quota.
+    // If limited resources are configured, the plugin must run even when no quota exists, because it rejects a limited
+    // resource that has no quota.
     configuredBy: limited.length === 0 ? resourceQuotas : undefined,
     async reserve(attributes, after, cluster) {
       const { kind, namespace, current } = attributes;
@@ -112,7 +120,10 @@ function keyOf({ metadata }: ResourceQuota): string {
   return `${resourceQuotas.resource.storagePrefix}${metadata.namespace}/${metadata.name}`;
 }
 
-/** @param learn gets the newer state if the quota has changed. */
+/**
+ * Returns a transaction guard that requires the quota to be unchanged, and otherwise causes the write to be retried.
+ * @param learn called with the newer state if the quota has changed.
+ */
 function unchanged({ quota, revision }: Stored, learn: (now: Learned) => void): Guard {
   const key = keyOf(quota);
   return {
@@ -132,13 +143,16 @@ function unchanged({ quota, revision }: Stored, learn: (now: Learned) => void): 
 }
 
 interface KeyedLock {
-  /** Waits for all earlier holders of the key. @returns a function that releases the key; it must be called. */
+  /**
+   * Acquires the lock for a key, after all earlier callers have released it.
+   * @returns a function that releases the lock, which the caller must call.
+   */
   enter(key: string): Promise<() => void>;
 }
 
 /**
- * A lock for each key: writers of the same key run one after another. A compare then fails only because of other
- * servers.
+ * Creates a set of per-key locks that serialize the writers of each key within this API server. A transaction's compare
+ * can then fail only because of another API server.
  */
 function createKeyedLock(): KeyedLock {
   const last = new Map<string, Promise<void>>();

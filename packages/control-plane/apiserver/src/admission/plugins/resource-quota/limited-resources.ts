@@ -1,4 +1,7 @@
-/** `limitedResources` of a ResourceQuotaConfiguration: scopes that a namespace may use only if it has a quota for them. */
+/**
+ * Implements `limitedResources` of a ResourceQuotaConfiguration, which lists the scopes that a namespace may use only
+ * if it has a quota for them.
+ */
 import { type KubeObject, type Resource, type ResourceQuota, isInScope } from '@flotilla/api';
 import { list, oneOf, optional, record, text } from '@flotilla/base/schema';
 
@@ -30,7 +33,10 @@ export const quotaSettingsSchema = record({
 
 export type LimitedResource = ReturnType<typeof limitedResource>;
 
-/** Why a new object needs a quota that its namespace lacks; undefined if it does not. */
+/**
+ * Returns an error message if a new object matches a limited scope that no quota in its namespace covers. Otherwise
+ * returns undefined.
+ */
 export function missingQuota(
   limited: readonly LimitedResource[],
   quotas: readonly ResourceQuota[],
