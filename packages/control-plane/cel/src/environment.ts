@@ -1,4 +1,4 @@
-/** The functions and types that every expression can use. */
+/** Builds CEL environments, which hold the functions and types that an expression can use. */
 import { changeFunctions } from './functions/change-text.ts';
 import { conversions } from './functions/conversions.ts';
 import { listFunctions } from './functions/lists.ts';
@@ -20,7 +20,7 @@ const standardLibraries = [
   optionalFunctions,
 ];
 
-/** Types that can be used as values: `type(x) == int`. */
+/** The standard types that an expression can use as values, as in `type(x) == int`, keyed by name. */
 const standardTypes = new Map<string, types.CelType>([
   ['bool', types.bool],
   ['int', types.int],
@@ -43,10 +43,13 @@ export interface Extensions {
   readonly namedTypes?: readonly (readonly [string, types.CelType])[];
 }
 
-/** @param objectTypes the types that an expression can instantiate, as in `Object{…}` */
+/**
+ * Builds the scope in which an expression with the given variables is type-checked.
+ * @param objectTypes the types that an expression can instantiate, as in `Object{…}`
+ */
 export type Environment = (variables: Scope['variables'], objectTypes?: Scope['types']) => Scope;
 
-/** Returns a function that builds scopes with the standard libraries and these extensions. */
+/** Returns a function that builds scopes containing the standard libraries and the given extensions. */
 export function createEnvironment({ libraries = [], namedTypes = [] }: Extensions = {}): Environment {
   const functions = joinFunctions(...standardLibraries, ...libraries);
   const named = new Map([...standardTypes, ...namedTypes]);

@@ -1,4 +1,4 @@
-/** The Common Expression Language (CEL), with Kubernetes' cost model and error messages. */
+/** An implementation of the Common Expression Language (CEL), with Kubernetes' cost model and error messages. */
 export type { Scope } from './checker/check.ts';
 export type { DeclaredSize } from './checker/estimate.ts';
 export { objectTouchesMax } from './cost/meter.ts';
@@ -16,18 +16,18 @@ export { isKeyword } from './syntax/parser.ts';
 export * as types from './types/type.ts';
 export { type CelType, typeText } from './types/type.ts';
 
-// Types and values from OpenAPI schemas and JSON.
+// These exports derive CEL types from OpenAPI schemas and CEL values from JSON.
 export { type Declared, declaredSchema } from './schema/declared.ts';
 export { type SchemaKeywords, withObjectFields } from './schema/keywords.ts';
 export { schemaReader } from './schema/read.ts';
 export { unescapeName } from './values/field-name.ts';
 export { type Read, readAny } from './values/json.ts';
 
-// RE2 regular expressions, which the `pattern` keyword of a schema also uses.
+// These exports provide RE2 regular expressions, which are also used for the `pattern` keyword of a schema.
 export { matchSteps, matchesPattern, patternProblem } from './regex/pattern.ts';
 export { patternWeight } from './regex/weight.ts';
 
-// For writing function libraries.
+// The remaining exports are the building blocks for CEL function libraries.
 export {
   type CostModel,
   constantCost,

@@ -1,4 +1,4 @@
-/** Compiles an expression to a program: parses, checks and plans it. */
+/** Compiles a CEL expression to an executable program by parsing, type-checking and planning it. */
 import { type DeclaredSize, estimateCost } from './checker/estimate.ts';
 import { callLimit, LimitExceeded, startMeter } from './cost/meter.ts';
 import type { Range } from './cost/range.ts';
@@ -11,12 +11,12 @@ import { literalIssues } from './checker/literals.ts';
 import { type CelType, dyn } from './types/type.ts';
 import { createFailure, type Value } from './values/value.ts';
 
-/** Looks up a variable. @returns undefined if it is unbound. */
+/** Returns the value of a variable, or undefined if the variable is unbound. */
 export type Variables = (name: string) => Value | undefined;
 
 export interface Evaluated {
   readonly value: Value;
-  /** The actual cost in Kubernetes' units, also if the evaluation failed. */
+  /** The actual cost of the evaluation, in Kubernetes' cost units. It is set even if the evaluation failed. */
   readonly cost: number;
   /** The number of elements that the evaluation read. */
   readonly touched: number;
@@ -27,11 +27,12 @@ export interface Program {
   readonly type: CelType;
   /** The variables that the expression refers to, including those of its comprehensions. */
   readonly variables: ReadonlySet<string>;
-  /** The minimum and maximum cost, given the declared sizes of the variables. */
+  /** Estimates the minimum and maximum cost of an evaluation from the declared sizes of the variables. */
   estimate(size: DeclaredSize): Range;
   /**
-   * Runs the program until it ends or exceeds the cost limit. Exceptions of library functions are passed on.
-   * @param limit Default: Kubernetes' per-expression limit.
+   * Evaluates the program, and stops with a failure value if it exceeds the cost limit. Exceptions from library
+   * functions are rethrown.
+   * @param limit the cost limit. Default: Kubernetes' per-expression limit.
    */
   evaluate(variables: Variables, limit?: number): Evaluated;
 }
@@ -46,7 +47,7 @@ function variablesOf({ names, types }: Checked): ReadonlySet<string> {
   return found;
 }
 
-/** @returns the program, or a problem with Kubernetes' error message. */
+/** Compiles a CEL expression. Returns the program, or a problem with the same error message as in Kubernetes. */
 export function compileExpression(source: string, scope: Scope): Compiled {
   const { expression, issues } = parseExpression(source, scope);
   const compilation = (found: typeof issues): Compiled => ({

@@ -1,3 +1,7 @@
+/**
+ * Tests the CEL implementation: conformance with the specification, error messages, cost estimates, and hostile
+ * expressions.
+ */
 import { compileExpression, createEnvironment, declaredSchema, isProgram, schemaReader } from '@flotilla/cel';
 import fc from 'fast-check';
 import t from 'tap';
@@ -6,12 +10,12 @@ import { failingCases, program, evaluateCase } from './support/conformance.ts';
 const scopeWith = createEnvironment();
 const scope = scopeWith(new Map());
 
-void t.test('expressions evaluate as the specification says', (t) => {
+void t.test('CEL expressions evaluate to the results in the cel-spec conformance cases', (t) => {
   t.strictSame(failingCases(new URL('../test/conformance.txt', import.meta.url), scope), []);
   t.end();
 });
 
-void t.test('what is wrong with an expression reads as in Kubernetes', (t) => {
+void t.test('CEL compile errors have the same messages as in Kubernetes', (t) => {
   const start =
     "{'[', '{', '(', '.', '-', '!', 'true', 'false', 'null', NUM_FLOAT, NUM_INT, NUM_UINT, STRING, BYTES, IDENTIFIER}";
   const cases: Readonly<Record<string, string>> = {
@@ -45,7 +49,10 @@ void t.test('what is wrong with an expression reads as in Kubernetes', (t) => {
 
 type Kind = 'text' | 'number' | 'truth' | 'numbers';
 
-/** How an expression of each kind may be written, with others in the place of the marks. */
+/**
+ * Templates for generating random expressions of each result kind. A placeholder such as `$text` is replaced by another
+ * expression of that kind.
+ */
 const forms: Readonly<Record<Kind, readonly string[]>> = {
   text: [
     '($text + $text)',
@@ -95,7 +102,10 @@ const leaves: Readonly<Record<Kind, readonly string[]>> = {
   numbers: ['[7]', '[1, 2, 3]', 'self.counts'],
 };
 
-/** An expression of random shape. Each choice takes a number from the list; when it is used up, leaves follow. */
+/**
+ * Generates a random expression of the given kind. Each choice of template consumes one number from `choices`. Once the
+ * numbers run out, only leaf expressions are used.
+ */
 function write(kind: Kind, choices: number[]): string {
   const choice = choices.shift();
   const among = choice === undefined || choice % 4 === 0 ? leaves[kind] : forms[kind];
@@ -117,7 +127,7 @@ if (!declared) throw new Error('the schema declares nothing');
 const selfScope = scopeWith(new Map([['self', declared.type]]));
 const read = schemaReader(schema);
 
-/** The value of an expression about `self`, an object with one field. */
+/** Evaluates an expression in which `self` is an object with one field, given as its name, schema and JSON value. */
 function valueWith(source: string, [name, field, json]: readonly [string, object, unknown]): unknown {
   const words = { type: 'object', properties: { [name]: field } };
   const self = declaredSchema(words, { name: 'self', isObjectOfItsOwn: false });
@@ -125,24 +135,24 @@ function valueWith(source: string, [name, field, json]: readonly [string, object
   return program(compiled).evaluate(() => schemaReader(words)({ [name]: json })).value;
 }
 
-void t.test('a field whose name is a word of the language is reached with and without its escape', (t) => {
+void t.test('a field named after a CEL reserved word is accessible both escaped and unescaped', (t) => {
   const both = 'has(self.namespace) && self.namespace == "a" && self.__namespace__ == "a"';
   t.equal(valueWith(both, ['namespace', { type: 'string' }, 'a']), true);
   t.end();
 });
 
-void t.test('no empty match is found right behind another match', (t) => {
+void t.test('CEL findAll skips an empty match that directly follows another match', (t) => {
   t.equal(evaluateCase('"abbc".findAll("b*") == ["", "bb", ""]', scope), true);
   t.end();
 });
 
-void t.test('a set stays a set when a written list is added to it', (t) => {
+void t.test('a list of type set keeps its set semantics when a CEL list literal is appended to it', (t) => {
   const set = { type: 'array', items: { type: 'integer' }, 'x-kubernetes-list-type': 'set' };
   t.equal(valueWith('self.a + [2, 3] == [3, 2, 1]', ['a', set, [1, 2]]), true);
   t.end();
 });
 
-void t.test('no expression crashes, or costs much more than was estimated', (t) => {
+void t.test('random CEL expressions never crash and never cost more than twice their estimate', (t) => {
   const objects = fc.record({
     text: fc.string({ maxLength: 20 }),
     count: fc.integer(),
@@ -157,12 +167,14 @@ void t.test('no expression crashes, or costs much more than was estimated', (t) 
     fc.property(shapes, objects, ([kind, choices], object) => {
       const source = write(kind, [...choices]);
       const compiled = compileExpression(source, selfScope);
-      // Sums of constants may overflow when they are worked out; all else is sound.
+      // The only acceptable compile error is a failure in constant folding, such as an overflow, because the generated
+      // expressions are otherwise valid.
       if (!isProgram(compiled)) return compiled.problem.startsWith('program instantiation failed');
       const self = read(object);
       const { cost } = compiled.evaluate((name) => (name === 'self' ? self : undefined));
       const { max } = compiled.estimate(declared.size);
-      // An element of a list that is made on the spot costs a unit more than is estimated, as in Kubernetes.
+      // The factor 2 is needed because an element of a list built at run time costs one unit more than estimated, as in
+      // Kubernetes.
       if (cost > 2 * max) throw new Error(`${source} cost ${cost}, estimated ${max}`);
       return true;
     }),
@@ -171,7 +183,7 @@ void t.test('no expression crashes, or costs much more than was estimated', (t) 
   t.end();
 });
 
-void t.test('any text is read or refused', (t) => {
+void t.test('the CEL compiler never crashes on random or deeply nested input', (t) => {
   const pieces = [
     '(',
     ')',
@@ -219,7 +231,7 @@ void t.test('any text is read or refused', (t) => {
   t.end();
 });
 
-void t.test('an expression ends at its limit, whatever one step of it touches', (t) => {
+void t.test('a CEL evaluation stops at its cost limit even if a single operation reads a huge value', (t) => {
   const items = Array.from({ length: 100_000 }, (_, index) => index);
   const big = schemaReader({
     type: 'object',

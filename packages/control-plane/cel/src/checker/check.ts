@@ -1,4 +1,7 @@
-/** The type checker: infers the type of each node and resolves overloads. Error messages are cel-go's. */
+/**
+ * The CEL type checker, which infers the type of each syntax node and resolves function overloads. Its error messages
+ * match cel-go's.
+ */
 import {
   type Call,
   type Element,
@@ -33,7 +36,7 @@ import {
 } from '../types/type.ts';
 import { moreGeneral, Unifier } from '../types/unify.ts';
 
-/** The names that an expression may use. */
+/** The variables, functions and types that a CEL expression may refer to. */
 export interface Scope {
   readonly variables: ReadonlyMap<string, CelType>;
   readonly functions: Functions;
@@ -44,7 +47,7 @@ export interface Scope {
 }
 
 export interface CheckedCall {
-  /** The qualified name of the function: `sets.contains`. */
+  /** The qualified name of the function, such as `sets.contains`. */
   readonly name: string;
   /** The receiver, if any, followed by the arguments. */
   readonly args: readonly Expression[];
@@ -72,7 +75,7 @@ const literalTypes: Readonly<Partial<Record<ValueKind, CelType>>> = {
 };
 const typeOfLiteral = (value: Value): CelType => literalTypes[valueKindOf(value)] ?? dyn;
 
-/** The variables of the enclosing comprehensions, innermost last. */
+/** The names and types of the variables that the enclosing comprehensions declare, innermost last. */
 type Locals = readonly (readonly [name: string, type: CelType])[];
 
 class Checker {
@@ -242,7 +245,10 @@ class Checker {
     return this.#report(at, `found no matching overload for '${name}' applied to '${signature}'`);
   }
 
-  /** Instantiates the types with fresh type parameters for one call. */
+  /**
+   * Returns the types of an overload's signature with each type parameter replaced by a fresh one, so that every call
+   * infers its own types.
+   */
   #instance(types: readonly CelType[]): readonly CelType[] {
     const fresh = new Map<string, CelType>();
     const replace = (type: CelType): CelType => {
@@ -265,7 +271,10 @@ class Checker {
     return inner ?? type;
   }
 
-  /** The common type of all elements, or `dyn` if there is none. `literals.ts` may report that. */
+  /**
+   * Returns the common type of a literal's elements, or `dyn` if they have none. `literals.ts` reports such mixed
+   * element types separately.
+   */
   #common(types: readonly CelType[]): CelType {
     const join = (a: CelType, b: CelType): CelType => (this.#unifier.fits(a, b) ? moreGeneral(a, b) : dyn);
     return types.length === 0 ? this.#unifier.fresh() : types.reduce(join);
@@ -302,7 +311,7 @@ class Checker {
     if (!this.#unifier.fits(wanted, type)) this.#mismatch(node, wanted, type);
   }
 
-  /** The types of the iteration variables of a comprehension over this range. */
+  /** Returns the types of the iteration variables of a comprehension over the given list or map. */
   #rangeTypes(range: Expression, isPair: boolean): readonly [CelType, CelType] {
     const type = this.#unifier.resolve(this.types.get(range) ?? dyn, { isFinal: false });
     if (type.kind === 'list') return isPair ? [int, type.item] : [type.item, type.item];
@@ -317,7 +326,7 @@ class Checker {
   }
 }
 
-/** Returns the typed expression, or its errors. */
+/** Type-checks an expression. Returns the expression with its inferred types, or the type errors. */
 export function checkExpression(expression: Expression, scope: Scope): Checked | { readonly issues: readonly Issue[] } {
   const checker = new Checker(scope);
   checker.check(expression, []);

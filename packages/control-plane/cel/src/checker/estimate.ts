@@ -1,6 +1,6 @@
 /**
- * Static cost estimation, from the sizes that an expression's declared types allow. Kubernetes accepts or rejects a
- * rule by this estimate, so ours must match it exactly.
+ * Estimates the cost of a CEL expression statically, from the maximum sizes that its declared types allow. Kubernetes
+ * accepts or rejects a validation rule based on this estimate, so the result must match Kubernetes' estimate exactly.
  */
 import { accumulatorName, type Expression, type Fold, type MapLiteral, operators } from '../syntax/expression.ts';
 import type { Checked, CheckedCall } from './check.ts';
@@ -20,14 +20,14 @@ import {
 
 /** Maximum size of a value of a declared type, and of the values nested in it. */
 export interface DeclaredSize {
-  /** Characters, elements or entries. */
+  /** The maximum size: characters for a string, elements for a list, or entries for a map. */
   readonly max: number;
   readonly items?: DeclaredSize;
   readonly keys?: DeclaredSize;
   readonly fields?: Pick<ReadonlyMap<string, DeclaredSize>, 'get'>;
 }
 
-/** The path to a value in the declared object. */
+/** The path to a value: a variable name, followed by field names and steps such as `@items`. */
 type Path = readonly string[];
 
 /** The sizes of the keys (indexes) and values of a map or list. */
@@ -103,7 +103,10 @@ class Estimator {
     return local?.path ?? this.#paths.get(node) ?? [];
   }
 
-  /** The path begins with a variable name. All variables have the declared type. */
+  /**
+   * Returns the size range that the schema declares for the value at a path. The first path element is a variable name,
+   * which is ignored because all variables have the same declared type.
+   */
   #declared([variable, ...names]: Path): Range | undefined {
     let declared: DeclaredSize | undefined = variable === undefined ? undefined : this.#root;
     for (const name of names) {
@@ -164,7 +167,7 @@ class Estimator {
 
   #call(node: Expression, locals: Locals): Range {
     const call = this.#checked.calls.get(node);
-    // An optional field selection is a call only syntactically.
+    // An optional field selection (`a.?b`) is parsed as a call, but has no resolved overloads.
     if (!call) return node.kind === 'call' ? this.#optionalField(node.args, locals) : nothing;
     const { name, args, overloads } = call;
     const costs = args.map((arg) => this.cost(arg, locals));
@@ -189,7 +192,7 @@ class Estimator {
     return sumRanges(...args.map((arg) => this.cost(arg, locals)), exactly(1));
   }
 
-  /** Gives `node` the size of `source`. */
+  /** Records that `node` has the same size and entry sizes as `source`. Returns `cost` unchanged. */
   #passOn(node: Expression, source: Expression | undefined, cost: Range, locals: Locals): Range {
     const size = source && this.#sizeOf(source, locals);
     const entries = source && this.#entriesOf(source, locals);
@@ -222,7 +225,7 @@ class Estimator {
     this.#paths.set(node, [...this.#pathOf(operand, locals), step]);
   }
 
-  /** The iteration variables of a comprehension over this range. */
+  /** Returns the iteration variables of a comprehension, each with its path and size. */
   #items({ range, item, second }: Fold, locals: Locals): readonly (readonly [string, Local])[] {
     const entries = this.#entriesOf(range, locals);
     const path = this.#pathOf(range, locals);
@@ -267,7 +270,10 @@ class Estimator {
   }
 }
 
-/** @param root sizes of the variables, which are all of the same type */
+/**
+ * Estimates the minimum and maximum cost of evaluating a type-checked expression.
+ * @param root the declared sizes of the variables, which all have the same type
+ */
 export function estimateCost(checked: Checked, root: DeclaredSize): Range {
   return new Estimator(checked, root).cost(checked.expression, new Map());
 }

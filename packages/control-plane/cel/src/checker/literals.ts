@@ -1,4 +1,7 @@
-/** Validates literals beyond their types: durations, regular expressions, format strings and heterogeneous lists. */
+/**
+ * Compile-time checks of literals that go beyond their types. They reject invalid durations, timestamps, regular
+ * expressions and format strings, and lists or maps with mixed element types.
+ */
 import { splitFormatString, wrongType } from '../functions/format-clauses.ts';
 import { compilePattern } from '../functions/pattern.ts';
 import { type Expression, type ListLiteral, type MapLiteral, childExpressions } from '../syntax/expression.ts';
@@ -8,7 +11,7 @@ import { hasKind } from '../values/value.ts';
 import type { Checked } from './check.ts';
 import { type CelType, dyn, optionalValue, sameType, typeText } from '../types/type.ts';
 
-/** Function name → validator for a literal first argument. */
+/** Validators for a literal first argument, keyed by the name of the CEL function. */
 const literalTests = new Map<string, (text: string) => boolean>([
   ['duration', (text) => parseDuration(text) !== undefined],
   ['timestamp', (text) => hasKind(parseTimestamp(text), 'timestamp')],
@@ -24,7 +27,10 @@ function textIssue(node: Expression, { calls }: Checked): readonly Issue[] {
   return isRight ? [] : [{ at: text.at, message: `invalid ${name} argument` }];
 }
 
-/** The first element whose type differs from the first element's. */
+/**
+ * Returns an issue for the first element whose type differs from the type of the literal's first element, if there is
+ * one.
+ */
 function oddOne(nodes: readonly (readonly [Expression, CelType])[]): readonly Issue[] {
   const [, expected] = nodes[0] ?? [];
   const odd = expected && nodes.find(([, type]) => !sameType(expected, type));
@@ -43,7 +49,10 @@ function mixtureIssues(node: ListLiteral | MapLiteral, { types }: Checked): read
   return [...oddOne(keys), ...oddOne(node.entries.map(({ value, isOptional }) => typeOf(value, isOptional)))];
 }
 
-/** Formatting clause → the types that it accepts. A `dyn` value is checked at run time. */
+/**
+ * The types that each formatting clause (such as `%d`) accepts, keyed by the clause's letter. A `dyn` value is checked
+ * at run time instead.
+ */
 const writable: Readonly<Record<string, readonly CelType['kind'][]>> = {
   s: ['string', 'bool', 'bytes', 'int', 'uint', 'double', 'null', 'type', 'duration', 'timestamp', 'list', 'map'],
   d: ['int', 'uint'],
@@ -55,7 +64,10 @@ const writable: Readonly<Record<string, readonly CelType['kind'][]>> = {
   o: ['int', 'uint'],
 };
 
-/** The part of a literal that the clause cannot format. `s` also formats the elements of lists and maps. */
+/**
+ * Returns the part of an argument that the formatting clause cannot format, or undefined if there is none. For `%s`,
+ * the elements of list and map literals are checked too.
+ */
 function unwritable(letter: string, node: Expression, types: Checked['types']): Expression | undefined {
   const { kind } = types.get(node) ?? dyn;
   if (kind !== 'dyn' && !writable[letter]?.includes(kind)) return node;
@@ -91,7 +103,8 @@ export function literalIssues(checked: Checked): readonly Issue[] {
   const visit = (node: Expression, isFormatted: boolean): void => {
     issues.push(...textIssue(node, checked), ...formatIssues(node, checked));
     if (!isFormatted && (node.kind === 'list' || node.kind === 'map')) issues.push(...mixtureIssues(node, checked));
-    // The arguments of `format` may have different types.
+    // The arguments of `format` may have different types, so literals inside that call are exempt from the mixed-type
+    // check.
     const isFormat = isFormatted || checked.calls.get(node)?.name === 'format';
     for (const part of childExpressions(node)) visit(part, isFormat);
   };

@@ -4,14 +4,20 @@
  * against the same limit, so that an evaluation cannot block the event loop for long.
  */
 
-/** Cost limit of one expression, in Kubernetes' units. */
+/** Cost limit for one evaluation of an expression, in Kubernetes' CEL cost units. */
 export const callLimit = 1_000_000;
-/** Maximum number of elements that all expressions on one object may read. A cheap expression may read many. */
+/**
+ * Maximum number of elements that all expressions evaluated on one object may read in total. This limit is separate
+ * from the cost limit because a low-cost expression can read many elements.
+ */
 export const objectTouchesMax = 2_000_000;
-/** This many characters count as one element, because characters are faster to read and copy. */
+/**
+ * Number of characters that count as one element toward the read limit, because characters are faster to read and copy
+ * than elements.
+ */
 const charactersPerElement = 50;
 
-/** Thrown by the meter, and caught by `Program.evaluate`. */
+/** Thrown by the meter when an evaluation exceeds its cost limit. `Program.evaluate` catches it. */
 export class LimitExceeded extends Error {
   constructor() {
     super('operation cancelled: actual cost limit exceeded');

@@ -1,6 +1,7 @@
 /**
- * Cost models of calls: a static estimate from sizes, and the actual cost from values. They are defined together
- * because a rule that is accepted for its low estimate must also have a low actual cost. The figures are Kubernetes'.
+ * The cost models of CEL function calls. Each model has a static estimate, computed from argument sizes, and an actual
+ * cost, computed from argument values. The two are defined together because a rule that is accepted for its low
+ * estimate must also have a low actual cost. The numbers match Kubernetes'.
  */
 import { type CelType, sameType, typeText } from '../types/type.ts';
 import { listElements, hasKind, costSizeOf, type Value } from '../values/value.ts';
@@ -8,16 +9,16 @@ import { exactly, multiplyRanges, type Range, scaleRange, sumRanges, unbounded }
 
 /** The cost of reading one character. */
 export const perCharacter = 0.1;
-/** The cost of one character of a regular expression, as a multiplier of the cost of scanning the string. */
+/** The cost factor per character of a regular expression. It is multiplied by the cost of scanning the input string. */
 const perPatternCharacter = 0.25;
 
-/** The compile-time facts about an argument. */
+/** The compile-time information about a call argument that cost estimation uses: its type and its size range. */
 export interface Sized {
   readonly type: CelType;
   readonly size: Range;
-  /** The size of a list's elements. */
+  /** The size range of each element, if the argument is a list. */
   readonly itemSize: Range;
-  /** The value of an argument that is a literal. */
+  /** The argument's value, if the argument is a literal. */
   readonly literal?: Value;
 }
 
@@ -28,12 +29,12 @@ export interface Estimate {
   readonly size?: Range;
 }
 
-/** The receiver of a member call is the first argument. */
+/** The estimated and actual cost of calling a function. For a member call, the receiver is the first argument. */
 export interface CostModel {
   estimate(args: readonly Sized[]): Estimate;
-  /** The cost that is charged before the call is made. */
+  /** Returns the cost that is charged before the function runs. */
   actual(args: readonly Value[]): number;
-  /** The cost that is added once the result is known. */
+  /** Returns an additional cost that is charged once the function's result is known. */
   ofResult?(result: Value): number;
 }
 
@@ -48,15 +49,15 @@ export function constantCost(cost: number): CostModel {
 export const one = constantCost(1);
 
 interface Scan {
-  /** The index of the argument that is read. */
+  /** The index of the argument that the function scans. */
   readonly of: number;
-  /** How often the argument is read. Default: 1. */
+  /** How many times the function scans the argument. Default: 1. */
   readonly times?: number;
-  /** The size of the result. Default: no estimate. */
+  /** Estimates the size of the function's result. Default: no estimate. */
   readonly result?: (args: readonly Sized[]) => Range;
 }
 
-/** The cost of scanning a string once. */
+/** Returns the cost model of a function that scans one string argument. */
 export function stringScanCost({ of, times = 1, result }: Scan): CostModel {
   return {
     estimate(args) {
@@ -92,10 +93,13 @@ export const searching: CostModel = {
 };
 
 const cheapTypes = new Set(['net.IP', 'net.CIDR', 'kubernetes.Quantity', 'kubernetes.Semver']);
-/** Length of the longest format name. */
+/** Upper bound on the length of a `kubernetes.NamedFormat` name, used to estimate the cost of comparing two formats. */
 const formatNameLength = 64;
 
-/** The cost of comparing two values of one of Kubernetes' own types; undefined for other types. */
+/**
+ * Estimates the cost of comparing two values of a Kubernetes library type, such as an IP or a URL. Returns undefined
+ * for other types.
+ */
 function estimateOpaque(name: string, other: Sized): Range | undefined {
   if (cheapTypes.has(name)) return exactly(1);
   if (name === 'kubernetes.NamedFormat') return scaleRange({ min: 1, max: formatNameLength }, perCharacter);
@@ -103,7 +107,7 @@ function estimateOpaque(name: string, other: Sized): Range | undefined {
   return scaleRange({ min: 1, max: other.size.max === unbounded ? 1 : other.size.max }, perCharacter);
 }
 
-/** A comparison ends with the shorter value. */
+/** The cost of comparing two values. It depends on the shorter value, because the comparison stops at its end. */
 export const comparing: CostModel = {
   estimate(args) {
     const [a, b] = args;
@@ -118,7 +122,7 @@ export const comparing: CostModel = {
   },
 };
 
-/** Concatenation copies both values. */
+/** The cost of concatenating two strings or byte sequences, which copies both. */
 export const joining: CostModel = {
   estimate(args) {
     const size = sumRanges(sizeAt(args, 0), sizeAt(args, 1));
@@ -127,19 +131,21 @@ export const joining: CostModel = {
   actual: (args) => charactersCost(valueSize(args, 0) + valueSize(args, 1)),
 };
 
-/** In Kubernetes' cost model, concatenating lists copies nothing. */
+/**
+ * The cost of concatenating two lists. It is constant, because Kubernetes' cost model assumes that nothing is copied.
+ */
 export const joiningLists: CostModel = {
   estimate: (args) => ({ cost: exactly(1), size: sumRanges(sizeAt(args, 0), sizeAt(args, 1)) }),
   actual: () => 1,
 };
 
-/** The cost of a linear search. */
+/** The cost of a linear search through the list in the second argument. */
 export const lookingUp: CostModel = {
   estimate: (args) => ({ cost: sizeAt(args, 1) }),
   actual: (args) => valueSize(args, 1),
 };
 
-/** The cost of traversing a value once, recursively. */
+/** Returns the cost of traversing a value once, including all nested values. */
 function wholeCost(value: Value): number {
   if (typeof value === 'string') return Math.trunc(Buffer.byteLength(value) * perCharacter);
   if (value instanceof Uint8Array) return Math.trunc(value.length * perCharacter);
@@ -168,7 +174,10 @@ export const listCost = 10;
 export const mapCost = 30;
 export const objectCost = 40;
 
-/** The value of an integer literal argument, clamped to 0 or more; `otherwise` for any other argument. */
+/**
+ * Returns the value of an integer literal argument, clamped to at least 0. Returns `otherwise` if the argument is not
+ * an integer literal.
+ */
 export function literalNumber(arg: Sized | undefined, otherwise: number): number {
   const value = arg?.literal;
   return typeof value === 'bigint' ? Math.max(0, Number(value)) : otherwise;
@@ -178,7 +187,7 @@ function newList(size: Range, factor: number): Estimate {
   return { cost: sumRanges(scaleRange(size, factor), exactly(1 + listCost)), size };
 }
 
-/** The cost of creating a list whose size depends on the arguments. */
+/** Returns the cost model of a function that creates a list whose size depends on the arguments. */
 export function listCreationCost(size: (args: readonly Sized[]) => Range): CostModel {
   return {
     estimate: (args) => newList(size(args), 1),
@@ -192,7 +201,10 @@ export const flattening: CostModel = {
   actual: (args) => Math.trunc(valueSize(args, 0) * (typeof args[1] === 'bigint' ? Number(args[1]) : 1)) + 1 + listCost,
 };
 
-/** The cost of comparing all pairs of elements. `keys` is the index of the argument with the compared values. */
+/**
+ * Returns the cost model of a function that may compare every pair of elements, such as a sort. `keys` is the index of
+ * the argument that holds the compared values.
+ */
 export function comparingAll(keys: number): CostModel {
   return {
     estimate(args) {
@@ -216,7 +228,10 @@ export const comparingDistinct: CostModel = {
   estimate: (args) => newList(multiplyRanges(sizeAt(args, 0), sizeAt(args, 0)), 2),
 };
 
-/** The cost of comparing each element of one list with each element of another. */
+/**
+ * Returns the cost model of a set function, which compares each element of one list with each element of another,
+ * `times` times.
+ */
 export function comparingSets(times: number): CostModel {
   return {
     estimate: (args) => ({

@@ -1,11 +1,16 @@
-/** Bounds of a size or a cost. Arithmetic saturates at `unbounded`, which means "unknown". */
+/**
+ * Ranges that give the minimum and maximum of a size or a cost. Arithmetic on ranges saturates at `unbounded`, which
+ * means "unknown".
+ */
 
 export interface Range {
   readonly min: number;
   readonly max: number;
 }
 
-/** Kubernetes computes costs as 64-bit integers. */
+/**
+ * The bound that stands for an unknown size or cost. It is 2^64 because Kubernetes computes costs as 64-bit integers.
+ */
 export const unbounded = 2 ** 64;
 
 export const exactly = (value: number): Range => ({ min: value, max: value });
@@ -22,7 +27,7 @@ export function multiplyRanges(a: Range, b: Range): Range {
   return { min: capped(a.min * b.min), max: capped(a.max * b.max) };
 }
 
-/** Rounded up. */
+/** Multiplies both bounds of a range by `factor` and rounds them up. */
 export function scaleRange({ min, max }: Range, factor: number): Range {
   return { min: capped(Math.ceil(min * factor)), max: capped(Math.ceil(max * factor)) };
 }

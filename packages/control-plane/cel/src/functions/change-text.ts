@@ -1,4 +1,4 @@
-/** Functions that transform strings. */
+/** The CEL functions that transform strings, such as `replace`, `split`, `substring` and `join`. */
 import type { Meter } from '../cost/meter.ts';
 import { type CostModel, literalNumber, perCharacter, stringScanCost, type Sized, sizeOfFirst } from '../cost/model.ts';
 import { exactly, nothing, multiplyRanges, type Range, scaleRange, sumRanges, unbounded } from '../cost/range.ts';
@@ -22,7 +22,8 @@ import { dyn, int, listParameter as listOfType, string } from './parameters.ts';
 const outOfRange = (index: bigint): Failure => createFailure(`index out of range: ${index}`);
 
 /**
- * Go's `strings.SplitN`: at most `limit` parts, the last of which is the remainder. A negative limit means no limit.
+ * Splits a string like Go's `strings.SplitN`: into at most `limit` parts, the last of which is the remainder. A
+ * negative limit means no limit.
  */
 function split(text: string, separator: string, limit: bigint): readonly string[] {
   const parts = separator === '' ? Array.from(text) : text.split(separator);
@@ -31,7 +32,9 @@ function split(text: string, separator: string, limit: bigint): readonly string[
   return count === 0 ? [] : [...parts.slice(0, count - 1), parts.slice(count - 1).join(separator)];
 }
 
-/** Go's `strings.Replace`: the empty string matches before each character, and at the end. */
+/**
+ * Replaces substrings like Go's `strings.Replace`. An empty `old` string matches before each character and at the end.
+ */
 function replace([text, old, fresh, limit]: readonly [string, string, string, bigint], meter: Meter): string {
   const parts = old === '' ? ['', ...Array.from(text), ''] : text.split(old);
   const found = parts.length - 1;
@@ -46,7 +49,10 @@ function replace([text, old, fresh, limit]: readonly [string, string, string, bi
   );
 }
 
-/** The size of the result: largest if the longest string replaces the shortest, and smallest the other way round. */
+/**
+ * Estimates the size of the result of `replace`. The result is largest when the longest replacement replaces the
+ * shortest match, and smallest in the opposite case.
+ */
 function replacedSize([text, old, fresh]: readonly Sized[]): Range {
   if (!text || !old || !fresh) return nothing;
   const bound = (size: number, found: number, isKept: boolean): readonly [count: number, kept: number] => {

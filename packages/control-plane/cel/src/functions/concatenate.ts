@@ -1,10 +1,16 @@
-/** List concatenation. A list of type `set` or `map` keeps its semantics. */
+/**
+ * Implements CEL list concatenation. A list with `x-kubernetes-list-type` `set` or `map` is merged, so that its items
+ * stay unique.
+ */
 import type { Meter } from '../cost/meter.ts';
 import { listItemIdentity } from './equality.ts';
 import { jsonList } from '../values/json.ts';
 import { listElements, type JsonList, type List, createList, type Value } from '../values/value.ts';
 
-/** The mutable accumulator of a comprehension. Nothing else refers to it until it is complete. */
+/**
+ * A mutable list that serves as the accumulator of a comprehension. Mutation is safe because nothing else refers to the
+ * list until the comprehension ends.
+ */
 interface GrowingList extends List {
   readonly values: Value[];
 }
@@ -24,17 +30,23 @@ export function growingList(): List {
   return list;
 }
 
-/** The finished list of an accumulator. */
+/** Converts a comprehension's mutable accumulator to an ordinary list. Any other list is returned unchanged. */
 export const settledList = (list: List): List => (isGrowing(list) ? createList(list.values) : list);
 
-/** An item of the second list replaces the item with the same identity. */
+/**
+ * Merges `others` into a list of type `set` or `map`. An item of `others` replaces the existing item with the same
+ * identity.
+ */
 function merged({ items, read, identity }: JsonList, others: readonly unknown[]): List {
   const byIdentity = new Map<string, unknown>();
   for (const item of [...items, ...others]) byIdentity.set(listItemIdentity(item, identity), item);
   return jsonList(Array.from(byIdentity.values()), read, identity);
 }
 
-/** The JSON of a list that belongs to an object, or of a list of plain scalars; otherwise undefined. */
+/**
+ * Returns a list's items as JSON values if the list comes from an API object or contains only plain scalars. Otherwise
+ * returns undefined.
+ */
 function jsonOf(list: List): readonly unknown[] | undefined {
   if (list.json) return list.json.items;
   const items = Array.from(listElements(list), (value) =>

@@ -1,4 +1,4 @@
-/** Type conversions: `int(x)`, `string(x)` and so on. */
+/** The CEL type conversion functions, such as `int(x)` and `string(x)`. */
 import { decodeUtf8 } from '@flotilla/base';
 import { type CostModel, one, stringScanCost, sizeOfFirst } from '../cost/model.ts';
 import { scaleRange } from '../cost/range.ts';
@@ -43,7 +43,10 @@ function parseDouble(text: string): number | undefined {
   return isNumber && Number.isFinite(Number(text)) ? Number(text) : undefined;
 }
 
-/** Truncates towards zero. Undefined for NaN, and for a magnitude of `max` or more. */
+/**
+ * Converts a double to an integer, truncating toward zero. Returns undefined for NaN and for a magnitude of `max` or
+ * more.
+ */
 function wholeOf(value: number, max: number): bigint | undefined {
   return Number.isNaN(value) || Math.abs(value) >= max ? undefined : BigInt(Math.trunc(value));
 }

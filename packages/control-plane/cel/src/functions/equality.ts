@@ -1,4 +1,4 @@
-/** Equality and ordering of values. */
+/** Implements equality and ordering of CEL values. */
 import { isDeepStrictEqual } from 'node:util';
 import { isRecord } from '@flotilla/base';
 import type { Meter } from '../cost/meter.ts';
@@ -16,7 +16,10 @@ import {
   type ValueMap,
 } from '../values/value.ts';
 
-/** The identity of a list item: its value in a list of type `set`, its key fields in a list of type `map`. */
+/**
+ * Returns a string that identifies a list item: its whole value in a list of type `set`, or its key fields in a list of
+ * type `map`.
+ */
 export function listItemIdentity(item: unknown, identity: JsonList['identity']): string {
   if (typeof identity === 'string') return JSON.stringify(item);
   return JSON.stringify(identity.map((name) => (isRecord(item) ? item[name] : null) ?? null));
@@ -24,7 +27,9 @@ export function listItemIdentity(item: unknown, identity: JsonList['identity']):
 
 const itemsOf = (list: List): readonly unknown[] => list.json?.items ?? [];
 
-/** Lists of type `set` and `map` are equal regardless of order. */
+/**
+ * Returns true if two lists have the same items in any order, which is how lists of type `set` and `map` are compared.
+ */
 function equalInAnyOrder({ items, read, identity }: JsonList, other: List, meter: Meter): boolean {
   const own = new Map(items.map((item) => [listItemIdentity(item, identity), item]));
   if (!other.json) {
@@ -49,7 +54,10 @@ function equalLists(a: List, b: List, meter: Meter): boolean {
   return true;
 }
 
-/** Compares the JSON of fields that are not accessible to expressions. */
+/**
+ * Returns true if two objects agree in the JSON fields that CEL expressions cannot access. `seen` holds the keys that
+ * were already compared.
+ */
 function equalHidden(a: ValueMap, b: ValueMap, seen: ReadonlySet<Value>): boolean {
   if (!a.json || !b.json) return true;
   const other = b.json;
@@ -77,7 +85,10 @@ function equalMade(a: Made, b: Made, meter: Meter): boolean {
   });
 }
 
-/** Values of different kinds are unequal, except for numbers. */
+/**
+ * Returns true if two CEL values are equal. Values of different kinds are unequal, except that int, uint and double are
+ * compared numerically.
+ */
 export function areValuesEqual(a: Value, b: Value, meter: Meter): boolean {
   if (a === b) return true;
   if (typeof a === 'string' || a === null || b === null) return false;
@@ -95,7 +106,10 @@ export function areValuesEqual(a: Value, b: Value, meter: Meter): boolean {
   return a.value !== undefined && b.value !== undefined ? areValuesEqual(a.value, b.value, meter) : a.value === b.value;
 }
 
-/** Compares by code points, like the bytes in UTF-8: a surrogate is greater than every other code unit. */
+/**
+ * Compares two strings by code point, which gives the same order as their UTF-8 bytes. For that, a UTF-16 surrogate
+ * ranks above every other code unit.
+ */
 function compareTexts(a: string, b: string): Sign {
   const length = Math.min(a.length, b.length);
   const rank = (text: string, index: number): number => {

@@ -1,4 +1,7 @@
-/** The clauses of a format string, and the error for an argument of the wrong type. */
+/**
+ * Parses the formatting clauses (such as `%d`) of a CEL format string, and builds the error for an argument of the
+ * wrong type.
+ */
 
 const kinds = {
   s: 'string clause can only be used on strings, bools, bytes, ints, doubles, maps, lists, types, durations, and timestamps',
@@ -21,7 +24,7 @@ export interface Clause {
 const isLetter = (text: string): text is Letter => Object.hasOwn(kinds, text);
 const defaultPrecision = 6;
 
-/** Literal text, a clause, or a syntax error. */
+/** One piece of a parsed format string: literal text, a formatting clause, or a syntax error. */
 export type Piece = string | Clause | { readonly problem: string };
 
 export function* splitFormatString(text: string): Generator<Piece> {

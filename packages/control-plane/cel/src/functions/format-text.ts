@@ -1,6 +1,6 @@
 /**
- * `'%s of %d'.format([name, 3])`, as in version 2 of cel-go's strings extension with the locale en-US. Errors that
- * follow from the argument types are reported at compile time.
+ * Implements the CEL `format` function, as in `'%s of %d'.format([name, 3])`. It follows version 2 of cel-go's strings
+ * extension with the locale en-US. Errors that can be detected from the argument types are reported at compile time.
  */
 import type { Meter } from '../cost/meter.ts';
 import { compareValues } from './equality.ts';
@@ -34,7 +34,7 @@ function innerText(value: Value, meter: Meter): string | Failure {
   return text;
 }
 
-/** Joins strings, or returns the first failure. */
+/** Joins strings with commas, or returns the first failure among the inputs. */
 function joined(texts: readonly (string | Failure)[]): string | Failure {
   const written: string[] = [];
   for (const text of texts) {
@@ -88,7 +88,7 @@ function stringText(value: Value, meter: Meter): string | Failure {
   }
 }
 
-/** Strings that stand for the doubles without a literal. */
+/** The strings that `%f` and `%e` accept in place of the doubles that have no CEL literal. */
 const namedDoubles = new Map([
   ['NaN', NaN],
   ['Infinity', Infinity],
@@ -98,7 +98,10 @@ const doubleOf = (value: Value): number | undefined =>
   typeof value === 'number' ? value : namedDoubles.get(typeof value === 'string' ? value : '');
 const endless = (value: number): string => (Number.isNaN(value) ? 'NaN' : `${value < 0 ? '-' : ''}∞`);
 
-/** A double has no more significant digits; the rest are zeros. */
+/**
+ * Maximum number of fractional digits that are computed for a double. Any further requested digits are treated as
+ * zeros.
+ */
 const maxDigits = 60;
 
 function groupedText(value: number, precision: number): string {
@@ -135,7 +138,10 @@ function hexText(value: Value): string | undefined {
   return wholeOf(value)?.toString(16);
 }
 
-/** @returns undefined for a value that the clause cannot format. */
+/**
+ * Formats one value according to a formatting clause.
+ * @returns the text, or undefined if the clause does not support the value's type
+ */
 function clauseText({ letter, precision }: Clause, value: Value, meter: Meter): string | Failure | undefined {
   switch (letter) {
     case 's':
@@ -159,7 +165,7 @@ function clauseText({ letter, precision }: Clause, value: Value, meter: Meter): 
   }
 }
 
-/** Formats the values in the order of the clauses. */
+/** Formats a string by replacing each formatting clause with the next value of `args`. */
 export function formatText(text: string, args: List, meter: Meter): string | Failure {
   let next = 0;
   let written = '';

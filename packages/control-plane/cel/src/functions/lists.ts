@@ -1,4 +1,4 @@
-/** List and set functions: Kubernetes' own, and the cel-go extensions that Kubernetes enables. */
+/** The CEL list and set functions: those that Kubernetes defines, and the cel-go extensions that Kubernetes enables. */
 import type { Meter } from '../cost/meter.ts';
 import {
   comparingAll,
@@ -45,7 +45,7 @@ import {
   uint,
 } from './parameters.ts';
 
-/** The minimum or maximum element. */
+/** Returns the minimum or maximum element of a list, or a failure if the list is empty. */
 function extreme(name: 'min' | 'max', elements: List): Value {
   let found: Value | undefined;
   for (const element of listElements(elements)) {
@@ -83,7 +83,7 @@ function summing<T extends Value>(item: Parameter<T>, zero: T, add: (a: T, b: T)
   });
 }
 
-/** One overload for each comparable element type. */
+/** Declares one overload for each element type that can be ordered. */
 const forOrdered = (declare: (item: Parameter) => Overload): readonly Overload[] => ordered.map(declare);
 
 const extremes = (name: 'min' | 'max'): readonly Overload[] =>
@@ -136,7 +136,7 @@ function flatten(elements: List, depth: bigint, meter: Meter): Value[] {
   return flat;
 }
 
-/** Sorts the elements by their keys. */
+/** Sorts `elements` by the value at the same index in `keys`. */
 function sortBy(elements: List, keys: List): Value {
   if (elements.size !== keys.size) return createFailure('lists of elements and keys differ in size');
   const names = new Set(Array.from(listElements(keys), typeNameOf));
@@ -154,7 +154,7 @@ function distinct(elements: List, meter: Meter): List {
   return createList(kept);
 }
 
-/** Longer ranges are rejected. */
+/** Maximum size of a list that `lists.range` creates. A larger size is an error. */
 const maxRange = 1_000_000n;
 
 function range(size: bigint, meter: Meter): Value {
@@ -189,7 +189,10 @@ function* pairsOf(entries: ValueMap): Generator<readonly [Value, Value]> {
   for (const key of entries.keys()) yield [key, entries.get(key) ?? null];
 }
 
-/** Elements that are not lists are kept as they are, if the list's type allows them. */
+/**
+ * The parameter of `flatten`, which is declared as a list of lists. At run time any list is accepted, and elements that
+ * are not lists are kept unchanged.
+ */
 const nested: Parameter<List> = { ...list, type: types.list(list.type) };
 
 const sliced = listCreationCost(([elements, start, end]) => {

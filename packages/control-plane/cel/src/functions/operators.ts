@@ -1,4 +1,7 @@
-/** Operators, `size`, and the short-circuiting forms that the interpreter implements itself. */
+/**
+ * Declares the CEL operators, the `size` function, and the short-circuiting operators that the interpreter implements
+ * itself.
+ */
 import { comparing, type CostModel, joining, joiningLists, lookingUp, one } from '../cost/model.ts';
 import { operators } from '../syntax/expression.ts';
 import { type Functions, memberOverload, type Overload, type Parameter, globalOverload } from './declaration.ts';
@@ -24,7 +27,10 @@ import {
   uint,
 } from './parameters.ts';
 
-/** Declared only for the checker: the interpreter has these built in. */
+/**
+ * Declares an overload for the type checker only. It has no implementation because the operator is built into the
+ * interpreter.
+ */
 function form(parameters: readonly types.CelType[], result: types.CelType): Overload {
   return { isMember: false, parameters, result, cost: one, call: () => undefined };
 }
@@ -225,7 +231,7 @@ const size: Functions = new Map([
   ],
 ]);
 
-/** An optional value, or a fallback if it is empty. */
+/** Declarations of `or` and `orValue`, which return a fallback if an optional value is empty. */
 const alternatives: Functions = new Map([
   ['or', [{ ...form([optional.type, optional.type], optional.type), isMember: true }]],
   ['orValue', [{ ...form([optional.type, a], a), isMember: true }]],

@@ -1,4 +1,6 @@
-/** Optional values. `or` and `orValue` are built into the interpreter. */
+/**
+ * The CEL functions for optional values. `or` and `orValue` are not here because they are built into the interpreter.
+ */
 import { type Functions, memberOverload, globalOverload } from './declaration.ts';
 import * as types from '../types/type.ts';
 import {
@@ -14,7 +16,7 @@ import {
 } from '../values/value.ts';
 import { any, list, listParameter as listOfType, optional } from './parameters.ts';
 
-/** Whether a value is the zero value of its type, which is the value of an unset field. */
+/** Returns true if a value is the zero value of its type, which is the value of an unset field. */
 function isZero(value: Value): boolean {
   if (value === null || value === false || value === 0n || value === 0 || value === '') return true;
   if (value instanceof Uint8Array || hasKind(value, 'list') || hasKind(value, 'map')) return costSizeOf(value) === 0;

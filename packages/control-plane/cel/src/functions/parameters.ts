@@ -1,4 +1,4 @@
-/** The parameter types of functions. */
+/** The parameter types that declarations of CEL functions use. */
 import type { Parameter } from './declaration.ts';
 import * as types from '../types/type.ts';
 import {
@@ -29,7 +29,7 @@ export const duration: Parameter<Duration> = { type: types.duration, accepts: (v
 const typeA = types.parameter('A');
 const typeB = types.parameter('B');
 
-/** A value of any type. All `any` parameters of one overload have the same type. */
+/** A parameter that accepts a value of any type. All `any` parameters of one overload must have the same type. */
 export const any: Parameter = { type: typeA, accepts: (value): value is Value => value !== undefined };
 export const other: Parameter = { type: typeB, accepts: (value): value is Value => value !== undefined };
 export const dyn: Parameter = { type: types.dyn, accepts: (value): value is Value => value !== undefined };
@@ -41,7 +41,10 @@ export const optional: Parameter<Optional> = {
   accepts: (value) => hasKind(value, 'optional'),
 };
 
-/** Only the first element is checked, as in cel-go. Functions check the others themselves. */
+/**
+ * Returns a parameter that accepts a list of `item`. As in cel-go, only the first element is checked at run time, so
+ * each function must check the remaining elements itself.
+ */
 export function listParameter(item: Parameter): Parameter<List> {
   return {
     type: types.list(item.type),
@@ -49,19 +52,22 @@ export function listParameter(item: Parameter): Parameter<List> {
   };
 }
 
-/** The comparable types. */
+/** The parameter types whose values can be ordered with `<`. */
 export const ordered: readonly Parameter[] = [int, uint, double, bool, duration, timestamp, string, bytes];
 
-/** An opaque type of a library, whose values wrap a `T`. */
+/** An opaque CEL type that a library defines. Each value of the type wraps a `T`. */
 export interface OpaqueType<T> extends Parameter<Opaque> {
   readonly name: string;
   make(content: T, identity: unknown, size?: number): Opaque;
-  /** Unwraps a value. @param value one that the parameter accepts. */
+  /**
+   * Returns the content that an opaque value wraps.
+   * @param value a value of this opaque type
+   */
   contentOf(value: Opaque): T;
 }
 
 export function opaqueType<T>(name: string): OpaqueType<T> {
-  // The map keeps the contents typed without a cast.
+  // The contents are stored in a WeakMap instead of on the value, so that they keep the type `T` without a cast.
   const contents = new WeakMap<Opaque, T>();
   return {
     name,

@@ -1,4 +1,6 @@
-/** Substring and regular expression search. Offsets count code points. */
+/**
+ * The CEL functions that search a string for a substring or a regular expression. Offsets are counted in code points.
+ */
 import { stopsNearMatch } from '../regex/weight.ts';
 import type { Meter } from '../cost/meter.ts';
 import { type CostModel, finding, matching, reading, stringScanCost, searching } from '../cost/model.ts';
@@ -9,7 +11,7 @@ import { createFailure, type Failure, hasKind, type List, createList, textSize, 
 import { int, string } from './parameters.ts';
 import { patternFor } from './pattern.ts';
 
-/** The code unit at which a search begins, and its direction. */
+/** A forward or backward search for `part` in `text`, starting at the UTF-16 index `unit`. */
 type Find = (text: string, part: string, unit: number) => number;
 const forwards: Find = (text, part, unit) => text.indexOf(part, unit);
 const backwards: Find = (text, part, unit) => text.lastIndexOf(part, unit);
@@ -45,7 +47,7 @@ function matches([text, pattern]: readonly [string, string], meter: Meter): Valu
   return 'message' in ready ? ready : ready.test(text);
 }
 
-/** The first `limit` matches, or all of them if `limit` is negative. */
+/** Returns the first `limit` matches of a regular expression, or all matches if `limit` is negative. */
 function findAll([text, pattern, limit]: readonly [string, string, bigint], meter: Meter): List | Failure {
   const ready = patternFor(pattern, text, meter);
   if ('message' in ready) return createFailure(`Illegal regex: ${ready.message}`);
@@ -56,7 +58,8 @@ function findAll([text, pattern, limit]: readonly [string, string, bigint], mete
   const readAheadMax = limit !== 1n && stopsNearMatch(pattern) ? size : Infinity;
   let lastEnd = -1;
   while ((limit < 0n || BigInt(found.length) < limit) && matcher.find()) {
-    // The string was charged once. What a search read beyond its match is read again by the next search.
+    // One pass over the string is already charged. A search can read beyond its match and the next search reads that
+    // text again, so each further match is charged for the possible read-ahead.
     if (found.length > 0) meter.touchText(Math.min(text.length - matcher.start(), readAheadMax) * size);
     meter.touch(1);
     // As in Go, an empty match directly after another match is ignored.

@@ -1,14 +1,14 @@
-/** Accessors of timestamps and durations. */
+/** The CEL accessor functions of timestamps and durations, such as `getHours`. */
 import { type Functions, memberOverload, type Overload } from './declaration.ts';
 import * as types from '../types/type.ts';
 import { localMs } from '../values/time.ts';
 import { createFailure, type Failure, type Timestamp, type Value } from '../values/value.ts';
 import { duration, string, timestamp } from './parameters.ts';
 
-/** Formatters of recently used time zones, which are expensive to create. */
+/** A cache of date formatters by time zone, because formatters are expensive to create. */
 const zones = new Map<string, Intl.DateTimeFormat>();
 const maxZones = 100;
-/** The cost of finding the offset of a time zone, counted in touched elements. */
+/** The work charged to the meter for looking up a time zone's offset, as a number of elements read. */
 const zoneWork = 100;
 
 function formatOf(timeZone: string): Intl.DateTimeFormat {
@@ -18,7 +18,10 @@ function formatOf(timeZone: string): Intl.DateTimeFormat {
   return known;
 }
 
-/** The UTC offset in minutes at that time, for a time zone (`Europe/Berlin`) or an offset (`-08:00`, `2:30`). */
+/**
+ * Returns the UTC offset in minutes at the given time. `zone` is a time zone name (`Europe/Berlin`) or an offset
+ * (`-08:00`, `2:30`).
+ */
 function offsetOf(zone: string, { nanos }: Timestamp): number | Failure {
   const [, sign = '', hours = '', minutes = ''] = /^([+-]?)(\d+):(\d+)$/u.exec(zone) ?? [];
   if (Number(minutes) > 59) return createFailure(`timezone offset minutes out of range [0, 59]: ${zone}`);
@@ -45,7 +48,7 @@ function dayOfYear(date: Date): number {
   return Math.round((date.getTime() - start.getTime()) / dayMs);
 }
 
-/** An accessor that works in UTC, or in the time zone of the second argument. */
+/** Declares the two overloads of a timestamp accessor: one for UTC, and one that takes a time zone as an argument. */
 function part(read: (date: Date) => number): readonly Overload[] {
   const at = (time: Timestamp, offset: number | Failure): Value =>
     typeof offset === 'number' ? BigInt(read(new Date(localMs(time, offset)))) : offset;

@@ -1,4 +1,4 @@
-/** Calls of functions and operators. */
+/** Plans calls of CEL functions and operators, turning each call into a closure that evaluates it. */
 import { startMeter } from '../cost/meter.ts';
 import { compilePattern } from '../functions/pattern.ts';
 import { type Call, type Expression, operators } from '../syntax/expression.ts';
@@ -28,10 +28,13 @@ import {
   type Step,
 } from './step.ts';
 
-/** Calls of these functions with a constant argument are folded at plan time. */
+/** The conversion functions that are evaluated once, at plan time, if their argument is a constant. */
 const foldable = new Set(['bool', 'bytes', 'double', 'dyn', 'duration', 'int', 'string', 'timestamp', 'type', 'uint']);
 
-/** `true` decides an `or`, and `false` an `and`, even if the other operand fails. */
+/**
+ * Plans `||` or `&&`. `ending` is the operand value that decides the result, even if the other operand fails: true for
+ * `||` and false for `&&`.
+ */
 function planLogic(ending: boolean, [left, right]: readonly Run[]): Step {
   return {
     run(frame) {
@@ -56,7 +59,7 @@ function planConditional([condition, isTrue, isFalse]: readonly Step[]): Step {
   }, 0);
 }
 
-/** `a.or(b)` and `a.orValue(b)`: `b` is evaluated only if `a` is empty. */
+/** Plans `a.or(b)` or `a.orValue(b)`. `b` is evaluated only if the optional `a` is empty. */
 function planAlternative(isValue: boolean, [left, right]: readonly Run[]): Step {
   return {
     run(frame) {
@@ -69,7 +72,7 @@ function planAlternative(isValue: boolean, [left, right]: readonly Run[]): Step 
   };
 }
 
-/** `x in [1, 2]` with a literal list costs only as much as `x`. */
+/** Plans `x in [1, 2]` for a constant list. The membership test is free, so only the evaluation of `x` is charged. */
 function planMembership(item: Run, items: readonly Value[]): Step {
   if (items.length === 0) return constantStep(false);
   return {
@@ -93,7 +96,10 @@ function invoke(name: string, overloads: readonly Overload[], args: readonly Val
   return mismatch(name, args);
 }
 
-/** A literal pattern is compiled when the expression is planned. */
+/**
+ * Compiles a constant regular expression argument at plan time, so that an invalid pattern is a compile error.
+ * @throws PlanProblem if the pattern is invalid
+ */
 function checkPattern(name: string, pattern: Value | undefined): void {
   if (!patternFunctions.includes(name) || typeof pattern !== 'string') return;
   const ready = compilePattern(pattern);

@@ -1,4 +1,4 @@
-/** Comprehensions over a list or a map, and bindings of a name to a value. */
+/** Plans CEL comprehensions over a list or a map, and bindings of a name to a value. */
 import { growingList, settledList } from '../functions/concatenate.ts';
 import { accumulatorName, type Fold } from '../syntax/expression.ts';
 import { growingMap } from '../values/map.ts';
@@ -13,7 +13,10 @@ import {
 } from '../values/value.ts';
 import type { Locals, Planner, Run, Step } from './step.ts';
 
-/** The values of the two iteration variables, one pair per iteration. */
+/**
+ * Yields the values of a comprehension's two iteration variables, one pair per iteration. The second value is null if
+ * the comprehension has only one variable.
+ */
 function* turnsOf(range: List | ValueMap, isPair: boolean): Generator<readonly [Value, Value]> {
   if (range.kind === 'map') {
     for (const key of range.keys()) yield [key, isPair ? (range.get(key) ?? null) : null];
@@ -23,7 +26,10 @@ function* turnsOf(range: List | ValueMap, isPair: boolean): Generator<readonly [
   for (const element of listElements(range)) yield isPair ? [index++, element] : [element, null];
 }
 
-/** Lets the accumulator grow in place: nothing else reads it until it is complete. */
+/**
+ * Wraps a comprehension's initial value so that an empty list or map becomes a mutable accumulator. Mutation is safe
+ * because nothing else reads the accumulator until the comprehension ends.
+ */
 function accumulation(initial: Run): Run {
   return (frame) => {
     const value = initial(frame);

@@ -1,4 +1,7 @@
-/** Field selection and indexing: `a.b`, `a[b]`, `a.?b`, `a[?b]` and `has(a.b)`. Each step of a path costs one unit. */
+/**
+ * Plans field selection and indexing: `a.b`, `a[b]`, `a.?b`, `a[?b]` and `has(a.b)`. Each step of a path costs one cost
+ * unit.
+ */
 import {
   createFailure,
   type Failure,
@@ -19,7 +22,7 @@ function indexOf(key: Value): number | Failure {
   return Number.isInteger(key) ? key : createFailure(`unsupported index value ${key} in list`);
 }
 
-/** @returns undefined if there is no such field or index. */
+/** Looks up a key, field or index in a map, object or list. Returns undefined if it does not exist. */
 function find(container: Value, key: Value): Value | undefined {
   if (hasKind(container, 'map')) return container.get(key);
   if (hasKind(container, 'made')) return container.fields.get(shortText(key));
@@ -33,7 +36,10 @@ function missing(container: Value, key: Value): Failure {
   return createFailure(`${hasKind(container, 'list') ? 'index out of bounds' : 'no such key'}: ${shortText(key)}`);
 }
 
-/** Optional chaining: a step on an optional value is optional too. */
+/**
+ * Evaluates one field selection or index operation. If the container is an optional value, the result is optional too
+ * (optional chaining).
+ */
 function step(
   container: Value,
   key: Value,

@@ -1,5 +1,6 @@
 /**
- * Turns a checked expression into closures. Constants are folded here, so their errors are reported at compile time.
+ * Turns a type-checked CEL expression into closures that evaluate it. Constants are folded here, so errors in constant
+ * expressions are reported at compile time.
  */
 import { listCost, mapCost, objectCost } from '../cost/model.ts';
 import type {
@@ -20,7 +21,10 @@ import { planFold } from './fold.ts';
 import { planSelect } from './path.ts';
 import { constantStep, type Frame, type Locals, pathStep, type Planner, type Run, type Step } from './step.ts';
 
-/** Evaluates an element; `undefined` for an empty optional element. */
+/**
+ * Evaluates an element of a list, map or object literal. Returns undefined for an optional element (`?x`) that is
+ * empty.
+ */
 function readElement({ isOptional }: Element, run: Run, frame: Frame): Value | undefined {
   const value = run(frame);
   if (!isOptional || hasKind(value, 'failure')) return value;
@@ -109,7 +113,10 @@ function planName(node: Identifier | Select, name: string, checked: Checked, loc
   });
 }
 
-/** @throws PlanProblem if constant folding fails. */
+/**
+ * Turns a type-checked expression into a function that evaluates it.
+ * @throws PlanProblem if constant folding fails
+ */
 export function planExpression(checked: Checked): Run {
   let slots = 0;
   const planner: Planner = {

@@ -1,11 +1,14 @@
-/** The steps of a planned expression: closures that run in a frame and charge its meter as Kubernetes does. */
+/**
+ * The types and helpers for the steps of a planned CEL expression. A step is a closure that runs in a frame and charges
+ * the frame's cost meter the same way as Kubernetes.
+ */
 import type { Meter } from '../cost/meter.ts';
 import type { Expression } from '../syntax/expression.ts';
 import type { Checked } from '../checker/check.ts';
 import type { Value } from '../values/value.ts';
 
 export interface Frame {
-  /** @returns undefined for an unbound variable. */
+  /** Returns the value of a variable, or undefined if the variable is unbound. */
   readonly variable: (name: string) => Value | undefined;
   /** The values of comprehension variables. The planner assigns each variable a slot. */
   readonly slots: (Value | undefined)[];
@@ -17,17 +20,17 @@ export type Run = (frame: Frame) => Value;
 export interface Step {
   readonly run: Run;
   /**
-   * Like `run` without the last unit of cost. cel-go charges that unit when an attribute is an operand, but not when it
-   * is an index or a branch of a ternary.
+   * Evaluates the step like `run`, but without charging the final cost unit. cel-go charges that unit when an attribute
+   * is used as an operand, but not when it is used as an index or as a branch of a ternary.
    */
   readonly resolve?: Run;
-  /** The value of a constant step. It costs nothing. */
+  /** The step's value, if it is known at plan time. Evaluating a constant costs nothing. */
   readonly constant?: Value;
 }
 
 interface Local {
   readonly slot: number;
-  /** Computes the value lazily. */
+  /** Computes the variable's initial value the first time that the variable is read. */
   readonly initial?: Run;
 }
 
@@ -40,14 +43,17 @@ export interface Planner {
   plan(node: Expression, locals: Locals): Step;
 }
 
-/** Thrown when constant folding fails. */
+/** Thrown when constant folding fails while an expression is being planned. */
 export class PlanProblem extends Error {}
 
 export function constantStep(value: Value): Step {
   return { run: () => value, constant: value };
 }
 
-/** @param cost of the path as an operand */
+/**
+ * Creates a step for a variable, field selection or index operation.
+ * @param cost the extra cost that is charged when the step is used as an operand
+ */
 export function pathStep(resolve: Run, cost = 1): Step {
   return {
     resolve,

@@ -1,6 +1,7 @@
 /**
- * Regular expressions from untrusted users. They run on a linear-time engine: JavaScript's backtracking engine would
- * let one bad pattern block the event loop. Syntax and semantics are those of Go's `regexp`.
+ * Compiles, caches and matches regular expressions from untrusted users. They run on a linear-time engine, because
+ * JavaScript's backtracking engine would let one bad pattern block the event loop. The syntax and semantics are those
+ * of Go's `regexp`.
  */
 import { errorMessageOf } from '@flotilla/base';
 import { RE2JS } from 're2js';
@@ -9,14 +10,23 @@ import { patternWeight } from './weight.ts';
 /** The compiled pattern, or the error message. */
 type Compiled = { readonly pattern: RE2JS } | { readonly problem: string };
 
-/** The heaviest pattern compiles in a few tenths of a second. */
+/**
+ * Maximum weight (estimated compilation cost) of a pattern. A pattern of this weight compiles in a few tenths of a
+ * second.
+ */
 const weightMax = 100_000;
 const tooLarge: Compiled = { problem: 'error parsing regexp: expression too large' };
 
 const compiled = new Map<string, Compiled>();
-/** Common CRDs have a few thousand light patterns. Beyond this total weight, the oldest patterns are evicted. */
+/**
+ * Maximum total weight of the cached compiled patterns. Beyond it, the oldest patterns are evicted. Common CRDs contain
+ * a few thousand light patterns.
+ */
 const keptWeightMax = 1_000_000;
-/** A pattern takes memory even when it is empty. */
+/**
+ * Returns the weight that a pattern adds to the cache. It includes a fixed overhead, because even an empty pattern
+ * takes memory.
+ */
 const keptWeightOf = (source: string): number => patternWeight(source) + 50;
 let keptWeight = 0;
 
@@ -28,7 +38,11 @@ function compile(source: string): Compiled {
   }
 }
 
-/** @param charge is called with the weight of a pattern before the pattern is compiled, and may throw. */
+/**
+ * Compiles a regular expression or returns it from the cache. The result is a problem if the pattern is invalid or too
+ * large.
+ * @param charge is called with the pattern's weight before the pattern is compiled, and may throw
+ */
 export function compiledPattern(source: string, charge?: (weight: number) => void): Compiled {
   const known = compiled.get(source);
   if (known) return known;
@@ -46,19 +60,22 @@ export function compiledPattern(source: string, charge?: (weight: number) => voi
   return made;
 }
 
-/** The error message for an invalid pattern; undefined for a valid one. */
+/** Returns the error message for an invalid regular expression, or undefined for a valid one. */
 export function patternProblem(source: string): string | undefined {
   const made = compiledPattern(source);
   return 'problem' in made ? made.problem : undefined;
 }
 
-/** Whether the pattern matches anywhere in the string. An invalid pattern matches nothing. */
+/** Returns true if the pattern matches anywhere in the string. An invalid pattern matches nothing. */
 export function matchesPattern(source: string, text: string): boolean {
   const made = compiledPattern(source);
   return 'pattern' in made && made.pattern.test(text);
 }
 
-/** The worst-case number of steps of a match: the string's length times the pattern's instructions. */
+/**
+ * Returns the worst-case number of steps to match a pattern: the string's length times the number of instructions in
+ * the compiled pattern.
+ */
 export function matchSteps(source: string, text: string): number {
   const made = compiledPattern(source);
   return 'pattern' in made ? text.length * made.pattern.programSize() : 0;

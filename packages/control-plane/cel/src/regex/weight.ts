@@ -1,37 +1,46 @@
 /**
- * Estimates the cost of compiling a regular expression, its weight, from its source. A short pattern can be heavy:
- * `a{1000}` becomes a thousand instructions, each of which takes a few microseconds and a few hundred bytes.
+ * Estimates the "weight" of a regular expression, which is the cost of compiling it, from its source text. A short
+ * pattern can be heavy: `a{1000}` becomes a thousand instructions, each of which takes a few microseconds and a few
+ * hundred bytes.
  */
 
 /**
- * Flags, quoted text, an escape, a class, a repetition count, or one character. An unclosed token extends to the end,
- * so nothing is scanned twice.
+ * Matches one token of a regular expression: flags, quoted text, an escape, a character class, a repetition count, or a
+ * single character. An unclosed token extends to the end of the source, so nothing is scanned twice.
  */
 const token =
   /\(\?[imsU-]*\)|\\Q.*?(?:\\E|$)|\\[pPx]\{[^}]*\}?|\\[pP]?.|\[\^?\]?(?:\[:\^?[a-z]+:\]|\\.|[^\]])*\]?|\{(\d+)(?:,(\d*))?\}|./gsu;
 const isEmpty = /^(?:\(\?|\\Q\\E|[*+?])/u;
-/** A Unicode class, such as `\pL`, has hundreds of ranges. */
+/** The weight of a Unicode class such as `\pL`. It is high because such a class has hundreds of ranges. */
 const unicodeClassWeight = 40;
-/** The engine copies a class for each repetition only in a pattern of fewer instructions. In a larger pattern the repetitions share the class. */
+/**
+ * Maximum number of copies that the regex engine makes of a repeated character class. The engine copies the class for
+ * each repetition only in patterns with fewer instructions than this. In larger patterns, the repetitions share one
+ * copy.
+ */
 const classCopiesMax = 1000;
-/** The engine visits each character of a range if the pattern ignores case. */
+/**
+ * The weight of a non-ASCII character range in a case-insensitive pattern. It is high because the regex engine visits
+ * every character of the range.
+ */
 const foldedRangeWeight = 3000;
-/** The engine rejects a larger repetition count. */
+/** The largest repetition count, as in `a{1000}`, that the regex engine accepts. */
 const countMax = 1000;
 
 const occurrences = (text: string, pattern: RegExp): number => text.match(pattern)?.length ?? 0;
 
 const unicodeClasses = (text: string): number => occurrences(text, /\\p/giu);
 
-/** The total weight of all tokens, multiplied by their repetition counts. */
+/** Returns the total weight of a pattern's tokens, with each token multiplied by its repetition counts. */
 function repeatedWeight(source: string, classWeight: number): number {
-  /** The weight so far at the start of each open group. */
+  /** For each open group, the total weight at the point where the group began. */
   const starts: number[] = [];
   let weight = 0;
-  /** The weight of the part that a count would repeat. */
+  /** The weight of the most recent token or group, which a following repetition count would multiply. */
   let last = 0;
   for (const [text, least, most] of source.matchAll(token)) {
-    // A count after flags, an empty quotation or `*` applies to the preceding token.
+    // Flags, an empty quotation and quantifiers such as `*` are skipped, because a count that follows them applies to
+    // the token before them.
     if (isEmpty.test(text)) continue;
     if (least === undefined) {
       if (text === '(') starts.push(weight);
@@ -48,7 +57,10 @@ function repeatedWeight(source: string, classWeight: number): number {
   return weight;
 }
 
-/** Roughly the number of instructions, and at least the length of the source. */
+/**
+ * Returns the weight (estimated compilation cost) of a regular expression. It is roughly the number of compiled
+ * instructions, and at least the length of the source.
+ */
 export function patternWeight(source: string): number {
   const weight = Math.min(
     repeatedWeight(source, unicodeClassWeight),
@@ -59,9 +71,10 @@ export function patternWeight(source: string): number {
 }
 
 /**
- * Whether a search stops soon after its match, at most as many characters later as the pattern has instructions. That
- * holds for a pattern without alternation in which only the last token repeats without limit, such as `[a-z][a-z0-9]*`.
- * In `aaaa`, `a*b|a` scans to the end for each `a`.
+ * Returns true if a search for the pattern stops soon after its match, reading at most as many further characters as
+ * the pattern has instructions. That is the case for a pattern without alternation in which only the last token repeats
+ * without limit, such as `[a-z][a-z0-9]*`. By contrast, `a*b|a` scans to the end of `aaaa` for each `a` that it
+ * matches.
  */
 export function stopsNearMatch(source: string): boolean {
   const tokens = Array.from(source.matchAll(token), ([text]) => text);

@@ -1,6 +1,6 @@
 /**
- * Derives a CEL declaration from an OpenAPI schema: the type of a value and its maximum size. Where the schema has no
- * bound, the size follows from the maximum request size.
+ * Derives a CEL declaration, which is the type and maximum size of a value, from an OpenAPI schema. If the schema sets
+ * no size limit, the limit is derived from the maximum request size.
  */
 import type { DeclaredSize } from '../checker/estimate.ts';
 import * as types from '../types/type.ts';
@@ -13,11 +13,11 @@ const maxTextSize = maxRequestBytes - 2;
 export interface Declared {
   readonly type: types.CelType;
   readonly size: DeclaredSize;
-  /** The length of the value's shortest JSON encoding. */
+  /** The length in bytes of the value's shortest possible JSON encoding. */
   readonly minBytes: number;
   /** The declaration of a list's elements or a map's values. */
   readonly items?: Declared;
-  /** Escaped field name → its declaration. */
+  /** The declarations of an object's fields, keyed by escaped field name. */
   readonly fields?: ReadonlyMap<string, Declared>;
 }
 
@@ -38,14 +38,18 @@ function declaredText(schema: SchemaKeywords): Declared {
     case 'date-time':
       return scalar(types.timestamp, 21, 32);
     default: {
-      // A character may take four bytes, and Kubernetes counts each byte as one character.
+      // `maxLength` is multiplied by four because a character may take four bytes, and Kubernetes counts each byte as
+      // one character.
       const bounded = maxLength === undefined ? undefined : maxLength * 4;
       return scalar(types.string, 2, bounded ?? (values.length > 0 ? longestOf(values) : maxTextSize));
     }
   }
 }
 
-/** @param name the name of an object type. Nested types are named by their path. */
+/**
+ * Derives the declaration of an array schema. Returns undefined if its items are not accessible to expressions.
+ * @param name the type name of the list's position in the schema. Nested object types are named by their path below it.
+ */
 function declaredList(schema: SchemaKeywords, name: string): Declared | undefined {
   const items = schema.items && declaredIn(schema.items, `${name}.@idx`);
   if (!items) return undefined;
@@ -81,7 +85,10 @@ function declaredIn(schema: SchemaKeywords, name: string): Declared | undefined 
   return declaredSchema(schema, { name, isObjectOfItsOwn: isObjectOfItsOwn(schema) });
 }
 
-/** @returns undefined for a value that is not accessible to expressions, such as an untyped one. */
+/**
+ * Derives the CEL type and size limits of a value from its OpenAPI schema. Returns undefined for a value that
+ * expressions cannot access, such as one without a type.
+ */
 export function declaredSchema(
   schema: SchemaKeywords,
   { name, isObjectOfItsOwn: isWhole }: { readonly name: string; readonly isObjectOfItsOwn: boolean },

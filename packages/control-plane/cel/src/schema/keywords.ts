@@ -28,14 +28,14 @@ const objectFields: Readonly<Record<string, SchemaKeywords>> = {
 };
 
 /**
- * Adds `apiVersion`, `kind`, `metadata.name` and `metadata.generateName`, which expressions can always access on a
- * resource.
+ * Returns the schema with `apiVersion`, `kind`, `metadata.name` and `metadata.generateName` added, because expressions
+ * can always access these fields of a resource.
  */
 export function withObjectFields(schema: SchemaKeywords): SchemaKeywords {
   return { ...schema, properties: { ...schema.properties, ...objectFields } };
 }
 
-/** The schema of a map's values; undefined if the object is not a map. */
+/** Returns the schema of a map's values, or undefined if the schema does not describe a map. */
 export function mapValueSchema({ additionalProperties }: SchemaKeywords): SchemaKeywords | undefined {
   return typeof additionalProperties === 'object' ? additionalProperties : undefined;
 }

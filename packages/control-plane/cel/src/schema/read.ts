@@ -1,4 +1,4 @@
-/** Converts JSON to the CEL values that its schema declares. */
+/** Converts JSON values to CEL values of the types that their OpenAPI schema declares. */
 import { isRecord } from '@flotilla/base';
 import { jsonList, jsonMap, jsonObject, type Read } from '../values/json.ts';
 import { parseDuration, parseTimestamp } from '../values/time.ts';
@@ -18,7 +18,10 @@ const unitNanos: readonly (readonly [RegExp, bigint])[] = [
   [/^(?:w|wk|week.*)$/iu, 604_800_000_000_000n],
 ];
 
-/** Schemas accept more forms than expressions do, such as `2 weeks 3 days`. */
+/**
+ * Parses the looser duration syntax that schemas accept but CEL expressions do not, such as `2 weeks 3 days`. Returns
+ * undefined if the text contains no duration.
+ */
 function parseFreeDuration(text: string): Duration | undefined {
   const parts = Array.from(text.matchAll(/(?<!\d)(\d+)\s*([A-Za-zµ]+)/gu), ([, count = '', unit = '']) => {
     const scale = unitNanos.find(([pattern]) => pattern.test(unit))?.[1];
@@ -27,7 +30,7 @@ function parseFreeDuration(text: string): Duration | undefined {
   return parts.length === 0 ? undefined : { kind: 'duration', nanos: parts.reduce((sum, nanos) => sum + nanos, 0n) };
 }
 
-/** A time without a zone is UTC. */
+/** Parses a `date-time` string. A time without a zone is treated as UTC. */
 const readTime = (text: string): Value =>
   parseTimestamp(text) ?? parseTimestamp(`${text}Z`) ?? createFailure(`Invalid date-time formatted string ${text}`);
 
@@ -92,7 +95,10 @@ function readerOfType(schema: SchemaKeywords): Read {
   }
 }
 
-/** Returns the converter for a schema. For a whole resource, pass its schema through `withObjectFields` first. */
+/**
+ * Returns a function that converts JSON of the given schema to a CEL value. For a whole resource, pass its schema
+ * through `withObjectFields` first.
+ */
 export function schemaReader(schema: SchemaKeywords): Read {
   const read = readerOfType(schema);
   const ofNull =

@@ -1,11 +1,15 @@
 /**
- * The abstract syntax tree. Macros are already expanded, so the checker, the estimator and the interpreter handle only
- * eight node kinds. Nodes are never shared: what is derived about a node is kept in maps keyed by it.
+ * The abstract syntax tree of a CEL expression. Macros are already expanded, so the type checker, the cost estimator
+ * and the interpreter handle only eight node kinds. A node is never shared between two places in a tree, so information
+ * about nodes can be stored in maps keyed by node.
  */
 import type { Value } from '../values/value.ts';
 
 interface Node {
-  /** Offset in code points of the token that errors point at, such as the operator of a sum. */
+  /**
+   * The source offset, in code points, of the token that an error message points to. For `a + b`, that token is the
+   * operator.
+   */
   readonly at: number;
 }
 
@@ -16,7 +20,7 @@ export interface Literal extends Node {
 
 export interface Identifier extends Node {
   readonly kind: 'identifier';
-  /** A name with a leading dot never refers to a comprehension variable. */
+  /** The identifier's name. A name with a leading dot never refers to a comprehension variable. */
   readonly name: string;
 }
 
@@ -28,7 +32,7 @@ export interface Select extends Node {
   readonly isTest: boolean;
 }
 
-/** Operators are calls too, with the names in `operators`. */
+/** A function call. Operators are represented as calls too, using the function names in `operators`. */
 export interface Call extends Node {
   readonly kind: 'call';
   readonly name: string;
@@ -39,7 +43,7 @@ export interface Call extends Node {
 
 export interface Element {
   readonly value: Expression;
-  /** `?x`: the element is omitted if the optional is empty. */
+  /** True for an optional element, written `?x`, which is omitted if its value is empty. */
   readonly isOptional: boolean;
 }
 
@@ -62,7 +66,7 @@ export interface Field extends Element {
   readonly at: number;
 }
 
-/** `Object.spec{replicas: 3}`: an object of a declared type. */
+/** A literal that constructs an object of a declared type, such as `Object.spec{replicas: 3}`. */
 export interface ObjectLiteral extends Node {
   readonly kind: 'object';
   readonly typeName: string;
@@ -70,15 +74,19 @@ export interface ObjectLiteral extends Node {
 }
 
 /**
- * A comprehension, which a macro over a list or a map expands to: `accumulator = initial; for (item of range) { if
- * (!condition) break; accumulator = step } return result`. With an empty range it binds a name to a value.
+ * A comprehension, which is what a macro over a list or a map expands to. It evaluates as `accumulator = initial; for
+ * (item of range) { if (!condition) break; accumulator = step } return result`. A comprehension over an empty range is
+ * used to bind a name to a value.
  */
 export interface Fold extends Node {
   readonly kind: 'fold';
   readonly range: Expression;
-  /** Elements of a list or keys of a map; with `second`, indexes or keys. */
+  /**
+   * The name of the first iteration variable. It receives list elements or map keys, but list indexes instead of
+   * elements if `second` is set.
+   */
   readonly item: string;
-  /** Elements of a list or values of a map. */
+  /** The name of the optional second iteration variable, which receives list elements or map values. */
   readonly second?: string;
   readonly accumulator: string;
   readonly initial: Expression;
@@ -89,7 +97,7 @@ export interface Fold extends Node {
 
 export type Expression = Literal | Identifier | Select | Call | ListLiteral | MapLiteral | ObjectLiteral | Fold;
 
-/** The function names of the operators, as error messages show them. */
+/** The internal function names of the CEL operators, which also appear in error messages. */
 export const operators = {
   conditional: '_?_:_',
   and: '_&&_',
@@ -114,10 +122,13 @@ export const operators = {
   optionalSelect: '_?._',
 } as const;
 
-/** The accumulator of a comprehension. The name is not a valid identifier. */
+/**
+ * The name of a comprehension's accumulator variable. It is not a valid identifier, so it cannot clash with a user's
+ * variable.
+ */
 export const accumulatorName = '@result';
 
-/** The children of a node, in source order. */
+/** Returns the direct children of a syntax node, in source order. */
 export function childExpressions(expression: Expression): readonly Expression[] {
   switch (expression.kind) {
     case 'literal':
@@ -140,13 +151,16 @@ export function childExpressions(expression: Expression): readonly Expression[] 
   }
 }
 
-/** The node and all its descendants. */
+/** Yields a syntax node and all its descendants. */
 export function* walkExpression(expression: Expression): Generator<Expression> {
   yield expression;
   for (const part of childExpressions(expression)) yield* walkExpression(part);
 }
 
-/** `a.b.c` for a chain of selections, which may be one qualified name. */
+/**
+ * Returns the dotted name, such as `a.b.c`, of an identifier or a chain of field selections. Returns undefined for any
+ * other expression.
+ */
 export function qualifiedName(expression: Expression): string | undefined {
   if (expression.kind === 'identifier') return expression.name;
   if (expression.kind !== 'select' || expression.isTest) return undefined;

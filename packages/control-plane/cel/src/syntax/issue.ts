@@ -1,16 +1,16 @@
-/** Compile errors, and their messages with the source line and a caret. */
+/** Defines CEL compile errors and formats them with the source line and a caret under the error position. */
 
 export interface Issue {
-  /** Offset of the error in code points; `nowhere` for an error without a position. */
+  /** The source offset of the error in code points, or `nowhere` if the error has no position. */
   readonly at: number;
   readonly message: string;
 }
 
 export const nowhere = -1;
 
-/** Maximum number of errors in a message. The rest are only counted. */
+/** Maximum number of errors that one message lists. Further errors are only counted. */
 const maxShown = 100;
-/** Longer source lines are not quoted in a message. */
+/** Maximum length, in code points, of a source line that an error message quotes. A longer line is omitted. */
 const maxLine = 16_384;
 
 interface Place {
@@ -31,7 +31,10 @@ function placeOf(points: readonly string[], at: number): Place {
   return { line, column: at - start, text: points.slice(start, end === -1 ? points.length : end) };
 }
 
-/** Wide characters get full-width padding, so that the caret lines up. */
+/**
+ * Returns the marker to print under a source character. Non-ASCII characters get the full-width marker, so that the
+ * caret lines up.
+ */
 function mark(char: string | undefined, narrow: string, wide: string): string {
   return char !== undefined && char > '\u007F' ? wide : narrow;
 }
@@ -46,7 +49,7 @@ function issueText(points: readonly string[], { at, message }: Issue): string {
   return `${head}\n | ${shown.join('')}\n | ${dots.join('')}${mark(shown[column], '^', '＾')}`;
 }
 
-/** Formats all issues, sorted by position. */
+/** Formats compile errors as one message, sorted by source position. */
 export function issuesText(source: string, issues: readonly Issue[]): string {
   const points = Array.from(source);
   const shown = issues.slice(0, maxShown).toSorted((a, b) => a.at - b.at);

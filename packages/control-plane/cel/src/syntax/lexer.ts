@@ -1,4 +1,6 @@
-/** The lexer. Positions count code points, as in error messages. */
+/**
+ * The CEL lexer, which splits an expression into tokens. Positions are counted in code points, as in error messages.
+ */
 import type { Issue } from './issue.ts';
 
 export type TokenKind =
@@ -36,7 +38,10 @@ const raw = [
 ];
 const text = `(?:${[...raw, ...quoted].join('|')})`;
 
-/** The patterns of tokens, in the order in which they are tried: longer forms come before shorter ones. */
+/**
+ * The regular expression for each token kind, in the order in which they are tried. Longer forms come before shorter
+ * ones.
+ */
 const patterns: readonly (readonly [TokenKind | 'space', string])[] = [
   ['space', String.raw`[\t \r\n\f]+|//[^\n]*`],
   ['bytes', `[bB]${text}`],
@@ -51,19 +56,22 @@ const patterns: readonly (readonly [TokenKind | 'space', string])[] = [
 const token = new RegExp(patterns.map(([, pattern]) => `(${pattern})`).join('|'), 'uy');
 
 const partOfEscape = String.raw`\\(?:[xX][0-9a-fA-F]?|u[0-9a-fA-F]{0,3}|U[0-9a-fA-F]{0,7}|[0-3][0-7]?)?`;
-/** The text that the lexer skips where no token begins: up to and including the first invalid character. */
+/**
+ * Matches the text that the lexer reports and skips when no token matches. The match extends through the first invalid
+ * character.
+ */
 const unreadable = new RegExp(
   String.raw`[bB]?(?:"(?:${escape}|[^\\"\n\r])*|'(?:${escape}|[^\\'\n\r])*)(?:${partOfEscape})?[^]?|[=&|][^]?|[^]`,
   'uy',
 );
 
 export interface Tokens {
-  /** The last one is of the kind `end`. */
+  /** The tokens of the expression. The last token always has the kind `end`. */
   readonly tokens: readonly Token[];
   readonly issues: readonly Issue[];
 }
 
-/** Length in code points. */
+/** Returns the length of a string in code points. */
 function lengthOf(part: string): number {
   let length = part.length;
   for (let i = 1; i < part.length; i++) {

@@ -1,12 +1,16 @@
-/** Finds the regular expressions that are compiled with an expression, so that their cost can be checked first. */
+/**
+ * Finds the literal regular expressions in a CEL expression. They are compiled together with the expression, so their
+ * cost must be checked first.
+ */
 import { type Expression, childExpressions } from './expression.ts';
 import { parseExpression } from './parser.ts';
 
-/** The functions that take a pattern. */
+/** The CEL functions that take a regular expression as an argument. */
 export const patternFunctions: readonly string[] = ['matches', 'find', 'findAll'];
 
 /**
- * The literals in the arguments of those functions. Nested literals count too: `string(b'a+')` is folded to a constant.
+ * Returns the string and bytes literals in the arguments of `matches`, `find` and `findAll` calls. Nested literals are
+ * included because an argument such as `string(b'a+')` is folded to a constant.
  */
 export function literalPatterns(source: string): readonly string[] {
   if (!patternFunctions.some((name) => source.includes(name))) return [];

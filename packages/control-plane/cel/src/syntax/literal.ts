@@ -1,4 +1,4 @@
-/** Parses literal tokens. */
+/** Converts the literal tokens of a CEL expression to values. */
 import { inInt64, inUint64 } from '../values/number.ts';
 import type { Value } from '../values/value.ts';
 import type { Token } from './lexer.ts';

@@ -1,13 +1,13 @@
 /**
- * Macros: calls that the parser expands to comprehensions and presence tests. Each new node has the position of the
- * call's opening parenthesis, as in cel-go's messages.
+ * Implements CEL macros, which are calls that the parser expands to comprehensions and presence tests. Each generated
+ * node gets the position of the call's opening parenthesis, so that error messages match cel-go's.
  */
 import { accumulatorName, type Call, type Expression, type Fold, operators } from './expression.ts';
 import type { Issue } from './issue.ts';
 
 export interface MacroCall {
   readonly name: string;
-  /** Position of the opening parenthesis. */
+  /** The source offset of the call's opening parenthesis. */
   readonly at: number;
   readonly target?: Expression;
   readonly args: readonly Expression[];
@@ -17,7 +17,7 @@ export interface MacroOptions {
   readonly hasBindings?: boolean;
 }
 
-/** Node constructors for one call. */
+/** Returns constructors for the syntax nodes that a macro generates, all at the source position `at`. */
 function nodesAt(at: number) {
   const call = (name: string, ...args: readonly Expression[]): Call => ({ kind: 'call', at, name, args });
   return {
@@ -38,7 +38,7 @@ function nodesAt(at: number) {
 }
 type Nodes = ReturnType<typeof nodesAt>;
 
-/** How a comprehension accumulates its result. */
+/** The parts of a comprehension that define how it accumulates its result. */
 type Accumulation = Pick<Fold, 'initial' | 'condition' | 'step' | 'result'>;
 
 function all(nodes: Nodes, [predicate]: readonly Expression[]): Accumulation {
@@ -69,12 +69,18 @@ function existsOne(nodes: Nodes, [predicate]: readonly Expression[]): Accumulati
   };
 }
 
-/** `step` for those elements that pass the filter, if there is one. */
+/**
+ * Wraps a comprehension's `step` so that it runs only for elements that pass `filter`. Without a filter, returns `step`
+ * unchanged.
+ */
 function filtered(nodes: Nodes, filter: Expression | undefined, step: Expression): Expression {
   return filter ? nodes.call(operators.conditional, filter, step, nodes.accumulated()) : step;
 }
 
-/** With two arguments the first one is a filter. */
+/**
+ * Builds the accumulation of a macro that produces a list. The last argument computes each element. If there are two
+ * arguments, the first is a filter.
+ */
 function toList(nodes: Nodes, args: readonly Expression[]): Accumulation {
   const more = nodes.call(operators.add, nodes.accumulated(), nodes.list(...args.slice(-1)));
   return {
@@ -85,7 +91,10 @@ function toList(nodes: Nodes, args: readonly Expression[]): Accumulation {
   };
 }
 
-/** The function that inserts an entry, or all entries of a map, into the accumulator. */
+/**
+ * The name of the internal CEL function that inserts one entry, or all entries of a map, into a comprehension's
+ * accumulator.
+ */
 export const mapInsert = 'cel.@mapInsert';
 
 function toMap(nodes: Nodes, args: readonly Expression[], key: readonly Expression[]): Accumulation {
@@ -109,7 +118,7 @@ const notIdentifier = 'argument is not an identifier';
 
 type Expand = (call: MacroCall, target: Expression) => Expression | Issue;
 
-/** A macro with one variable. */
+/** Creates the expansion of a macro with one iteration variable, such as `list.all(x, …)`. */
 function overItems(
   gather: (nodes: Nodes, args: readonly Expression[], item: Expression) => Accumulation,
   problem: string,
@@ -123,7 +132,10 @@ function overItems(
   };
 }
 
-/** A macro with two variables: index and element, or key and value. */
+/**
+ * Creates the expansion of a macro with two iteration variables: index and element for a list, or key and value for a
+ * map.
+ */
 function overPairs(gather: (nodes: Nodes, args: readonly Expression[], key: Expression) => Accumulation): Expand {
   return ({ at, args: [first, other, ...rest] }, range) => {
     const item = nameOf(first, simpleName);
@@ -137,7 +149,10 @@ function overPairs(gather: (nodes: Nodes, args: readonly Expression[], key: Expr
   };
 }
 
-/** Binds `name` to `value` in `result`, as a comprehension over an empty range. */
+/**
+ * Builds a node that binds `name` to `value` while `result` is evaluated. It is represented as a comprehension over an
+ * empty range.
+ */
 function binding(nodes: Nodes, name: string, value: Expression, result: Expression): Fold {
   return {
     kind: 'fold',
@@ -170,7 +185,9 @@ function ifPresent(macro: string, wrap: (nodes: Nodes, value: Expression) => Exp
 
 const sortInput = '@__sortBy_input__';
 
-/** Sorts by keys; the key of each element is computed once. */
+/**
+ * Expands the `sortBy` macro, which sorts a list by a key expression. The key of each element is computed only once.
+ */
 const sortBy: Expand = ({ at, args }, target) => {
   if (target.kind === 'literal' || target.kind === 'map' || target.kind === 'object') {
     const message = 'sortBy can only be applied to a list, identifier, comprehension, call or select expression';
@@ -183,7 +200,7 @@ const sortBy: Expand = ({ at, args }, target) => {
   return { ...binding(nodes, sortInput, target, sorted), at };
 };
 
-/** Name and arity → macro. All of them are called on a receiver. */
+/** The macros that are called on a receiver, keyed by name and number of arguments, such as `all 2`. */
 const macros = new Map<string, Expand>([
   ['all 2', overItems(all, simpleName)],
   ['exists 2', overItems(exists, simpleName)],
@@ -219,7 +236,9 @@ function bind({ at, args: [variable, value, result] }: MacroCall): Expression | 
   return { ...binding(nodesAt(at), variable.name, value, result), at };
 }
 
-/** @returns undefined if the call is not a macro, or an issue if a macro's arguments are invalid. */
+/**
+ * Expands a macro call. Returns undefined if the call is not a macro, or an issue if the macro's arguments are invalid.
+ */
 export function expandMacro(call: MacroCall, { hasBindings = false }: MacroOptions): Expression | Issue | undefined {
   const { name, target, args } = call;
   if (!target) return name === 'has' && args.length === 1 ? has(call) : undefined;

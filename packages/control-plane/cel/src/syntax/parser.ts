@@ -1,6 +1,7 @@
 /**
- * The parser. Precedence, from lowest to highest: `? :`, `||`, `&&`, comparisons and `in`, `+ -`, `* / %`, `! -`,
- * member access. Error messages are cel-go's. Its generated parser recovers from errors; ours stops at the first one.
+ * The CEL parser. Operator precedence, from lowest to highest, is: `? :`, `||`, `&&`, comparisons and `in`, `+ -`,
+ * `* / %`, `! -`, member access. Error messages match cel-go's, but this parser stops at the first syntax error,
+ * whereas cel-go's generated parser recovers and continues.
  */
 import type { Value } from '../values/value.ts';
 import { type Element, type Entry, type Expression, type Field, operators } from './expression.ts';
@@ -9,16 +10,16 @@ import { type Token, tokenize } from './lexer.ts';
 import { parseLiteral } from './literal.ts';
 import { expandMacro, type MacroCall, type MacroOptions } from './macros.ts';
 
-/** Longer expressions are rejected. */
+/** Maximum length of an expression, in code points. A longer expression is rejected. */
 const maxLength = 100_000;
-/** Maximum nesting depth. Walking a deeper tree could overflow the stack. */
+/** Maximum nesting depth of an expression. Traversing a deeper syntax tree could overflow the stack. */
 const maxDepth = 250;
 
 const reserved = new Set(
   'as break const continue else for function if import let loop package namespace return var void while'.split(' '),
 );
 
-/** Whether the word is reserved, and so cannot be a variable name. */
+/** Returns true if the word is reserved in CEL and therefore cannot be a variable name. */
 export function isKeyword(word: string): boolean {
   return reserved.has(word) || ['true', 'false', 'null', 'in'].includes(word);
 }
@@ -40,10 +41,10 @@ const products: Readonly<Record<string, string>> = {
 /** Left-associative binary operators, from lowest to highest precedence. */
 const levels = [comparisons, sums, products] as const;
 
-/** The punctuation that a message can list as expected, in the order in which it is listed. */
+/** The punctuation and keyword tokens that a syntax error can list as expected, in the order in which it lists them. */
 const allMarks = ['[', ']', '{', '}', '(', ')', '.', ',', '-', '!', '?', 'true', 'false', 'null'];
 const startMarks = new Set(['[', '{', '(', '.', '-', '!', 'true', 'false', 'null']);
-/** The expected tokens for a message: those that begin an expression, and `others`. */
+/** Formats the list of expected tokens for a syntax error: every token that can start an expression, plus `others`. */
 function startText(...others: readonly string[]): string {
   const marks = allMarks.filter((mark) => startMarks.has(mark) || others.includes(mark)).map((mark) => `'${mark}'`);
   return `{${marks.join(', ')}, NUM_FLOAT, NUM_INT, NUM_UINT, STRING, BYTES, IDENTIFIER}`;
@@ -51,7 +52,7 @@ function startText(...others: readonly string[]): string {
 const canStart = ({ kind, text }: Token): boolean =>
   kind === 'mark' ? startMarks.has(text) : kind !== 'end' && kind !== 'escaped';
 
-/** Aborts the parser at the first unexpected token. */
+/** Thrown to abort parsing at the first unexpected token. */
 class Unreadable extends Error {}
 
 class Parser {
@@ -109,7 +110,10 @@ class Parser {
     return `${isExtra ? 'extraneous' : 'mismatched'} input '${this.#token.text}' expecting ${expected}`;
   }
 
-  /** @param other another token that the message lists as expected */
+  /**
+   * Consumes the token `mark`, or fails with a syntax error if another token comes next.
+   * @param other a second token that the error message lists as expected
+   */
   #expect(mark: string, other?: string): Token {
     const token = this.#takeIf(mark);
     if (token) return token;
@@ -126,7 +130,10 @@ class Parser {
     return { kind: 'literal', at, value: null };
   }
 
-  /** Checks the depth of each new node, so that no tree is too deep for the functions that walk it. */
+  /**
+   * Records the depth of a new syntax node and returns the node. Parsing fails if the tree gets too deep for the
+   * recursive functions that traverse it.
+   */
   #built<T extends Expression>(node: T, parts: readonly Expression[]): T {
     const depth = 1 + parts.reduce((max, part) => Math.max(max, this.#depths.get(part) ?? 0), 0);
     if (depth > maxDepth) this.#tooDeep();
@@ -169,7 +176,10 @@ class Parser {
     return this.#balanced(mark === '||' ? operators.or : operators.and, terms, marks);
   }
 
-  /** Builds a balanced tree, so that a hundred conditions in a row are only seven deep. */
+  /**
+   * Joins the operands of `&&` or `||` into a balanced tree, so that a chain of a hundred conditions is only seven
+   * levels deep.
+   */
   #balanced(name: string, terms: readonly Expression[], marks: readonly number[]): Expression {
     const [first] = terms;
     if (first && terms.length === 1) return first;
@@ -255,7 +265,7 @@ class Parser {
     return this.#built(expanded ?? { kind: 'call', at, name, args, ...(target && { target }) }, parts);
   }
 
-  /** Comma-separated items, up to the closing token. */
+  /** Parses comma-separated items up to and including the closing token `end`. */
   #list<T>(end: ')' | ']' | '}', item: () => T): readonly T[] {
     const items: T[] = [];
     const others = end === ')' ? [end] : [end, ',', '?'];
@@ -323,7 +333,7 @@ class Parser {
     return { name, at, value: this.#expression(), isOptional };
   }
 
-  /** A variable, a call, or the type name of an object literal. */
+  /** Parses an expression that starts with a name: a variable, a function call or an object literal. */
   #named(): Expression {
     const start = this.#token;
     const dot = this.#takeIf('.') ? '.' : '';
@@ -341,7 +351,10 @@ class Parser {
     return this.#callOrMacro({ name: dot + name.text, at: open.at, args });
   }
 
-  /** Parses the rest of `Object.spec{…}` after its first name. Consumes nothing if no brace follows the names. */
+  /**
+   * Parses the rest of an object literal such as `Object.spec{…}`, after its first name. Returns undefined and consumes
+   * nothing if no brace follows the dotted name.
+   */
   #object(first: string): Expression | undefined {
     let typeName = first;
     let ahead = 0;
@@ -360,9 +373,9 @@ class Parser {
 }
 
 export interface Parsed {
-  /** Undefined after a syntax error. */
+  /** The syntax tree, or undefined if there was a syntax error. */
   readonly expression?: Expression;
-  /** Empty if the expression is ready for type checking. */
+  /** The syntax errors. The list is empty if the expression is ready for type checking. */
   readonly issues: readonly Issue[];
 }
 

@@ -1,4 +1,4 @@
-/** Unescapes string and bytes literals. */
+/** Decodes the quotes and escape sequences of CEL string and bytes literals. */
 
 const letters: Readonly<Record<string, string>> = {
   a: '\u0007',
@@ -11,7 +11,10 @@ const letters: Readonly<Record<string, string>> = {
 };
 const escapes = /\\(?:[xX]([0-9a-fA-F]{2})|([0-3][0-7]{2})|u([0-9a-fA-F]{4})|U([0-9a-fA-F]{8})|(.))/gsu;
 
-/** A part of a literal: plain text, or the code of a byte (`\x41`, `\101`) or of a character (`\u0041`). */
+/**
+ * One piece of a string or bytes literal: plain text, or the numeric code of an escaped byte (`\x41`, `\101`) or
+ * character (`\u0041`).
+ */
 type Piece = string | { readonly code: number; readonly isByte: boolean };
 
 function* piecesOf(token: string): Generator<Piece> {
@@ -33,7 +36,7 @@ function* piecesOf(token: string): Generator<Piece> {
 
 const isCharacter = (code: number): boolean => code <= 0x10ffff && !(code >= 0xd800 && code < 0xe000);
 
-/** @returns undefined for an escape that is not a valid code point. */
+/** Returns the value of a string literal token, or undefined if an escape is not a valid code point. */
 export function unescapeString(token: string): string | undefined {
   let text = '';
   for (const piece of piecesOf(token)) {
@@ -43,7 +46,10 @@ export function unescapeString(token: string): string | undefined {
   return text;
 }
 
-/** Unescaped text is encoded as UTF-8. @returns undefined for a Unicode escape, which bytes literals do not allow. */
+/**
+ * Returns the value of a bytes literal token, with plain text encoded as UTF-8. Returns undefined if the token has a
+ * Unicode escape, which bytes literals do not allow.
+ */
 export function unescapeBytes(token: string): Uint8Array | undefined {
   const parts: Buffer[] = [];
   for (const piece of piecesOf(token)) {

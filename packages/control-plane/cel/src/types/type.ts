@@ -1,4 +1,4 @@
-/** CEL types, and their names in error messages. */
+/** Defines the static types of CEL and formats their names for error messages. */
 
 const simpleKinds = [
   'bool',
@@ -10,9 +10,9 @@ const simpleKinds = [
   'null',
   'timestamp',
   'duration',
-  /** Any type; checked at run time. */
+  /** The dynamic type, which accepts any value and is checked at run time. */
   'dyn',
-  /** The type of an expression whose error is already reported. */
+  /** The type of an expression for which a type error has already been reported. */
   'error',
 ] as const;
 type SimpleKind = (typeof simpleKinds)[number];
@@ -25,7 +25,7 @@ export type CelType =
   | { readonly kind: 'object'; readonly name: string; readonly fields: Fields }
   /** A type without fields, such as an optional or an IP address. */
   | { readonly kind: 'opaque'; readonly name: string; readonly parameters: readonly CelType[] }
-  /** The type of a type: `type(1)` is a `type(int)`. */
+  /** The type of a type value. For example, the expression `type(1)` has the type `type(int)`. */
   | { readonly kind: 'type'; readonly of: CelType }
   /** A type parameter, such as the element type of `[]`. */
   | { readonly kind: 'parameter'; readonly name: string };
@@ -63,12 +63,12 @@ export const object = (name: string, fields: Fields = new Map()): CelType & { re
 export const parameter = (name: string): CelType => ({ kind: 'parameter', name });
 export const optional = (value: CelType): CelType => opaque('optional_type', value);
 
-/** The value type of an optional. */
+/** Returns the type that an optional type wraps, or undefined if the type is not optional. */
 export function optionalValue(type: CelType): CelType | undefined {
   return type.kind === 'opaque' && type.name === 'optional_type' ? type.parameters[0] : undefined;
 }
 
-/** The type arguments of a type. */
+/** Returns the type arguments of a type, such as the key and value types of a map. */
 export function partsOfType(type: CelType): readonly CelType[] {
   switch (type.kind) {
     case 'list':
@@ -84,7 +84,10 @@ export function partsOfType(type: CelType): readonly CelType[] {
   }
 }
 
-/** The type with other type arguments, in the order of `partsOfType`. */
+/**
+ * Returns a copy of the type with its type arguments replaced. The arguments are in the order that `partsOfType`
+ * returns.
+ */
 export function withParts(type: CelType, [first = dyn, second = dyn, ...rest]: readonly CelType[]): CelType {
   switch (type.kind) {
     case 'list':

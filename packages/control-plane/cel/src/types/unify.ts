@@ -1,11 +1,14 @@
-/** Assignability and unification of types. A failed attempt leaves the bindings of type parameters unchanged. */
+/**
+ * Checks whether one CEL type is assignable to another, and infers type parameters by unification. A failed check
+ * leaves the bindings of type parameters unchanged.
+ */
 import { type CelType, dyn, partsOfType, sameType, withParts } from './type.ts';
 
 const isOpen = (type: CelType): type is CelType & { readonly kind: 'parameter' } => type.kind === 'parameter';
 const isAny = (type: CelType): boolean => type.kind === 'dyn' || type.kind === 'error';
 const nullable = new Set<CelType['kind']>(['null', 'opaque', 'object', 'timestamp', 'duration']);
 
-/** The more general of two compatible types. */
+/** Returns the more general of two compatible types. */
 export function moreGeneral(a: CelType, b: CelType): CelType {
   return isAsGeneral(a, b) ? a : b;
 }
@@ -22,11 +25,14 @@ function isAsGeneral(a: CelType, b: CelType): boolean {
 
 export class Unifier {
   readonly #bound = new Map<string, CelType>();
-  /** The previous values of changed bindings, newest last. They are restored when an attempt fails. */
+  /**
+   * An undo log with the previous value of each changed type parameter binding, newest last. It is used to roll back a
+   * failed unification.
+   */
   readonly #undo: (readonly [name: string, before: CelType | undefined])[] = [];
   #count = 0;
 
-  /** A fresh type parameter. */
+  /** Returns a new, unbound type parameter. */
   fresh(): CelType {
     return { kind: 'parameter', name: `_var${this.#count++}` };
   }
@@ -45,7 +51,10 @@ export class Unifier {
     return false;
   }
 
-  /** Substitutes the bound type parameters. If `isFinal`, an unbound one becomes `dyn`. */
+  /**
+   * Returns the type with each bound type parameter replaced by its binding. If `isFinal` is set, unbound parameters
+   * become `dyn`.
+   */
   resolve(type: CelType, { isFinal }: { readonly isFinal: boolean }): CelType {
     if (isOpen(type)) {
       const bound = this.#bound.get(type.name);
@@ -86,7 +95,7 @@ export class Unifier {
     return sameName && this.#eachFits(partsOfType(a), partsOfType(b));
   }
 
-  /** Binds the parameter to the type if possible, and returns whether it did. */
+  /** Tries to bind the type parameter `open` to `type`. Returns false if the two are incompatible. */
   #mayBe(open: CelType & { readonly kind: 'parameter' }, type: CelType): boolean {
     if (sameType(open, type)) return true;
     const bound = this.#bound.get(open.name);
@@ -102,7 +111,10 @@ export class Unifier {
     return true;
   }
 
-  /** The occurs check: binding a parameter to a type that contains it would make an infinite type. */
+  /**
+   * Returns true if `type` contains the type parameter `open` (the "occurs check"). Binding a parameter to such a type
+   * would create an infinite type.
+   */
   #holds(type: CelType, open: CelType & { readonly kind: 'parameter' }): boolean {
     if (!isOpen(type)) return partsOfType(type).some((part) => this.#holds(part, open));
     if (type.name === open.name) return true;

@@ -1,4 +1,7 @@
-/** Escapes field names that are reserved words or not identifiers: `self.__namespace__`, `self.a__dash__b`. */
+/**
+ * Escapes and unescapes field names that CEL cannot use directly because they are reserved words or not identifiers, as
+ * in `self.__namespace__` and `self.a__dash__b`.
+ */
 
 const words = new Set(
   (
@@ -14,21 +17,24 @@ const signs = new Map([
 ]);
 const bySign = new Map(Array.from(signs, ([sign, name]) => [name, sign]));
 
-/** @returns undefined for a name that cannot be escaped. */
+/** Returns the escaped form of a field name for use in CEL, or undefined if the name cannot be escaped. */
 export function escapeName(name: string): string | undefined {
   if (!/^[A-Za-z_./-][A-Za-z0-9_./-]*$/u.test(name)) return undefined;
   if (words.has(name)) return `__${name}__`;
   return name.replaceAll(/__|[-./]/gu, (sign) => `__${signs.get(sign)}__`);
 }
 
-/** The names under which a field is accessible. A reserved word needs no escape after a dot: `request.namespace`. */
+/**
+ * Returns the names by which an expression can access a field. A reserved word works both escaped and unescaped,
+ * because it needs no escape after a dot, as in `request.namespace`.
+ */
 export function namesInExpressions(name: string): readonly string[] {
   const escaped = escapeName(name);
   if (escaped === undefined) return [];
   return words.has(name) ? [escaped, name] : [escaped];
 }
 
-/** @returns undefined for a string that `escapeName` never produces. */
+/** Returns the original field name for an escaped name, or undefined if `escapeName` could not have produced it. */
 export function unescapeName(escaped: string): string | undefined {
   if (!escaped.includes('__')) return escaped;
   const word = escaped.slice(2, -2);

@@ -1,4 +1,7 @@
-/** Lists and maps that convert JSON lazily. Without a declared type, integral numbers are `int`. */
+/**
+ * CEL lists and maps that wrap JSON and convert its elements lazily. If no type is declared, whole numbers become
+ * `int`.
+ */
 import { type JsonObject, isRecord } from '@flotilla/base';
 import { escapeName, unescapeName } from './field-name.ts';
 import { type JsonList, type List, type Value, type ValueMap } from './value.ts';
@@ -11,14 +14,17 @@ export function jsonList(items: readonly unknown[], read: Read, identity: JsonLi
 
 const knownNames = new WeakMap<JsonObject, readonly string[]>();
 
-/** The keys are cached: an expression may ask for the size of a large map in each iteration. */
+/**
+ * Returns the keys of a JSON object. They are cached because an expression may read the size of a large map in every
+ * iteration of a loop.
+ */
 function namesOf(json: JsonObject): readonly string[] {
   const names = knownNames.get(json) ?? Object.keys(json).filter((key) => json[key] !== undefined);
   knownNames.set(json, names);
   return names;
 }
 
-/** A map whose values all have one type. */
+/** Wraps a JSON object as a CEL map whose values are all converted by `read`. */
 export function jsonMap(json: JsonObject, read: Read): ValueMap {
   const isThere = (key: string): boolean => Object.hasOwn(json, key) && json[key] !== undefined;
   return {
@@ -33,8 +39,9 @@ export function jsonMap(json: JsonObject, read: Read): ValueMap {
 }
 
 /**
- * An object with declared fields. Field names are escaped, and a null field counts as absent.
- * @param fields by JSON name
+ * Wraps a JSON object with declared fields as a CEL value. Expressions use escaped field names, and a null field is
+ * treated as absent.
+ * @param fields the converter for each field, keyed by its JSON name
  */
 export function jsonObject(json: JsonObject, fields: ReadonlyMap<string, Read>): ValueMap {
   const isThere = (name: string): boolean => fields.has(name) && Object.hasOwn(json, name) && json[name] !== null;
@@ -53,7 +60,7 @@ export function jsonObject(json: JsonObject, fields: ReadonlyMap<string, Read>):
   };
 }
 
-/** Converts untyped JSON. */
+/** Converts JSON without a schema to a CEL value. */
 export function readAny(json: unknown): Value {
   if (typeof json === 'number') return Number.isSafeInteger(json) ? BigInt(json) : json;
   if (Array.isArray(json)) return jsonList(json, readAny);

@@ -1,7 +1,10 @@
-/** Maps that expressions create. Keys are strings, booleans and numbers; 1, 1u and 1.0 are the same key. */
+/**
+ * Implements the maps that CEL expressions create. Keys can be strings, booleans and numbers, and 1, 1u and 1.0 are the
+ * same key.
+ */
 import { createFailure, type Failure, hasKind, shortText, type Value, type ValueMap } from './value.ts';
 
-/** @returns undefined for a value that can't be a key. */
+/** Returns the string under which a map key is stored, or undefined if the value cannot be a map key. */
 function keyText(key: Value): string | undefined {
   if (typeof key === 'string') return `"${key}`;
   if (typeof key === 'boolean' || typeof key === 'bigint') return String(key);
@@ -11,9 +14,12 @@ function keyText(key: Value): string | undefined {
 
 type Entries = Map<string, readonly [key: Value, value: Value]>;
 
-/** The mutable accumulator of a comprehension. Nothing else reads it until it is complete. */
+/**
+ * A mutable map that serves as the accumulator of a comprehension. Mutation is safe because nothing else reads the map
+ * until the comprehension ends.
+ */
 export interface GrowingMap extends ValueMap {
-  /** @returns a failure when the key is not valid. */
+  /** Adds an entry. Returns a failure if the key has an unsupported type or already exists. */
   insert(key: Value, value: Value): Failure | undefined;
 }
 
@@ -38,7 +44,7 @@ export function growingMap(): GrowingMap {
 
 export const isGrowingMap = (map: ValueMap): map is GrowingMap => 'insert' in map;
 
-/** Builds a map from entries. Of two equal keys, the later one wins. */
+/** Builds a CEL map from key-value pairs. If a key occurs twice, the later value wins. */
 export function createMap(pairs: Iterable<readonly [key: Value, value: Value]>): ValueMap {
   const entries: Entries = new Map();
   for (const [key, value] of pairs) entries.set(keyText(key) ?? '', [key, value]);

@@ -1,4 +1,4 @@
-/** Arithmetic and ordering of 64-bit integers and doubles. */
+/** Range checks, comparison and formatting of CEL's 64-bit integers and doubles. */
 import { createFailure, type Failure, hasKind, type Uint, type Value } from './value.ts';
 
 const minInt64 = -(2n ** 63n);
@@ -25,15 +25,15 @@ export function signOf(value: number | bigint): Sign {
 
 type Numeric = bigint | number;
 
-/** @returns undefined if the value is not a number. */
+/** Returns an int, uint or double as a JavaScript bigint or number. Returns undefined for any other value. */
 export function asNumeric(value: Value): Numeric | undefined {
   if (typeof value === 'bigint' || typeof value === 'number') return value;
   return hasKind(value, 'uint') ? value.value : undefined;
 }
 
 /**
- * An integer that is compared with a double is converted to the nearest double.
- * @returns undefined if either is NaN.
+ * Compares two numbers. An integer that is compared with a double is first converted to the nearest double.
+ * @returns the sign of `a - b`, or undefined if either number is NaN
  */
 export function compareNumbers(a: Numeric, b: Numeric): Sign | undefined {
   if (typeof a !== typeof b) return compareNumbers(Number(a), Number(b));
@@ -58,7 +58,8 @@ export function doubleText(value: number): string {
 /** Formats a number with a fixed number of decimal places. Rounds half to even, as Go does. */
 export function fixedText(value: number, digits: number): string {
   const text = value.toFixed(digits);
-  // In a tie, the next digit is 5 and all further digits are 0. Thirty digits are enough to tell.
+  // The number is exactly halfway if the next digit is 5 and all further digits are 0. Checking thirty more digits is
+  // enough to detect that.
   const further = value
     .toFixed(Math.min(digits + 30, 100))
     .slice(text.length)
@@ -69,7 +70,7 @@ export function fixedText(value: number, digits: number): string {
   return `${value < 0 ? '-' : ''}${whole}${digits === 0 ? '' : `.${units.slice(-digits)}`}`;
 }
 
-/** Formats without an exponent, like Go's `%f` with the shortest precision. */
+/** Formats a double without an exponent, like Go's `%f` with the shortest precision. */
 export function plainText(value: number): string {
   const text = String(value);
   if (!text.includes('e')) return text;

@@ -1,9 +1,13 @@
-/** Timestamps (RFC 3339) and durations (Go's syntax), with nanosecond precision. */
+/**
+ * Parses, formats and computes with CEL timestamps (RFC 3339) and durations (Go's syntax), with nanosecond precision.
+ */
 import { inInt64, plainText } from './number.ts';
 import { type Duration, createFailure, type Failure, type Timestamp } from './value.ts';
 
 const nanosPerSecond = 1_000_000_000n;
-/** The first second of the year 1, and the last one of the year 9999. */
+/**
+ * The range of valid timestamps in seconds since the epoch, from the start of the year 1 to the end of the year 9999.
+ */
 const minSeconds = -62_135_596_800n;
 const maxSeconds = 253_402_300_799n;
 
@@ -28,13 +32,13 @@ export function createDuration(nanos: bigint): Duration | Failure {
   return inInt64(nanos) ? { kind: 'duration', nanos } : createFailure('duration overflow');
 }
 
-/** The first timestamp minus the second. */
+/** Returns the duration `a - b`, or a failure if it overflows. */
 export function subtractTimestamps(a: Timestamp, b: Timestamp): Duration | Failure {
   const nanos = a.nanos - b.nanos;
   return inInt64(nanos) ? { kind: 'duration', nanos } : createFailure('integer overflow');
 }
 
-/** Whole seconds, rounded down. */
+/** Converts nanoseconds to whole seconds, rounding down. */
 export function toWholeSeconds(nanos: bigint): bigint {
   const seconds = nanos / nanosPerSecond;
   return nanos % nanosPerSecond < 0n ? seconds - 1n : seconds;
@@ -42,14 +46,15 @@ export function toWholeSeconds(nanos: bigint): bigint {
 
 const timePattern = /^(\d{4})-(\d\d)-(\d\d)T(\d\d):(\d\d):(\d\d)(?:[.,](\d+))?(?:Z|([+-])(\d\d):(\d\d))$/u;
 
-/** @returns undefined for an invalid timestamp. */
+/** Parses an RFC 3339 timestamp. Returns undefined if the text is invalid, or a failure if the time is out of range. */
 export function parseTimestamp(text: string): Timestamp | Failure | undefined {
   const match = timePattern.exec(text);
   if (!match) return undefined;
   const [, year, month, day, hour, minute, second, fraction = '', sign, hours = '0', minutes = '0'] = match;
   const date = `${year}-${month}-${day}`;
   const ms = Date.parse(`${date}T${hour}:${minute}:${second}Z`);
-  // `Date` would roll February 31 and 24:00 over to a later day.
+  // The parsed date is compared with the input because `Date` would silently roll February 31 or 24:00 over to a later
+  // day.
   const isDate = Number.isFinite(ms) && hour !== '24' && new Date(ms).toISOString().startsWith(date);
   if (!isDate || Number(hours) > 24 || Number(minutes) > 60) return undefined;
   const offsetMinutes = (sign === '-' ? -1 : 1) * (Number(hours) * 60 + Number(minutes));
@@ -57,7 +62,7 @@ export function parseTimestamp(text: string): Timestamp | Failure | undefined {
   return createTimestamp(nanos - BigInt(offsetMinutes) * 60n * nanosPerSecond, offsetMinutes);
 }
 
-/** Local time in milliseconds since the epoch, at this UTC offset in minutes. */
+/** Returns a timestamp as milliseconds since the epoch, shifted to the local time of the given UTC offset. */
 export function localMs({ nanos }: Timestamp, offsetMinutes: number): number {
   const ms = nanos / 1_000_000n - (nanos % 1_000_000n < 0n ? 1n : 0n);
   return Number(ms) + offsetMinutes * 60_000;
@@ -80,7 +85,10 @@ export function timestampText(timestamp: Timestamp): string {
   return `${text}${fraction === '' ? '' : `.${fraction}`}${offsetText(offsetMinutes)}`;
 }
 
-/** Parses `1h30m` or `-1.5s`. @returns undefined for an invalid duration, or one of more than 290 years. */
+/**
+ * Parses a duration such as `1h30m` or `-1.5s`. Returns undefined if the text is invalid or the duration exceeds about
+ * 290 years.
+ */
 export function parseDuration(text: string): Duration | undefined {
   const [, sign, rest = ''] = /^([+-]?)(.*)$/su.exec(text) ?? [];
   if (rest === '0') return { kind: 'duration', nanos: 0n };
@@ -94,7 +102,7 @@ export function parseDuration(text: string): Duration | undefined {
   return inInt64(signed) ? { kind: 'duration', nanos: signed } : undefined;
 }
 
-/** Formats a duration in seconds: `5400s`. */
+/** Formats a duration as a number of seconds, such as `5400s`. */
 export function durationText({ nanos }: Duration): string {
   return `${plainText(Number(nanos / nanosPerSecond) + Number(nanos % nanosPerSecond) / 1e9)}s`;
 }

@@ -1,6 +1,6 @@
 /**
- * Runtime values. An int is a 64-bit `bigint`; a double is a `number`. Lists and maps are interfaces, so that an
- * object's JSON is converted lazily.
+ * The runtime values of CEL. An int is a `bigint` in the 64-bit range, and a double is a `number`. Lists and maps are
+ * interfaces so that the JSON of an API object can be converted lazily.
  */
 
 export interface Uint {
@@ -11,16 +11,19 @@ export interface Uint {
 export interface List {
   readonly kind: 'list';
   readonly size: number;
-  /** Indexes from 0 to `size` - 1. */
+  /** Returns the element at an index from 0 to `size` - 1. */
   at(index: number): Value;
   readonly json?: JsonList;
 }
 
-/** The JSON of a list that belongs to an object, and how its items are identified. */
+/** The JSON behind a CEL list that comes from an API object, and how the list's items are identified. */
 export interface JsonList {
   readonly items: readonly unknown[];
   readonly read: (item: unknown) => Value;
-  /** `set`: order does not matter. An array: the key fields of a list of type `map`. */
+  /**
+   * How items are identified: `order` by position, `set` by value regardless of order, or an array of the key field
+   * names of a list of type `map`.
+   */
   readonly identity: 'order' | 'set' | readonly string[];
 }
 
@@ -29,7 +32,7 @@ export interface ValueMap {
   readonly size: number;
   get(key: Value): Value | undefined;
   keys(): readonly Value[];
-  /** The object's JSON, including fields that are not accessible to expressions. */
+  /** The underlying JSON object, including fields that expressions cannot access. */
   readonly json?: Readonly<Record<string, unknown>>;
 }
 
@@ -37,7 +40,7 @@ export interface Timestamp {
   readonly kind: 'timestamp';
   /** Nanoseconds since the epoch. */
   readonly nanos: bigint;
-  /** The UTC offset with which the timestamp was written. */
+  /** The UTC offset, in minutes, with which the timestamp was written. */
   readonly offsetMinutes: number;
 }
 
@@ -48,7 +51,7 @@ export interface Duration {
 
 export interface Optional {
   readonly kind: 'optional';
-  /** Undefined for an empty optional. */
+  /** The wrapped value, or undefined if the optional is empty. */
   readonly value: Value | undefined;
 }
 
@@ -57,26 +60,31 @@ export interface TypeValue {
   readonly name: string;
 }
 
-/** A runtime error as a value. `&&` and `||` may absorb it. */
+/** A runtime error, represented as a value. `&&` and `||` ignore it if their other operand decides the result. */
 export interface Failure {
   readonly kind: 'failure';
   readonly message: string;
 }
 
-/** An object that an expression constructed, such as `Object.spec{}` in a mutation. */
+/**
+ * An object that an expression has constructed with a literal, such as `Object.spec{}` in a mutating admission policy.
+ */
 export interface Made {
   readonly kind: 'made';
   readonly typeName: string;
   readonly fields: ReadonlyMap<string, Value>;
 }
 
-/** A value of a library's own type, such as an IP address or a quantity. Only that library can unwrap it. */
+/**
+ * A value of a type that a function library defines, such as an IP address or a quantity. Only that library can unwrap
+ * the value.
+ */
 export interface Opaque {
   readonly kind: 'opaque';
   readonly typeName: string;
-  /** Two values of a type are equal when their identities are. */
+  /** The key for equality checks. Two values of the same type are equal if their identities are equal. */
   readonly identity: unknown;
-  /** The size from which costs are computed. Default: 1. */
+  /** The value's size for cost calculations. Default: 1. */
   readonly size?: number;
 }
 
@@ -100,7 +108,7 @@ export function valueKindOf(value: Value): ValueKind {
   }
 }
 
-/** Type guard for one of the tagged kinds. */
+/** Returns true if the value is an object whose `kind` tag is the given one, and narrows its type. */
 export function hasKind<K extends Tagged['kind']>(
   value: Value | undefined,
   kind: K,
@@ -115,14 +123,14 @@ const typeNames: Readonly<Partial<Record<ValueKind, string>>> = {
   optional: 'optional_type',
 };
 
-/** The name of `type(value)`. */
+/** Returns the name of a value's type, as CEL's `type(value)` reports it. */
 export function typeNameOf(value: Value): string {
   if (hasKind(value, 'opaque') || hasKind(value, 'made')) return value.typeName;
   const kind = valueKindOf(value);
   return typeNames[kind] ?? kind;
 }
 
-/** Formats a key or an element for an error message. */
+/** Formats a map key or a list element for an error message. */
 export function shortText(value: Value): string {
   if (hasKind(value, 'uint')) return String(value.value);
   return typeof value === 'object' && value !== null ? typeNameOf(value) : String(value);
@@ -149,7 +157,7 @@ export function createOptional(value: Value | undefined): Optional {
 
 export const none = createOptional(undefined);
 
-/** The size of a string in CEL: its number of code points. */
+/** Returns the size of a string as CEL defines it, which is its number of code points. */
 export function textSize(text: string): number {
   let size = text.length;
   for (let index = 0; index < text.length; index++) {
@@ -159,7 +167,10 @@ export function textSize(text: string): number {
   return size;
 }
 
-/** The size from which costs are computed: characters, bytes or elements; 1 for values of other types. */
+/**
+ * Returns the size of a value for cost calculations: its number of characters, bytes or elements, or 1 for a value of
+ * another type.
+ */
 export function costSizeOf(value: Value): number {
   if (typeof value === 'string') return textSize(value);
   if (value instanceof Uint8Array) return value.length;

@@ -1,4 +1,7 @@
-/** Runs files of cases from cel-spec (tests/simple/testdata). A line is `SOURCE => EXPECTED`; `!` stands for an error. */
+/**
+ * Runs files of conformance cases from cel-spec (tests/simple/testdata). Each line has the form `SOURCE => EXPECTED`,
+ * where an expected result of `!` means an error.
+ */
 import { readFileSync } from 'node:fs';
 import { type Compiled, type Program, type Scope, compileExpression, isProgram } from '@flotilla/cel';
 
