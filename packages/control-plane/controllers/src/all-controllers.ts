@@ -1,4 +1,6 @@
-/** The list of all controllers. To add one, add a folder beside this file and a line here. */
+/**
+ * The list of all controllers. To add a controller, create a folder for it next to this file and add it to the list.
+ */
 import { admissionPolicyStatusController } from './admission-policy-status/index.ts';
 import { attachDetachController } from './attach-detach/index.ts';
 import { bootstrapSigner } from './bootstrap-signer/index.ts';
@@ -104,7 +106,7 @@ export const allControllers: readonly ControllerDefinition[] = [
 
 const runsByDefault = ({ isOffByDefault = false }: ControllerDefinition): boolean => !isOffByDefault;
 
-/** Replaces earlier names of controllers with their current names. */
+/** Replaces legacy controller names in the `--controllers` entries with their current names. */
 function today(specs: readonly string[]): readonly string[] {
   return specs.map((word) => {
     const [sign, name] = word.startsWith('-') ? ['-', word.slice(1)] : ['', word];
@@ -113,8 +115,8 @@ function today(specs: readonly string[]): readonly string[] {
 }
 
 /**
- * The controllers that `--controllers` asks for, in its syntax: `*` stands for all that run by default, `foo` adds one, `-foo` leaves one out.
- * A name that no controller has is left to `unknownControllers`.
+ * Returns the controllers that the `--controllers` entries select: `*` means all that run by default, `foo` enables a
+ * controller, and `-foo` disables it. Unknown names are ignored here and reported by `unknownControllers`.
  */
 export function chosenControllers(specs: readonly string[]): readonly ControllerDefinition[] {
   const wanted = today(specs);
@@ -124,7 +126,10 @@ export function chosenControllers(specs: readonly string[]): readonly Controller
   });
 }
 
-/** Kubernetes' controllers that Flotilla does not have. They can be disabled, as k3s does with `-route`, but not enabled. */
+/**
+ * The Kubernetes controllers that Flotilla does not implement. `--controllers` may disable them, as k3s does with
+ * `-route`, but may not enable them.
+ */
 const absentControllers = [
   'kube-apiserver-serving-clustertrustbundle-publisher-controller',
   'node-route-controller',
@@ -134,7 +139,10 @@ const absentControllers = [
   'storageversion-garbage-collector-controller',
 ];
 
-/** Returns the words of `--controllers` that can't be honored, as they were written. */
+/**
+ * Returns the `--controllers` entries that name an unknown controller or enable an unimplemented one, spelled as the
+ * user wrote them.
+ */
 export function unknownControllers(specs: readonly string[]): readonly string[] {
   const names = new Set([
     '*',
@@ -144,7 +152,10 @@ export function unknownControllers(specs: readonly string[]): readonly string[] 
   return specs.filter((word) => !today([word]).every((name) => names.has(name)));
 }
 
-/** Names that controllers had before Kubernetes 1.28: `--controllers` takes them too, as kubeadm writes them. */
+/**
+ * Maps the controller names from before Kubernetes 1.28 to the current names. `--controllers` accepts the old names
+ * because kubeadm still uses them.
+ */
 const legacyNames: ReadonlyMap<string, string> = new Map([
   ['attachdetach', 'persistentvolume-attach-detach-controller'],
   ['bootstrapsigner', 'bootstrap-signer-controller'],

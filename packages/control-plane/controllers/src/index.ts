@@ -1,4 +1,7 @@
-/** The controllers: they make the cluster match what its objects describe. */
+/**
+ * The public API of the controllers package. The controllers drive the cluster toward the desired state that its
+ * objects describe.
+ */
 export type { ControllerSettings } from './framework/settings.ts';
 export { unknownControllers } from './all-controllers.ts';
 export { type ControllersOptions, type RunningControllers, startControllers } from './start-controllers.ts';

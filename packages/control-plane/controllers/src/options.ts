@@ -1,4 +1,7 @@
-/** The options of `flotilla controllers`: flags, environment, help and defaults in one table. */
+/**
+ * Defines the options of `flotilla controllers` in one table, from which the flags, environment variables, help text
+ * and defaults are derived.
+ */
 import { type AddressRange, parseAddressRange } from '@flotilla/api';
 import { OperatingError, type OptionTable, durationProblem, parseIpv4Range } from '@flotilla/base';
 import type { ClusterCidr } from './framework/settings.ts';
@@ -62,12 +65,12 @@ export const controllersOptions = {
   'virtual-address': {
     kind: 'string',
     placeholder: 'IP',
-    help: "With --node-load-balancers: an address that one of the nodes always has, which a LoadBalancer's status then lists",
+    help: 'With --node-load-balancers: a virtual IP, always held by one node, to list in the status of LoadBalancer Services',
   },
   'reserved-node-ports': {
     kind: 'list',
     default: [],
-    help: 'Ports of the nodes, or of 127.0.0.1 on a local cluster, that no load balancer gets, such as 6443/TCP',
+    help: 'Ports on the nodes (or on 127.0.0.1 in a local cluster) that load balancers must not use, such as 6443/TCP',
     placeholder: 'PORT/PROTOCOL,…',
   },
   'cluster-cidr': {
@@ -154,7 +157,10 @@ export const controllersOptions = {
   },
 } as const satisfies OptionTable;
 
-/** A range is split into at most 2^16 parts, as in Kubernetes. More is probably a mistake in the flags. */
+/**
+ * Maximum difference between the node mask size and the cluster CIDR's prefix length. As in Kubernetes, this allows at
+ * most 2^16 node subnets; more is probably a mistake in the flags.
+ */
 const partBitsMax = 16;
 
 interface PrefixLengths {

@@ -1,6 +1,7 @@
 /**
- * One term: waits until the caches show all that earlier leaders wrote, then runs every controller until the term ends. The
- * first lost fence, or the first bug, stops them all.
+ * Runs the controllers for one leadership term. It waits until the caches contain all writes of earlier leaders, and
+ * then runs every controller until the term ends. All controllers stop as soon as a write is rejected because
+ * leadership was lost, or a controller hits a bug.
  */
 import { setMaxListeners } from 'node:events';
 import { setImmediate as yieldTurn } from 'node:timers/promises';
@@ -18,16 +19,19 @@ import { createChangeFeed } from './framework/change-feed.ts';
 import type { ControllerContext, ControllerDefinition } from './framework/controller.ts';
 import type { HealthBoard } from './health/board.ts';
 
-/** Opens a client that acts as the ServiceAccount. `issuer` is the term's own client, whose fence the new one must carry. */
+/**
+ * Creates a client that authenticates as the given ServiceAccount. `issuer` is the client of the leadership term, and
+ * the new client's writes must carry the same fencing token.
+ */
 export type ClientAs = (account: ObjectName, issuer: ApiClient) => ApiClient;
 
-/** The parts of a controller's context that outlive a term. */
+/** The parts of a controller's context that are reused across leadership terms. */
 export type LastingContext = Pick<
   ControllerContext,
   'caches' | 'everyResource' | 'clock' | 'randomness' | 'logger' | 'settings' | 'metrics'
 > & { readonly health: HealthBoard; readonly clientAs: ClientAs | undefined };
 
-/** The time for which controllers are started in one turn of the event loop. */
+/** Maximum time spent starting controllers before yielding to the event loop, in milliseconds. */
 const startsMaxMs = 2;
 
 export async function runTerm(
@@ -38,7 +42,8 @@ export async function runTerm(
   const { caches, everyResource, health, logger } = context;
   const failed = new AbortController();
   const signal = AbortSignal.any([term.signal, failed.signal]);
-  // Every cache that is not new enough adds a listener to this signal.
+  // Disable the warning about too many listeners, because every cache that is still catching up adds a listener to this
+  // signal.
   setMaxListeners(0, signal);
   const catchUp = async (some: Pick<Caches, 'waitForRevision'>): Promise<void> => {
     try {
@@ -50,7 +55,8 @@ export async function runTerm(
   await catchUp(caches);
   if (signal.aborted) return;
   logger.info('caches are synced', { electedRevision: term.electedRevision });
-  // Few controllers read everything. The others wait neither for those caches nor for a custom resource that is broken.
+  // Only controllers with `readsEverything` wait for the caches of all resources. The other controllers start without
+  // them, so a broken custom resource cannot block those controllers.
   let everything: Promise<void> | undefined;
   const takeTurn = createTurns(context.clock);
   const run = async (definition: ControllerDefinition): Promise<void> => {
@@ -69,9 +75,9 @@ export async function runTerm(
 }
 
 /**
- * Lets its callers continue one after another, and yields to the event loop now and then. Starting all controllers
- * takes about 40 ms, and no request is sent within a turn. Without yielding, the Lease and the first controllers'
- * writes would wait for the last controller.
+ * Returns a function that resumes its callers one at a time, and periodically yields to the event loop in between.
+ * Starting all controllers takes about 40 ms, and no request is sent until the event loop runs. Without yielding, the
+ * Lease update and the first controllers' writes would wait until the last controller had started.
  */
 function createTurns(clock: Clock): () => Promise<void> {
   let beganMs = clock.monotonicMs();
@@ -98,7 +104,8 @@ async function runController(
   const account = serviceAccount === undefined ? undefined : { namespace: 'kube-system', name: serviceAccount };
   const own = account && context.clientAs?.(account, manager);
   const client = batchesWrites ? (own ?? manager).withBatchedWrites() : (own ?? manager);
-  // Some roles do not allow events.
+  // Events are written with the manager's client, because the RBAC roles of some controllers do not permit creating
+  // Events.
   const recorder = createEventRecorder({ client: manager, component: eventSource, clock, randomness, logger });
   const undos: (() => void)[] = [];
   const feed = createChangeFeed(caches, queue);

@@ -1,4 +1,6 @@
-/** The component: campaigns, and runs all controllers while it leads. */
+/**
+ * Starts the controller manager, which takes part in leader election and runs all controllers while it is the leader.
+ */
 import { type ApiClient, type LeaderTerm, createLeaderElector, type Replication } from '@flotilla/api-client';
 import {
   type Clock,
@@ -23,24 +25,30 @@ import { controllerMetrics } from './framework/metrics.ts';
 import type { ControllerSettings } from './framework/settings.ts';
 
 export interface ControllersOptions extends Partial<ControllerSettings> {
-  /** The caller owns the client, and must close it. */
+  /** The API client. The caller owns it and must close it. */
   readonly client: ApiClient;
-  /** Lets each controller act as its own ServiceAccount. Default: all use `client`. */
+  /** Creates a client for each controller's own ServiceAccount. Default: all controllers use `client`. */
   readonly clientAs?: ClientAs | undefined;
   /** The candidate's name in leader election; unique per process. */
   readonly identity: string;
   /** The controllers to run, in the syntax of `--controllers`. Default: `['*']`. */
   readonly controllers?: readonly string[];
   readonly leaderElection?: {
-    /** False: the controllers run at once, and their writes carry no fence. Default: true. */
+    /**
+     * Enables leader election. If false, the controllers start immediately and their writes are not fenced. Default:
+     * true.
+     */
     readonly isEnabled?: boolean;
     readonly ttlSeconds?: number | undefined;
-    /** Lets a sole replica hold a long lease, and a restarted one take over at once: see `LeaderElectorOptions`. */
+    /**
+     * Information about the controller manager's replicas. It lets a sole replica hold a long lease, and a restarted
+     * replica take over immediately. See `LeaderElectorOptions`.
+     */
     readonly replication?: Replication | undefined;
-    /** The election's name, and that of its Lease in kube-system. Default: `kube-controller-manager`. */
+    /** The name of the election and of its Lease in kube-system. Default: `kube-controller-manager`. */
     readonly name?: string;
   };
-  /** Takes the controllers' metrics. */
+  /** The registry in which the controllers' metrics are registered. */
   readonly metrics?: Metrics | undefined;
   readonly logger?: Logger;
   readonly clock?: Clock;
@@ -49,13 +57,16 @@ export interface ControllersOptions extends Partial<ControllerSettings> {
 
 export interface RunningControllers extends Running {
   readonly isLeader: boolean;
-  /** The health of each controller; empty while another process leads. */
+  /** Returns the health of each controller. The list is empty while another process is the leader. */
   health(): readonly ControllerHealth[];
-  /** The checks of `/readyz`: a controller that is stuck fails. */
+  /** Returns the checks for `/readyz`, one per controller. A check fails if its controller is stuck. */
   readiness(): readonly CheckResult[];
 }
 
-/** @throws OperatingError code `INVALID_OPTIONS` for an unknown controller, or if none is enabled */
+/**
+ * Starts the controller manager.
+ * @throws OperatingError `INVALID_OPTIONS` if a controller name is unknown, or if no controller is enabled
+ */
 export async function startControllers(options: ControllersOptions): Promise<RunningControllers> {
   const { client, clientAs, identity, leaderElection = {}, logger = silentLogger } = options;
   const { clock = systemClock, randomness = systemRandomness, metrics = new Metrics() } = options;
@@ -108,7 +119,8 @@ export async function startControllers(options: ControllersOptions): Promise<Run
       if (isEnabled) await elector.run(signal);
       else await lead({ client, fence: undefined, electedRevision: 0, signal });
     } finally {
-      // The standby waits for the end of the term, so the term ends before dozens of watches are cancelled.
+      // Close the caches only after the term has ended. A standby is waiting to take over, and canceling dozens of
+      // watches first would delay it.
       await caching.close();
     }
   });

@@ -1,4 +1,4 @@
-/** The warnings in the status of a ValidatingAdmissionPolicy. */
+/** Tests the type-checking warnings that the controller writes to the status of a ValidatingAdmissionPolicy. */
 import {
   type CustomResourceDefinition,
   type ValidatingAdmissionPolicy,
@@ -41,21 +41,24 @@ async function statusOf(policy: ValidatingAdmissionPolicy): Promise<ValidatingAd
   return status;
 }
 
-t.test('a warning names the field, each kind that does not fit, and the place in the expression', async (t) => {
-  const validation = { expression: 'object.replicas > 1', messageExpression: "'it has ' + object.spec.replicas" };
-  const status = await statusOf(buildPolicy(validation, matching('apps/v1/replicasets', 'apps/v1/deployments')));
-  const problem = "ERROR: <input>:1:7: undefined field 'replicas'\n | object.replicas > 1\n | ......^\n";
-  t.equal(status?.observedGeneration, 1);
-  const [first, second] = status?.typeChecking?.expressionWarnings ?? [];
-  t.same(first, {
-    fieldRef: 'spec.validations[0].expression',
-    warning: `apps/v1, Kind=Deployment: ${problem}\napps/v1, Kind=ReplicaSet: ${problem}`,
-  });
-  t.match(second, {
-    fieldRef: 'spec.validations[0].messageExpression',
-    warning: "found no matching overload for '_+_' applied to '(string, int)'",
-  });
-});
+t.test(
+  'a ValidatingAdmissionPolicy type-check warning names the field, each failing kind, and the position in the expression',
+  async (t) => {
+    const validation = { expression: 'object.replicas > 1', messageExpression: "'it has ' + object.spec.replicas" };
+    const status = await statusOf(buildPolicy(validation, matching('apps/v1/replicasets', 'apps/v1/deployments')));
+    const problem = "ERROR: <input>:1:7: undefined field 'replicas'\n | object.replicas > 1\n | ......^\n";
+    t.equal(status?.observedGeneration, 1);
+    const [first, second] = status?.typeChecking?.expressionWarnings ?? [];
+    t.same(first, {
+      fieldRef: 'spec.validations[0].expression',
+      warning: `apps/v1, Kind=Deployment: ${problem}\napps/v1, Kind=ReplicaSet: ${problem}`,
+    });
+    t.match(second, {
+      fieldRef: 'spec.validations[0].messageExpression',
+      warning: "found no matching overload for '_+_' applied to '(string, int)'",
+    });
+  },
+);
 
 const gadgets = matching('example.com/v1/gadgets');
 const withParams = { paramKind: { apiVersion: 'v1', kind: 'ConfigMap' } };
@@ -75,9 +78,12 @@ const cases: readonly (readonly [string, ValidatingAdmissionPolicy['spec'], stri
   ['object.spec.weight > 1', gadgets, "example.com/v1, Kind=Gadget: ERROR: <input>:1:12: undefined field 'weight'"],
 ];
 for (const [expression, more, wanted] of cases) {
-  t.test(`${expression} gets ${wanted === undefined ? 'no' : 'a'} warning`, async (t) => {
-    const { typeChecking } = (await statusOf(buildPolicy({ expression }, more))) ?? {};
-    if (wanted === undefined) t.strictSame(typeChecking, {});
-    else t.match(typeChecking, { expressionWarnings: [{ warning: wanted }] });
-  });
+  t.test(
+    `type checking the policy expression ${expression} produces ${wanted === undefined ? 'no' : 'a'} warning`,
+    async (t) => {
+      const { typeChecking } = (await statusOf(buildPolicy({ expression }, more))) ?? {};
+      if (wanted === undefined) t.strictSame(typeChecking, {});
+      else t.match(typeChecking, { expressionWarnings: [{ warning: wanted }] });
+    },
+  );
 }

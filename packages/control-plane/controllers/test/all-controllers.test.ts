@@ -1,9 +1,10 @@
+/** Tests how the `--controllers` flag resolves controller names. */
 import t from 'tap';
 import { allControllers, chosenControllers, unknownControllers } from '../dist/all-controllers.js';
 
 const chosenNames = (words: readonly string[]): string[] => chosenControllers(words).map(({ name }) => name);
 
-t.test('--controllers takes the names that controllers had before Kubernetes 1.28', async (t) => {
+t.test('--controllers accepts the controller names from before Kubernetes 1.28 as aliases', async (t) => {
   const cases = [
     ['horizontalpodautoscaling', 'horizontal-pod-autoscaler-controller'],
     ['nodeipam', 'node-ipam-controller'],
@@ -20,11 +21,14 @@ t.test('--controllers takes the names that controllers had before Kubernetes 1.2
   }
 });
 
-t.test('a controller that only Kubernetes has can be disabled, but not enabled', async (t) => {
-  t.strictSame(unknownControllers(['*', '-route', '-selinux-warning-controller']), []);
-  t.strictSame(unknownControllers(['route', 'selinux-warning-controller', '-deploymnet']), [
-    'route',
-    'selinux-warning-controller',
-    '-deploymnet',
-  ]);
-});
+t.test(
+  '--controllers allows disabling a Kubernetes controller that Flotilla lacks, but rejects enabling it',
+  async (t) => {
+    t.strictSame(unknownControllers(['*', '-route', '-selinux-warning-controller']), []);
+    t.strictSame(unknownControllers(['route', 'selinux-warning-controller', '-deploymnet']), [
+      'route',
+      'selinux-warning-controller',
+      '-deploymnet',
+    ]);
+  },
+);

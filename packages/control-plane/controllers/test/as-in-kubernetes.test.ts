@@ -1,4 +1,7 @@
-/** Details of conditions, statuses and Events that programs read. The expected values are those of kube-controller-manager 1.34. */
+/**
+ * Tests details of conditions, statuses and Events that other programs rely on. The expected values are those of
+ * kube-controller-manager 1.34.
+ */
 import {
   type KubeObject,
   deployments,
@@ -25,7 +28,7 @@ function create<T extends KubeObject>({ client }: Cluster, type: ResourceType<T>
   return client.resource(type).create({ apiVersion, kind: type.kind, metadata, spec } as unknown as T);
 }
 
-t.test('a Deployment that has no pod yet says that it has created its ReplicaSet', async (t) => {
+t.test('a Deployment without pods yet has a Progressing condition with the reason NewReplicaSetCreated', async (t) => {
   const { client, clock } = await clusterWith(t, ['deployment-controller']);
   const { metadata } = await client.resource(deployments).create(webDeployment());
   await clock.advance(5000);
@@ -36,21 +39,24 @@ t.test('a Deployment that has no pod yet says that it has created its ReplicaSet
   );
 });
 
-t.test('a claim that has lost its volume has neither a capacity nor access modes', async (t) => {
-  const cluster = await clusterWith(t, ['persistentvolume-binder-controller']);
-  const { client, clock } = cluster;
-  const readStatus = () =>
-    clock.advance(5000).then(async () => (await client.resource(persistentVolumeClaims).get(web)).status);
-  const { accessModes } = claimSpec;
-  const [capacity, hostPath] = [{ storage: '1Gi' }, { path: '/data' }];
-  await create(cluster, persistentVolumes, { accessModes, capacity, hostPath });
-  await create(cluster, persistentVolumeClaims, claimSpec);
-  t.same(await readStatus(), { phase: 'Bound', accessModes, capacity });
-  await client.resource(persistentVolumes).delete({ name: 'web' });
-  t.same(await readStatus(), { phase: 'Lost' });
-});
+t.test(
+  'a PersistentVolumeClaim whose volume was deleted becomes Lost, and its status has no capacity or access modes',
+  async (t) => {
+    const cluster = await clusterWith(t, ['persistentvolume-binder-controller']);
+    const { client, clock } = cluster;
+    const readStatus = () =>
+      clock.advance(5000).then(async () => (await client.resource(persistentVolumeClaims).get(web)).status);
+    const { accessModes } = claimSpec;
+    const [capacity, hostPath] = [{ storage: '1Gi' }, { path: '/data' }];
+    await create(cluster, persistentVolumes, { accessModes, capacity, hostPath });
+    await create(cluster, persistentVolumeClaims, claimSpec);
+    t.same(await readStatus(), { phase: 'Bound', accessModes, capacity });
+    await client.resource(persistentVolumes).delete({ name: 'web' });
+    t.same(await readStatus(), { phase: 'Lost' });
+  },
+);
 
-t.test('the condition of a pod that a taint evicts names its generation', async (t) => {
+t.test('taint eviction sets observedGeneration in the DisruptionTarget condition of the evicted pod', async (t) => {
   const cluster = await clusterWith(t, ['taint-eviction-controller']);
   await create(cluster, nodes, { taints: [{ key: 'off', effect: 'NoExecute' }] });
   await create(cluster, pods, { ...template.spec, nodeName: 'web' }, { finalizers: ['example.com/hold'] });
@@ -59,18 +65,21 @@ t.test('the condition of a pod that a taint evicts names its generation', async 
   t.hasStrict(status?.conditions?.at(-1), { type: 'DisruptionTarget', observedGeneration: 1 });
 });
 
-t.test('a node that never reported has its creation as its last heartbeat, and stays unreachable', async (t) => {
-  const cluster = await clusterWith(t, ['node-lifecycle-controller']);
-  const { metadata } = await create(cluster, nodes, {});
-  await cluster.clock.advance(120_000);
-  const { status } = await cluster.client.resource(nodes).get(metadata);
-  t.same(
-    status?.conditions?.map(({ reason, lastHeartbeatTime }) => [reason, lastHeartbeatTime]),
-    Array.from({ length: 4 }, () => ['NodeStatusNeverUpdated', metadata.creationTimestamp]),
-  );
-});
+t.test(
+  'a node that never posted its status gets NodeStatusNeverUpdated conditions with its creation time as the last heartbeat',
+  async (t) => {
+    const cluster = await clusterWith(t, ['node-lifecycle-controller']);
+    const { metadata } = await create(cluster, nodes, {});
+    await cluster.clock.advance(120_000);
+    const { status } = await cluster.client.resource(nodes).get(metadata);
+    t.same(
+      status?.conditions?.map(({ reason, lastHeartbeatTime }) => [reason, lastHeartbeatTime]),
+      Array.from({ length: 4 }, () => ['NodeStatusNeverUpdated', metadata.creationTimestamp]),
+    );
+  },
+);
 
-t.test("Events name Kubernetes' sources", async (t) => {
+t.test('controllers record Events with the same source component as in Kubernetes', async (t) => {
   const controllers = [
     'persistentvolume-binder',
     'horizontal-pod-autoscaler-controller',

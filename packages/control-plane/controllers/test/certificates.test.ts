@@ -1,3 +1,4 @@
+/** Tests the controllers that sign and clean up CertificateSigningRequests. */
 import { X509Certificate } from 'node:crypto';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { type CertificateSigningRequest, certificateSigningRequests } from '@flotilla/api';
@@ -40,7 +41,10 @@ async function find(cluster: Cluster, name: string): Promise<CertificateSigningR
   }
 }
 
-/** Signing runs on the thread pool, in real time: advancing the manual clock does not wait for it. */
+/**
+ * Waits until each named request has a certificate or a Failed condition. It must poll, because signing runs on the
+ * thread pool in real time, and advancing the manual clock does not wait for it.
+ */
 async function untilSignedOrFailed(cluster: Cluster, ...names: readonly string[]): Promise<void> {
   await cluster.run(500);
   for (const name of names) {
@@ -66,118 +70,128 @@ async function startSigning(lifeMs = 1000 * hourMs): Promise<{ cluster: Cluster;
     certificateAuthority,
     certificateLifeMs: 100 * hourMs,
     controllers: ['signing', 'cleaner'].map((name) => `certificatesigningrequest-${name}-controller`),
-    // Nobody else campaigns: an hour need not be full of renewals.
+    // There is no other candidate, so a long lease is safe. It avoids many lease renewals when the test advances the
+    // clock by hours.
     leaderElection: { ttlSeconds: 100_000 },
   });
   return { cluster, authority: new X509Certificate(certificateAuthority.certificate) };
 }
 
-t.test('an approved request gets the certificate that it asks for, and no other request does', async (t) => {
-  const { cluster, authority } = await startSigning();
-  const client = {
-    of: 'node',
-    signer: 'kube-apiserver-client-kubelet',
-    usages: ['digital signature', 'client auth'],
-  } as const;
-  await ask(cluster, 'client', client);
-  await ask(cluster, 'denied', client);
-  await ask(cluster, 'pending', client);
-  const serving = ['digital signature', 'server auth', 'key encipherment'];
-  await ask(cluster, 'server', {
-    of: 'nodeServer',
-    signer: 'kubelet-serving',
-    usages: serving,
-    expirationSeconds: 3600,
-  });
-  await ask(cluster, 'user', { of: 'user', signer: 'kube-apiserver-client', usages: ['client auth'] });
-  for (const name of ['client', 'server', 'user']) await decide(cluster, name, 'Approved');
-  await decide(cluster, 'denied', 'Denied');
-  const startMs = cluster.clock.wallMs();
-  await untilSignedOrFailed(cluster, 'client', 'server', 'user');
-  for (const name of ['denied', 'pending']) t.equal((await find(cluster, name))?.status?.certificate, undefined);
-  const signed = async (name: string): Promise<X509Certificate> => {
-    const pem = (await find(cluster, name))?.status?.certificate ?? '';
-    return new X509Certificate(Buffer.from(pem, 'base64'));
-  };
-  const [one, server, user] = [await signed('client'), await signed('server'), await signed('user')];
-  for (const certificate of [one, server, user]) {
-    t.ok(certificate.verify(authority.publicKey));
-    t.ok(certificate.checkIssued(authority));
-    t.notOk(certificate.ca);
-  }
-  t.equal(one.subject, 'O=system:nodes\nCN=system:node:n1');
-  t.same(one.keyUsage, ['1.3.6.1.5.5.7.3.2']);
-  t.equal(one.subjectAltName, undefined);
-  t.equal(server.subjectAltName, 'DNS:n1, IP Address:10.0.0.1, IP Address:FD00:0:0:0:0:0:0:1');
-  t.same(server.keyUsage, ['1.3.6.1.5.5.7.3.1']);
-  t.equal(user.subject, 'O=dev + O=ops\nOU=x\nCN=\\#0c04726f6f74');
-  const hoursOf = ({ validFrom, validTo }: X509Certificate): readonly number[] =>
-    [validFrom, validTo].map((text) => Math.round((Date.parse(text) - startMs) / 60_000) / 60);
-  t.same(hoursOf(one), [-5 / 60, 100 - 5 / 60], 'an hour more or less does not matter to a long life');
-  t.same(hoursOf(server), [-5 / 60, 1], 'a short one is whole');
-  await cluster.close();
-});
+t.test(
+  'the CSR signer issues the requested certificate for an approved request, and none for a denied or pending one',
+  async (t) => {
+    const { cluster, authority } = await startSigning();
+    const client = {
+      of: 'node',
+      signer: 'kube-apiserver-client-kubelet',
+      usages: ['digital signature', 'client auth'],
+    } as const;
+    await ask(cluster, 'client', client);
+    await ask(cluster, 'denied', client);
+    await ask(cluster, 'pending', client);
+    const serving = ['digital signature', 'server auth', 'key encipherment'];
+    await ask(cluster, 'server', {
+      of: 'nodeServer',
+      signer: 'kubelet-serving',
+      usages: serving,
+      expirationSeconds: 3600,
+    });
+    await ask(cluster, 'user', { of: 'user', signer: 'kube-apiserver-client', usages: ['client auth'] });
+    for (const name of ['client', 'server', 'user']) await decide(cluster, name, 'Approved');
+    await decide(cluster, 'denied', 'Denied');
+    const startMs = cluster.clock.wallMs();
+    await untilSignedOrFailed(cluster, 'client', 'server', 'user');
+    for (const name of ['denied', 'pending']) t.equal((await find(cluster, name))?.status?.certificate, undefined);
+    const signed = async (name: string): Promise<X509Certificate> => {
+      const pem = (await find(cluster, name))?.status?.certificate ?? '';
+      return new X509Certificate(Buffer.from(pem, 'base64'));
+    };
+    const [one, server, user] = [await signed('client'), await signed('server'), await signed('user')];
+    for (const certificate of [one, server, user]) {
+      t.ok(certificate.verify(authority.publicKey));
+      t.ok(certificate.checkIssued(authority));
+      t.notOk(certificate.ca);
+    }
+    t.equal(one.subject, 'O=system:nodes\nCN=system:node:n1');
+    t.same(one.keyUsage, ['1.3.6.1.5.5.7.3.2']);
+    t.equal(one.subjectAltName, undefined);
+    t.equal(server.subjectAltName, 'DNS:n1, IP Address:10.0.0.1, IP Address:FD00:0:0:0:0:0:0:1');
+    t.same(server.keyUsage, ['1.3.6.1.5.5.7.3.1']);
+    t.equal(user.subject, 'O=dev + O=ops\nOU=x\nCN=\\#0c04726f6f74');
+    const hoursOf = ({ validFrom, validTo }: X509Certificate): readonly number[] =>
+      [validFrom, validTo].map((text) => Math.round((Date.parse(text) - startMs) / 60_000) / 60);
+    t.same(hoursOf(one), [-5 / 60, 100 - 5 / 60], 'an hour more or less does not matter to a long life');
+    t.same(hoursOf(server), [-5 / 60, 1], 'a short one is whole');
+    await cluster.close();
+  },
+);
 
-t.test('a request that its signer does not take fails, and says why', async (t) => {
-  const { cluster } = await startSigning();
-  const kubelet = 'kube-apiserver-client-kubelet';
-  const client = ['digital signature', 'client auth'];
-  const cases: readonly (readonly [Asked, string])[] = [
-    [{ of: 'user', signer: kubelet, usages: client }, 'subject organization is not system:nodes'],
-    [{ of: 'nodeServer', signer: kubelet, usages: client }, 'DNS subjectAltNames are not allowed'],
-    [
-      { of: 'node', signer: kubelet, usages: ['client auth'] },
-      'usages did not match [client auth digital signature key encipherment]',
-    ],
-    [{ of: 'node', signer: 'kubelet-serving', usages: client }, 'DNS or IP subjectAltName is required'],
-    [
-      { of: 'nodeServer', signer: 'kubelet-serving', usages: client },
-      'usages did not match [digital signature key encipherment server auth]',
-    ],
-    [
-      { of: 'user', signer: 'kube-apiserver-client', usages: ['server auth'] },
-      'invalid usage for client certificate: server auth',
-    ],
-    [
-      { of: 'user', signer: 'kube-apiserver-client', usages: ['digital signature'] },
-      'missing required usage for client certificate: client auth',
-    ],
-  ];
-  for (const [i, [asked]] of cases.entries()) {
-    await ask(cluster, `r${i}`, asked);
-    await decide(cluster, `r${i}`, 'Approved');
-  }
-  await untilSignedOrFailed(cluster, ...cases.map((_, i) => `r${i}`));
-  for (const [i, [, message]] of cases.entries()) {
-    const { conditions, certificate } = (await find(cluster, `r${i}`))?.status ?? {};
-    t.match(conditions?.[1], { type: 'Failed', status: 'True', reason: 'SignerValidationFailure', message });
-    t.equal(certificate, undefined);
-  }
-  await cluster.close();
-});
+t.test(
+  'the CSR signer marks a request with an invalid subject, SANs or usages as Failed, and gives the reason',
+  async (t) => {
+    const { cluster } = await startSigning();
+    const kubelet = 'kube-apiserver-client-kubelet';
+    const client = ['digital signature', 'client auth'];
+    const cases: readonly (readonly [Asked, string])[] = [
+      [{ of: 'user', signer: kubelet, usages: client }, 'subject organization is not system:nodes'],
+      [{ of: 'nodeServer', signer: kubelet, usages: client }, 'DNS subjectAltNames are not allowed'],
+      [
+        { of: 'node', signer: kubelet, usages: ['client auth'] },
+        'usages did not match [client auth digital signature key encipherment]',
+      ],
+      [{ of: 'node', signer: 'kubelet-serving', usages: client }, 'DNS or IP subjectAltName is required'],
+      [
+        { of: 'nodeServer', signer: 'kubelet-serving', usages: client },
+        'usages did not match [digital signature key encipherment server auth]',
+      ],
+      [
+        { of: 'user', signer: 'kube-apiserver-client', usages: ['server auth'] },
+        'invalid usage for client certificate: server auth',
+      ],
+      [
+        { of: 'user', signer: 'kube-apiserver-client', usages: ['digital signature'] },
+        'missing required usage for client certificate: client auth',
+      ],
+    ];
+    for (const [i, [asked]] of cases.entries()) {
+      await ask(cluster, `r${i}`, asked);
+      await decide(cluster, `r${i}`, 'Approved');
+    }
+    await untilSignedOrFailed(cluster, ...cases.map((_, i) => `r${i}`));
+    for (const [i, [, message]] of cases.entries()) {
+      const { conditions, certificate } = (await find(cluster, `r${i}`))?.status ?? {};
+      t.match(conditions?.[1], { type: 'Failed', status: 'True', reason: 'SignerValidationFailure', message });
+      t.equal(certificate, undefined);
+    }
+    await cluster.close();
+  },
+);
 
-t.test('requests go an hour after they are done, a day after nobody cared, and with their certificate', async (t) => {
-  const { cluster } = await startSigning(hourMs / 2);
-  const client = { of: 'user', signer: 'kube-apiserver-client', usages: ['client auth'] } as const;
-  const elsewhere = { ...client, signer: 'other' };
-  for (const name of ['issued', 'denied']) await ask(cluster, name, client);
-  for (const name of ['pending', 'unissued']) await ask(cluster, name, elsewhere);
-  for (const name of ['issued', 'unissued']) await decide(cluster, name, 'Approved');
-  await decide(cluster, 'denied', 'Denied');
-  const left = async (): Promise<readonly string[]> =>
-    (await cluster.client.resource(certificateSigningRequests).list()).items.map(({ metadata }) => metadata.name);
-  await untilSignedOrFailed(cluster, 'issued');
-  t.same(await left(), ['denied', 'issued', 'pending', 'unissued']);
-  const steps = [
-    [0.5, ['denied', 'pending', 'unissued']],
-    [0.6, ['pending', 'unissued']],
-    [22, ['pending', 'unissued']],
-    [1, []],
-  ] as const;
-  for (const [hours, names] of steps) {
-    await cluster.clock.advance(hours * hourMs);
-    await cluster.run(500);
-    t.same(await left(), names);
-  }
-  await cluster.close();
-});
+t.test(
+  'the CSR cleaner deletes a request an hour after denial, after a day without a certificate, or when its certificate expires',
+  async (t) => {
+    const { cluster } = await startSigning(hourMs / 2);
+    const client = { of: 'user', signer: 'kube-apiserver-client', usages: ['client auth'] } as const;
+    const elsewhere = { ...client, signer: 'other' };
+    for (const name of ['issued', 'denied']) await ask(cluster, name, client);
+    for (const name of ['pending', 'unissued']) await ask(cluster, name, elsewhere);
+    for (const name of ['issued', 'unissued']) await decide(cluster, name, 'Approved');
+    await decide(cluster, 'denied', 'Denied');
+    const left = async (): Promise<readonly string[]> =>
+      (await cluster.client.resource(certificateSigningRequests).list()).items.map(({ metadata }) => metadata.name);
+    await untilSignedOrFailed(cluster, 'issued');
+    t.same(await left(), ['denied', 'issued', 'pending', 'unissued']);
+    const steps = [
+      [0.5, ['denied', 'pending', 'unissued']],
+      [0.6, ['pending', 'unissued']],
+      [22, ['pending', 'unissued']],
+      [1, []],
+    ] as const;
+    for (const [hours, names] of steps) {
+      await cluster.clock.advance(hours * hourMs);
+      await cluster.run(500);
+      t.same(await left(), names);
+    }
+    await cluster.close();
+  },
+);

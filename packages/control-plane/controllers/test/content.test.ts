@@ -1,3 +1,4 @@
+/** Tests the EndpointSlice controller, namespace deletion and garbage collection in a simulated cluster. */
 import {
   type ConfigMap,
   type EndpointSlice,
@@ -46,7 +47,7 @@ async function names(cluster: Cluster): Promise<readonly string[]> {
   return items.map(({ metadata }) => metadata.name);
 }
 
-t.test('the traffic distribution of a service becomes hints of its endpoints', async (t) => {
+t.test('a Service with trafficDistribution PreferSameNode gets node hints in its EndpointSlices', async (t) => {
   const cluster = await startCluster();
   await cluster.startControllers();
   await cluster.client.resource(services).create(webService({ trafficDistribution: 'PreferSameNode' }));
@@ -58,54 +59,60 @@ t.test('the traffic distribution of a service becomes hints of its endpoints', a
   await cluster.close();
 });
 
-t.test('a service’s slices show its pods, and whether they can be used', async (t) => {
-  const cluster = await startCluster();
-  await cluster.startControllers();
-  await cluster.client.resource(services).create(webService());
-  await cluster.client.resource(deployments).create(webDeployment());
-  await cluster.run(3000);
-  const [slice, ...others] = await slices(cluster);
-  t.same(others, []);
-  t.match(slice?.metadata.labels, {
-    'kubernetes.io/service-name': 'web',
-    'endpointslice.kubernetes.io/managed-by': 'endpointslice-controller.k8s.io',
-    team: 'a',
-  });
-  t.match(slice?.ports, [{ name: 'web', port: 8080, protocol: 'TCP' }]);
-  t.equal(slice?.endpoints.length, 3);
-  for (const endpoint of slice?.endpoints ?? []) {
-    t.match(endpoint, { conditions: { ready: true, serving: true, terminating: false }, targetRef: { kind: 'Pod' } });
-    t.match(endpoint.nodeName, /^n/);
-  }
-  const slow = slice?.endpoints[0]?.targetRef?.name;
-  cluster.kubelet.ready = ({ metadata }) => metadata.name !== slow;
-  await cluster.run(2000);
-  const ready = (await slices(cluster))[0]?.endpoints.map(({ conditions }) => conditions?.ready);
-  t.equal(ready?.filter((one) => one === true).length, 2);
-  await cluster.client.resource(services).delete(web);
-  await cluster.run(1000);
-  t.same(await slices(cluster), []);
-  await cluster.close();
-});
+t.test(
+  'the EndpointSlice of a Service lists its pods, follows their readiness, and is deleted with the Service',
+  async (t) => {
+    const cluster = await startCluster();
+    await cluster.startControllers();
+    await cluster.client.resource(services).create(webService());
+    await cluster.client.resource(deployments).create(webDeployment());
+    await cluster.run(3000);
+    const [slice, ...others] = await slices(cluster);
+    t.same(others, []);
+    t.match(slice?.metadata.labels, {
+      'kubernetes.io/service-name': 'web',
+      'endpointslice.kubernetes.io/managed-by': 'endpointslice-controller.k8s.io',
+      team: 'a',
+    });
+    t.match(slice?.ports, [{ name: 'web', port: 8080, protocol: 'TCP' }]);
+    t.equal(slice?.endpoints.length, 3);
+    for (const endpoint of slice?.endpoints ?? []) {
+      t.match(endpoint, { conditions: { ready: true, serving: true, terminating: false }, targetRef: { kind: 'Pod' } });
+      t.match(endpoint.nodeName, /^n/);
+    }
+    const slow = slice?.endpoints[0]?.targetRef?.name;
+    cluster.kubelet.ready = ({ metadata }) => metadata.name !== slow;
+    await cluster.run(2000);
+    const ready = (await slices(cluster))[0]?.endpoints.map(({ conditions }) => conditions?.ready);
+    t.equal(ready?.filter((one) => one === true).length, 2);
+    await cluster.client.resource(services).delete(web);
+    await cluster.run(1000);
+    t.same(await slices(cluster), []);
+    await cluster.close();
+  },
+);
 
-t.test('more than a hundred endpoints fill several slices, and one change writes one slice', async (t) => {
-  const cluster = await startCluster();
-  await cluster.startControllers();
-  await cluster.client.resource(services).create(webService());
-  await cluster.client.resource(deployments).create(webDeployment({ replicas: 150 }));
-  await cluster.run(4000);
-  const before = await slices(cluster);
-  t.same(new Set(before.map(({ endpoints }) => endpoints.length)), new Set([100, 50]));
-  const victim = before[0]?.endpoints[0]?.targetRef?.name ?? '';
-  cluster.kubelet.ready = ({ metadata }) => metadata.name !== victim;
-  await cluster.run(1000);
-  const after = await slices(cluster);
-  const changed = after.filter((slice, i) => slice.metadata.resourceVersion !== before[i]?.metadata.resourceVersion);
-  t.equal(changed.length, 1);
-  await cluster.close();
-});
+t.test(
+  'more than 100 endpoints are split over several EndpointSlices, and a change to one pod rewrites only one slice',
+  async (t) => {
+    const cluster = await startCluster();
+    await cluster.startControllers();
+    await cluster.client.resource(services).create(webService());
+    await cluster.client.resource(deployments).create(webDeployment({ replicas: 150 }));
+    await cluster.run(4000);
+    const before = await slices(cluster);
+    t.same(new Set(before.map(({ endpoints }) => endpoints.length)), new Set([100, 50]));
+    const victim = before[0]?.endpoints[0]?.targetRef?.name ?? '';
+    cluster.kubelet.ready = ({ metadata }) => metadata.name !== victim;
+    await cluster.run(1000);
+    const after = await slices(cluster);
+    const changed = after.filter((slice, i) => slice.metadata.resourceVersion !== before[i]?.metadata.resourceVersion);
+    t.equal(changed.length, 1);
+    await cluster.close();
+  },
+);
 
-t.test('the NetworkPolicies of a deleted namespace stay until its last pod is gone', async (t) => {
+t.test('the NetworkPolicies of a terminating namespace are not deleted until its last pod is gone', async (t) => {
   const cluster = await startCluster();
   await cluster.startControllers();
   const { client } = cluster;
@@ -132,7 +139,7 @@ t.test('the NetworkPolicies of a deleted namespace stay until its last pod is go
   await cluster.close();
 });
 
-t.test('a namespace that is deleted takes its content with it, pods first', async (t) => {
+t.test('deleting a namespace deletes its pods and other objects, and waits for their finalizers', async (t) => {
   const cluster = await startCluster();
   await cluster.startControllers();
   const inside = { name: 'inside' };
@@ -164,31 +171,37 @@ t.test('a namespace that is deleted takes its content with it, pods first', asyn
   await cluster.close();
 });
 
-t.test('what has no owner any more goes; one owner that lives is enough to stay', async (t) => {
-  const cluster = await startCluster();
-  await cluster.startControllers();
-  const maps = cluster.client.resource(configMaps);
-  const a = await maps.create(configMap('a', undefined));
-  const b = await maps.create(configMap('b', undefined));
-  await maps.create(configMap('of-a', a));
-  const ofBoth = configMap('of-both', a);
-  const references = [...(ofBoth.metadata.ownerReferences ?? []), ...(configMap('', b).metadata.ownerReferences ?? [])];
-  await maps.create({ ...ofBoth, metadata: { ...ofBoth.metadata, ownerReferences: references } });
-  await maps.create(configMap('of-none', { ...a, metadata: { ...a.metadata, uid: 'long gone' } }));
-  await cluster.run(1000);
-  t.same(await names(cluster), ['a', 'b', 'of-a', 'of-both']);
-  await maps.delete({ namespace: 'default', name: 'a' });
-  await cluster.run(1000);
-  t.same(await names(cluster), ['b', 'of-both']);
-  const left = await maps.get({ namespace: 'default', name: 'of-both' });
-  t.same(
-    left.metadata.ownerReferences?.map(({ name }) => name),
-    ['b'],
-  );
-  await cluster.close();
-});
+t.test(
+  'the garbage collector deletes an object whose owners are all gone, and keeps an object that still has one owner',
+  async (t) => {
+    const cluster = await startCluster();
+    await cluster.startControllers();
+    const maps = cluster.client.resource(configMaps);
+    const a = await maps.create(configMap('a', undefined));
+    const b = await maps.create(configMap('b', undefined));
+    await maps.create(configMap('of-a', a));
+    const ofBoth = configMap('of-both', a);
+    const references = [
+      ...(ofBoth.metadata.ownerReferences ?? []),
+      ...(configMap('', b).metadata.ownerReferences ?? []),
+    ];
+    await maps.create({ ...ofBoth, metadata: { ...ofBoth.metadata, ownerReferences: references } });
+    await maps.create(configMap('of-none', { ...a, metadata: { ...a.metadata, uid: 'long gone' } }));
+    await cluster.run(1000);
+    t.same(await names(cluster), ['a', 'b', 'of-a', 'of-both']);
+    await maps.delete({ namespace: 'default', name: 'a' });
+    await cluster.run(1000);
+    t.same(await names(cluster), ['b', 'of-both']);
+    const left = await maps.get({ namespace: 'default', name: 'of-both' });
+    t.same(
+      left.metadata.ownerReferences?.map(({ name }) => name),
+      ['b'],
+    );
+    await cluster.close();
+  },
+);
 
-t.test('a deployment deleted in the foreground goes last, and takes everything with it', async (t) => {
+t.test('foreground deletion removes a Deployment only after its ReplicaSets and pods', async (t) => {
   const cluster = await startCluster();
   await cluster.startControllers();
   await cluster.client.resource(deployments).create(webDeployment());
@@ -205,7 +218,7 @@ t.test('a deployment deleted in the foreground goes last, and takes everything w
   await cluster.close();
 });
 
-t.test('a deployment deleted in the background goes first', async (t) => {
+t.test('background deletion removes a Deployment immediately, and its ReplicaSets and pods afterward', async (t) => {
   const cluster = await startCluster();
   await cluster.startControllers();
   await cluster.client.resource(deployments).create(webDeployment());
@@ -217,13 +230,16 @@ t.test('a deployment deleted in the background goes first', async (t) => {
   await cluster.close();
 });
 
-t.test('an object of the cluster stays, although it names an owner within a namespace', async (t) => {
-  const cluster = await startCluster();
-  await cluster.startControllers();
-  const { name, uid = '' } = (await cluster.client.resource(deployments).create(webDeployment())).metadata;
-  const metadata = { name: 'owned', ownerReferences: [{ apiVersion: 'apps/v1', kind: 'Deployment', name, uid }] };
-  await cluster.client.resource(namespaces).create({ apiVersion: 'v1', kind: 'Namespace', metadata, spec: {} });
-  await cluster.run(2000);
-  t.equal((await cluster.client.resource(namespaces).get(metadata)).metadata.deletionTimestamp, undefined);
-  await cluster.close();
-});
+t.test(
+  'the garbage collector does not delete a cluster-scoped object whose owner reference names a namespaced object',
+  async (t) => {
+    const cluster = await startCluster();
+    await cluster.startControllers();
+    const { name, uid = '' } = (await cluster.client.resource(deployments).create(webDeployment())).metadata;
+    const metadata = { name: 'owned', ownerReferences: [{ apiVersion: 'apps/v1', kind: 'Deployment', name, uid }] };
+    await cluster.client.resource(namespaces).create({ apiVersion: 'v1', kind: 'Namespace', metadata, spec: {} });
+    await cluster.run(2000);
+    t.equal((await cluster.client.resource(namespaces).get(metadata)).metadata.deletionTimestamp, undefined);
+    await cluster.close();
+  },
+);

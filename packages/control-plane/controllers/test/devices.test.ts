@@ -1,4 +1,4 @@
-/** Resource claims through the life of their pods, and pods whose devices get taints. */
+/** Tests the lifecycle of ResourceClaims, and the eviction of pods whose devices are tainted. */
 import {
   type Pod,
   isControlledBy,
@@ -27,13 +27,13 @@ import { readEvents } from './support/events.ts';
 const withClaims = (t: Test): Promise<Cluster> => clusterWith(t, ['resourceclaim-controller']);
 const consumer = ({ metadata: { name, uid = '' } }: Pod) => ({ resource: 'pods', name, uid });
 
-/** All claims, when the controller has had its turn. */
+/** Advances the clock so that the controller can run, and then returns all ResourceClaims. */
 async function claimsOf({ client, clock }: Cluster): Promise<readonly v1.ResourceClaim[]> {
   await clock.advance(2000);
   return (await client.resource(resourceClaims).list()).items;
 }
 
-/** Each claim as words: `allocated protected for-a`. */
+/** Returns a summary of each ResourceClaim's state, e.g. `allocated protected for-a`. */
 async function states(cluster: Cluster): Promise<readonly string[]> {
   return (await claimsOf(cluster)).map(({ metadata, status }) =>
     [
@@ -44,48 +44,54 @@ async function states(cluster: Cluster): Promise<readonly string[]> {
   );
 }
 
-t.test('a pod gets a claim from its template once that exists, and again when the claim is deleted', async (t) => {
-  const cluster = await withClaims(t);
-  const { client } = cluster;
-  const pod = await createPod(client, 'web', fromTemplate);
-  t.same(await claimsOf(cluster), []);
-  t.same(await readEvents(cluster, 'FailedResourceClaimCreation'), [
-    'Pod web: PodResourceClaim gpu: resource claim template "gpu": not found',
-  ]);
-  await createTemplate(client);
-  for (const round of ['first', 'second']) {
-    const claims = await claimsOf(cluster);
-    const annotations = { 'resource.kubernetes.io/pod-claim-name': 'gpu' };
-    t.match(claims, [{ metadata: { name: /^web-gpu-\w{5}$/, labels: { team: 'a' }, annotations } }], round);
-    t.same(
-      claims.map((claim) => isControlledBy(claim, pod)),
-      [true],
-    );
-    const name = claims[0]?.metadata.name ?? '';
-    t.same((await client.resource(pods).get(at('web'))).status?.resourceClaimStatuses, [
-      { name: 'gpu', resourceClaimName: name },
+t.test(
+  "a pod's ResourceClaim is generated once its template exists, and is generated again if it is deleted",
+  async (t) => {
+    const cluster = await withClaims(t);
+    const { client } = cluster;
+    const pod = await createPod(client, 'web', fromTemplate);
+    t.same(await claimsOf(cluster), []);
+    t.same(await readEvents(cluster, 'FailedResourceClaimCreation'), [
+      'Pod web: PodResourceClaim gpu: resource claim template "gpu": not found',
     ]);
+    await createTemplate(client);
+    for (const round of ['first', 'second']) {
+      const claims = await claimsOf(cluster);
+      const annotations = { 'resource.kubernetes.io/pod-claim-name': 'gpu' };
+      t.match(claims, [{ metadata: { name: /^web-gpu-\w{5}$/, labels: { team: 'a' }, annotations } }], round);
+      t.same(
+        claims.map((claim) => isControlledBy(claim, pod)),
+        [true],
+      );
+      const name = claims[0]?.metadata.name ?? '';
+      t.same((await client.resource(pods).get(at('web'))).status?.resourceClaimStatuses, [
+        { name: 'gpu', resourceClaimName: name },
+      ]);
+      await client.resource(resourceClaims).delete(at(name));
+    }
+  },
+);
+
+t.test(
+  'a generated ResourceClaim name is truncated to fit, and avoids a name that another claim already has',
+  async (t) => {
+    const cluster = await withClaims(t);
+    const { client, server } = cluster;
+    await createTemplate(client);
+    await createPod(client, `${'a'.repeat(50)}.${'b'.repeat(149)}`, { ...fromTemplate, name: 'g'.repeat(20) });
+    const name = (await claimsOf(cluster))[0]?.metadata.name ?? '';
+    t.match(name, /^a{50}-g{5}-\w{5}$/);
+    server.history.holdWatches('resource.k8s.io/resourceclaims');
     await client.resource(resourceClaims).delete(at(name));
-  }
-});
+    await createClaim(client, name);
+    server.history.releaseWatches();
+    const own = (await claimsOf(cluster)).filter(({ metadata }) => metadata.name !== name);
+    t.equal(own.length, 1);
+    t.equal((await cluster.pods())[0]?.status?.resourceClaimStatuses?.[0]?.resourceClaimName, own[0]?.metadata.name);
+  },
+);
 
-t.test('long names are cut, and a name that somebody else took is not used', async (t) => {
-  const cluster = await withClaims(t);
-  const { client, server } = cluster;
-  await createTemplate(client);
-  await createPod(client, `${'a'.repeat(50)}.${'b'.repeat(149)}`, { ...fromTemplate, name: 'g'.repeat(20) });
-  const name = (await claimsOf(cluster))[0]?.metadata.name ?? '';
-  t.match(name, /^a{50}-g{5}-\w{5}$/);
-  server.history.holdWatches('resource.k8s.io/resourceclaims');
-  await client.resource(resourceClaims).delete(at(name));
-  await createClaim(client, name);
-  server.history.releaseWatches();
-  const own = (await claimsOf(cluster)).filter(({ metadata }) => metadata.name !== name);
-  t.equal(own.length, 1);
-  t.equal((await cluster.pods())[0]?.status?.resourceClaimStatuses?.[0]?.resourceClaimName, own[0]?.metadata.name);
-});
-
-t.test('the claim of a finished pod gives its devices back and goes', async (t) => {
+t.test('a generated ResourceClaim is deallocated and deleted when its pod finishes', async (t) => {
   const cluster = await withClaims(t);
   await createTemplate(cluster.client);
   await createPod(cluster.client, 'web', fromTemplate, 'n1');
@@ -95,7 +101,7 @@ t.test('the claim of a finished pod gives its devices back and goes', async (t) 
   t.same(await states(cluster), []);
 });
 
-t.test('a shared claim keeps its devices until its last pod is gone', async (t) => {
+t.test('a shared ResourceClaim stays allocated until the last pod that reserved it is gone', async (t) => {
   const cluster = await withClaims(t);
   const { client } = cluster;
   await allocate(client, await createClaim(client));
@@ -110,29 +116,35 @@ t.test('a shared claim keeps its devices until its last pod is gone', async (t) 
   t.same(await states(cluster), ['']);
 });
 
-t.test('a consumer that is no pod stays, and so does an allocation without the finalizer', async (t) => {
-  const cluster = await withClaims(t);
-  const { client } = cluster;
-  const gone = { resource: 'pods', name: 'gone', uid: '1' };
-  const machine = { apiGroup: 'example.com', resource: 'machines', name: 'vm', uid: '2' };
-  await allocate(client, await createClaim(client, 'a'), { reservedFor: [gone, machine] });
-  await allocate(client, await createClaim(client, 'b'), { reservedFor: [gone], finalizers: [] });
-  t.same(await states(cluster), ['allocated protected for-vm', 'allocated']);
-});
+t.test(
+  'the ResourceClaim controller keeps reservations of non-pod consumers, and allocations of claims without its finalizer',
+  async (t) => {
+    const cluster = await withClaims(t);
+    const { client } = cluster;
+    const gone = { resource: 'pods', name: 'gone', uid: '1' };
+    const machine = { apiGroup: 'example.com', resource: 'machines', name: 'vm', uid: '2' };
+    await allocate(client, await createClaim(client, 'a'), { reservedFor: [gone, machine] });
+    await allocate(client, await createClaim(client, 'b'), { reservedFor: [gone], finalizers: [] });
+    t.same(await states(cluster), ['allocated protected for-vm', 'allocated']);
+  },
+);
 
-t.test('a reservation stays for a pod that the cache does not show, until that pod is gone', async (t) => {
-  const cluster = await withClaims(t);
-  const { client, clock, server } = cluster;
-  server.history.holdWatches('/pods');
-  const pod = await createPod(client, 'web', shared);
-  await allocate(client, await createClaim(client), { reservedFor: [consumer(pod)] });
-  t.same(await states(cluster), ['allocated protected for-web']);
-  await client.resource(pods).delete(at('web'));
-  await clock.advance(10_000);
-  t.same(await states(cluster), ['']);
-});
+t.test(
+  'a ResourceClaim stays reserved for a pod that is missing from the cache, until that pod is deleted',
+  async (t) => {
+    const cluster = await withClaims(t);
+    const { client, clock, server } = cluster;
+    server.history.holdWatches('/pods');
+    const pod = await createPod(client, 'web', shared);
+    await allocate(client, await createClaim(client), { reservedFor: [consumer(pod)] });
+    t.same(await states(cluster), ['allocated protected for-web']);
+    await client.resource(pods).delete(at('web'));
+    await clock.advance(10_000);
+    t.same(await states(cluster), ['']);
+  },
+);
 
-t.test('a deleted claim waits for its pods, and says so', async (t) => {
+t.test('a deleted ResourceClaim is kept while a pod reserves it, and gets a DeletionBlocked Event', async (t) => {
   const cluster = await withClaims(t);
   const { client, clock } = cluster;
   await allocate(client, await createClaim(client, 'unused'));
@@ -163,23 +175,26 @@ async function evictedAfter(cluster: Cluster, seconds: number): Promise<readonly
   return (await cluster.pods()).filter(isTerminating).map(({ metadata }) => metadata.name);
 }
 
-t.test('a taint gets the time of the write that brings it, unless it has one', async (t) => {
-  const { client, clock } = await withClaims(t);
-  const timesOf = async (taints: readonly v1.DeviceTaint[]) =>
-    (await putSlice(client, taints)).spec.devices?.[0]?.taints?.map(({ timeAdded }) => timeAdded);
-  const first = timestamp(clock.wallMs());
-  t.same(await timesOf([broken]), [first]);
-  await clock.advance(60_000);
-  t.same(
-    await timesOf([
-      { ...broken, timeAdded: first },
-      { ...broken, key: 'hot' },
-    ]),
-    [first, timestamp(clock.wallMs())],
-  );
-});
+t.test(
+  'a device taint without timeAdded gets the time of the ResourceSlice write, and an existing timeAdded is kept',
+  async (t) => {
+    const { client, clock } = await withClaims(t);
+    const timesOf = async (taints: readonly v1.DeviceTaint[]) =>
+      (await putSlice(client, taints)).spec.devices?.[0]?.taints?.map(({ timeAdded }) => timeAdded);
+    const first = timestamp(clock.wallMs());
+    t.same(await timesOf([broken]), [first]);
+    await clock.advance(60_000);
+    t.same(
+      await timesOf([
+        { ...broken, timeAdded: first },
+        { ...broken, key: 'hot' },
+      ]),
+      [first, timestamp(clock.wallMs())],
+    );
+  },
+);
 
-t.test('a pod whose device gets a NoExecute taint is marked and deleted', async (t) => {
+t.test('a pod whose device gets a NoExecute taint gets a DisruptionTarget condition and is deleted', async (t) => {
   const cluster = await withUser(t);
   await putSlice(cluster.client, [broken]);
   t.same(await evictedAfter(cluster, 1), ['web']);
@@ -190,16 +205,16 @@ t.test('a pod whose device gets a NoExecute taint is marked and deleted', async 
 });
 
 const tolerated: readonly (readonly [string, readonly v1.DeviceToleration[], number | undefined])[] = [
-  ['another value', [{ ...broken, value: 'memory' }], 0],
-  ['a negative time', [forSeconds(-5)], 0],
-  ['two times', [forSeconds(300), forSeconds(60)], 60],
-  ['a time, and none', [forSeconds(60), broken], undefined],
+  ['a different taint value', [{ ...broken, value: 'memory' }], 0],
+  ['a negative time limit', [forSeconds(-5)], 0],
+  ['two time limits', [forSeconds(300), forSeconds(60)], 60],
+  ['a time limit plus an unlimited toleration', [forSeconds(60), broken], undefined],
   ['everything', [{ operator: 'Exists' }], undefined],
-  ['a time without an effect', [{ operator: 'Exists', tolerationSeconds: 60 }], undefined],
+  ['a time limit without an effect', [{ operator: 'Exists', tolerationSeconds: 60 }], undefined],
 ];
 for (const [what, tolerations, seconds] of tolerated) {
   t.test(
-    `with a toleration of ${what}, a pod stays ${seconds === undefined ? 'for ever' : `${seconds} s`}`,
+    `with a toleration of ${what}, a pod stays on a tainted device ${seconds === undefined ? 'for ever' : `${seconds} s`}`,
     async (t) => {
       const cluster = await withUser(t, tolerations);
       await putSlice(cluster.client, [broken]);
@@ -209,19 +224,22 @@ for (const [what, tolerations, seconds] of tolerated) {
   );
 }
 
-t.test('no pod leaves for another effect, another device, or a taint that went in time', async (t) => {
-  const cluster = await withUser(t, [forSeconds(60)]);
-  const { client } = cluster;
-  await putSlice(client, [
-    { ...broken, effect: 'NoSchedule' },
-    { ...broken, effect: 'None' },
-  ]);
-  t.same(await evictedAfter(cluster, 100), []);
-  await putSlice(client, [broken], { device: 'gpu-1' });
-  t.same(await evictedAfter(cluster, 100), []);
-  await putSlice(client, [broken]);
-  t.same(await evictedAfter(cluster, 30), []);
-  await putSlice(client, [], { generation: 2 });
-  t.same(await evictedAfter(cluster, 100), [], 'the newer generation of the pool has no taint');
-  t.same(await readEvents(cluster, 'DeviceTaintManagerEviction'), ['Pod web: Cancelling deletion']);
-});
+t.test(
+  'device taint eviction ignores other effects, taints on other devices, and taints removed before the toleration expires',
+  async (t) => {
+    const cluster = await withUser(t, [forSeconds(60)]);
+    const { client } = cluster;
+    await putSlice(client, [
+      { ...broken, effect: 'NoSchedule' },
+      { ...broken, effect: 'None' },
+    ]);
+    t.same(await evictedAfter(cluster, 100), []);
+    await putSlice(client, [broken], { device: 'gpu-1' });
+    t.same(await evictedAfter(cluster, 100), []);
+    await putSlice(client, [broken]);
+    t.same(await evictedAfter(cluster, 30), []);
+    await putSlice(client, [], { generation: 2 });
+    t.same(await evictedAfter(cluster, 100), [], 'the newer generation of the pool has no taint');
+    t.same(await readEvents(cluster, 'DeviceTaintManagerEviction'), ['Pod web: Cancelling deletion']);
+  },
+);

@@ -1,4 +1,7 @@
-/** The Endpoints and EndpointSlices of Services that have no usable pod, and the time of their last change. */
+/**
+ * Tests the Endpoints and EndpointSlice controllers on edge cases, such as Services without usable pods, and the
+ * trigger time annotation.
+ */
 import { type EndpointSlice, type Pod, type Service, endpointSlices, endpoints, pods, services } from '@flotilla/api';
 import t, { type Test } from 'tap';
 import { clusterWith } from './support/cluster.ts';
@@ -35,54 +38,63 @@ async function withService(t: Test, spec: Partial<Service['spec']>) {
   };
 }
 
-t.test('a Service without pods has an empty slice, which its first pod then uses', async (t) => {
-  const { addPod, removePod, slices } = await withService(t, {});
-  const sizes = async () => (await slices()).map(({ metadata, endpoints }) => [metadata.uid, endpoints.length]);
-  const [placeholder] = await slices();
-  t.equal(placeholder?.metadata.generateName, 'web-');
-  await addPod();
-  t.same(await sizes(), [[placeholder?.metadata.uid, 1]]);
-  await removePod();
-  t.same(await sizes(), [[placeholder?.metadata.uid, 0]]);
-});
+t.test(
+  'a Service without pods has an empty placeholder EndpointSlice, which is reused for its first pod',
+  async (t) => {
+    const { addPod, removePod, slices } = await withService(t, {});
+    const sizes = async () => (await slices()).map(({ metadata, endpoints }) => [metadata.uid, endpoints.length]);
+    const [placeholder] = await slices();
+    t.equal(placeholder?.metadata.generateName, 'web-');
+    await addPod();
+    t.same(await sizes(), [[placeholder?.metadata.uid, 1]]);
+    await removePod();
+    t.same(await sizes(), [[placeholder?.metadata.uid, 0]]);
+  },
+);
 
-t.test('a slice has the time of the change that triggered its last write', async (t) => {
-  const { addPod, removePod, slices } = await withService(t, {});
-  const trigger = async () =>
-    (await slices())[0]?.metadata.annotations?.['endpoints.kubernetes.io/last-change-trigger-time'];
-  t.equal(await trigger(), '2026-01-01T00:00:00Z', 'the creation of the Service');
-  await addPod('2026-01-01T00:00:07Z');
-  t.equal(await trigger(), '2026-01-01T00:00:07Z');
-  await removePod();
-  t.equal(await trigger(), undefined);
-});
+t.test(
+  "an EndpointSlice's trigger time annotation holds the time of the change that caused its last write",
+  async (t) => {
+    const { addPod, removePod, slices } = await withService(t, {});
+    const trigger = async () =>
+      (await slices())[0]?.metadata.annotations?.['endpoints.kubernetes.io/last-change-trigger-time'];
+    t.equal(await trigger(), '2026-01-01T00:00:00Z', 'the creation of the Service');
+    await addPod('2026-01-01T00:00:07Z');
+    t.equal(await trigger(), '2026-01-01T00:00:07Z');
+    await removePod();
+    t.equal(await trigger(), undefined);
+  },
+);
 
-t.test('Endpoints leave out a pod that lacks the named target port', async (t) => {
+t.test("the Endpoints controller omits a pod that does not define the Service's named target port", async (t) => {
   const { addPod, subsets } = await withService(t, { ports: [{ port: 80, targetPort: 'http' }] });
   await addPod();
   t.same(await subsets(), [0]);
 });
 
-t.test('Endpoints list the pods of a headless Service without ports', async (t) => {
+t.test('the Endpoints controller lists the pods of a headless Service that has no ports', async (t) => {
   const { addPod, subsets } = await withService(t, { clusterIP: 'None', ports: [] });
   await addPod();
   t.same(await subsets(), [1]);
 });
 
-t.test('the selector of an ExternalName Service selects nothing', async (t) => {
+t.test('an ExternalName Service gets no Endpoints or EndpointSlices, even if it has a selector', async (t) => {
   const { addPod, slices, subsets } = await withService(t, { type: 'ExternalName', externalName: 'example.com' });
   await addPod();
   t.same([await slices(), await subsets()], [[], []]);
 });
 
-t.test('a Service whose selector was removed keeps an endpoint only while its pod has the address', async (t) => {
-  const { addPod, advance, removePod, removeSelector, slices, subsets } = await withService(t, {});
-  const sizes = async () => [(await slices()).map(({ endpoints }) => endpoints.length), await subsets()];
-  await addPod();
-  await removeSelector();
-  await advance(2000);
-  t.same(await sizes(), [[1], [1]]);
-  await removePod();
-  await advance(2000);
-  t.same(await sizes(), [[0], [0]]);
-});
+t.test(
+  "after a Service's selector is removed, each remaining endpoint is kept only while its pod still has the address",
+  async (t) => {
+    const { addPod, advance, removePod, removeSelector, slices, subsets } = await withService(t, {});
+    const sizes = async () => [(await slices()).map(({ endpoints }) => endpoints.length), await subsets()];
+    await addPod();
+    await removeSelector();
+    await advance(2000);
+    t.same(await sizes(), [[1], [1]]);
+    await removePod();
+    await advance(2000);
+    t.same(await sizes(), [[0], [0]]);
+  },
+);

@@ -1,4 +1,4 @@
-/** The order of things at the end and at the start of a term: nothing delays the next leader that need not. */
+/** Tests the end and the start of a leadership term, to check that nothing delays the next leader unnecessarily. */
 import { setImmediate as yieldTurn } from 'node:timers/promises';
 import { configMaps, controllerReference, deployments, pods } from '@flotilla/api';
 import {
@@ -16,7 +16,7 @@ import { createCaches } from '../dist/caches/caches.js';
 import { createChangeFeed } from '../dist/framework/change-feed.js';
 import { startCluster, webDeployment } from './support/cluster.ts';
 
-t.test('a manager that stops gives the lead away before it cancels its watches', async (t) => {
+t.test('a stopping controller manager releases its leadership before it cancels its watches', async (t) => {
   const cluster = await startCluster({ nodes: 0 });
   const { transport } = cluster.server.client();
   const leadersAtCancel = new Set<string | undefined>();
@@ -37,7 +37,7 @@ t.test('a manager that stops gives the lead away before it cancels its watches',
   t.same([...leadersAtCancel], [undefined]);
 });
 
-t.test('without leader election the controllers run, and nobody campaigns', async (t) => {
+t.test('with leader election disabled, the controllers run without joining an election', async (t) => {
   const cluster = await startCluster({ nodes: 0 });
   t.teardown(() => cluster.close());
   await cluster.client.resource(deployments).create(webDeployment());
@@ -46,7 +46,7 @@ t.test('without leader election the controllers run, and nobody campaigns', asyn
   t.same([(await cluster.pods()).length, cluster.server.elections.leader('kube-controller-manager')], [3, undefined]);
 });
 
-t.test('a resource that cannot be read delays only the controllers that read everything', async (t) => {
+t.test('a resource that cannot be listed does not delay controllers that do not read it', async (t) => {
   const cluster = await startCluster({ nodes: 0 });
   t.teardown(() => cluster.close());
   cluster.server.intercept = ({ ref }) => {
@@ -58,20 +58,23 @@ t.test('a resource that cannot be read delays only the controllers that read eve
   t.equal((await cluster.pods()).length, 3);
 });
 
-t.test('the calls of a new leader do not wait until all its controllers have started', async (t) => {
-  const cluster = await startCluster({ nodes: 0 });
-  t.teardown(() => cluster.close());
-  let workedMs = 0;
-  // Time passes while the manager computes.
-  const clock = { ...cluster.clock, monotonicMs: () => cluster.clock.monotonicMs() + workedMs++ };
-  const manager = await cluster.startControllers({ clock });
-  const started = new Set<number>();
-  while (manager.health().length < allControllers.filter(({ isOffByDefault }) => !isOffByDefault).length) {
-    await yieldTurn();
-    started.add(manager.health().length);
-  }
-  t.ok(started.size > 10, `${started.size} turns`);
-});
+t.test(
+  'a new leader yields to the event loop while starting its controllers, so that early requests are not delayed',
+  async (t) => {
+    const cluster = await startCluster({ nodes: 0 });
+    t.teardown(() => cluster.close());
+    let workedMs = 0;
+    // This clock advances by 1 ms each time it is read, to simulate the CPU time that starting the controllers takes.
+    const clock = { ...cluster.clock, monotonicMs: () => cluster.clock.monotonicMs() + workedMs++ };
+    const manager = await cluster.startControllers({ clock });
+    const started = new Set<number>();
+    while (manager.health().length < allControllers.filter(({ isOffByDefault }) => !isOffByDefault).length) {
+      await yieldTurn();
+      started.add(manager.health().length);
+    }
+    t.ok(started.size > 10, `${started.size} turns`);
+  },
+);
 
 t.test('a standby controller manager takes over without listing pods, and makes no pod twice', async (t) => {
   const cluster = await startCluster();

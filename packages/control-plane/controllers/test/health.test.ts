@@ -1,3 +1,4 @@
+/** Tests the controller manager's readiness checks and health metrics. */
 import { replicaSets } from '@flotilla/api';
 import { startMetricsServer } from '@flotilla/api-client/monitoring';
 import { silentLogger } from '@flotilla/base';
@@ -7,7 +8,10 @@ import { type Cluster, startCluster, webDeployment } from './support/cluster.ts'
 
 type Ask = (path: string) => Promise<{ readonly code: number; readonly text: string }>;
 
-/** Starts the ReplicaSet controller, and serves its health. */
+/**
+ * Starts the ReplicaSet controller and an HTTP server for its health and metrics endpoints. Returns a function that
+ * requests a path.
+ */
 async function serve(t: Test, cluster: Cluster): Promise<Ask> {
   const metrics = new Metrics();
   const controllers = await cluster.startControllers({ controllers: ['replicaset-controller'], metrics });
@@ -34,12 +38,12 @@ async function createReplicaSet(cluster: Cluster): Promise<void> {
     .create({ apiVersion: 'apps/v1', kind: 'ReplicaSet', metadata, spec: { replicas: 1, selector, template } });
 }
 
-t.test('a controller in which nothing moves is told by name', async (t) => {
+t.test('a stuck controller fails /readyz, and is named in the response and in the metrics', async (t) => {
   const cluster = await startCluster();
   const ask = await serve(t, cluster);
   let isHeld = true;
   let release = (): void => undefined;
-  // Calls that never return: the server took them, and says nothing.
+  // Simulate a server that accepts pod creations but does not respond until `release` is called.
   const held = new Promise<void>((resolve) => {
     release = resolve;
   });
@@ -62,7 +66,7 @@ t.test('a controller in which nothing moves is told by name', async (t) => {
   await cluster.close();
 });
 
-t.test('a leader whose caches do not catch up is not ready', async (t) => {
+t.test('a controller manager whose caches do not sync fails /readyz after two minutes', async (t) => {
   const cluster = await startCluster();
   cluster.server.intercept = ({ verb, ref }) => {
     if (verb === 'list' && ref.resource === 'pods') throw new Error('not now');
@@ -78,23 +82,26 @@ t.test('a leader whose caches do not catch up is not ready', async (t) => {
   await cluster.close();
 });
 
-t.test('a controller whose every reconcile fails is ready, and says for how long they have failed', async (t) => {
-  const cluster = await startCluster();
-  const ask = await serve(t, cluster);
-  cluster.server.intercept = ({ verb, ref }) => {
-    if (verb === 'create' && ref.resource === 'pods') throw new Error('not now');
-  };
-  await createReplicaSet(cluster);
-  await cluster.clock.advance(150_000);
-  t.equal((await ask('/readyz')).code, 200);
-  t.match((await ask('/metrics')).text, /controller_failing_seconds\{name="replicaset-controller"\} 1\d\d/u);
-  cluster.server.intercept = () => undefined;
-  await cluster.clock.advance(120_000);
-  t.match((await ask('/metrics')).text, /controller_failing_seconds\{name="replicaset-controller"\} 0\n/u);
-  await cluster.close();
-});
+t.test(
+  'a controller whose reconciles all fail stays ready, and controller_failing_seconds reports for how long',
+  async (t) => {
+    const cluster = await startCluster();
+    const ask = await serve(t, cluster);
+    cluster.server.intercept = ({ verb, ref }) => {
+      if (verb === 'create' && ref.resource === 'pods') throw new Error('not now');
+    };
+    await createReplicaSet(cluster);
+    await cluster.clock.advance(150_000);
+    t.equal((await ask('/readyz')).code, 200);
+    t.match((await ask('/metrics')).text, /controller_failing_seconds\{name="replicaset-controller"\} 1\d\d/u);
+    cluster.server.intercept = () => undefined;
+    await cluster.clock.advance(120_000);
+    t.match((await ask('/metrics')).text, /controller_failing_seconds\{name="replicaset-controller"\} 0\n/u);
+    await cluster.close();
+  },
+);
 
-t.test('a path that is no URL is not found, and ends nothing', async (t) => {
+t.test('the health server responds 404 to a malformed path and keeps serving', async (t) => {
   const cluster = await startCluster();
   const ask = await serve(t, cluster);
   t.equal((await ask('//')).code, 404);

@@ -1,12 +1,15 @@
-/** Random histories for each subject. `SEED` chooses other ones. */
+/**
+ * Runs the controllers against randomly generated sequences of operations and faults ("histories"), for each test
+ * subject. Set `SEED` to get different histories.
+ */
 import { sized } from '@flotilla/base/test/support/test-run';
 import t from 'tap';
 import { testHistories } from './support/histories/test-histories.ts';
 
-t.test('short histories', async (t) =>
+t.test('the controllers pass the checks of short random histories of operations and faults', async (t) =>
   testHistories(t, { histories: sized({ small: 10, full: 100 }), steps: 3, threads: 1 }),
 );
-t.test('long histories', async (t) =>
+t.test('the controllers pass the checks of long random histories of operations and faults', async (t) =>
   testHistories(t, {
     histories: Number(process.env['HISTORIES'] ?? sized({ small: 6, full: 2000 })),
     steps: 12,

@@ -1,9 +1,13 @@
+/** Checks that the randomized history tests in `histories.long.test.ts` cover every controller. */
 import t from 'tap';
 import { allControllers } from '../dist/all-controllers.js';
 import { subjects } from './support/histories/subjects.ts';
 
-t.test('every controller runs in the histories of some subject; histories.long.test.ts runs them', async (t) => {
-  const covered = new Set(subjects.flatMap(({ controllers }) => controllers));
-  const others = allControllers.map(({ name }) => name).filter((name) => !covered.has(name));
-  t.same(others, []);
-});
+t.test(
+  'every controller is covered by at least one subject of the randomized tests in histories.long.test.ts',
+  async (t) => {
+    const covered = new Set(subjects.flatMap(({ controllers }) => controllers));
+    const others = allControllers.map(({ name }) => name).filter((name) => !covered.has(name));
+    t.same(others, []);
+  },
+);

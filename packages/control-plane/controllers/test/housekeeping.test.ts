@@ -1,4 +1,7 @@
-/** The small controllers that keep one thing in step with another: mirrored slices, ephemeral claims, node TTLs, old tokens. */
+/**
+ * Tests several small controllers: EndpointSlice mirroring, ServiceCIDRs, ephemeral volume claims, node TTLs and the
+ * legacy token cleaner.
+ */
 import {
   type Endpoints,
   type PersistentVolumeClaim,
@@ -35,7 +38,10 @@ async function startMirroring(t: Test): Promise<Cluster> {
   return cluster;
 }
 
-/** Each endpoint as `family address port readiness`, when the controller has had its turn. */
+/**
+ * Advances the clock so that the controller can run, and returns each mirrored endpoint as
+ * `family address port readiness`.
+ */
 async function mirrored({ client, clock }: Cluster): Promise<readonly string[]> {
   await clock.advance(1000);
   const { items } = await client.resource(endpointSlices).list({ labelSelector: 'kubernetes.io/service-name=outside' });
@@ -46,30 +52,33 @@ async function mirrored({ client, clock }: Cluster): Promise<readonly string[]> 
     .sort();
 }
 
-t.test('Endpoints that are written by hand are mirrored by family, and followed', async (t) => {
-  const cluster = await startMirroring(t);
-  const wanted = ['IPv4 10.0.0.1 80 true', 'IPv4 10.0.0.2 80 false', 'IPv6 fd00::1 80 true'];
-  t.same(await mirrored(cluster), wanted);
-  const slices = cluster.client.resource(endpointSlices);
-  for (const { metadata } of (await slices.list()).items) await slices.delete(metadata);
-  t.same(await mirrored(cluster), wanted);
-  const subsets = [{ addresses: [{ ip: '10.0.0.3' }], ports: [{ port: 81 }] }];
-  await cluster.client.resource(endpoints).patch(outside, merge({ subsets }));
-  t.same(await mirrored(cluster), ['IPv4 10.0.0.3 81 true']);
-});
+t.test(
+  'user-written Endpoints are mirrored to one EndpointSlice per IP family, and the slices are kept in sync',
+  async (t) => {
+    const cluster = await startMirroring(t);
+    const wanted = ['IPv4 10.0.0.1 80 true', 'IPv4 10.0.0.2 80 false', 'IPv6 fd00::1 80 true'];
+    t.same(await mirrored(cluster), wanted);
+    const slices = cluster.client.resource(endpointSlices);
+    for (const { metadata } of (await slices.list()).items) await slices.delete(metadata);
+    t.same(await mirrored(cluster), wanted);
+    const subsets = [{ addresses: [{ ip: '10.0.0.3' }], ports: [{ port: 81 }] }];
+    await cluster.client.resource(endpoints).patch(outside, merge({ subsets }));
+    t.same(await mirrored(cluster), ['IPv4 10.0.0.3 81 true']);
+  },
+);
 
 const ends: Readonly<Record<string, (cluster: Cluster) => Promise<unknown>>> = {
-  'the service gets a selector': ({ client }) =>
+  'the Service gets a selector': ({ client }) =>
     client.resource(services).patch(outside, merge({ spec: { selector: { app: 'web' } } })),
-  'the service goes': ({ client }) => client.resource(services).delete(outside),
-  'the Endpoints go': ({ client }) => client.resource(endpoints).delete(outside),
-  'a label asks for it': ({ client }) =>
+  'the Service is deleted': ({ client }) => client.resource(services).delete(outside),
+  'the Endpoints are deleted': ({ client }) => client.resource(endpoints).delete(outside),
+  'the Endpoints get the skip-mirror label': ({ client }) =>
     client
       .resource(endpoints)
       .patch(outside, merge({ metadata: { labels: { 'endpointslice.kubernetes.io/skip-mirror': 'true' } } })),
 };
 for (const [when, act] of Object.entries(ends)) {
-  t.test(`mirroring ends when ${when}`, async (t) => {
+  t.test(`mirrored EndpointSlices are deleted when ${when}`, async (t) => {
     const cluster = await startMirroring(t);
     t.equal((await mirrored(cluster)).length, 3);
     await act(cluster);
@@ -77,31 +86,37 @@ for (const [when, act] of Object.entries(ends)) {
   });
 }
 
-t.test('a mirrored slice gets the annotations of its Endpoints, but not those of kubectl', async (t) => {
-  const { client, clock } = await startMirroring(t);
-  const annotations = { note: 'a', 'kubectl.kubernetes.io/last-applied-configuration': '{}' };
-  await client.resource(endpoints).patch(outside, merge({ metadata: { annotations } }));
-  await clock.advance(1000);
-  const [slice] = (await client.resource(endpointSlices).list()).items;
-  t.same([slice?.metadata.generateName, slice?.metadata.annotations], ['outside-', { note: 'a' }]);
-});
-
-t.test('handwritten Endpoints wait for their Service, and are deleted with it', async (t) => {
-  const { client, clock } = await clusterWith(t, ['endpoints-controller']);
-  const count = async (): Promise<number> => {
+t.test(
+  "a mirrored EndpointSlice gets the annotations of its Endpoints, except kubectl's last-applied-configuration",
+  async (t) => {
+    const { client, clock } = await startMirroring(t);
+    const annotations = { note: 'a', 'kubectl.kubernetes.io/last-applied-configuration': '{}' };
+    await client.resource(endpoints).patch(outside, merge({ metadata: { annotations } }));
     await clock.advance(1000);
-    return (await client.resource(endpoints).list()).items.length;
-  };
-  await client.resource(endpoints).create({ apiVersion: 'v1', kind: 'Endpoints', metadata: outside });
-  t.equal(await count(), 1);
-  const service: Service = { apiVersion: 'v1', kind: 'Service', metadata: outside, spec: { ports: [{ port: 80 }] } };
-  await client.resource(services).create(service);
-  t.equal(await count(), 1);
-  await client.resource(services).delete(outside);
-  t.equal(await count(), 0);
-});
+    const [slice] = (await client.resource(endpointSlices).list()).items;
+    t.same([slice?.metadata.generateName, slice?.metadata.annotations], ['outside-', { note: 'a' }]);
+  },
+);
 
-t.test('a ServiceCIDR is marked Ready, and outlives its deletion while it is in use', async (t) => {
+t.test(
+  'user-written Endpoints are kept while their Service does not exist yet, and are deleted when the Service is deleted',
+  async (t) => {
+    const { client, clock } = await clusterWith(t, ['endpoints-controller']);
+    const count = async (): Promise<number> => {
+      await clock.advance(1000);
+      return (await client.resource(endpoints).list()).items.length;
+    };
+    await client.resource(endpoints).create({ apiVersion: 'v1', kind: 'Endpoints', metadata: outside });
+    t.equal(await count(), 1);
+    const service: Service = { apiVersion: 'v1', kind: 'Service', metadata: outside, spec: { ports: [{ port: 80 }] } };
+    await client.resource(services).create(service);
+    t.equal(await count(), 1);
+    await client.resource(services).delete(outside);
+    t.equal(await count(), 0);
+  },
+);
+
+t.test('a ServiceCIDR is marked Ready, and after its deletion is kept until no IPAddress uses it', async (t) => {
   const { client, clock } = await clusterWith(t, ['service-cidr-controller']);
   const readiness = async (): Promise<readonly unknown[]> => {
     await clock.advance(11_000);
@@ -132,7 +147,7 @@ const web: Pod = {
   spec: { containers: [{ name: 'a', image: 'a' }], volumes: [{ name: 'scratch', ephemeral: { volumeClaimTemplate } }] },
 };
 
-t.test('an ephemeral volume has a claim for as long as its pod exists', async (t) => {
+t.test("an ephemeral volume's PVC is recreated if it is deleted, and is garbage-collected with its pod", async (t) => {
   const { client, clock } = await clusterWith(t, ['ephemeral-volume-controller', 'garbage-collector-controller']);
   const claims = client.resource(persistentVolumeClaims);
   const pod = await client.resource(pods).create(web);
@@ -147,25 +162,28 @@ t.test('an ephemeral volume has a claim for as long as its pod exists', async (t
   t.same((await claims.list()).items, []);
 });
 
-t.test('a claim of somebody else is not taken, and the pod is told', async (t) => {
-  const cluster = await clusterWith(t, ['ephemeral-volume-controller']);
-  const { client, clock } = cluster;
-  const claims = client.resource(persistentVolumeClaims);
-  const foreign: PersistentVolumeClaim = { apiVersion: 'v1', kind: 'PersistentVolumeClaim', metadata: scratch, spec };
-  await claims.create(foreign);
-  await clock.advance(100);
-  const pod = await client.resource(pods).create(web);
-  await clock.advance(1000);
-  t.notOk(isControlledBy(await claims.get(scratch), pod));
-  t.same(await readEvents(cluster, 'FailedBinding'), [
-    'Pod web: ephemeral volume scratch: PVC default/web-scratch was not created for pod default/web (pod is not owner)',
-  ]);
-  await claims.delete(scratch);
-  await clock.advance(60_000);
-  t.ok(isControlledBy(await claims.get(scratch), pod));
-});
+t.test(
+  'the ephemeral volume controller does not use a PVC that the pod does not own, and records a FailedBinding Event',
+  async (t) => {
+    const cluster = await clusterWith(t, ['ephemeral-volume-controller']);
+    const { client, clock } = cluster;
+    const claims = client.resource(persistentVolumeClaims);
+    const foreign: PersistentVolumeClaim = { apiVersion: 'v1', kind: 'PersistentVolumeClaim', metadata: scratch, spec };
+    await claims.create(foreign);
+    await clock.advance(100);
+    const pod = await client.resource(pods).create(web);
+    await clock.advance(1000);
+    t.notOk(isControlledBy(await claims.get(scratch), pod));
+    t.same(await readEvents(cluster, 'FailedBinding'), [
+      'Pod web: ephemeral volume scratch: PVC default/web-scratch was not created for pod default/web (pod is not owner)',
+    ]);
+    await claims.delete(scratch);
+    await clock.advance(60_000);
+    t.ok(isControlledBy(await claims.get(scratch), pod));
+  },
+);
 
-t.test('the time for which kubelets may keep objects follows the size of the cluster, without flapping', async (t) => {
+t.test('the node TTL annotation follows the number of nodes, with hysteresis so that it does not flap', async (t) => {
   const { client, clock } = await clusterWith(t, ['ttl'], { nodes: 100 });
   const resource = client.resource(nodes);
   const ttls = async (): Promise<readonly unknown[]> => {
@@ -186,7 +204,10 @@ const dayMs = 86_400_000;
 const v1 = { apiVersion: 'v1' };
 const at = (name: string) => ({ namespace: 'default', name });
 
-/** The clock starts on 1 January 2026. */
+/**
+ * Starts the legacy token cleaner with four token Secrets: `by-hand`, `mounted`, `unused` and `used`. The clock starts
+ * on January 1, 2026.
+ */
 async function startWithTokens(t: Test): Promise<Cluster> {
   const cluster = await clusterWith(t, ['legacy-serviceaccount-token-cleaner-controller']);
   const { client } = cluster;
@@ -220,17 +241,20 @@ async function tokensAfter({ client, clock }: Cluster, days: number): Promise<re
     .sort();
 }
 
-t.test('a generated token is invalid after a year without use, and gone after another', async (t) => {
-  const cluster = await startWithTokens(t);
-  const metadata = { namespace: 'kube-system', name: 'kube-apiserver-legacy-service-account-token-tracking' };
-  await cluster.client
-    .resource(configMaps)
-    .create({ ...v1, kind: 'ConfigMap', metadata, data: { since: '2026-01-01' } });
-  t.same(await tokensAfter(cluster, 364), ['by-hand', 'mounted', 'unused', 'used']);
-  t.same(await tokensAfter(cluster, 4), ['by-hand', 'mounted', 'unused invalid', 'used']);
-  t.same(await tokensAfter(cluster, 367), ['by-hand', 'mounted', 'used invalid']);
-});
+t.test(
+  'an auto-generated legacy token is marked invalid after a year without use, and is deleted a year later',
+  async (t) => {
+    const cluster = await startWithTokens(t);
+    const metadata = { namespace: 'kube-system', name: 'kube-apiserver-legacy-service-account-token-tracking' };
+    await cluster.client
+      .resource(configMaps)
+      .create({ ...v1, kind: 'ConfigMap', metadata, data: { since: '2026-01-01' } });
+    t.same(await tokensAfter(cluster, 364), ['by-hand', 'mounted', 'unused', 'used']);
+    t.same(await tokensAfter(cluster, 4), ['by-hand', 'mounted', 'unused invalid', 'used']);
+    t.same(await tokensAfter(cluster, 367), ['by-hand', 'mounted', 'used invalid']);
+  },
+);
 
-t.test('no token is touched where the API server notes no uses', async (t) => {
+t.test('the legacy token cleaner changes nothing if the API server does not track token use', async (t) => {
   t.same(await tokensAfter(await startWithTokens(t), 370), ['by-hand', 'mounted', 'unused', 'used']);
 });

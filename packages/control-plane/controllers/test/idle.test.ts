@@ -1,4 +1,7 @@
-/** A cluster at rest writes heartbeats and nothing else, whatever runs in it. */
+/**
+ * Tests that the controllers write nothing in an idle cluster with various workloads, so that heartbeats are the only
+ * writes.
+ */
 import {
   type DaemonSet,
   type Deployment,
@@ -21,7 +24,7 @@ import { createEnvironment } from './support/histories/environment.ts';
 
 const reads = new Set(['get', 'list', 'watch']);
 
-t.test('nothing is written in a cluster at rest but heartbeats', async (t) => {
+t.test('in an idle cluster with all controllers running, Lease renewals are the only writes', async (t) => {
   const environment = await createEnvironment({ seed: 1, controllers: ['*'], nodes: 10, leaseDurationSeconds: 40 });
   t.teardown(() => environment.close());
   const { client, clock, load, server } = environment;

@@ -1,52 +1,59 @@
+/** Tests how the ResourceQuota controller computes a quota's usage. */
 import { type Pod, type ResourceQuota, configMaps, events, pods, resourceQuotas } from '@flotilla/api';
 import t from 'tap';
 import { startCluster } from './support/cluster.ts';
 
 const at = { namespace: 'default', name: 'q' };
 
-t.test('a quota is counted when it is made, and whenever what it counts changes', async (t) => {
-  const cluster = await startCluster();
-  t.teardown(() => cluster.close());
-  const { client } = cluster;
-  const pod = (name: string): Pod => {
-    const containers = [{ name: 'main', image: 'none', resources: { requests: { cpu: '500m' } } }];
-    return { apiVersion: 'v1', kind: 'Pod', metadata: { name, namespace: 'default' }, spec: { containers } };
-  };
-  const used = async () => (await client.resource(resourceQuotas).get(at)).status?.used;
-  await cluster.startControllers();
-  await client.resource(pods).create(pod('a'));
-  const hard = { pods: '4', cpu: '2', 'count/configmaps': '3', 'count/widgets.example.com': '1' };
-  const quota: ResourceQuota = { apiVersion: 'v1', kind: 'ResourceQuota', metadata: at, spec: { hard } };
-  await client.resource(resourceQuotas).create(quota);
-  await cluster.run(3_000);
-  t.strictSame((await client.resource(resourceQuotas).get(at)).status, {
-    hard,
-    used: { pods: '1', cpu: '500m', 'count/configmaps': '0' },
-  });
-  await client.resource(pods).create(pod('b'));
-  await client
-    .resource(configMaps)
-    .create({ apiVersion: 'v1', kind: 'ConfigMap', metadata: { name: 'c', namespace: 'default' } });
-  await cluster.run(3_000);
-  t.strictSame(await used(), { pods: '2', cpu: '1', 'count/configmaps': '1' });
-  await client.resource(pods).delete({ namespace: 'default', name: 'a' }, { gracePeriodSeconds: 0 });
-  await cluster.run(3_000);
-  t.strictSame(await used(), { pods: '1', cpu: '500m', 'count/configmaps': '1' });
-});
+t.test(
+  "a ResourceQuota's usage is computed when it is created, and updated when counted objects are created or deleted",
+  async (t) => {
+    const cluster = await startCluster();
+    t.teardown(() => cluster.close());
+    const { client } = cluster;
+    const pod = (name: string): Pod => {
+      const containers = [{ name: 'main', image: 'none', resources: { requests: { cpu: '500m' } } }];
+      return { apiVersion: 'v1', kind: 'Pod', metadata: { name, namespace: 'default' }, spec: { containers } };
+    };
+    const used = async () => (await client.resource(resourceQuotas).get(at)).status?.used;
+    await cluster.startControllers();
+    await client.resource(pods).create(pod('a'));
+    const hard = { pods: '4', cpu: '2', 'count/configmaps': '3', 'count/widgets.example.com': '1' };
+    const quota: ResourceQuota = { apiVersion: 'v1', kind: 'ResourceQuota', metadata: at, spec: { hard } };
+    await client.resource(resourceQuotas).create(quota);
+    await cluster.run(3_000);
+    t.strictSame((await client.resource(resourceQuotas).get(at)).status, {
+      hard,
+      used: { pods: '1', cpu: '500m', 'count/configmaps': '0' },
+    });
+    await client.resource(pods).create(pod('b'));
+    await client
+      .resource(configMaps)
+      .create({ apiVersion: 'v1', kind: 'ConfigMap', metadata: { name: 'c', namespace: 'default' } });
+    await cluster.run(3_000);
+    t.strictSame(await used(), { pods: '2', cpu: '1', 'count/configmaps': '1' });
+    await client.resource(pods).delete({ namespace: 'default', name: 'a' }, { gracePeriodSeconds: 0 });
+    await cluster.run(3_000);
+    t.strictSame(await used(), { pods: '1', cpu: '500m', 'count/configmaps': '1' });
+  },
+);
 
-t.test('Events are counted if a quota names them, and an expired one leaves the count within a minute', async (t) => {
-  const cluster = await startCluster();
-  t.teardown(() => cluster.close());
-  const { client } = cluster;
-  const used = async () => (await client.resource(resourceQuotas).get(at)).status?.used;
-  await cluster.startControllers();
-  const metadata = { namespace: 'default', name: 'noise' };
-  await client.resource(events).create({ apiVersion: 'v1', kind: 'Event', metadata, involvedObject: metadata });
-  const spec = { hard: { 'count/events': '10' } };
-  await client.resource(resourceQuotas).create({ apiVersion: 'v1', kind: 'ResourceQuota', metadata: at, spec });
-  await cluster.run(3_000);
-  t.strictSame(await used(), { 'count/events': '1' });
-  await client.resource(events).delete(metadata);
-  await cluster.run(61_000);
-  t.strictSame(await used(), { 'count/events': '0' });
-});
+t.test(
+  'a ResourceQuota with count/events counts Events, and drops a removed Event from its usage within a minute',
+  async (t) => {
+    const cluster = await startCluster();
+    t.teardown(() => cluster.close());
+    const { client } = cluster;
+    const used = async () => (await client.resource(resourceQuotas).get(at)).status?.used;
+    await cluster.startControllers();
+    const metadata = { namespace: 'default', name: 'noise' };
+    await client.resource(events).create({ apiVersion: 'v1', kind: 'Event', metadata, involvedObject: metadata });
+    const spec = { hard: { 'count/events': '10' } };
+    await client.resource(resourceQuotas).create({ apiVersion: 'v1', kind: 'ResourceQuota', metadata: at, spec });
+    await cluster.run(3_000);
+    t.strictSame(await used(), { 'count/events': '1' });
+    await client.resource(events).delete(metadata);
+    await cluster.run(61_000);
+    t.strictSame(await used(), { 'count/events': '0' });
+  },
+);

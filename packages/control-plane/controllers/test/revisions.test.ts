@@ -1,4 +1,4 @@
-/** Kubernetes' controllers and ours recognize each other's ControllerRevisions. */
+/** Tests that ControllerRevisions are compatible between Flotilla's controllers and those of Kubernetes. */
 import t from 'tap';
 import { toRevisionData, hasData } from '../dist/revisions/revision-history.js';
 
@@ -6,14 +6,17 @@ const data = toRevisionData({ spec: { containers: [{ name: 'c', image: 'i' }] },
 const written = (metadata: string): string =>
   `{"spec":{"template":{"$patch":"replace","metadata":{${metadata}},"spec":{"containers":[{"image":"i","name":"c"}]}}}}`;
 
-t.test("the keys are in Go's order", async (t) => {
+t.test('toRevisionData sorts JSON keys in the same order as Go', async (t) => {
   t.equal(JSON.stringify(data), written('"labels":{"app":"a"}'));
 });
 
-t.test('a revision from before Kubernetes 1.34 has the same template', async (t) => {
-  const old = (app: string) => ({
-    data: JSON.parse(written(`"creationTimestamp":null,"labels":{"app":"${app}"}`)) as unknown,
-  });
-  t.ok(hasData(old('a'), data));
-  t.notOk(hasData(old('b'), data));
-});
+t.test(
+  'hasData ignores the creationTimestamp: null in a ControllerRevision written before Kubernetes 1.34',
+  async (t) => {
+    const old = (app: string) => ({
+      data: JSON.parse(written(`"creationTimestamp":null,"labels":{"app":"${app}"}`)) as unknown,
+    });
+    t.ok(hasData(old('a'), data));
+    t.notOk(hasData(old('b'), data));
+  },
+);

@@ -1,6 +1,7 @@
 /**
- * The status of a ValidatingAdmissionPolicy: warnings about expressions that don't fit the kinds that the policy matches. As in Kubernetes,
- * each generation of a policy is checked once. A custom resource that is defined later changes no warning.
+ * The controller that writes the status of ValidatingAdmissionPolicies. The status holds warnings about expressions
+ * that fail type checking against the kinds that the policy matches. As in Kubernetes, each generation of a policy is
+ * checked once, so a CRD that is created later does not change the warnings.
  */
 import {
   builtinKinds,

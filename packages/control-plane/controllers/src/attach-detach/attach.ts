@@ -1,4 +1,4 @@
-/** Attaches a volume to the nodes whose pods need it, and reports the progress in the pods' events. */
+/** Attaches a volume to the nodes whose pods need it, and reports the progress in Events on those pods. */
 import { type Node, type VolumeAttachment, isTerminating, nodes, volumeAttachments } from '@flotilla/api';
 import { createBoundedMap } from '@flotilla/base';
 import { readLive } from '../caches/live-read.ts';
@@ -28,7 +28,10 @@ export function createAttacher(
   writer: AttachmentWriter,
 ): (needed: Needed, signal: AbortSignal) => Promise<void> {
   const { caches, client, recorder } = context;
-  /** A pod's uid and its PersistentVolume → the last event's message. Each message is recorded only once. */
+  /**
+   * The message of the last Event, keyed by pod UID and PersistentVolume name. It prevents the same Event from being
+   * recorded twice in a row.
+   */
   const told = createBoundedMap<string, string>(maxRemembered);
   const tell = ({ pod, source }: Use, event: Parameters<typeof recorder.record>[1]): void => {
     const key = `${pod.metadata.uid} ${source.metadata.name}`;
@@ -43,8 +46,8 @@ export function createAttacher(
     { node, attachment }: { readonly node: Node; readonly attachment: VolumeAttachment },
     signal: AbortSignal,
   ): Promise<void> => {
-    // The cache may not show yet that this controller has deleted the attachment. A kubelet would then mount a volume
-    // that is being detached.
+    // The VolumeAttachment is read from the API server because the cache may not show yet that this controller has
+    // deleted it. Otherwise a kubelet could mount a volume that is being detached.
     if (!isAttached(await readLive(client.resource(volumeAttachments), attachment.metadata, signal))) return;
     await writeListing(client, { node, volume, isAttached: true }, signal);
     for (const use of uses.filter(({ nodeName }) => nodeName === node.metadata.name)) {
@@ -55,7 +58,10 @@ export function createAttacher(
 
   return async (needed, signal) => {
     const { volume, uses, attachments } = needed;
-    /** The nodes that have an attachment, also one that is being made or removed. */
+    /**
+     * The names of the nodes that have a VolumeAttachment for the volume, including attachments that are still being
+     * created or removed.
+     */
     const holders = new Set(attachments.map(({ spec }) => spec.nodeName));
     const listed = new Set<string>();
     for (const use of uses) {
@@ -85,7 +91,10 @@ export function createAttacher(
   };
 }
 
-/** Pods of other namespaces are counted but not named: the reader of the event may not be allowed to see them. */
+/**
+ * Builds the Multi-Attach error message, which names the pods that already use the volume. Pods in other namespaces are
+ * only counted, because the reader of the Event may not be allowed to see them.
+ */
 function multiAttachText({ pod, source }: Use, rivals: readonly Use[]): string {
   const start = `Multi-Attach error for volume "${source.metadata.name}" Volume is already`;
   if (rivals.length === 0) return `${start} exclusively attached to one node and can't be attached to another`;

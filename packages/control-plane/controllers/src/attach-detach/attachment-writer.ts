@@ -1,6 +1,7 @@
 /**
- * Creates attachments, and knows when the cache shows all of them. Without that knowledge a volume for one node could be attached to two:
- * a pod moves on while the cache still lacks the first attachment. A create without an answer is sent again until it has one.
+ * Creates VolumeAttachments and tracks whether the cache shows all of them yet. Without this tracking, a single-node
+ * volume could be attached to two nodes if its pod moved while the cache still lacked the first attachment. A create
+ * whose outcome is unknown is retried until the outcome is known.
  */
 import { ApiError, type VolumeAttachment, volumeAttachments } from '@flotilla/api';
 import { isAlreadyExists } from '@flotilla/api-client';
@@ -9,7 +10,11 @@ import type { ControllerContext } from '../framework/controller.ts';
 import { createOwnWrites } from '../ownership/own-writes.ts';
 
 export interface AttachmentWriter {
-  /** @returns whether the cache shows every attachment that this term has made for the volume. */
+  /**
+   * Retries any create for the volume whose outcome is unknown.
+   * @returns true if the cache shows every VolumeAttachment that this controller has created for the volume in its
+   *   current leader term
+   */
   settle(volume: string, signal: AbortSignal): Promise<boolean>;
   create(volume: string, attachment: VolumeAttachment, signal: AbortSignal): Promise<void>;
 }
@@ -37,7 +42,8 @@ export function createAttachmentWriter({ caches, client }: ControllerContext): A
       if (made) written.wrote(volume, made);
       unanswered.delete(volume);
     } catch (error) {
-      // A rejection counts as an answer. After a server error it is unknown whether the attachment was stored.
+      // A 4xx error means that the VolumeAttachment was not created. After any other error the outcome is unknown, so
+      // the create stays marked for a retry.
       if (error instanceof ApiError && (error.status.code ?? 500) < 500) unanswered.delete(volume);
       throw error;
     }

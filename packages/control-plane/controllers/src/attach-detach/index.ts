@@ -1,10 +1,11 @@
 /**
- * Attach and detach: a CSI volume has a VolumeAttachment for each node on which a pod needs it. The driver's own
- * attacher does the work and reports in the attachment's status; then the node's status lists the volume, and the
- * kubelet may mount it.
+ * The attach/detach controller. It keeps one VolumeAttachment for each CSI volume and each node on which a pod needs
+ * that volume. The CSI driver's attacher performs the attach and reports the result in the VolumeAttachment's status.
+ * The controller then lists the volume in the node's status, which allows the kubelet to mount it.
  *
- * A key is one volume on all nodes, so one reconcile makes sure that a volume for one node is never attached to two.
- * Only nodes whose kubelet asks for it get attachments.
+ * A work queue key is one volume across all nodes, so a single reconcile can ensure that a single-node volume is never
+ * attached to two nodes. Volumes are attached only to nodes whose kubelet has opted in to controller-managed
+ * attachment.
  */
 import {
   type Pod,
@@ -34,7 +35,10 @@ import {
   volumesOfSource,
 } from './volume.ts';
 
-/** After a write, the key is reconciled again after this time, even if no event arrives. */
+/**
+ * Milliseconds after which a volume is reconciled again if the cache does not yet show the controller's own write, even
+ * if no event arrives.
+ */
 const recheckMs = 1000;
 
 const attachmentsByNode: Index<VolumeAttachment> = { name: 'node', valuesOf: ({ spec }) => [spec.nodeName] };
@@ -49,7 +53,10 @@ export const attachDetachController: ControllerDefinition = {
     const { caches, client, clock, enqueueOn } = context;
     const writer = createAttachmentWriter(context);
     const attach = createAttacher(context, writer);
-    /** Uid of an attachment → the monotonic time at which this term first saw that no pod needs it. */
+    /**
+     * For each VolumeAttachment UID, the monotonic time at which the controller first saw, in its current leader term,
+     * that no pod needs the attachment.
+     */
     const unneededSinceMs = new Map<string, number>();
     enqueueConcerned(context);
     enqueueOn(volumeAttachments, (attachment, change) => {

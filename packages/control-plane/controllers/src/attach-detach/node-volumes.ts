@@ -1,8 +1,14 @@
-/** The volumes in a node's status. The controller writes `volumesAttached`; the kubelet writes `volumesInUse` before it mounts a volume. */
+/**
+ * Reads and writes the volume lists in a node's status. The attach/detach controller writes `volumesAttached`, and the
+ * kubelet writes `volumesInUse` before it mounts a volume.
+ */
 import { type Node, nodes } from '@flotilla/api';
 import type { ApiClient } from '@flotilla/api-client';
 
-/** A kubelet sets this annotation when it wants its volumes attached by the controller. */
+/**
+ * Returns true if the node has the annotation with which its kubelet asks this controller to attach and detach its
+ * volumes.
+ */
 export function isManaged({ metadata }: Node): boolean {
   return metadata.annotations?.['volumes.kubernetes.io/controller-managed-attach-detach'] !== undefined;
 }
@@ -12,7 +18,8 @@ export function isListed({ status }: Node, volume: string): boolean {
 }
 
 /**
- * Updates exactly the given version of the node, so the write fails if the kubelet has begun to use the volume since.
+ * Adds the volume to the node's `status.volumesAttached`, or removes it. The update is conditional on the node's
+ * resourceVersion, so it fails if the kubelet has started to use the volume since the node was read.
  */
 export async function writeListing(
   client: ApiClient,

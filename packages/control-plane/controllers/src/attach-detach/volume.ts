@@ -1,7 +1,7 @@
 /**
- * Finds in the caches the attachments of one CSI volume, and the pods that need it. A volume is known by the name that
- * it has in the status of nodes, `kubernetes.io/csi/DRIVER^HANDLE`. Several PersistentVolumes may stand for the same
- * volume.
+ * Looks up the VolumeAttachments of a CSI volume, and the pods that need the volume, in the caches. A volume is
+ * identified by the name that it has in a node's status, `kubernetes.io/csi/DRIVER^HANDLE`. Several PersistentVolumes
+ * may refer to the same volume.
  */
 import { createHash } from 'node:crypto';
 import {
@@ -24,10 +24,16 @@ import type { Caches, Index } from '../caches/caches.ts';
 import { byClaim } from '../volume-protection/claims-of-pod.ts';
 
 const prefix = 'kubernetes.io/csi/';
-/** Names the volume of an attachment, so that the attachment is still found when its PersistentVolume is gone. */
+/**
+ * The annotation that records a VolumeAttachment's volume name, so that the attachment can still be found after its
+ * PersistentVolume is deleted.
+ */
 const volumeAnnotation = 'flotilla.dev/volume';
 
-/** A pod on a node that needs the volume, and the PersistentVolume by which the pod gets it. */
+/**
+ * One use of a volume: a pod that needs it, the pod's node, and the PersistentVolume through which the pod refers to
+ * it.
+ */
 export interface Use {
   readonly pod: Pod;
   readonly nodeName: string;
@@ -39,14 +45,17 @@ export const sourcesByVolume: Index<PersistentVolume> = {
   valuesOf: ({ spec: { csi } }) => (csi ? [`${prefix}${csi.driver}^${csi.volumeHandle}`] : []),
 };
 
-/** Nodes by the CSI volumes that their status lists as attached. */
+/** Indexes nodes by the CSI volumes that their status lists as attached. */
 export const nodesByVolume: Index<Node> = {
   name: 'CSI volume',
   valuesOf: ({ status }) =>
     (status?.volumesAttached ?? []).map(({ name }) => name).filter((name) => name.startsWith(prefix)),
 };
 
-/** Attachments by their annotation. An attachment without it stands under the name of its PersistentVolume. */
+/**
+ * Indexes VolumeAttachments by the volume name in their annotation, or by their PersistentVolume's name if they lack
+ * the annotation.
+ */
 const attachmentsByVolume: Index<VolumeAttachment> = {
   name: 'CSI volume',
   valuesOf: ({ metadata, spec }) => [
@@ -64,13 +73,19 @@ export function volumesOfAttachment(caches: Caches, { metadata, spec }: VolumeAt
   return named === undefined ? volumesOfSource(caches, spec.source.persistentVolumeName) : [named];
 }
 
-/** A driver's name has no `^`; a handle may have one. */
+/**
+ * Splits a volume name into the CSI driver name and the volume handle. It splits at the first `^`, because only the
+ * handle can contain that character.
+ */
 function partsOf(volume: string): { readonly driver: string; readonly handle: string } {
   const [driver = '', ...rest] = volume.slice(prefix.length).split('^');
   return { driver, handle: rest.join('^') };
 }
 
-/** Kubelets look for an attachment under this name. */
+/**
+ * Returns the name of the VolumeAttachment for a volume and a node. Kubelets look the attachment up by exactly this
+ * name.
+ */
 function attachmentName(volume: string, nodeName: string): string {
   const { driver, handle } = partsOf(volume);
   return `csi-${createHash('sha256').update(`${handle}${driver}${nodeName}`).digest('hex')}`;
@@ -85,7 +100,10 @@ export function attachmentFor(volume: string, { nodeName, source }: Use): Volume
   };
 }
 
-/** An attachment with any other name than the usual one belongs to another program, and is left out. */
+/**
+ * Returns the VolumeAttachments of a volume. An attachment that does not have the standard name belongs to another
+ * program and is omitted.
+ */
 export function findVolumeAttachments(caches: Caches, volume: string): readonly VolumeAttachment[] {
   const sources = caches.of(persistentVolumes).find(sourcesByVolume, volume);
   return [volume, ...sources.map(keyOf)]
@@ -93,7 +111,10 @@ export function findVolumeAttachments(caches: Caches, volume: string): readonly 
     .filter(({ metadata, spec }) => metadata.name === attachmentName(volume, spec.nodeName));
 }
 
-/** The oldest pod comes first. A driver needs attachments unless its CSIDriver says otherwise. */
+/**
+ * Returns the scheduled pods that need the volume attached, oldest first. Returns an empty list if the volume's
+ * CSIDriver sets `attachRequired` to false.
+ */
 export function findVolumeUses(caches: Caches, volume: string): readonly Use[] {
   if (caches.of(csiDrivers).get(partsOf(volume).driver)?.spec.attachRequired === false) return [];
   const ageOf = ({ pod }: Use): string => `${pod.metadata.creationTimestamp} ${keyOf(pod)}`;
@@ -115,13 +136,16 @@ function podsOf(caches: Caches, { metadata, spec: { claimRef } }: PersistentVolu
     .filter((pod) => mayUse(pod, claim));
 }
 
-/** The claim of an ephemeral volume must be the pod's own. */
+/**
+ * Returns true if the pod may use the PersistentVolumeClaim: the pod either names the claim directly or, for an
+ * ephemeral volume, owns it.
+ */
 function mayUse(pod: Pod, claim: PersistentVolumeClaim): boolean {
   const isNamed = pod.spec.volumes?.some((one) => one.persistentVolumeClaim?.claimName === claim.metadata.name);
   return isNamed === true || isControlledBy(claim, pod);
 }
 
-/** Whether no container of the pod runs, and none will. */
+/** Returns true if none of the pod's containers is running and none will start. */
 function hasStopped(pod: Pod): boolean {
   const { initContainerStatuses = [], containerStatuses = [], ephemeralContainerStatuses = [] } = pod.status ?? {};
   const all = [...initContainerStatuses, ...containerStatuses, ...ephemeralContainerStatuses];

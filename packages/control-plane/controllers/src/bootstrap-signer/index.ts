@@ -1,7 +1,7 @@
 /**
- * The public description of a cluster, the kubeconfig in the ConfigMap `kube-public/cluster-info`, is signed with each
- * bootstrap token that may sign: a machine that knows the token, and nothing else, can verify with the signature that
- * this is the right cluster.
+ * The bootstrap signer controller. It signs the kubeconfig in the ConfigMap `kube-public/cluster-info` with every
+ * bootstrap token that is enabled for signing. A joining machine that knows only a token can check the signature to
+ * verify that it has reached the right cluster.
  */
 import {
   type BootstrapToken,

@@ -16,26 +16,35 @@ import {
 } from '@flotilla/api-client';
 import { type TaskGroup, assert, createBoundedMap } from '@flotilla/base';
 
-/** An index of objects by one of their values. The controller that needs an index defines it; a cache keeps it from its first use on. */
+/**
+ * The definition of a cache index, which finds objects by values derived from them. A controller defines the indexes
+ * that it needs, and a cache builds each index on first use and then maintains it.
+ */
 export interface Index<T extends KubeObject> {
-  /** The name of the values, such as `node`. It identifies the index. */
+  /** The name that identifies the index within a cache, such as `node`. */
   readonly name: string;
   readonly valuesOf: (object: T) => readonly string[];
 }
 
-/** The cached objects of one resource. They are shared and never changed, and have no `managedFields`. See also `leanPod`. */
+/**
+ * The cached objects of one resource. All controllers share the objects, so they must not be modified. They have no
+ * `managedFields`, and cached pods also lack the status fields that `leanPod` drops.
+ */
 export interface Cache<T extends KubeObject> {
   /** The store revision that the cache has reached. */
   readonly revision: number;
   readonly hasSynced: boolean;
   readonly size: number;
-  /** @param key `namespace/name`, or `name` for cluster-scoped resources */
+  /**
+   * Returns the cached object with the given key, or undefined if there is none.
+   * @param key `namespace/name`, or `name` for cluster-scoped resources
+   */
   get(key: string): T | undefined;
   list(): readonly T[];
   inNamespace(namespace: string | undefined): readonly T[];
   find(index: Index<T>, value: string): readonly T[];
   count(index: Index<T>, value: string): number;
-  /** The values under which the index has objects. */
+  /** Returns every value of the index for which at least one object is cached. */
   valuesIn(index: Index<T>): readonly string[];
   onChange(handlers: ChangeHandlers<T>): () => void;
 }
@@ -45,15 +54,21 @@ export interface Caches {
   /** Returns the store revision of the last change of the object, or of a pod that it controls if that change is later and recent. */
   lastActivityOf(object: KubeObject): number;
   start(group: TaskGroup): void;
-  /** Resolves once every cache shows the store as of that revision. */
+  /** Resolves once every cache has caught up to the given store revision. */
   waitForRevision(revision: number, signal: AbortSignal): Promise<void>;
 }
 
 export type CacheOptions = Omit<InformerOptions<KubeObject>, 'indexers' | 'transform'>;
 
-/** How long the events of a busy watch may wait. A message costs more than the events in it. */
+/**
+ * How long, in milliseconds, the events of a busy watch may be delayed so that they can be sent in one message.
+ * Batching helps because the per-message overhead exceeds the cost of the events.
+ */
 const coalesceMs = 25;
-/** Thousands of nodes renew their Leases all the time, and only a silence of many seconds means anything. */
+/**
+ * How long, in milliseconds, watch events for Leases may be delayed for batching. The delay is long because thousands
+ * of nodes renew their Leases constantly, and only a gap of many seconds matters.
+ */
 const leasesCoalesceMs = 500;
 
 /** The number of owners for which the last change of a pod is remembered. */
@@ -94,8 +109,11 @@ export function createCaches(client: ApiClient, types: Iterable<ResourceType>, o
   return {
     of<T extends KubeObject>(type: ResourceType<T>) {
       const cache = caches.get(qualifiedResourceName(type));
-      assert(cache !== undefined, `a controller reads ${qualifiedResourceName(type)} and does not say so`);
-      // Each key belongs to one resource, so its type `T` is always the same.
+      assert(
+        cache !== undefined,
+        `a controller reads ${qualifiedResourceName(type)} but does not list it in its "reads" field`,
+      );
+      // The cast is safe because each resource name always maps to a cache of the same type `T`.
       return cache as unknown as Cache<T>;
     },
     lastActivityOf: ({ metadata: { uid = '', resourceVersion } }) =>
@@ -106,8 +124,9 @@ export function createCaches(client: ApiClient, types: Iterable<ResourceType>, o
 }
 
 /**
- * Drops the parts of a pod's status that differ from pod to pod and that no controller reads. So the status of a cached
- * pod must be patched, never updated. An update of the pod itself ignores the status.
+ * Returns the pod without the status fields that differ from pod to pod and that no controller reads. Because cached
+ * pods lack these fields, a controller must patch a pod's status and never replace it with an update. Updating the pod
+ * itself is safe, because that ignores the status.
  */
 function leanPod(pod: Pod): Pod {
   if (pod.status?.containerStatuses === undefined) return pod;
@@ -116,7 +135,7 @@ function leanPod(pod: Pod): Pod {
   return { ...pod, status: Object.assign(status, { containerStatuses: pod.status.containerStatuses.map(lean) }) };
 }
 
-/** A unique name for a resource, such as `deployments.apps`. */
+/** Returns the unique name of a resource, such as `deployments.apps`. */
 export function qualifiedResourceName({ group, plural }: Pick<ResourceType, 'group' | 'plural'>): string {
   return group === '' ? plural : `${plural}.${group}`;
 }

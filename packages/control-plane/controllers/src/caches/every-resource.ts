@@ -1,9 +1,11 @@
 /**
- * The caches of everything that the server serves and that can be deleted: built-in kinds, custom resources, and those of
- * aggregated servers. Discovery is asked again every half minute, and at once when a resource that defines others changes.
+ * Keeps a cache for every resource that the API server serves and that can be deleted: built-in kinds, custom resources
+ * and the resources of aggregated API servers. Discovery is refreshed every 30 seconds, and immediately when a CRD or
+ * an APIService changes.
  *
- * A custom resource may be broken (its conversion fails, its server is away). Its cache then stays empty or old, and no controller
- * waits for it. So a controller that finds an object missing in a cache must ask the server before it acts on that.
+ * A resource can be unreadable, for example because its conversion webhook fails or its aggregated server is down. Its
+ * cache then stays empty or stale, and no controller waits for it. A controller that finds an object missing from one
+ * of these caches must therefore confirm that with the API server before acting.
  */
 import { setMaxListeners } from 'node:events';
 import { type KubeObject, parseApiVersion } from '@flotilla/api';
@@ -31,7 +33,7 @@ export interface CachedResource {
 type ServedListener = (resource: CachedResource) => (() => void) | undefined;
 
 export interface EveryResource {
-  /** `plural.group` → resource, in the order of discovery. */
+  /** The cached resources, keyed by `plural.group`, in discovery order. */
   readonly all: ReadonlyMap<string, CachedResource>;
   /**
    * Calls the listener for each resource: at once for known resources, later for new ones.
@@ -39,11 +41,16 @@ export interface EveryResource {
    */
   onServed(listener: ServedListener): () => void;
   start(group: TaskGroup): void;
-  /** Resolves once discovery has answered and every cache that can be read shows the store as of that revision. */
+  /**
+   * Resolves once the first discovery has completed and every readable cache has caught up to the given store revision.
+   */
   waitForRevision(revision: number, signal: AbortSignal): Promise<void>;
 }
 
-/** The resource of a kind, whatever version of it is named. */
+/**
+ * Returns the cached resource that serves a kind, or undefined if there is none. Only the group of `apiVersion` is
+ * compared, not the version.
+ */
 export function resourceOfKind(
   { all }: EveryResource,
   { apiVersion = '', kind }: { readonly apiVersion?: string | undefined; readonly kind: string },
@@ -56,16 +63,16 @@ export function resourceOfKind(
 
 const refreshMs = 30_000;
 const settleMs = 1000;
-/** The longest time that a term waits for resources that may be broken. */
+/** Maximum time, in milliseconds, that a new leader waits for the caches of resources that may be unreadable. */
 const timeoutMs = 5000;
 
-/** Resources without a cache: their objects expire by themselves, and have no owners. */
+/** The resources that get no cache. Events need none because they expire on their own and have no owners. */
 const leftOut = new Set(['events', 'events.events.k8s.io']);
 const definers = new Set(['customresourcedefinitions.apiextensions.k8s.io', 'apiservices.apiregistration.k8s.io']);
 
 export interface EveryResourceOptions extends CacheOptions {
   readonly clock: Clock;
-  /** Resources that are cached already are not cached twice. */
+  /** The caches that the controllers already share. They are reused so that no resource is cached twice. */
   readonly shared: { readonly caches: Caches; has(word: string): boolean };
 }
 
@@ -114,7 +121,9 @@ export function createEveryResource(client: ApiClient, options: EveryResourceOpt
     const served = new Map(resources.filter(isKept).map((type) => [qualifiedResourceName(type), type]));
     for (const [word, { type }] of all) {
       const now = served.get(word);
-      // The resources of a server that does not answer still exist. A version that is no longer preferred may soon be gone.
+      // A resource that is missing from discovery is kept while any aggregated server is not responding, because it may
+      // still exist. A cache is replaced when the preferred version changes, because the old version may soon be
+      // removed.
       const isOver = now ? now.version !== type.version && ends.has(word) : staleVersions.length === 0;
       if (isOver) drop(word);
     }
@@ -130,7 +139,8 @@ export function createEveryResource(client: ApiClient, options: EveryResourceOpt
         while (!signal.aborted) {
           const next = new AbortController();
           wake = () => next.abort();
-          // The server may serve a new definition only a moment later.
+          // After a CRD or APIService change, discovery is repeated shortly, because the API server may need a moment
+          // to serve the new resource.
           let waitMs = isWoken ? settleMs : refreshMs;
           isWoken = false;
           try {
@@ -149,7 +159,7 @@ export function createEveryResource(client: ApiClient, options: EveryResourceOpt
       await unlessAborted(firstDiscovery, signal);
       const timeout = new AbortController();
       const either = AbortSignal.any([signal, timeout.signal]);
-      // Every cache that is not synced yet adds a listener to this signal.
+      // The listener limit is lifted because every cache that has not synced yet adds a listener to this signal.
       setMaxListeners(0, either);
       const timer = clock.after(timeoutMs, () => timeout.abort());
       const outcomes = await Promise.allSettled([...waits.values()].map((wait) => wait(revision, either)));

@@ -1,8 +1,12 @@
-/** Asks the server itself, for decisions that must not rest on a cache that lags behind. */
+/** Reads an object directly from the API server, for decisions that must not rely on a stale cache. */
 import type { KubeObject } from '@flotilla/api';
 import type { ObjectName, ResourceClient } from '@flotilla/api-client';
 
-/** Lists by name, because many of the controllers' stock roles lack `get`. @returns undefined for an object that does not exist. */
+/**
+ * Reads an object from the API server, bypassing the cache. It uses a list with a name selector because many
+ * controllers' default roles lack the `get` verb.
+ * @returns the object, or undefined if it does not exist
+ */
 export async function readLive<T extends KubeObject>(
   resource: ResourceClient<T>,
   { namespace, name }: ObjectName,

@@ -1,8 +1,11 @@
-/** Writes for which the stock role of a controller allows `patch`, but not `update`. */
+/** Provides a conditional patch for controllers whose default RBAC role allows `patch` but not `update`. */
 import type { KubeObject } from '@flotilla/api';
 import type { PatchOptions, ResourceClient } from '@flotilla/api-client';
 
-/** A merge patch that applies only to the given version of the object, as an update would. */
+/**
+ * Sends a merge patch that includes the cached object's resourceVersion. Like an update, the patch fails with a
+ * conflict if the object has changed since.
+ */
 export function patchCached<T extends KubeObject>(
   resource: ResourceClient<T>,
   { metadata }: T,

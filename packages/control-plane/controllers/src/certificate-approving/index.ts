@@ -1,6 +1,7 @@
 /**
- * Approves kubelets' requests for client certificates automatically. A user who may create
- * `certificatesigningrequests/nodeclient` gets one for any node. `…/selfnodeclient` lets a node renew its own.
+ * The controller that automatically approves CertificateSigningRequests for kubelet client certificates. A user who may
+ * create `certificatesigningrequests/nodeclient` can get a certificate for any node. Permission to create
+ * `…/selfnodeclient` lets a node renew its own certificate.
  */
 import {
   type CertificateSigningRequest,
@@ -13,7 +14,10 @@ import { type ApiClient, keyOf } from '@flotilla/api-client';
 import { kubeletClientProblem, kubeletClientSigner } from '../certificate-signing/signers.ts';
 import type { ControllerDefinition } from '../framework/controller.ts';
 
-/** The time until a request is checked again: its requester may get the right later. */
+/**
+ * Milliseconds after which an unapproved CertificateSigningRequest is checked again, because its requester may be
+ * granted the permission later.
+ */
 export const askAgainMs = 60_000;
 
 const messages = {
@@ -31,7 +35,10 @@ function isPending(request: CertificateSigningRequest): boolean {
   return request.spec.signerName === kubeletClientSigner && isUndecided(request);
 }
 
-/** The rights that allow the request; one is enough. Empty for a request that no kubelet would make. */
+/**
+ * Returns the permissions, any one of which allows the CertificateSigningRequest to be approved. Returns an empty list
+ * if it is not a valid request for a kubelet client certificate.
+ */
 function rightsFor({ spec }: CertificateSigningRequest): readonly Right[] {
   const asked = requestedCertificate(spec.request);
   if (!asked || kubeletClientProblem(asked, spec.usages ?? []) !== undefined) return [];
@@ -54,7 +61,10 @@ function questionOf({ spec }: CertificateSigningRequest, subresource: Right): Su
   };
 }
 
-/** The right that lets the requester have this kubelet client certificate, if it has one. */
+/**
+ * Checks with SubjectAccessReviews whether the requester may have this kubelet client certificate. Returns the
+ * permission that allows it, or undefined if the requester has none.
+ */
 export async function grantedRight(
   client: ApiClient,
   request: CertificateSigningRequest,

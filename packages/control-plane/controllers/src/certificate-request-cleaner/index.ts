@@ -1,4 +1,7 @@
-/** Deletes certificate requests some time after they are decided, or after a day without a decision. */
+/**
+ * The controller that deletes CertificateSigningRequests an hour after they are issued, denied or failed, or after they
+ * have been pending for a day.
+ */
 import { X509Certificate } from 'node:crypto';
 import { type CertificateSigningRequest, certificateSigningRequests } from '@flotilla/api';
 import { isConflict, isNotFound, keyOf } from '@flotilla/api-client';
@@ -8,7 +11,7 @@ const hourMs = 60 * 60 * 1000;
 const doneMs = hourMs;
 const waitingMs = 24 * hourMs;
 
-/** When a request is to be deleted, in milliseconds since the epoch. */
+/** Returns the time at which a CertificateSigningRequest should be deleted, in milliseconds since the epoch. */
 function endMs({ metadata, status }: CertificateSigningRequest): number {
   const { conditions = [], certificate = '' } = status ?? {};
   if (conditions.length === 0) return Date.parse(metadata.creationTimestamp ?? '') + waitingMs;
@@ -42,7 +45,8 @@ export const certificateRequestCleaner: ControllerDefinition = {
         const options = { preconditions: { uid, resourceVersion } };
         await client.resource(certificateSigningRequests).delete(request.metadata, options, { signal });
       } catch (error) {
-        // Another writer was faster. The cache will show the result.
+        // NotFound and Conflict are ignored because they mean that another client deleted or changed the request first.
+        // The cache will deliver that change.
         if (!isNotFound(error) && !isConflict(error)) throw error;
       }
       return undefined;

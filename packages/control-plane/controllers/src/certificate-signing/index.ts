@@ -1,6 +1,7 @@
 /**
- * Approved requests to Kubernetes' own signers get their certificates, from the authority that
- * `--cluster-signing-cert-file` names. A request that its signer refuses gets the condition Failed.
+ * The controller that issues certificates for approved CertificateSigningRequests to Kubernetes' built-in signers. It
+ * signs with the CA from `--cluster-signing-cert-file`. A request that violates its signer's rules gets the condition
+ * Failed.
  */
 import { X509Certificate } from 'node:crypto';
 import {
@@ -76,9 +77,14 @@ function templateOf(
 }
 
 const minuteMs = 60_000;
-/** Clocks of other machines may be behind. */
+/**
+ * How far a certificate's start time is backdated, in milliseconds, because the clocks of other machines may be behind.
+ */
 const backdateMs = 5 * minuteMs;
-/** A certificate with a shorter life than this gets its whole life from now, not from the backdated start. */
+/**
+ * The lifetime, in milliseconds, below which a certificate's expiry is counted from now instead of from its backdated
+ * start time.
+ */
 const shortLifeMs = 8 * 60 * minuteMs;
 const shortestLifeMs = 10 * minuteMs;
 
@@ -86,11 +92,14 @@ interface ValidityRequest {
   readonly expirationSeconds: number | undefined;
   readonly longestLifeMs: number;
   readonly nowMs: number;
-  /** PEM: no certificate outlives that of its authority. */
+  /** The CA certificate, in PEM. An issued certificate never expires later than its CA. */
   readonly authority: string;
 }
 
-/** @throws Error when the authority's certificate has expired. */
+/**
+ * Computes the validity period of a new certificate.
+ * @throws Error if the CA certificate has expired
+ */
 function validityOf(request: ValidityRequest): { readonly notBefore: Date; readonly notAfter: Date } {
   const { nowMs, longestLifeMs, authority } = request;
   const askedMs = request.expirationSeconds === undefined ? longestLifeMs : request.expirationSeconds * 1000;

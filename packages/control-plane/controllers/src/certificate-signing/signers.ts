@@ -1,16 +1,22 @@
 /**
- * The signers of Kubernetes itself, each with its rules for a request. Messages are Kubernetes' own: they stand in
- * conditions.
+ * Kubernetes' built-in certificate signers, each with the rules that a CertificateSigningRequest must meet. The
+ * messages match Kubernetes' because they appear in the request's conditions.
  */
 import type { RequestedCertificate } from '@flotilla/api';
 
-/** @returns the reason why a signer refuses a request; undefined when it takes it */
+/**
+ * Checks a certificate request against a signer's rules. Returns the reason for rejecting the request, or undefined if
+ * it is acceptable.
+ */
 type Check = (asked: RequestedCertificate, usages: readonly string[]) => string | undefined;
 
 export const kubeletClientSigner = 'kubernetes.io/kube-apiserver-client-kubelet';
 export const kubeletServingSigner = 'kubernetes.io/kubelet-serving';
 
-/** Whether the usages are the wanted ones. The usage for RSA keys is optional. */
+/**
+ * Returns true if the requested key usages are exactly the `wanted` ones. `key encipherment`, which only RSA keys need,
+ * may be omitted.
+ */
 function areUsages(usages: readonly string[], wanted: readonly string[]): boolean {
   const without = wanted.filter((usage) => usage !== 'key encipherment');
   const given = new Set(usages);

@@ -1,4 +1,4 @@
-/** The usages that a request names, as X.509 has them. */
+/** Maps the key usages of a CertificateSigningRequest to X.509 key usages and extended key usages. */
 import type { CertificateTemplate, KeyUsage } from '@flotilla/base/certificate-signing';
 
 const keyUsages: Readonly<Record<string, KeyUsage>> = {
@@ -14,7 +14,7 @@ const keyUsages: Readonly<Record<string, KeyUsage>> = {
   'decipher only': 'decipherOnly',
 };
 
-/** In the order in which certificates list them. */
+/** The OID of each extended key usage, in the order in which certificates list them. */
 const extendedKeyUsages: Readonly<Record<string, string>> = {
   any: '2.5.29.37.0',
   'server auth': '1.3.6.1.5.5.7.3.1',

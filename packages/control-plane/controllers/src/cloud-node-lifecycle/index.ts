@@ -1,10 +1,13 @@
-/** Asks the cloud provider about nodes that are not ready. A node is tainted while its machine is shut down, and deleted when it is gone. */
+/**
+ * The controller that checks with the cloud provider on nodes that are not ready. It taints a node while its machine is
+ * shut down, and deletes the node if its machine no longer exists.
+ */
 import { type Node, isReady, nodes } from '@flotilla/api';
 import { keyOf } from '@flotilla/api-client';
 import { type ControllerDefinition, nothingToDo } from '../framework/controller.ts';
 
 const shutdownTaint = { key: 'node.cloudprovider.kubernetes.io/shutdown', effect: 'NoSchedule' } as const;
-/** The time between two questions about one machine. */
+/** Milliseconds between two checks with the cloud provider for a node that is not ready. */
 const recheckMs = 5000;
 
 export const cloudNodeLifecycleController: ControllerDefinition = {
@@ -37,7 +40,10 @@ export const cloudNodeLifecycleController: ControllerDefinition = {
   },
 };
 
-/** A node without a provider id is not one of the provider's machines. */
+/**
+ * Returns true if the cloud provider should be asked about the node's machine: the node is not ready and has a provider
+ * ID. A node without a provider ID is not managed by the provider.
+ */
 function isInDoubt(node: Node): boolean {
   return node.spec.providerID !== undefined && !isReady(node);
 }

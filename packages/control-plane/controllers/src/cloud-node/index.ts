@@ -1,4 +1,7 @@
-/** Completes a node that waits for its cloud provider: the node gets the id and the labels of its machine, and then may take pods. */
+/**
+ * The controller that initializes nodes that have the cloud provider's `uninitialized` taint. It sets the provider ID
+ * and the labels of the node's machine, and removes the taint so that pods can be scheduled there.
+ */
 import { type Node, nodes } from '@flotilla/api';
 import { keyOf } from '@flotilla/api-client';
 import type { Instance } from '../cloud/provider.ts';

@@ -9,14 +9,15 @@ import type { CloudProvider, ClusterView, Instances, LoadBalancers } from './pro
 const instances: Instances = {
   describe: ({ metadata }) =>
     Promise.resolve({ providerId: `local://${hostname()}/${metadata.name}`, type: `local.${machine()}` }),
-  // The machine of every node is the one that runs this code.
+  // Every node runs on the same machine as this code, so a node's machine is always running.
   stateOf: () => Promise.resolve('running'),
 };
 
 /**
- * @param loadBalancerRange a CIDR of this machine's addresses, such as `127.12.0.0/16`
- * @param reservedPorts ports of 127.0.0.1 that no Service gets, such as `6443/TCP`
- * @throws OperatingError `INVALID_OPTIONS` if that is not an IPv4 CIDR.
+ * Creates the `local` cloud provider.
+ * @param loadBalancerRange the CIDR of this machine's addresses that load balancers get, such as `127.12.0.0/16`
+ * @param reservedPorts the ports of 127.0.0.1 that no Service may use, such as `6443/TCP`
+ * @throws OperatingError `INVALID_OPTIONS` if `loadBalancerRange` is not an IPv4 CIDR
  */
 export function localCloud(loadBalancerRange: string, reservedPorts: readonly string[] = []): CloudProvider {
   const range = parseIpv4Range(loadBalancerRange);
@@ -30,7 +31,10 @@ export function localCloud(loadBalancerRange: string, reservedPorts: readonly st
 
 const isOpenToLan = ({ metadata }: Service): boolean => metadata.annotations?.['flotilla.dev/lan'] === 'true';
 
-/** Adds the machine's addresses on request. A listener at 0.0.0.0 would take the port from every other load balancer. */
+/**
+ * Wraps load balancers so that a Service with the `flotilla.dev/lan` annotation also gets this machine's LAN addresses.
+ * They are listed individually because listening on 0.0.0.0 would block the port for every other load balancer.
+ */
 function withLan(balancers: LoadBalancers): LoadBalancers {
   return {
     ...balancers,
@@ -46,7 +50,7 @@ function withLan(balancers: LoadBalancers): LoadBalancers {
   };
 }
 
-/** All Services with this `loadBalancerIP` share it, each with ports of its own. */
+/** The loopback address. All Services that request it as their `loadBalancerIP` share it, each on different ports. */
 const localhost = '127.0.0.1';
 
 function withLocalhost(own: LoadBalancers, cluster: ClusterView, reservedPorts: readonly string[]): LoadBalancers {
@@ -65,11 +69,14 @@ function withLocalhost(own: LoadBalancers, cluster: ClusterView, reservedPorts: 
 }
 
 /**
- * A local load balancer is an address of this machine, served by the proxies. Service status is the only durable record
- * of the addresses in use.
+ * Creates load balancers that give each Service an address of this machine from `range`, on which the Service proxies
+ * listen. The status of the Services is the only persistent record of which addresses are in use.
  */
 function localLoadBalancers(range: Ipv4Range, services: () => readonly Service[]): LoadBalancers {
-  /** Service → the address that it got in this term; its status may not show the address yet. */
+  /**
+   * The address allocated to each Service in the current leader term, keyed by Service. It is needed because the
+   * Service's status may not show the address yet.
+   */
   const given = new Map<string, string>();
   const isInRange = (ip: string): boolean => isInRanges(ip, [`${ipv4Text(range.first)}/${range.prefixLength}`]);
 
@@ -78,7 +85,8 @@ function localLoadBalancers(range: Ipv4Range, services: () => readonly Service[]
     async ensure(service) {
       const key = keyOf(service);
       const { loadBalancerIP: wanted = '' } = service.spec;
-      // The range may have changed since the status was written.
+      // An address in the Service's status is reused only if it is still in the range, because the range may have
+      // changed since the status was written.
       const fits = (ip: string | undefined): ip is string =>
         ip !== undefined && isInRange(ip) && (wanted === '' ? ip !== localhost : ip === wanted);
       const present = service.status?.loadBalancer?.ingress?.find(({ ip }) => fits(ip));
@@ -95,14 +103,18 @@ function localLoadBalancers(range: Ipv4Range, services: () => readonly Service[]
   };
 }
 
-/** @param wanted empty: any address. @throws OperatingError `NO_FREE_ADDRESS` */
+/**
+ * Returns a free address in the range.
+ * @param wanted the requested address, or an empty string for the lowest free address
+ * @throws OperatingError `NO_FREE_ADDRESS` if the requested address is unavailable or the range is full
+ */
 function freeAddress({ first, size }: Ipv4Range, taken: ReadonlySet<string>, wanted: string): string {
   // Skip the network and broadcast addresses.
   const [lowest, highest] = [first + 1, first + size - 2];
   let address = wanted === '' ? lowest : (ipv4Number(wanted) ?? first);
   if (wanted === '') while (taken.has(ipv4Text(address))) address++;
   if (address >= lowest && address <= highest && !taken.has(ipv4Text(address))) return ipv4Text(address);
-  const problem = `${wanted || 'there'} is no free address between ${ipv4Text(lowest)} and ${ipv4Text(highest)}`;
+  const problem = `cannot allocate ${wanted || 'an address'}: no matching address is free between ${ipv4Text(lowest)} and ${ipv4Text(highest)}`;
   throw new OperatingError('NO_FREE_ADDRESS', problem);
 }
 

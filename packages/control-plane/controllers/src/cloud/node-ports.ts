@@ -1,6 +1,8 @@
 /**
- * Load balancers without a cloud: every node serves a Service's ports at its own addresses, as in Swarm's routing mesh. A port belongs to
- * the first Service that asks for it. The status is the only durable record of that, and the proxies serve only the ports that it lists.
+ * Implements LoadBalancer Services without a cloud provider. Every node serves a Service's ports on the node's own
+ * addresses, like Docker Swarm's routing mesh. A port belongs to the first Service that requests it. The Service's
+ * status is the only persistent record of that ownership, and the Service proxies serve only the ports that the status
+ * lists.
  */
 import {
   type EndpointSlice,
@@ -16,11 +18,13 @@ import { OperatingError } from '@flotilla/base';
 import type { CloudProvider, ClusterView, LoadBalancers } from './provider.ts';
 
 /**
- * @param reservedPorts ports that no Service gets, such as `6443/TCP`
- * @param virtualAddress an address that one of the nodes always has. Default: none.
+ * Creates a cloud provider whose load balancers use the addresses of the nodes.
+ * @param reservedPorts the ports that no Service may use, such as `6443/TCP`
+ * @param virtualAddress a floating IP address that is always assigned to one of the nodes. Default: none.
  */
 export function nodePortsCloud(reservedPorts: readonly string[], virtualAddress?: string): CloudProvider {
-  // In mode VIP, every proxy would also catch its own machine's traffic to these ports of the other nodes.
+  // The ipMode is `Proxy` because with `VIP`, each node's Service proxy would also intercept that node's traffic to
+  // these ports on the other nodes.
   return {
     loadBalancers: (cluster) => ({
       ...sharedAddressBalancers(cluster, {
@@ -34,7 +38,7 @@ export function nodePortsCloud(reservedPorts: readonly string[], virtualAddress?
   };
 }
 
-/** True if the status has an entry as `nodePortsCloud` writes them. */
+/** Returns true if the Service's load balancer status has an entry of the form that `nodePortsCloud` writes. */
 function listsNodeAddress({ status }: Service, nodes: readonly Node[], virtualAddress: string | undefined): boolean {
   const own = new Set([virtualAddress, ...nodes.map(internalAddressOf), ...nodes.flatMap(publicAddressesOf)]);
   const entries = status?.loadBalancer?.ingress ?? [];
@@ -47,14 +51,20 @@ interface SharedAddresses {
   readonly addressesOf: (service: Service, nodes: readonly Node[]) => readonly string[];
 }
 
-/** Load balancers that share their addresses, and so must not share a port. */
+/** Creates load balancers that all use the same addresses, so each port can belong to only one Service. */
 export function sharedAddressBalancers(
   { services }: ClusterView,
   { reservedPorts, ipMode, addressesOf }: SharedAddresses,
 ): LoadBalancers {
-  /** Service → the ports that it got in this term; its status may not show them yet. */
+  /**
+   * The ports allocated to each Service in the current leader term, keyed by Service. They are tracked here because the
+   * Service's status may not show them yet.
+   */
   const given = new Map<string, readonly string[]>();
-  /** A port that the status lists is held even if the spec has dropped it: the proxies serve it again as soon as the spec has it back. */
+  /**
+   * Returns the ports that a Service holds. A port in its status stays held even if the spec no longer has it, because
+   * the proxies would serve that port again as soon as it is added back to the spec.
+   */
   const heldBy = (service: Service): readonly string[] => {
     if (service.spec.type !== 'LoadBalancer' || service.spec.loadBalancerClass !== undefined) return [];
     const listed = service.status?.loadBalancer?.ingress?.[0]?.ports?.map(portName) ?? [];
@@ -89,7 +99,10 @@ export function sharedAddressBalancers(
   };
 }
 
-/** The nodes that answer now. If none does, all are listed, because an empty status would give up the ports. */
+/**
+ * Returns the nodes that can serve the Service now. If there are none, it falls back to all ready nodes and then to all
+ * nodes, because an empty status would release the Service's ports.
+ */
 function servingNodes({ spec }: Service, nodes: readonly Node[], slices: readonly EndpointSlice[]): readonly Node[] {
   const ready = nodes.filter(isReady);
   const endpoints = slices.flatMap((slice) => slice.endpoints).filter(({ conditions }) => conditions?.ready !== false);
@@ -99,9 +112,9 @@ function servingNodes({ spec }: Service, nodes: readonly Node[], slices: readonl
 }
 
 /**
- * Users copy the status into DNS records. So it lists only public addresses once a node reports some, and the virtual address takes the
- * place of the addresses that the nodes have in the cluster.
- * @throws OperatingError `NO_FREE_ADDRESS`
+ * Returns the addresses to list in the Service's load balancer status. Users copy them into DNS records, so only public
+ * addresses are listed once any node reports one, and the virtual address replaces the nodes' internal addresses.
+ * @throws OperatingError `NO_FREE_ADDRESS` if `loadBalancerIP` is not an address of a serving node
  */
 function addressesFor(
   { spec }: Service,
@@ -116,7 +129,8 @@ function addressesFor(
     const message = `loadBalancerIP ${loadBalancerIP} is not the address of a node that serves this Service; remove the field`;
     throw new OperatingError('NO_FREE_ADDRESS', message);
   }
-  // With the policy Local, the holder of the virtual address answers only if it has a pod of the Service.
+  // The virtual address is not used with `externalTrafficPolicy: Local`, because the node that holds it would respond
+  // only if it ran a pod of the Service.
   if (virtualAddress !== undefined && externalTrafficPolicy !== 'Local')
     return [...new Set([virtualAddress, ...reported.filter((one) => !internal.includes(one)).sort()])];
   if (reported.length === 0) return internal;

@@ -1,27 +1,31 @@
 /**
- * The seam to the infrastructure that a cluster runs on, after Kubernetes' `cloudprovider.Interface`. A provider offers either or both of two parts,
- * and the controller of an absent part does nothing. Providers never write to the API server: the controllers do.
+ * The interface to the infrastructure that a cluster runs on, modeled on Kubernetes' `cloudprovider.Interface`. A
+ * provider implements instances, load balancers or both, and the controllers for a missing part do nothing. Only
+ * controllers write to the API server; providers never do.
  *
- * A call that fails is repeated, and a new leader repeats calls that have succeeded. So every call must be idempotent. The leader's fence
- * does not cover these calls.
+ * Every call must be idempotent, because failed calls are retried and a new leader repeats calls that already
+ * succeeded. The leader's fence does not protect these calls, so a deposed leader may still make them.
  */
 import type { EndpointSlice, Node, Service, coreV1 } from '@flotilla/api';
 
 export interface CloudProvider {
   readonly instances?: Instances;
-  /** Called at the start of each term. */
+  /**
+   * Creates the provider's load balancer implementation. It is called each time the controller manager becomes the
+   * leader.
+   */
   loadBalancers?(cluster: ClusterView): LoadBalancers;
 }
 
-/** The controllers' caches, which show every write of earlier leaders. */
+/** A provider's read access to the controllers' caches, which already reflect every write of earlier leaders. */
 export interface ClusterView {
   readonly services: () => readonly Service[];
   readonly slicesOf: (service: Service) => readonly EndpointSlice[];
 }
 
-/** The machine behind a node. */
+/** The cloud provider's description of the machine that a node runs on. */
 export interface Instance {
-  /** `<provider>://<the provider's name for the machine>`. */
+  /** The machine's provider ID, in the form `<provider>://<the provider's name for the machine>`. */
   readonly providerId: string;
   readonly type?: string;
   readonly region?: string;
@@ -30,22 +34,37 @@ export interface Instance {
 
 export interface Instances {
   describe(node: Node, signal: AbortSignal): Promise<Instance>;
-  /** `gone` deletes the node, so a provider that is not sure must throw. */
+  /**
+   * Returns the state of a node's machine. The result `gone` causes the Node to be deleted, so a provider that is
+   * unsure must throw instead.
+   */
   stateOf(node: Node, signal: AbortSignal): Promise<'running' | 'shutDown' | 'gone'>;
 }
 
-/** A load balancer is identified by its Service's key, `namespace/name`. Calls are serialized. */
+/**
+ * Manages a provider's load balancers. Each is identified by its Service's key, `namespace/name`. Calls are never
+ * concurrent.
+ */
 export interface LoadBalancers {
-  /** Lists only this cluster's load balancers: any that no Service needs is deleted. */
+  /**
+   * Returns the keys of the existing load balancers. It must list only those of this cluster, because any listed load
+   * balancer that no Service needs is deleted.
+   */
   list(signal: AbortSignal): Promise<readonly string[]>;
-  /** Creates or updates the load balancer that targets these nodes. @returns the addresses at which clients reach it. */
+  /**
+   * Creates or updates the Service's load balancer so that it targets the given nodes.
+   * @returns the addresses at which clients reach the load balancer
+   */
   ensure(service: Service, nodes: readonly Node[], signal: AbortSignal): Promise<readonly coreV1.LoadBalancerIngress[]>;
   remove(key: string, signal: AbortSignal): Promise<void>;
-  /** Whether the Service's addresses can change by themselves, so that `ensure` is repeated periodically. Default: false. */
+  /**
+   * Returns true if the Service's addresses can change without any API change, in which case `ensure` is called
+   * periodically. Default: false.
+   */
   needsResync?(service: Service): boolean;
   /**
-   * Whether this provider has written the Service's status, and not another controller. Only a provider that can tell may be switched
-   * off with `loadBalancers: none`.
+   * Returns true if this provider, and not another controller, wrote the Service's status. Only a provider that
+   * implements this method can be switched off with `loadBalancers: none`.
    */
   ownsStatus?(service: Service, nodes: readonly Node[]): boolean;
 }

@@ -1,6 +1,6 @@
 /**
- * ClusterRoles with an `aggregationRule` have the rules of all ClusterRoles that its selectors select. `view`, `edit`
- * and `admin` are examples.
+ * The ClusterRole aggregation controller. It gives each ClusterRole that has an `aggregationRule` the rules of all
+ * ClusterRoles that match the rule's selectors. `view`, `edit` and `admin` are such roles.
  */
 import {
   type ClusterRole,
@@ -15,7 +15,7 @@ import type { ControllerDefinition } from '../framework/controller.ts';
 
 const selectorsOf = ({ aggregationRule }: ClusterRole) => aggregationRule?.clusterRoleSelectors ?? [];
 
-/** The rules of the selected roles, in the order of the roles' names; a rule that several have comes once. */
+/** Returns the rules of all ClusterRoles that `role` aggregates, ordered by role name and without duplicates. */
 export function aggregatedRules(role: ClusterRole, all: readonly ClusterRole[]): readonly PolicyRule[] {
   const selectors = selectorsOf(role).map(compileLabelSelector);
   const rules: PolicyRule[] = [];
@@ -36,7 +36,8 @@ export const clusterRoleAggregationController: ControllerDefinition = {
   reads: [clusterRoles],
   register({ caches, client, enqueueOn }) {
     const roles = caches.of(clusterRoles);
-    // Any change of a role may affect any aggregated role, and aggregated roles may select each other.
+    // Every aggregated role is requeued on any ClusterRole change, because any role can match a selector and aggregated
+    // roles can select each other.
     enqueueOn(clusterRoles, () =>
       roles
         .list()

@@ -1,4 +1,7 @@
-/** The jobs of a cron job: their results, and which finished ones may be deleted. */
+/**
+ * Tracks the Jobs of a CronJob: computes the CronJob's status from them, and finds and deletes finished Jobs beyond the
+ * history limits.
+ */
 import { type CronJob, type CronJobStatus, type Job, type ObjectReference, jobs } from '@flotilla/api';
 import { isNotFound } from '@flotilla/api-client';
 import type { ControllerContext } from '../framework/controller.ts';
@@ -6,7 +9,10 @@ import { findJobCondition, isOver } from '../job/outcome.ts';
 
 export const scheduledAnnotation = 'batch.kubernetes.io/cronjob-scheduled-timestamp';
 
-/** The status that follows from the jobs: which jobs still run, and when one last succeeded. */
+/**
+ * Computes a CronJob's status from its Jobs: the active Jobs and the last successful time. It also records Events for
+ * finished, missing and unexpected Jobs.
+ */
 export function statusFrom({ recorder }: ControllerContext, cronJob: CronJob, children: readonly Job[]): CronJobStatus {
   const { status = {} } = cronJob;
   const listed = new Set((status.active ?? []).map(({ uid }) => uid));
@@ -41,7 +47,10 @@ export function statusFrom({ recorder }: ControllerContext, cronJob: CronJob, ch
   };
 }
 
-/** The write that records a run fails if the user edits the cron job at that moment. */
+/**
+ * Returns true if the Job was scheduled after the CronJob's `lastScheduleTime`, meaning that its run was not recorded.
+ * That happens when the status write conflicts with a user's edit of the CronJob.
+ */
 function isUnrecordedRun({ metadata }: Job, { lastScheduleTime = '' }: CronJobStatus): boolean {
   return (metadata.annotations?.[scheduledAnnotation] ?? '') > lastScheduleTime;
 }
@@ -51,7 +60,10 @@ export function referenceTo({ apiVersion, kind, metadata }: Job): ObjectReferenc
   return { apiVersion, kind, namespace, name, uid, resourceVersion };
 }
 
-/** The finished jobs beyond the two history limits, oldest first. */
+/**
+ * Returns the finished Jobs that exceed `successfulJobsHistoryLimit` or `failedJobsHistoryLimit`, oldest first within
+ * each group.
+ */
 export function expiredJobs(cronJob: CronJob, children: readonly Job[]): readonly Job[] {
   const { successfulJobsHistoryLimit = 3, failedJobsHistoryLimit = 1 } = cronJob.spec;
   const begun = ({ status, metadata }: Job): string =>

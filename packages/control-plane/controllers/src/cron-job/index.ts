@@ -1,6 +1,6 @@
 /**
- * CronJob: one job for each time of a schedule. A job's name is computed from its time, so a repeated create cannot
- * make a second job.
+ * The CronJob controller, which creates one Job for each scheduled time. A Job's name is derived from its scheduled
+ * time, so a retried create cannot produce a second Job.
  */
 import {
   type CronJob,
@@ -25,7 +25,7 @@ import { nothingSelected, findOwners } from '../ownership/owner-kind.ts';
 import { expiredJobs, referenceTo, removeJob, scheduledAnnotation, statusFrom } from './history.ts';
 import { type Schedule, dueSince, manyMissed, compileCronSchedule } from './schedule.ts';
 
-/** The reconcile is scheduled this much after the due time, so that it never runs too early. */
+/** Milliseconds added to the delay until the next scheduled time, so that the reconcile never runs too early. */
 const slackMs = 100;
 const recheckMs = 1000;
 
@@ -41,7 +41,8 @@ export const cronJobController: ControllerDefinition = {
     enqueueOn(jobs, findOwners(caches, nothingSelected(cronJobs)));
 
     return async (key, signal) => {
-      // While one cache lags behind a run, its job would look unexpected, and a replaced job missing.
+      // The reconcile waits until both caches show the controller's last writes. Otherwise a new Job would be reported
+      // as unexpected, or a replaced Job as missing.
       const isSeen =
         statuses.areSeen(key, caches.of(cronJobs).revision) && creations.areSeen(key, caches.of(jobs).revision);
       if (!isSeen) return { requeueAfterMs: recheckMs };
@@ -63,7 +64,10 @@ export const cronJobController: ControllerDefinition = {
   },
 };
 
-/** The cache may not show yet a job that the status lists. The server is asked for such a job, or `Forbid` would start a second one. */
+/**
+ * Returns the Jobs of a CronJob. A Job that the status lists but the cache lacks is read from the API server, because
+ * otherwise a second Job could start despite `concurrencyPolicy: Forbid`.
+ */
 async function childrenOf(
   { caches, client }: ControllerContext,
   { metadata: { namespace, uid = '' }, status }: CronJob,
@@ -85,7 +89,10 @@ interface State {
   readonly nowMs: number;
 }
 
-/** Returns undefined while the cron job is suspended, or its schedule is invalid. */
+/**
+ * Parses a CronJob's schedule. Returns undefined if the CronJob is suspended, or if the schedule is invalid, which also
+ * records a warning Event.
+ */
 function readSchedule({ context, cronJob }: State): Schedule | undefined {
   const { schedule, timeZone, suspend } = cronJob.spec;
   if (suspend === true) return undefined;
@@ -125,8 +132,8 @@ async function startDue(
     recorder.record(cronJob, { type: 'Warning', reason: 'MissSchedule', message });
     return unchanged;
   }
-  // The job for this very time may exist already, if the status write failed after its creation. It does not count as
-  // an earlier run.
+  // The Job for this scheduled time may already exist if the status write failed after it was created. That Job is
+  // excluded because it is not an earlier run.
   const running = children.filter((job) => !isOver(job) && job.metadata.name !== jobName(cronJob, dueMs));
   if (concurrencyPolicy === 'Forbid' && running.length > 0) {
     const message = 'Not starting job because prior execution is running and concurrency policy is Forbid';
@@ -147,8 +154,8 @@ function jobName({ metadata }: CronJob, dueMs: number): string {
 }
 
 /**
- * Returns undefined when the namespace is terminating, or the name was taken and no job of this cron job has it now.
- * Other failures are thrown.
+ * Creates the Job for a scheduled time, or returns that Job if it already exists. Returns undefined if the namespace is
+ * terminating, or if the name was taken but does not now belong to a Job of this CronJob. Other errors are thrown.
  */
 async function createJob(
   { client, recorder, metrics, clock }: ControllerContext,
@@ -173,7 +180,8 @@ async function createJob(
   } catch (error) {
     if (isNamespaceTerminating(error)) return undefined;
     if (isAlreadyExists(error)) {
-      // An earlier reconcile may have created the job without recording it.
+      // An earlier reconcile may have created the Job without recording it in the status, so the existing Job is used
+      // if this CronJob controls it.
       const found = await client.resource(jobs).get(at, { signal }).catch(undefinedIfGone);
       return found && isControlledBy(found, cronJob) ? found : undefined;
     }
@@ -187,7 +195,10 @@ function undefinedIfGone(error: unknown): undefined {
   if (!isNotFound(error)) throw error;
 }
 
-/** Returns undefined if nothing was written. */
+/**
+ * Writes the CronJob's status and returns the updated CronJob. Returns undefined if the status is unchanged or the
+ * CronJob was deleted.
+ */
 async function writeStatus(
   { context, cronJob }: State,
   status: CronJobStatus,

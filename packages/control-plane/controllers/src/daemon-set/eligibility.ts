@@ -1,4 +1,4 @@
-/** Which nodes a DaemonSet's pods belong on, and what such a pod is like. */
+/** Decides on which nodes a DaemonSet's pods should run, and builds the pod for a node. */
 import {
   type DaemonSet,
   type Node,
@@ -15,7 +15,10 @@ export const templateGenerationAnnotation = 'deprecated.daemonset.template.gener
 
 const exists = (key: string, effect: string): Toleration => ({ key, operator: 'Exists', effect });
 
-/** Daemons serve the node itself, so they tolerate taints that evict other pods. */
+/**
+ * The tolerations that are added to every DaemonSet pod. Such pods serve the node itself, so they tolerate the node
+ * condition taints that repel or evict other pods.
+ */
 const daemonTolerations: readonly Toleration[] = [
   exists('node.kubernetes.io/not-ready', 'NoExecute'),
   exists('node.kubernetes.io/unreachable', 'NoExecute'),
@@ -36,7 +39,10 @@ function tolerationsOf({ spec }: DaemonSet): readonly Toleration[] {
   return [...tolerations.filter((one) => !added.some((other) => isSame(one, other))), ...added];
 }
 
-/** The pod for one node. The scheduler binds it, but its affinity allows only that node. */
+/**
+ * Builds a DaemonSet's pod for one node. The scheduler still binds the pod, but its node affinity allows only that
+ * node.
+ */
 export function daemonPod(
   set: DaemonSet,
   { name, node, hash }: { readonly name: string; readonly node: string; readonly hash: string },
@@ -59,9 +65,9 @@ export function daemonPod(
 }
 
 export interface Eligibility {
-  /** Whether a pod should be created on the node. */
+  /** True if the DaemonSet should create a pod on the node. */
   readonly shouldRun: boolean;
-  /** Whether an existing pod may stay on the node. */
+  /** True if an existing pod of the DaemonSet may stay on the node. */
   readonly mayStay: boolean;
 }
 
@@ -80,7 +86,10 @@ export function compileNodeEligibility(set: DaemonSet): (node: Node) => Eligibil
   };
 }
 
-/** The node that a pod is on, or is meant for. */
+/**
+ * Returns the name of the node that a DaemonSet pod is bound to or, if it is not bound yet, the node that its affinity
+ * names.
+ */
 export function targetNodeNameOf({ spec }: Pod): string | undefined {
   if (spec.nodeName !== undefined && spec.nodeName !== '') return spec.nodeName;
   const [only] = namedNodes(spec) ?? [];

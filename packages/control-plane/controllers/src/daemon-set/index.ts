@@ -1,4 +1,4 @@
-/** DaemonSet: one pod on each node that it is for. */
+/** The DaemonSet controller, which runs one pod of each DaemonSet on every eligible node. */
 import {
   type ControllerRevision,
   type DaemonSet,
@@ -49,7 +49,7 @@ export const daemonSetController: ControllerDefinition = {
       gatheringMs(caches.of(daemonSets).get(key)?.status?.desiredNumberScheduled ?? 0);
     enqueueOn(pods, findOwners(caches, ownerKind), { delayMsOf });
     enqueueOn(nodes, () => caches.of(daemonSets).list().map(keyOf), {
-      // Ignore heartbeats: only changes that affect a node's eligibility matter.
+      // Node heartbeats are ignored, because only changes to labels and taints affect whether a node is eligible.
       matters: (old, { metadata, spec }) =>
         !deepEqual(old.metadata.labels, metadata.labels) || !deepEqual(old.spec.taints, spec.taints),
       delayMsOf,
@@ -108,7 +108,10 @@ interface State {
   readonly nowMs: number;
 }
 
-/** Every node with the set's pods on it, and every node that is gone and had some. */
+/**
+ * Groups a DaemonSet's pods by node. The result has an entry for every existing node, and for every deleted node that
+ * unscheduled pods still target.
+ */
 function placesOf({ context, writer, set, owned }: State): readonly NodePods[] {
   const byNode = new Map<string, Pod[]>();
   const alive = new Set(writer.alive(set, owned));
@@ -134,7 +137,8 @@ function placesOf({ context, writer, set, owned }: State): readonly NodePods[] {
       return place;
     });
   const nowhere = { shouldRun: false, mayStay: false };
-  // The pod garbage collector removes pods that are bound to a deleted node.
+  // For a deleted node, only unbound pods are kept for removal here, because the pod garbage collector deletes the pods
+  // that are bound to it.
   const waiting = [...byNode].map(([node, all]) => ({
     node,
     eligibility: nowhere,
@@ -165,7 +169,8 @@ async function writeStatus(
   signal: AbortSignal,
 ): Promise<undefined> {
   const wanted = places.filter(({ eligibility }) => eligibility.shouldRun);
-  // Only the oldest pod of a node counts, even while it terminates. Else `kubectl rollout status` would end before a surge does.
+  // Only the oldest pod on each node counts toward the status, even while it is terminating. Otherwise
+  // `kubectl rollout status` would finish before a surge update is complete.
   const present = owned.filter((pod) => !(isTerminating(pod) && isFinished(pod)));
   const newestFirst = present.sort((a, b) => olderFirst(b, a));
   const oldest = new Map(newestFirst.map((pod) => [targetNodeNameOf(pod), pod]));

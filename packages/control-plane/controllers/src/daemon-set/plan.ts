@@ -1,9 +1,11 @@
 /**
- * Plans the next step of a DaemonSet: a pure function from nodes and pods to the pods to create and to remove.
+ * Plans the next step for a DaemonSet. The plan is a pure function of the nodes and pods, and lists the pods to create
+ * and to delete.
  *
- * First, each node that should have a pod gets one, and pods on other nodes are removed. Then pods of the old revision are replaced, as
- * many at a time as the strategy allows: with `maxSurge` the new pod starts before the old one is removed; otherwise up to `maxUnavailable`
- * nodes are without a pod for a while. An old pod that is not available can always be replaced. It counts as unavailable, but needs no room in the surge.
+ * First, every node that should have a pod gets one, and pods on other nodes are deleted. Then pods of an old revision
+ * are replaced, as many at a time as the update strategy allows. With `maxSurge`, the new pod starts before the old pod
+ * is deleted. Otherwise, up to `maxUnavailable` nodes are temporarily without a pod. An old pod that is unavailable can
+ * always be replaced: it counts against `maxUnavailable`, but not against `maxSurge`.
  */
 import { type Pod, isFinished } from '@flotilla/api';
 import type { Eligibility } from './eligibility.ts';
@@ -11,9 +13,11 @@ import type { Eligibility } from './eligibility.ts';
 export interface NodePods {
   readonly node: string;
   readonly eligibility: Eligibility;
-  /** The pods that are not being deleted, oldest first. */
+  /** The DaemonSet's pods on this node that are not terminating, oldest first. */
   readonly pods: readonly Pod[];
-  /** A pod that is being deleted still runs there, and may hold the node's ports and files. */
+  /**
+   * True if a terminating pod of the DaemonSet is still running on the node, where it may hold host ports and files.
+   */
   readonly isVacating?: boolean;
 }
 
@@ -27,7 +31,7 @@ export interface PlanInput {
 }
 
 export interface Plan {
-  /** Names of nodes. */
+  /** The names of the nodes on which to create a pod. */
   readonly create: readonly string[];
   readonly remove: readonly Pod[];
 }
@@ -35,13 +39,16 @@ export interface Plan {
 export function planNext(input: PlanInput): Plan {
   const kept = input.places.map((place) => settle(place, input));
   const base = { create: kept.flatMap(({ create }) => create), remove: kept.flatMap(({ remove }) => remove) };
-  // Pods are replaced only when there is nothing else to do.
+  // The rolling update proceeds only when no pod is missing and none is surplus.
   if (!input.isRolling || base.create.length + base.remove.length > 0) return base;
   const places = input.places.filter(({ eligibility }) => eligibility.shouldRun || eligibility.mayStay);
   return input.maxSurge > 0 ? surge(input, places) : replace(input, places);
 }
 
-/** Each node keeps at most one pod, or an old one and a new one during a surge. */
+/**
+ * Plans the creations and deletions that leave a node with at most one pod, or with one old and one new pod during a
+ * surge update.
+ */
 function settle(
   { node, eligibility, pods, isVacating = false }: NodePods,
   { isUpdated, isAvailable, maxSurge, isRolling }: PlanInput,
@@ -75,7 +82,8 @@ function surge({ isUpdated, isAvailable, maxSurge }: PlanInput, places: readonly
   const isFree = ({ pods }: NodePods): boolean => pods.every((pod) => !isAvailable(pod));
   let budget = maxSurge - underWay;
   const create = old.filter(isWanted).filter((place) => isFree(place) || budget-- > 0);
-  // A node with a NoSchedule taint would never get the new pod. Its old pod goes when the nodes that should have a pod are served.
+  // A node with a NoSchedule taint never gets a new pod. Its old pod is deleted once no node that should run a pod has
+  // only unavailable ones, or earlier if the old pod is itself unavailable.
   const areServed = !places.filter(isWanted).some(isFree);
   const left = old.filter((place) => !isWanted(place) && (areServed || isFree(place)));
   return { create: create.map(({ node }) => node), remove: left.flatMap(({ pods }) => pods) };

@@ -1,6 +1,6 @@
 /**
- * A daemon that fails again and again is replaced with a growing delay: 1 s, 2 s, 4 s, … up to 15 min, counted for each
- * node.
+ * Delays the replacement of DaemonSet pods that fail repeatedly. The backoff is tracked per node and doubles from 1 s
+ * up to 15 min.
  */
 import { type DaemonSet, type Pod, isFinished } from '@flotilla/api';
 import type { Clock } from '@flotilla/base';
@@ -9,7 +9,10 @@ const firstMs = 1000;
 const mostMs = 900_000;
 
 export interface RestartPause {
-  /** Leaves out failed pods whose node must wait, and says for how long at least, milliseconds. */
+  /**
+   * Filters the pods to delete, omitting failed pods whose node is still in backoff. `waitMs` is the time in
+   * milliseconds until the first of those backoffs ends.
+   */
   restrain(set: DaemonSet, pods: readonly Pod[]): { readonly remove: readonly Pod[]; readonly waitMs: number };
 }
 
@@ -27,7 +30,7 @@ export function createRestartPause(clock: Clock): RestartPause {
           waitMs = Math.min(waitMs, last.untilMs - nowMs);
           return false;
         }
-        // A node where nothing failed for half an hour begins anew.
+        // The backoff is reset if no pod has failed on the node for 30 minutes.
         const isForgotten = !last || nowMs - last.untilMs > 2 * mostMs;
         const pauseMs = isForgotten ? firstMs : Math.min(mostMs, 2 * last.pauseMs);
         pauses.set(key, { untilMs: nowMs + pauseMs, pauseMs });

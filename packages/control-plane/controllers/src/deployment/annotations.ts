@@ -1,4 +1,7 @@
-/** The annotations that tell kubectl and later reconciles a ReplicaSet's revision, and the size of its rollout. */
+/**
+ * Reads and builds the ReplicaSet annotations that record its revision and the size of its Deployment. Both kubectl and
+ * later reconciles rely on them.
+ */
 import type { Deployment, ReplicaSet } from '@flotilla/api';
 import { rollingUpdateBounds, desiredReplicas } from './bounds.ts';
 
@@ -19,19 +22,22 @@ const notCopied = new Set([
 type Annotations = Readonly<Record<string, string>>;
 
 export function revisionAnnotationOf({ metadata }: ReplicaSet | Deployment): number {
-  // Users can write the annotation. No revision follows NaN, so the controller would try to write one for ever.
+  // A non-numeric value is treated as 0 because users can edit the annotation. With NaN, the controller would try to
+  // write the next revision forever.
   const revision = Number(metadata.annotations?.[revisionAnnotation] ?? 0);
   return Number.isFinite(revision) ? revision : 0;
 }
 
-/** The number in an annotation, if there is one. */
+/** Returns the integer value of a ReplicaSet's annotation, or undefined if it is missing or not an integer. */
 export function numberIn({ metadata }: ReplicaSet, annotation: string): number | undefined {
   const text = metadata.annotations?.[annotation];
   const value = Number(text);
   return text === undefined || !Number.isSafeInteger(value) ? undefined : value;
 }
 
-/** Returns the annotations that every ReplicaSet of the rollout has about its size. */
+/**
+ * Returns the `desired-replicas` and `max-replicas` annotations, which record the Deployment's size on its ReplicaSets.
+ */
 export function sizeAnnotations(deployment: Deployment): Annotations {
   const replicas = desiredReplicas(deployment.spec);
   return {
@@ -40,13 +46,16 @@ export function sizeAnnotations(deployment: Deployment): Annotations {
   };
 }
 
-/** The deployment's own annotations, as its newest ReplicaSet carries them (`kubernetes.io/change-cause` among them). */
+/**
+ * Returns the Deployment's annotations that are copied to its newest ReplicaSet, such as `kubernetes.io/change-cause`.
+ */
 function copiedAnnotations({ metadata }: Deployment): Annotations {
   return Object.fromEntries(Object.entries(metadata.annotations ?? {}).filter(([name]) => !notCopied.has(name)));
 }
 
 /**
- * The annotations of the newest ReplicaSet. After a rollback it gets the next revision, and records its earlier ones.
+ * Returns the annotations that the newest ReplicaSet should have. A ReplicaSet that becomes the newest again through a
+ * rollback gets the next revision, and its earlier revisions go into the `revision-history` annotation.
  */
 export function newestAnnotations(
   deployment: Deployment,

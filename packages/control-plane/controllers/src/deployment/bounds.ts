@@ -1,4 +1,7 @@
-/** The limits of a rollout: how many extra pods it may have, and how many may be unavailable. */
+/**
+ * Computes the limits of a Deployment's rollout: how many extra pods may exist (`maxSurge`) and how many may be
+ * unavailable (`maxUnavailable`).
+ */
 import type { Deployment } from '@flotilla/api';
 
 export interface Bounds {
@@ -7,7 +10,8 @@ export interface Bounds {
 }
 
 /**
- * Percentages of the wanted replicas: surge rounded up, unavailability down. If both are 0, one pod may be unavailable.
+ * Resolves `maxSurge` and `maxUnavailable` to pod counts. Percentages refer to the desired replicas, with `maxSurge`
+ * rounded up and `maxUnavailable` rounded down. If both come to 0, one pod may be unavailable.
  */
 export function rollingUpdateBounds({ spec }: Deployment): Bounds {
   if (spec.strategy.type === 'Recreate') return { maxSurge: 0, maxUnavailable: 0 };
@@ -23,7 +27,7 @@ function amountOf(value: number | string, total: number, round: (share: number) 
   return round((Number.parseInt(value, 10) * total) / 100);
 }
 
-/** `spec.replicas`, whose absence means one. */
+/** Returns `spec.replicas`, which defaults to 1. */
 export function desiredReplicas({ replicas }: { readonly replicas?: number | undefined }): number {
   return replicas ?? 1;
 }

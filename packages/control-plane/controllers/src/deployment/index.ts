@@ -1,4 +1,7 @@
-/** Deployment: moves the pods from the old template's ReplicaSets to the new one's, within the Deployment's limits. */
+/**
+ * The Deployment controller. It rolls out a new pod template by scaling the new ReplicaSet up and the old ReplicaSets
+ * down, within the limits of the Deployment's strategy.
+ */
 import { type ReplicaSet, deployments, pods, replicaSets } from '@flotilla/api';
 import { isNotFound, keyOf } from '@flotilla/api-client';
 import type { ControllerDefinition } from '../framework/controller.ts';
@@ -16,14 +19,18 @@ import { rollOn } from './rolling.ts';
 import type { Step } from './sizing.ts';
 import { computeDeploymentStatus } from './status.ts';
 
-/** After a write, the key is reconciled again after this time, even if no event arrives. */
+/**
+ * Milliseconds after which a Deployment is reconciled again if the cache does not yet show the controller's own write,
+ * even if no event arrives.
+ */
 const recheckMs = 1000;
 const ownerKind = selectingOwner(deployments);
 
 export const deploymentController: ControllerDefinition = {
   name: 'deployment-controller',
   serviceAccount: 'deployment-controller',
-  // A worker mostly waits for the server. With few workers, a busy server makes this controller the limit of all rollouts.
+  // There are many workers because each spends most of its time waiting for the API server. With few workers, this
+  // controller would be the bottleneck of all rollouts when the server is busy.
   workers: 32,
   batchesWrites: true,
   reads: [deployments, replicaSets, pods],
@@ -34,7 +41,7 @@ export const deploymentController: ControllerDefinition = {
     const concernedBy = findOwners(caches, ownerKind);
     enqueueOn(deployments, (deployment) => [keyOf(deployment)], { isNewWork: isUnobserved });
     enqueueOn(replicaSets, concernedBy);
-    // Recreate waits for the last old pod to end.
+    // Pod deletions requeue the Deployment because the Recreate strategy waits for the last old pod to terminate.
     enqueueOn(pods, (pod, change) => {
       const replicaSet = change === 'deleted' ? controllerAmong(caches, replicaSets, pod) : undefined;
       return replicaSet ? concernedBy(replicaSet, change) : [];
@@ -44,7 +51,8 @@ export const deploymentController: ControllerDefinition = {
       if (!statuses.isSeen(key)) return { requeueAfterMs: recheckMs };
       const deployment = caches.of(deployments).get(key);
       if (!deployment) return undefined;
-      // Decisions compare the ReplicaSets with each other, so the cache must show our own last write.
+      // The reconcile waits until the cache shows the controller's last ReplicaSet write, because scaling decisions
+      // compare the ReplicaSets with each other.
       if (!written.areSeen(key, caches.of(replicaSets).revision)) return { requeueAfterMs: recheckMs };
       const owned = await findDependents(context, { owner: deployment, ownerKind, type: replicaSets }, signal);
       const rollout = groupReplicaSets(deployment, owned);

@@ -1,7 +1,7 @@
 /**
- * Finds, corrects or makes the ReplicaSet of the current template. Its name is computed from the deployment and the
- * template, so a repeated create cannot make a second one. A name taken by another template counts as a collision and
- * changes the hash.
+ * Finds, updates or creates the ReplicaSet for a Deployment's current pod template. The ReplicaSet's name is derived
+ * from the Deployment and a hash of the template, so a retried create cannot produce a second ReplicaSet. If a
+ * ReplicaSet with another template has that name, the collision count is increased, which changes the hash.
  */
 import {
   type Deployment,
@@ -20,7 +20,10 @@ import { rollingUpdateBounds, desiredReplicas } from './bounds.ts';
 import { type Rollout, matchesDeploymentTemplate, podTemplateHashLabel, wantedBy } from './replica-sets.ts';
 import { type Step, tellScaled, updateReplicaSet } from './sizing.ts';
 
-/** The size that the newest ReplicaSet may have now, given what the others still hold. */
+/**
+ * Returns the number of replicas that the newest ReplicaSet may have now, given `maxSurge` and the replicas of the old
+ * ReplicaSets.
+ */
 export function newestSize({ deployment, newest, old }: Rollout): number {
   const wanted = desiredReplicas(deployment.spec);
   const current = newest ? desiredReplicas(newest.spec) : 0;
@@ -106,7 +109,10 @@ async function countCollision({ context, signal }: Step, deployment: Deployment)
   await context.client.resource(deployments).updateStatus({ ...deployment, status }, { signal });
 }
 
-/** The deployment shows the revision of its newest ReplicaSet. The annotation is written with the status, which raises no generation. */
+/**
+ * Copies the newest ReplicaSet's revision annotation to the Deployment in memory. The annotation is saved by the later
+ * status update, which does not increase the generation.
+ */
 function adoptRevision(rollout: Rollout): void {
   const { deployment, newest } = rollout;
   const revision = newest ? revisionAnnotationOf(newest) : 0;

@@ -1,10 +1,13 @@
-/** The Progressing condition: whether a rollout moves, is complete, is paused, or has exceeded its deadline. */
+/**
+ * Computes a Deployment's Progressing condition, which reports whether the rollout is progressing, complete, paused or
+ * past its deadline.
+ */
 import type { Deployment, DeploymentCondition, DeploymentStatus, ReplicaSet } from '@flotilla/api';
 import { desiredReplicas } from './bounds.ts';
 
 export type Condition = Pick<DeploymentCondition, 'type' | 'status' | 'reason' | 'message'>;
 
-/** This value of `progressDeadlineSeconds` means no deadline. */
+/** The value of `progressDeadlineSeconds` (the largest int32) that means "no deadline". */
 const noDeadline = 2_147_483_647;
 
 export const available = 'NewReplicaSetAvailable';
@@ -33,7 +36,10 @@ function hasMoved(before: DeploymentStatus, now: DeploymentStatus): boolean {
   );
 }
 
-/** Milliseconds until the deadline passes, if one runs. */
+/**
+ * Returns the milliseconds until a Deployment's progress deadline passes, or undefined if no deadline currently
+ * applies.
+ */
 export function deadlineInMs({ spec, status }: Deployment, nowMs: number): number | undefined {
   const { progressDeadlineSeconds: seconds } = spec;
   const progressing = findDeploymentCondition(status, 'Progressing');
@@ -50,7 +56,10 @@ export interface Observation {
   readonly nowMs: number;
 }
 
-/** The condition as it should be now, or undefined to leave it as it is. `touched` renews its time even if it stays. */
+/**
+ * Returns the new Progressing condition, or undefined if the existing condition should stay. If `touched` is true, the
+ * condition's `lastUpdateTime` is refreshed even when nothing else in it changes.
+ */
 export function computeProgressCondition(
   observation: Observation,
 ): { readonly condition: Condition; readonly touched: boolean } | undefined {
@@ -94,16 +103,16 @@ export function computeProgressCondition(
 }
 
 /**
- * Whether the condition describes another rollout: it does not name the newest ReplicaSet. `DeploymentResumed` never
- * counts as another rollout.
+ * Returns true if the Progressing condition belongs to an earlier rollout, which is the case if its message does not
+ * name the newest ReplicaSet. A `DeploymentResumed` condition is always treated as current.
  */
 function isOfAnother({ reason, message }: DeploymentCondition, { metadata }: ReplicaSet): boolean {
   return reason !== 'DeploymentResumed' && message?.includes(`"${metadata.name}"`) !== true;
 }
 
 /**
- * The condition of a rollout that has just begun. Its deadline counts from now, whatever happened to the previous
- * rollout. A ReplicaSet that is older than `since` was found, not created.
+ * Returns the Progressing condition for a rollout that has just started, which restarts the progress deadline. If the
+ * ReplicaSet is older than `since`, the reason is `FoundNewReplicaSet` instead of `NewReplicaSetCreated`.
  */
 function begun({ metadata }: ReplicaSet, since = ''): Condition {
   const { name, creationTimestamp = '' } = metadata;

@@ -1,6 +1,6 @@
 /**
- * Scales a deployment that is resized in the middle of a rollout, or while it is paused: each ReplicaSet gets its share
- * of the change, so that the risk of the rollout stays what it was.
+ * Implements proportional scaling for a Deployment that is resized during a rollout or while paused. Each ReplicaSet
+ * gets a share of the change in proportion to its size, so the ratio of old to new pods stays the same.
  */
 import type { ReplicaSet } from '@flotilla/api';
 import { desiredReplicasAnnotation, maxReplicasAnnotation, numberIn, revisionAnnotationOf } from './annotations.ts';
@@ -8,12 +8,13 @@ import { rollingUpdateBounds, desiredReplicas } from './bounds.ts';
 import { type Rollout, activeReplicaSets, allReplicaSets, olderFirst, wantedBy } from './replica-sets.ts';
 import { type Step, resizeReplicaSet } from './sizing.ts';
 
-/** Whether the deployment's size changed since its ReplicaSets were last sized. */
+/** Returns true if the Deployment's `spec.replicas` has changed since its ReplicaSets were last scaled. */
 export function isResized(rollout: Rollout): boolean {
   const { spec } = rollout.deployment;
   const wanted = desiredReplicas(spec);
   const active = activeReplicaSets(allReplicaSets(rollout));
-  // Recreate has one size at a time: its next step sets it.
+  // The Recreate strategy does not scale proportionally. With several active ReplicaSets, its next rollout step sets
+  // their sizes instead.
   if (spec.strategy.type === 'Recreate' && active.length > 1) return false;
   return active.some((replicaSet) => {
     const desired = numberIn(replicaSet, desiredReplicasAnnotation);
@@ -40,13 +41,18 @@ function latestOf(replicaSets: readonly ReplicaSet[]): ReplicaSet | undefined {
   return [...replicaSets].sort((a, b) => revisionAnnotationOf(b) - revisionAnnotationOf(a))[0];
 }
 
-/** Whether the newest ReplicaSet is complete, so that only old pods remain to be removed. */
+/**
+ * Returns true if the newest ReplicaSet has all desired replicas available, so that only old pods remain to be removed.
+ */
 function isSaturated(newest: ReplicaSet, wanted: number): boolean {
   const desired = numberIn(newest, desiredReplicasAnnotation);
   return desiredReplicas(newest.spec) === wanted && desired === wanted && newest.status?.availableReplicas === wanted;
 }
 
-/** The new size of each active ReplicaSet; what rounding leaves over goes to the largest. */
+/**
+ * Returns the new size of each active ReplicaSet under proportional scaling. The rounding remainder goes to the largest
+ * ReplicaSet.
+ */
 export function proportionalSizes(rollout: Rollout): ReadonlyMap<ReplicaSet, number> {
   const { deployment } = rollout;
   const wanted = desiredReplicas(deployment.spec);
@@ -77,7 +83,7 @@ function shareOf(size: number, factor: number): number {
   return Math.round(size * factor) - size;
 }
 
-/** Among ReplicaSets of equal size, the newer grows first and the older shrinks first. */
+/** Orders ReplicaSets of equal size: the newer one comes first when scaling up, and the older one when scaling down. */
 function tieBreak(change: number, a: ReplicaSet, b: ReplicaSet): number {
   return change > 0 ? olderFirst(b, a) : olderFirst(a, b);
 }

@@ -1,4 +1,7 @@
-/** Recreate: no pod of the new template begins before the last of the old ones has ended. */
+/**
+ * Implements a Deployment's Recreate strategy, in which no pod of the new template starts until all old pods have
+ * terminated.
+ */
 import { type Pod, isFinished, pods } from '@flotilla/api';
 import { byController } from '../ownership/indexes.ts';
 import { desiredReplicas } from './bounds.ts';
@@ -15,7 +18,7 @@ export async function rollOutByRecreating(step: Step): Promise<void> {
   if (rollout.newest) await resizeReplicaSet(step, rollout.newest, desiredReplicas(rollout.deployment.spec));
 }
 
-/** A pod that is being deleted still runs. */
+/** Returns true if any pod of an old ReplicaSet has not finished. A terminating pod still counts as running. */
 function oldPodsRun({ context, rollout }: Step): boolean {
   const podsOf = (uid: string | undefined): readonly Pod[] => context.caches.of(pods).find(byController, uid ?? '');
   return rollout.old.some(({ metadata }) => podsOf(metadata.uid).some((pod) => !isFinished(pod)));

@@ -1,6 +1,7 @@
 /**
- * The ReplicaSets of a deployment as one reconcile sees them: the newest (the one of the current template, once it exists) and
- * the old ones. `Rollout` is changed in place as the reconcile writes, so that later steps count with what earlier ones did.
+ * The ReplicaSets of a Deployment during one reconcile: the newest, which has the current pod template and may not
+ * exist yet, and the old ones. A `Rollout` is updated in place after each write, so that later steps of the reconcile
+ * see the results of earlier steps.
  */
 import { type Deployment, type PodTemplateSpec, type ReplicaSet, deepEqual } from '@flotilla/api';
 import { desiredReplicas } from './bounds.ts';
@@ -8,7 +9,7 @@ import { desiredReplicas } from './bounds.ts';
 export interface Rollout {
   deployment: Deployment;
   newest: ReplicaSet | undefined;
-  /** Oldest first. */
+  /** The ReplicaSets of earlier pod templates, oldest first. */
   old: readonly ReplicaSet[];
 }
 
@@ -28,14 +29,14 @@ export function allReplicaSets({ newest, old }: Rollout): readonly ReplicaSet[] 
   return newest ? [...old, newest] : old;
 }
 
-/** Puts a newer version of a ReplicaSet into the rollout. */
+/** Replaces the rollout's copy of a ReplicaSet with an updated version of the same object. */
 export function replaceInRollout(rollout: Rollout, replicaSet: ReplicaSet): void {
   const { uid } = replicaSet.metadata;
   if (rollout.newest?.metadata.uid === uid) rollout.newest = replicaSet;
   rollout.old = rollout.old.map((one) => (one.metadata.uid === uid ? replicaSet : one));
 }
 
-/** The ReplicaSets that want at least one pod. */
+/** Returns the ReplicaSets whose `spec.replicas` is at least 1. */
 export function activeReplicaSets(replicaSets: readonly ReplicaSet[]): readonly ReplicaSet[] {
   return replicaSets.filter(({ spec }) => desiredReplicas(spec) > 0);
 }
@@ -55,10 +56,12 @@ export function sumOverReplicaSets(
   return replicaSets.reduce((total, replicaSet) => total + measure(replicaSet), 0);
 }
 
-/** Distinguishes the pods of one template from those of another. */
+/**
+ * The label that distinguishes the pods of a Deployment's different pod templates. Its value is a hash of the template.
+ */
 export const podTemplateHashLabel = 'pod-template-hash';
 
-/** Whether the ReplicaSet was made from the deployment's template; the hash label itself does not count. */
+/** Returns true if the ReplicaSet's pod template equals the Deployment's, ignoring the `pod-template-hash` label. */
 export function matchesDeploymentTemplate(replicaSet: ReplicaSet, deployment: Deployment): boolean {
   return deepEqual(withoutHash(replicaSet.spec.template), withoutHash(deployment.spec.template));
 }

@@ -1,7 +1,7 @@
 /**
- * One step of a rolling update. It first scales the newest ReplicaSet up, as far as maxSurge allows. If that cannot
- * grow, it scales the old ones down, as far as maxUnavailable allows. Unavailable pods are removed first, because that
- * does not lower availability.
+ * Implements one step of a Deployment's rolling update. A step first scales the newest ReplicaSet up as far as
+ * `maxSurge` allows. If the newest ReplicaSet cannot grow, the step scales the old ReplicaSets down as far as
+ * `maxUnavailable` allows. Unavailable pods are removed first, because removing them does not reduce availability.
  */
 import { type ReplicaSet } from '@flotilla/api';
 import { rollingUpdateBounds, desiredReplicas } from './bounds.ts';
@@ -9,7 +9,10 @@ import { newestSize } from './newest-replica-set.ts';
 import { activeReplicaSets, allReplicaSets, countAvailableReplicas, wantedBy } from './replica-sets.ts';
 import { type Step, resizeReplicaSet } from './sizing.ts';
 
-/** @returns whether anything was resized. */
+/**
+ * Performs one step of a rolling update.
+ * @returns true if any ReplicaSet was resized
+ */
 export async function rollOn(step: Step): Promise<boolean> {
   return (await growNewest(step)) || (await shrinkOld(step));
 }
@@ -41,9 +44,9 @@ function unavailableIn({ spec, status }: ReplicaSet): number {
 }
 
 interface Shrinking {
-  /** How many pods may go in all. */
+  /** The maximum number of pods to remove from all old ReplicaSets together. */
   readonly budget: number;
-  /** How many may go from one ReplicaSet. */
+  /** Returns the maximum number of pods to remove from the given ReplicaSet. */
   by(replicaSet: ReplicaSet): number;
 }
 

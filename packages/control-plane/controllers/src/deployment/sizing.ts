@@ -1,6 +1,6 @@
 /**
- * The only place that resizes a ReplicaSet. It updates the version that was read, sets the annotations, and records an
- * event.
+ * Resizes the ReplicaSets of a Deployment; no other module does so. A resize is an update conditional on the
+ * resourceVersion that was read. It also sets the size annotations and records an Event.
  */
 import { type Deployment, type ReplicaSet, deepEqual, replicaSets } from '@flotilla/api';
 import { keyOf } from '@flotilla/api-client';
@@ -18,7 +18,10 @@ export interface Step {
   readonly signal: AbortSignal;
 }
 
-/** Writes a ReplicaSet that changed, and notes the write. */
+/**
+ * Updates a ReplicaSet and stores the result in the rollout. It also records the write, so that the next reconcile
+ * waits until the cache shows it.
+ */
 export async function updateReplicaSet(step: Step, replicaSet: ReplicaSet): Promise<ReplicaSet> {
   const { context, written, rollout, signal } = step;
   const updated = await context.client.resource(replicaSets).update(replicaSet, { signal });
@@ -27,7 +30,10 @@ export async function updateReplicaSet(step: Step, replicaSet: ReplicaSet): Prom
   return updated;
 }
 
-/** @returns whether the size changed. */
+/**
+ * Sets the replicas and the size annotations of a ReplicaSet.
+ * @returns true if the number of replicas changed
+ */
 export async function resizeReplicaSet(step: Step, replicaSet: ReplicaSet, replicas: number): Promise<boolean> {
   const { deployment } = step.rollout;
   const { metadata, spec } = replicaSet;

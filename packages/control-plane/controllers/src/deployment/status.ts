@@ -1,10 +1,15 @@
-/** Computes the status of a Deployment's rollout: counts, and the conditions Available, Progressing and ReplicaFailure. */
+/**
+ * Computes the status of a Deployment: the replica counts and the conditions Available, Progressing and ReplicaFailure.
+ */
 import { type Deployment, type DeploymentCondition, type DeploymentStatus, timestamp } from '@flotilla/api';
 import { rollingUpdateBounds, desiredReplicas } from './bounds.ts';
 import { type Condition, findDeploymentCondition, computeProgressCondition } from './progress.ts';
 import { type Rollout, allReplicaSets, countAvailableReplicas, sumOverReplicaSets, wantedBy } from './replica-sets.ts';
 
-/** Conditions of other types belong to other writers, and are kept. */
+/**
+ * The condition types that the Deployment controller manages. Conditions of other types belong to other controllers and
+ * are preserved.
+ */
 const ownTypes = new Set(['Available', 'Progressing', 'ReplicaFailure']);
 
 export function computeDeploymentStatus(rollout: Rollout, nowMs: number): DeploymentStatus {
@@ -57,7 +62,10 @@ function known({ status }: Deployment, type: string): DeploymentCondition | unde
 
 interface Timing {
   readonly now: string;
-  /** Renew `lastUpdateTime` although nothing changed: the deadline counts from it. */
+  /**
+   * True to refresh `lastUpdateTime` even if the condition is unchanged. The progress deadline is measured from that
+   * time.
+   */
   readonly touched: boolean;
 }
 
@@ -69,7 +77,10 @@ function settled(deployment: Deployment, condition: Condition, { now, touched }:
   return { ...condition, lastUpdateTime: now, lastTransitionTime };
 }
 
-/** A ReplicaSet that can't make pods is a failure of its Deployment too. */
+/**
+ * Returns the Deployment's ReplicaFailure condition, copied from a ReplicaSet that cannot create pods, or undefined if
+ * no ReplicaSet has failed.
+ */
 function failureOf(rollout: Rollout, now: string): DeploymentCondition | undefined {
   const ordered = rollout.newest ? [rollout.newest, ...rollout.old] : rollout.old;
   for (const { status } of ordered) {

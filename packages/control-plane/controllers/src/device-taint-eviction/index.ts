@@ -1,6 +1,7 @@
 /**
- * Device taint eviction: a pod is deleted when one of its devices has a NoExecute taint, and the claim's toleration is over. The time counts
- * from the taint's `timeAdded`, so a new leader continues the count.
+ * The device taint eviction controller. It deletes a pod when one of the pod's devices has a NoExecute taint that its
+ * ResourceClaim does not tolerate, or no longer tolerates. The toleration period is measured from the taint's
+ * `timeAdded`, so a leader change does not restart it.
  */
 import {
   isFinished,
@@ -24,7 +25,10 @@ const condition = {
   message: 'Device Taint manager: deleting due to NoExecute taint',
 } as const;
 const event = { type: 'Normal', reason: 'DeviceTaintManagerEviction' } as const;
-/** A toleration may be longer than a timer can wait. */
+/**
+ * Maximum requeue delay, in milliseconds. It is capped because a toleration period can exceed the longest delay that a
+ * timer supports.
+ */
 const waitMaxMs = 86_400_000;
 
 export const deviceTaintEvictionController: ControllerDefinition = {
@@ -33,7 +37,7 @@ export const deviceTaintEvictionController: ControllerDefinition = {
   workers: 8,
   reads: [pods, resourceClaims, resourceSlices],
   register({ caches, client, clock, recorder, enqueueOn }) {
-    /** The uids of the pods whose toleration is running out. */
+    /** The UIDs of the pods that will be evicted when their toleration period ends. */
     const planned = new Set<string>();
     const usersOf = (claim: ResourceClaim): readonly string[] =>
       caches.of(pods).find(byResourceClaim, keyOf(claim)).map(keyOf);
@@ -83,7 +87,10 @@ const slicesByPool: Index<resourceV1.ResourceSlice> = {
 
 const claimsByPool: Index<ResourceClaim> = { name: 'pool', valuesOf: (claim) => allocatedTo(claim).map(poolOf) };
 
-/** When the claim's pods must be evicted, in milliseconds since the epoch. Infinity if every taint is tolerated forever. */
+/**
+ * Returns the time at which the pods that use a ResourceClaim must be evicted, in milliseconds since the epoch. Returns
+ * Infinity if no NoExecute taint ever requires an eviction.
+ */
 function evictionTimeMs(caches: Caches, claim: ResourceClaim): number {
   const times = allocatedTo(claim).flatMap((allocated) =>
     taintsOf(caches, allocated)
@@ -93,7 +100,10 @@ function evictionTimeMs(caches: Caches, claim: ResourceClaim): number {
   return Math.min(...times);
 }
 
-/** Only the newest generation of a pool counts: its older slices are about to be removed. */
+/**
+ * Returns the taints of an allocated device. Only the ResourceSlices of the pool's newest generation are considered,
+ * because older slices are about to be removed.
+ */
 function taintsOf(caches: Caches, allocated: Allocated): readonly resourceV1.DeviceTaint[] {
   const slices = caches.of(resourceSlices).find(slicesByPool, poolOf(allocated));
   const newest = Math.max(...slices.map(({ spec }) => spec.pool.generation));
@@ -103,8 +113,9 @@ function taintsOf(caches: Caches, allocated: Allocated): readonly resourceV1.Dev
 }
 
 /**
- * The tolerations are those that the scheduler copied into the allocation. A matching toleration without a time lasts for ever; otherwise
- * the shortest time decides. A time counts only in a toleration that names the effect NoExecute.
+ * Returns how long an allocation tolerates a taint, in milliseconds, based on the tolerations that the scheduler copied
+ * into the allocation. A matching toleration without `tolerationSeconds` lasts forever. Otherwise the shortest period
+ * applies. `tolerationSeconds` is honored only in a toleration whose effect is NoExecute.
  */
 function toleratedMs(taint: resourceV1.DeviceTaint, { tolerations = [] }: Allocated): number {
   const seconds = tolerations

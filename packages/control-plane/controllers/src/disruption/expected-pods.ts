@@ -1,11 +1,18 @@
-/** How many pods there should be under a budget: the sizes of the owners of the pods that it selects. */
+/**
+ * Computes the expected number of pods of a PodDisruptionBudget, which is the sum of the replicas of the workloads that
+ * own the selected pods.
+ */
 import { type KubeObject, type Pod, controllerOf, deployments, parseApiVersion, replicaSets } from '@flotilla/api';
 import { isNotFound, readScale } from '@flotilla/api-client';
 import { resourceOfKind } from '../caches/every-resource.ts';
 import type { ControllerContext } from '../framework/controller.ts';
 import { controllerAmong } from '../ownership/owner-kind.ts';
 
-/** Pods without a controller are not counted. @throws when an owner has no size, because the budget cannot be computed then. */
+/**
+ * Returns the total desired replicas of the workloads that own the selected pods. Pods without a controller are not
+ * counted.
+ * @throws Error if an owner no longer exists or has no scale subresource, because the budget cannot be computed then
+ */
 export async function expectedPods(
   context: ControllerContext,
   selected: readonly Pod[],
@@ -21,7 +28,10 @@ export async function expectedPods(
   return total;
 }
 
-/** The owner that sets the number: a ReplicaSet follows its Deployment. */
+/**
+ * Returns the workload that determines a pod's replica count. That is the pod's controller, or the Deployment if the
+ * controller is a ReplicaSet that belongs to one.
+ */
 function ownerOf({ caches }: ControllerContext, pod: Pod): KubeObject | undefined {
   const replicaSet = controllerAmong(caches, replicaSets, pod);
   if (replicaSet) return controllerAmong(caches, deployments, replicaSet) ?? replicaSet;

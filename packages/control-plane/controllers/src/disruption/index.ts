@@ -1,6 +1,7 @@
 /**
- * Disruption: writes into each budget's status how many of its pods may be evicted now. An eviction subtracts one from
- * that number. The pod then counts as gone, but for at most two minutes if it is not deleted.
+ * The disruption controller, which writes to each PodDisruptionBudget's status how many of its pods may be evicted now.
+ * Each eviction decrements that number. An evicted pod is then counted as disrupted, but for at most two minutes if it
+ * is not actually deleted.
  */
 import {
   type KubeObject,
@@ -37,7 +38,10 @@ const noStatus: PodDisruptionBudgetStatus = {
 };
 
 const anyLabelIn = (namespace = ''): string => namespace;
-/** Budgets by one label that all their pods have, if there is one. */
+/**
+ * Indexes PodDisruptionBudgets by one label that their selector requires, or by namespace if the selector requires no
+ * specific label.
+ */
 const bySelector: Index<PodDisruptionBudget> = {
   name: 'selector',
   valuesOf: ({ metadata: { namespace }, spec }) => [
@@ -65,8 +69,8 @@ export const disruptionController: ControllerDefinition = {
         .filter(({ spec }) => matchesLabels(compileLabelSelector(spec.selector), labels))
         .map(keyOf);
     });
-    // A budget's percentage depends on the size of the pods' owner, which can change without any pod changing. So watch
-    // everything that has a size.
+    // Every resource with a scale subresource is watched, because a budget's percentage depends on the replicas of the
+    // pods' owner, which can change without any pod changing.
     const followSizes = ({ cache }: CachedResource): (() => void) => {
       const enqueue = (owner: KubeObject): void => {
         for (const budget of budgetsBeside(owner)) queue.add(keyOf(budget));
@@ -102,7 +106,10 @@ export const disruptionController: ControllerDefinition = {
 
 type Disrupted = Readonly<Record<string, string>>;
 
-/** The permitted evictions whose pod still exists and is not being deleted. */
+/**
+ * Returns the entries of `status.disruptedPods` that still apply: the pod exists, is not terminating, and was evicted
+ * less than two minutes ago.
+ */
 function stillDisrupted({ status }: PodDisruptionBudget, selected: readonly Pod[], nowMs: number): Disrupted {
   if (!status?.disruptedPods) return {};
   const byName = new Map(selected.map((pod) => [pod.metadata.name, pod]));
@@ -121,7 +128,10 @@ interface Selection {
 
 type Counts = Pick<PodDisruptionBudgetStatus, 'currentHealthy' | 'desiredHealthy' | 'expectedPods'> | Error;
 
-/** Returns an Error that says why, if the pods cannot be counted. */
+/**
+ * Computes the healthy, desired and expected pod counts of a PodDisruptionBudget. Returns an Error with the reason if
+ * the expected pods cannot be determined.
+ */
 async function countsOf(
   context: ControllerContext,
   { budget, selected, disrupted }: Selection,
@@ -180,7 +190,7 @@ async function writeStatus(
   const state = disruptionsAllowed > 0 ? 'True' : 'False';
   const old = status.conditions?.find(({ type }) => type === 'DisruptionAllowed');
   const lastTransitionTime = old?.status === state ? old.lastTransitionTime : timestamp(nowMs);
-  // The counts of a failed sync are old ones, and so is their generation.
+  // A failed sync keeps the previous counts, so it also keeps the previous `observedGeneration`.
   const observedGeneration = failed ? status.observedGeneration : budget.metadata.generation;
   const condition = {
     type: 'DisruptionAllowed',

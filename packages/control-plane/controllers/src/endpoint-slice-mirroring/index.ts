@@ -1,4 +1,7 @@
-/** Copies Endpoints that a user has written, for a service without a selector, to EndpointSlices: proxies read only slices. */
+/**
+ * The EndpointSlice mirroring controller. For a Service without a selector, it copies the Endpoints that a user has
+ * written to EndpointSlices, because proxies read only EndpointSlices.
+ */
 import { isIPv6 } from 'node:net';
 import {
   type Endpoint,
@@ -23,7 +26,7 @@ const managedByThisController = 'endpointslicemirroring-controller.k8s.io';
 const skipLabel = 'endpointslice.kubernetes.io/skip-mirror';
 const leaderAnnotation = 'control-plane.alpha.kubernetes.io/leader';
 const notMirrored = new Set(['kubectl.kubernetes.io/last-applied-configuration', triggerTimeAnnotation]);
-/** The most addresses of one subset: the standard's own limit. */
+/** Maximum number of addresses that are mirrored from one subset. Kubernetes has the same limit. */
 const maxMirrored = 1000;
 
 const serviceOf = ({ metadata }: EndpointSlice): string[] =>
@@ -74,7 +77,10 @@ export const endpointSliceMirroringController: ControllerDefinition = {
   },
 };
 
-/** Whether Endpoints are copied. Old elections stored their leaders in Endpoints, which have no addresses. */
+/**
+ * Returns true if the Endpoints object should be mirrored. Endpoints with the leader annotation are skipped: they are
+ * legacy leader election locks and have no addresses.
+ */
 function mayMirror({ metadata }: Endpoints): boolean {
   const { labels = {}, annotations = {}, deletionTimestamp } = metadata;
   return deletionTimestamp === undefined && labels[skipLabel] !== 'true' && annotations[leaderAnnotation] === undefined;

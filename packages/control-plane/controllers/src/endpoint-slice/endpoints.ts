@@ -1,4 +1,7 @@
-/** Endpoints of a service, computed from pods: address, conditions, and the ports that each pod gives to the service's names. */
+/**
+ * Computes the endpoints of a Service from its pods: each pod's address, its conditions, and the port numbers to which
+ * the Service's target ports resolve on that pod.
+ */
 import {
   type Endpoint,
   type EndpointPort,
@@ -14,7 +17,7 @@ import {
 
 export type AddressFamily = 'IPv4' | 'IPv6';
 
-/** Endpoints that share their ports, and so may share a slice. */
+/** A group of endpoints that have the same ports, and can therefore be in the same EndpointSlice. */
 export interface EndpointGroup {
   readonly ports: readonly EndpointPort[];
   readonly endpoints: readonly Endpoint[];
@@ -26,15 +29,22 @@ export interface EndpointInputs {
   nodeOf(name: string): Node | undefined;
 }
 
-/** Without a selector, the user or another controller writes the endpoints. An ExternalName Service has none. */
+/**
+ * Returns true if the Service's endpoints come from a pod selector. Without a selector, the user or another controller
+ * writes the endpoints. An ExternalName Service has no endpoints.
+ */
 export function selectsPods({ spec }: Service): boolean {
   return spec.type !== 'ExternalName' && Object.keys(spec.selector ?? {}).length > 0;
 }
 
-/** @returns the groups, by a text that is equal for equal ports. */
+/**
+ * Computes the Service's endpoints of one address family and groups them by their ports.
+ * @returns the groups, keyed by a string that is the same for pods with the same port numbers
+ */
 export function endpointGroups(inputs: EndpointInputs, family: AddressFamily): ReadonlyMap<string, EndpointGroup> {
   const groups = new Map<string, { readonly ports: readonly EndpointPort[]; readonly endpoints: Endpoint[] }>();
-  // Pods differ only in the numbers that they give to named target ports.
+  // Only named target ports can resolve to different numbers on different pods, so only these ports determine a pod's
+  // group.
   const named = (inputs.service.spec.ports ?? []).filter(({ targetPort }) => typeof targetPort === 'string');
   for (const pod of inputs.pods) {
     const address = addressOf(pod, family);
@@ -71,7 +81,10 @@ function endpointOf({ service, nodeOf }: EndpointInputs, pod: Pod, address: stri
   };
 }
 
-/** The clients that should prefer an endpoint, by the service's `trafficDistribution`. Each of its values prefers the endpoint's zone. */
+/**
+ * Returns the topology hints of an endpoint, according to the Service's `trafficDistribution`. Every value of that
+ * field gives a zone hint, and `PreferSameNode` also gives a node hint.
+ */
 function hintsOf(
   { spec }: Service,
   { zone, nodeName }: Pick<Endpoint, 'zone' | 'nodeName'>,
@@ -83,7 +96,10 @@ function hintsOf(
   };
 }
 
-/** A named target port that the pod does not have is left out. */
+/**
+ * Resolves the Service's ports to the port numbers of one pod. A named target port that the pod does not define is
+ * omitted.
+ */
 function portsOf({ spec }: Service, pod: Pod): readonly EndpointPort[] {
   return (spec.ports ?? []).flatMap((servicePort) => {
     const port = targetPortOf(servicePort, pod);

@@ -1,4 +1,7 @@
-/** EndpointSlice: the slices of a service with a selector list the pods that it selects, and whether they can be used. */
+/**
+ * The EndpointSlice controller. For each Service with a selector, it maintains EndpointSlices that list the selected
+ * pods and their readiness.
+ */
 import {
   type EndpointSlice,
   type Pod,
@@ -31,11 +34,17 @@ import { isOutdated, leftoverCheckMs, refersToPod } from './leftovers.ts';
 import { type PlacedSlice, maxEndpointsPerSlice, placeAll } from './placement.ts';
 import { withTriggerTime } from './trigger-time.ts';
 
-/** After a write, the key is reconciled again after this time, even if no event arrives. */
+/**
+ * Delay in milliseconds before a Service is reconciled again while the cache does not yet show the controller's last
+ * write. The retry happens even if no watch event arrives.
+ */
 const recheckMs = 1000;
 
 const byService: Index<EndpointSlice> = { name: 'service', valuesOf: (slice) => serviceOf(slice) };
-/** Services by one label of their selector: every pod that a service selects has that label. */
+/**
+ * Indexes each Service by a single label of its selector. One label is enough, because every pod that the Service
+ * selects has that label.
+ */
 const bySelector: Index<Service> = {
   name: 'selector',
   valuesOf: ({ metadata, spec }) => labelValues(metadata.namespace, spec.selector).slice(-1),
@@ -110,7 +119,10 @@ function isOurs({ metadata }: EndpointSlice): boolean {
   return metadata.labels?.[managedByLabel] === managedByThisController;
 }
 
-/** The slices as they should be: existing ones changed, new ones without a version. */
+/**
+ * Returns the desired EndpointSlices of a Service. Existing slices are returned with updated content, and new slices
+ * have no resourceVersion.
+ */
 function wantedSlices(caches: Caches, service: Service, slices: readonly EndpointSlice[]): readonly EndpointSlice[] {
   const selector = requirementsOfMap(service.spec.selector);
   const selected = selectedPods(caches, service.metadata.namespace, selector).sort(olderFirst);
@@ -150,13 +162,19 @@ function sliceOf(service: Service, family: AddressFamily, placed: PlacedSlice, n
   };
 }
 
-/** The service that a slice names in its label. */
+/**
+ * Returns the key of the Service named in the slice's `kubernetes.io/service-name` label, or an empty list if the label
+ * is missing.
+ */
 function serviceOf({ metadata }: EndpointSlice): string[] {
   const service = metadata.labels?.[serviceNameLabel];
   return service === undefined ? [] : [`${metadata.namespace}/${service}`];
 }
 
-/** Queues the services that select a pod when it changes. A pod without an address is in no service's endpoints. */
+/**
+ * Registers a handler that, when a pod changes, queues the Services that select the pod. Pods without an IP address are
+ * ignored, because they are not endpoints of any Service.
+ */
 export function enqueueServicesOfPods({ caches, enqueueOn }: Pick<ControllerContext, 'caches' | 'enqueueOn'>): void {
   const servicesOf = ({ metadata, status }: Pod): readonly string[] =>
     status?.podIP === undefined && status?.podIPs === undefined

@@ -1,13 +1,17 @@
 /**
- * The endpoints that a Service keeps when its selector is removed. Kubernetes leaves them for ever, so they lead to whichever pod
- * gets such an address next, in any namespace. Here each is removed once its pod no longer has the address.
+ * Detects stale endpoints of a Service whose selector was removed. Kubernetes never removes such endpoints, so they
+ * route traffic to whichever pod gets the address next, in any namespace. Flotilla removes each of them as soon as its
+ * pod no longer has the address.
  */
 import { type Endpoint, heldAddresses, pods } from '@flotilla/api';
 import { nameKey } from '@flotilla/api-client';
 import { shortIpv6 } from '@flotilla/base';
 import type { Caches } from '../caches/caches.ts';
 
-/** No selector ties a pod's events to such a Service, so it is checked this often while it has endpoints of pods. */
+/**
+ * Interval in milliseconds for checking a Service that has no selector but still has endpoints that refer to pods.
+ * Polling is needed because, without a selector, pod events do not queue the Service.
+ */
 export const leftoverCheckMs = 1000;
 
 type Referring = Pick<Endpoint, 'targetRef'>;
@@ -16,7 +20,7 @@ export function refersToPod({ targetRef }: Referring): boolean {
   return targetRef?.kind === 'Pod';
 }
 
-/** Whether an endpoint names a pod that is gone, or that no longer has the address. */
+/** Returns true if the endpoint refers to a pod that no longer exists or no longer has the given address. */
 export function isOutdated(caches: Caches, endpoint: Referring, address = ''): boolean {
   if (!refersToPod(endpoint)) return false;
   const { namespace, name = '' } = endpoint.targetRef ?? {};

@@ -1,9 +1,9 @@
-/** The labels and names of EndpointSlices. */
+/** Defines the labels of EndpointSlices and generates the names of new slices. */
 import { createHash } from 'node:crypto';
 import type { EndpointPort, KubeObject } from '@flotilla/api';
 import type { AddressFamily } from './endpoints.ts';
 
-/** The labels by which others find the slices of a service. */
+/** The label by which clients find the EndpointSlices of a Service. */
 export const serviceNameLabel = 'kubernetes.io/service-name';
 export const managedByLabel = 'endpointslice.kubernetes.io/managed-by';
 export const managedByThisController = 'endpointslice-controller.k8s.io';
@@ -24,7 +24,8 @@ export type SliceNamer = (purpose: Purpose) => string;
 export function sliceNamer({ metadata }: KubeObject, taken: ReadonlySet<string> = new Set()): SliceNamer {
   const nextOrdinals = new Map<string, number>();
   return ({ family, ports }) => {
-    // The hash covers the JSON of [uid, family, ports, ordinal]. The ports may be many, so only the ordinal is added for each name.
+    // The hash covers the JSON of [uid, family, ports, ordinal]. The port list can be long, so the first three elements
+    // are serialized once, and the loop only appends the ordinal.
     const purpose = JSON.stringify([metadata.uid, family, ports]).slice(0, -1);
     for (let ordinal = nextOrdinals.get(purpose) ?? 0; ; ordinal++) {
       const hash = createHash('sha256').update(`${purpose},${ordinal}]`).digest('hex').slice(0, 10);

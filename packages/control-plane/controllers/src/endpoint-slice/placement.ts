@@ -1,6 +1,7 @@
 /**
- * Which endpoint goes into which slice. An endpoint stays where it is, new ones fill the gaps, and only what is left over opens
- * new slices: a change of one pod is a change of one slice.
+ * Distributes endpoints over EndpointSlices. An existing endpoint stays in its slice, new endpoints fill the free space
+ * in existing slices, and new slices are created only for the remainder. As a result, a change to one pod rewrites only
+ * one slice.
  */
 import { type Endpoint, type EndpointPort, type EndpointSlice, deepEqual } from '@flotilla/api';
 import type { EndpointGroup } from './endpoints.ts';
@@ -8,15 +9,16 @@ import type { EndpointGroup } from './endpoints.ts';
 export const maxEndpointsPerSlice = 100;
 
 export interface PlacedSlice {
-  /** The slice to update, or undefined to make a new one. */
+  /** The existing slice to update, or undefined if a new slice must be created. */
   readonly existing: EndpointSlice | undefined;
   readonly ports: readonly EndpointPort[];
   readonly endpoints: readonly Endpoint[];
 }
 
 /**
- * Places the endpoints of one address family. A slice that would be left empty is reused, and a Service without endpoints keeps one as
- * a placeholder: it tells clients that the controller has seen the Service.
+ * Distributes the endpoints of one address family over slices. A slice that would become empty is reused before a new
+ * slice is created. A Service without endpoints keeps one empty placeholder slice, which shows clients that the
+ * controller has processed the Service.
  */
 export function placeAll(groups: readonly EndpointGroup[], existing: readonly EndpointSlice[]): readonly PlacedSlice[] {
   const filled = groups
@@ -32,7 +34,11 @@ export function placeAll(groups: readonly EndpointGroup[], existing: readonly En
   return placed.map((one) => ({ ...one, existing: one.existing ?? unused.shift() }));
 }
 
-/** @param existing the service's slices of this address family with exactly these ports. */
+/**
+ * Distributes the endpoints of one group over the existing slices, and adds new slices for the endpoints that do not
+ * fit.
+ * @param existing the Service's slices that have this address family and exactly the group's ports
+ */
 function place(group: EndpointGroup, existing: readonly EndpointSlice[]): readonly PlacedSlice[] {
   const left = new Map(group.endpoints.map((endpoint) => [identityOf(endpoint), endpoint]));
   const kept = existing.map((slice) => ({ existing: slice, endpoints: takeKnown(slice, left) }));
@@ -49,7 +55,7 @@ function place(group: EndpointGroup, existing: readonly EndpointSlice[]): readon
   return placed;
 }
 
-/** Takes the endpoints that the slice held already out of `left`, in the slice's order. */
+/** Removes the endpoints that the slice already contains from `left`, and returns them in the slice's order. */
 function takeKnown({ endpoints }: EndpointSlice, left: Map<string, Endpoint>): Endpoint[] {
   return endpoints.flatMap((old) => {
     const id = identityOf(old);

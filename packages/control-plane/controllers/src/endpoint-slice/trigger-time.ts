@@ -1,4 +1,7 @@
-/** The annotation from which proxies measure how long a change of a pod or a Service takes to reach them. */
+/**
+ * Sets the `last-change-trigger-time` annotation on EndpointSlices. Proxies use it to measure how long a change to a
+ * pod or a Service takes to reach them.
+ */
 import { type Endpoint, type EndpointSlice, type Service, findCondition, pods } from '@flotilla/api';
 import { nameKey } from '@flotilla/api-client';
 import type { Caches } from '../caches/caches.ts';
@@ -12,7 +15,11 @@ interface Before {
   readonly slices: readonly EndpointSlice[];
 }
 
-/** The trigger is the creation of the Service, or the earliest change of readiness that is new in the slice. Other changes have none. */
+/**
+ * Returns the slice with its trigger time annotation updated. For a Service's first slices, the time is the Service's
+ * creation time. Otherwise it is the earliest pod readiness transition that this update adds to the slice. If there is
+ * no such transition, the annotation is removed.
+ */
 export function withTriggerTime(slice: EndpointSlice, { caches, service, slices }: Before): EndpointSlice {
   const stateOf = ({ targetRef, conditions }: Endpoint): string => `${targetRef?.uid} ${conditions?.serving}`;
   const old = slices.find(({ metadata }) => metadata.name === slice.metadata.name);

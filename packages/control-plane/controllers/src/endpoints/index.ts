@@ -1,4 +1,7 @@
-/** Endpoints: the older list of a service's pods, in one object. It is kept for old clients; proxies use slices. */
+/**
+ * The Endpoints controller. It maintains the legacy Endpoints object, which lists all pods of a Service in one object.
+ * Only older clients need it, because proxies use EndpointSlices.
+ */
 import {
   type Endpoint,
   type EndpointAddress,
@@ -27,7 +30,10 @@ export const managedByLabel = 'endpoints.kubernetes.io/managed-by';
 const managedByThisController = 'endpoint-controller';
 const overCapacityAnnotation = 'endpoints.kubernetes.io/over-capacity';
 const maxAddresses = 1000;
-/** After a write, the key is reconciled again after this time, even if no event arrives. */
+/**
+ * Delay in milliseconds before a Service is reconciled again while the cache does not yet show the controller's last
+ * write. The retry happens even if no watch event arrives.
+ */
 const recheckMs = 1000;
 
 export const endpointsController: ControllerDefinition = {
@@ -39,7 +45,10 @@ export const endpointsController: ControllerDefinition = {
   register({ caches, client, enqueueOn }) {
     const resource = client.resource(endpoints);
     const written = createOwnWrites();
-    /** The Endpoints that deleted Services left behind. Handwritten ones that never had a Service stay. */
+    /**
+     * The Endpoints objects whose Service was deleted, by key. The controller deletes these objects, but not
+     * user-written Endpoints that never had a Service.
+     */
     const abandoned = new Map<string, Endpoints>();
     enqueueOn(services, (service, change) => {
       const key = keyOf(service);
@@ -51,7 +60,8 @@ export const endpointsController: ControllerDefinition = {
     enqueueServicesOfPods({ caches, enqueueOn });
     enqueueOn(endpoints, (object, change) => (change === 'outdated' ? [] : [keyOf(object)]));
     return async (key, signal) => {
-      // An update of an old version would be refused.
+      // Wait until the cache shows the controller's last write, because an update based on a stale version would fail
+      // with a conflict.
       if (!written.areSeen(key, caches.of(endpoints).revision)) return { requeueAfterMs: recheckMs };
       const service = caches.of(services).get(key);
       const known = caches.of(endpoints).get(key);
@@ -118,7 +128,8 @@ function endpointsOf(caches: Caches, service: Service, known: Endpoints | undefi
     left -= taken.length;
     return taken;
   };
-  // Unready addresses are the first to be truncated.
+  // Ready addresses are taken first, so that unready addresses are the first to be dropped when `maxAddresses` is
+  // exceeded.
   const subsets = all
     .map((subset) => ({ ...subset, addresses: take(subset.members, true) }))
     .map(({ ports, members, addresses }): EndpointSubset => {
@@ -154,8 +165,9 @@ interface Subset {
 }
 
 /**
- * Each port is in one subset, with the other ports that the same pods serve. For pod A with the ports 80 and 90, and pod B with 81 and 90,
- * the subsets are 80: A, 81: B, and 90: A and B.
+ * Builds the subsets of an Endpoints object. Each port is in exactly one subset, together with the other ports that the
+ * same set of pods serves. For example, if pod A has the ports 80 and 90, and pod B has 81 and 90, the subsets are 80:
+ * A, 81: B, and 90: A and B.
  */
 function subsetsOf({ spec }: Service, groups: readonly EndpointGroup[]): readonly Subset[] {
   const keepsUnready = spec.publishNotReadyAddresses === true;

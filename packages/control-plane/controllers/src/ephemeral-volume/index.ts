@@ -1,4 +1,7 @@
-/** Ephemeral volumes: a pod's volume with a template gets a claim of its own, which ends with the pod. */
+/**
+ * The ephemeral volume controller. For each generic ephemeral volume of a pod, it creates a PersistentVolumeClaim from
+ * the volume's template. The pod owns the claim, so the claim is deleted with the pod.
+ */
 import {
   type PersistentVolumeClaim,
   type Pod,

@@ -1,7 +1,7 @@
 /**
- * Reports what a deletion waits for: in an event, and in the condition `DeletionBlocked` for the kinds in
- * `withConditions`. Most deletions finish soon, so nothing is reported in the first 10 s. After that, a new cause is
- * reported at most once a minute for each object.
+ * Reports why the deletion of an object is blocked: in an Event and, for the kinds in `withConditions`, in the
+ * `DeletionBlocked` condition. Most deletions finish quickly, so nothing is reported in the first 10 s. After that, a
+ * changed cause is reported at most once a minute for each object.
  */
 import {
   ApiError,
@@ -25,7 +25,10 @@ const maxRemembered = 4096;
 const maxNamed = 3;
 const type = 'DeletionBlocked';
 
-/** The kinds whose status writers keep conditions of other types. For a custom resource that is unknown. */
+/**
+ * The kinds that get the `DeletionBlocked` condition. Their controllers preserve conditions of other types when they
+ * write the status. Custom resources are excluded, because their controllers might not.
+ */
 const withConditions = [
   persistentVolumeClaims,
   deployments,
@@ -45,9 +48,16 @@ interface Condition {
 type Conditioned = KubeObject & { readonly status?: { readonly conditions?: readonly Condition[] } };
 
 export interface BlockedDeletions {
-  /** @returns when to call again, if it is too early to report. */
+  /**
+   * Reports that the deletion of `dying` is blocked, with `message` as the cause.
+   * @returns the delay after which to call again, if it is too early to report
+   */
   tell(dying: KubeObject, message: string, signal: AbortSignal): Promise<Requeue | undefined>;
-  /** Takes the condition off before the caller removes its finalizer, if other finalizers will keep the object. @returns the newest version. */
+  /**
+   * Removes the `DeletionBlocked` condition if other finalizers will keep the object alive. Call this method before
+   * removing your own finalizer.
+   * @returns the latest version of the object
+   */
   end<T extends KubeObject>(dying: T, signal: AbortSignal): Promise<T>;
 }
 
@@ -75,7 +85,10 @@ export function blockedDeletions(context: ControllerContext): BlockedDeletions {
   };
 }
 
-/** No message means no condition. A write that the server refuses is only logged: the condition must never hold up the deletion itself. */
+/**
+ * Sets the `DeletionBlocked` condition, or removes it if `message` is undefined. If the API server rejects the write,
+ * the error is only logged, because the condition must never delay the deletion itself.
+ */
 async function writeCondition<T extends KubeObject>(
   { client, clock, logger }: ControllerContext,
   { dying, message }: { readonly dying: T; readonly message: string | undefined },
@@ -90,7 +103,7 @@ async function writeCondition<T extends KubeObject>(
   const own =
     message === undefined ? [] : [{ type, status: 'True', reason: 'WaitingForOthers', message, lastTransitionTime }];
   const conditions = [...(status?.conditions ?? []).filter((condition) => condition !== old), ...own];
-  // The kind was found by the object's own type.
+  // The cast is safe because `kind` was looked up by the object's own kind and apiVersion.
   const resource = client.resource(kind as unknown as ResourceType<T>);
   try {
     return await resource.updateStatus({ ...dying, status: { ...status, conditions } }, { signal });
@@ -102,7 +115,7 @@ async function writeCondition<T extends KubeObject>(
   }
 }
 
-/** `Pod a, Pod b, Pod c and 7 more` */
+/** Formats the first few objects of a list for a message, e.g. `Pod a, Pod b, Pod c and 7 more`. */
 export function formatObjectSample(objects: readonly Pick<KubeObject, 'kind' | 'metadata'>[]): string {
   const names = objects.map(({ kind, metadata }) => `${kind} ${metadata.name}`).sort();
   const more = names.length > maxNamed ? ` and ${names.length - maxNamed} more` : '';

@@ -54,7 +54,8 @@ export function createChangeFeed(caches: Caches, queue: WorkQueue): ChangeFeed {
       }
     }
   };
-  // A pod that came and went while its watch was lost concerns its owner, but no event says so. So everything is looked at again.
+  // After a relist, all cached objects are queued again. A pod may have been created and deleted while the watch was
+  // disconnected, and no event would then queue its owner.
   const relisted = (): void => void resync(replays.map((replay) => replay('updated'))).catch(fail);
 
   return {

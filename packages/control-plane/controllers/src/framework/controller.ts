@@ -1,10 +1,11 @@
 /**
- * The shape that all controllers have. A controller is a folder whose `index.ts` exports a `ControllerDefinition`: its
- * name, how many workers it has, what it reads, and `register`, which maps changes to keys and returns the function
- * that reconciles one key.
+ * Defines the interface that all controllers implement. A controller is a folder whose `index.ts` exports a
+ * `ControllerDefinition`: its name, its number of workers, the resources that it reads, and `register`, which maps
+ * changes to keys and returns the function that reconciles one key.
  *
- * Rules for a reconcile: it reads only its key and the caches, computes the difference, and writes it. It may run
- * twice, late, or for the first time after a crash. Any memory of its own writes lasts only for one leader's term.
+ * A reconcile function reads only its key and the caches, computes the difference between desired and actual state, and
+ * writes it. It may run twice, late, or for the first time after a crash. Any in-memory record of a controller's own
+ * writes lasts only for one leadership term.
  */
 import type { KubeObject } from '@flotilla/api';
 import type { ApiClient, EventRecorder, Reconcile, ResourceType, WorkQueue } from '@flotilla/api-client';
@@ -14,30 +15,48 @@ import type { EveryResource } from '../caches/every-resource.ts';
 import type { ControllerMetrics } from './metrics.ts';
 import type { ControllerSettings } from './settings.ts';
 
-/** `outdated` is the state before an update. The keys that it concerned must be reconciled too. */
+/**
+ * The type of change that happened to an object. An update is also reported as `outdated` with the old version of the
+ * object, because the keys that the old version mapped to must be reconciled too.
+ */
 export type Change = 'added' | 'updated' | 'outdated' | 'deleted';
 
 /** Returns the keys to reconcile after a change of the object. */
 export type Concerns<T extends KubeObject> = (object: T, change: Change) => Iterable<string>;
 
-/** Ways to spare a controller work. They decide when a key is reconciled, never what the result is. */
+/** Options that reduce a controller's work. They affect only when a key is reconciled, never the result. */
 export interface Pacing<T extends KubeObject> {
-  /** Whether an update can change the result of a reconcile. Default: each can. */
+  /**
+   * Returns true if an update can change the result of a reconcile. Other updates queue no keys. Default: every update
+   * matters.
+   */
   readonly matters?: (old: T, object: T) => boolean;
-  /** Whether the object asks for new work. Its keys then wait in the queue's backlog, behind the work in progress. */
+  /**
+   * Returns true if the object represents work that has not started yet. Its keys then go to the queue's backlog, which
+   * has a lower priority than work in progress.
+   */
   readonly isNewWork?: (object: T) => boolean;
-  /** How long a key waits for more changes, in milliseconds. For keys whose reconcile is long. Default: 0. */
+  /**
+   * Returns how long to delay a key so that further changes are handled in the same reconcile, in milliseconds. Use it
+   * for keys that are expensive to reconcile. Default: 0.
+   */
   readonly delayMsOf?: (key: string) => number;
 }
 
 export interface ControllerContext {
-  /** The term's client: its writes carry the fence. It may have no more rights than the controller's ServiceAccount. */
+  /**
+   * The API client for the current leadership term. Its writes are fenced, so they fail once leadership is lost. It may
+   * be limited to the permissions of the controller's ServiceAccount.
+   */
   readonly client: ApiClient;
-  /** Acts as the controller manager itself, which may list everything. */
+  /** An API client with the identity of the controller manager itself, which is allowed to list every resource. */
   readonly manager: ApiClient;
-  /** Shared by all controllers; they show the store as of the term's beginning or later. */
+  /**
+   * The informer caches that all controllers share. They are at least as recent as the start of the current leadership
+   * term.
+   */
   readonly caches: Caches;
-  /** The caches of all served resources, for the few controllers that need them all. */
+  /** The caches of all resources that the API server serves. Only a few controllers need them. */
   readonly everyResource: EveryResource;
   readonly recorder: EventRecorder;
   readonly clock: Clock;
@@ -45,35 +64,38 @@ export interface ControllerContext {
   readonly logger: Logger;
   readonly settings: ControllerSettings;
   readonly metrics: ControllerMetrics;
-  /** The controller's queue, for adding keys that do not come from a change. */
+  /** The controller's work queue. Use it directly to add keys that are not triggered by a watch event. */
   readonly queue: WorkQueue;
   /**
    * Queues the keys that `concerns` returns for each change of this type, until the term ends. Existing objects count
    * as added. `concerns` sees the existing objects before this call returns, except for pods, which it sees a few at a time afterwards.
    */
   enqueueOn<T extends KubeObject>(type: ResourceType<T>, concerns: Concerns<T>, pacing?: Pacing<T>): void;
-  /** Registers a cleanup function that runs when the term ends. */
+  /** Registers a cleanup function that runs when the leadership term ends. */
   atEnd(undo: () => void): void;
 }
 
 export interface ControllerDefinition {
-  /** Kubernetes' name for it, e.g. `deployment-controller`. */
+  /** The controller's name in Kubernetes, e.g. `deployment-controller`. */
   readonly name: string;
-  /** The account in kube-system whose stock role `system:controller:…` covers its calls. Default: it acts as the manager. */
+  /**
+   * The ServiceAccount in kube-system that the controller runs as. Its built-in role `system:controller:…` permits the
+   * controller's requests. Default: the controller uses the controller manager's identity.
+   */
   readonly serviceAccount?: string;
-  /** The source that its Events name, as in Kubernetes. Default: its name. */
+  /** The source component in the controller's Events, as in Kubernetes. Default: the controller's name. */
   readonly eventSource?: string;
-  /** Whether it runs only where `--controllers` names it. */
+  /** True if the controller runs only when `--controllers` lists it explicitly. */
   readonly isOffByDefault?: boolean;
   readonly workers: number;
-  /** Whether the concurrent writes of its workers share calls. Default: false. */
+  /** True if concurrent writes of the controller's workers are batched into shared requests. Default: false. */
   readonly batchesWrites?: boolean;
-  /** The resources whose caches it reads. */
+  /** The resources whose caches the controller reads. */
   readonly reads: readonly ResourceType[];
-  /** Whether it looks at `everyResource`. */
+  /** True if the controller uses `everyResource`, the caches of all served resources. */
   readonly readsEverything?: boolean;
   register(context: ControllerContext): Reconcile;
 }
 
-/** The reconcile of a controller that has no work with the present settings. */
+/** A no-op reconcile function, for a controller that has nothing to do with the current settings. */
 export const nothingToDo: Reconcile = () => Promise.resolve();

@@ -1,4 +1,7 @@
-/** The stable metrics of kube-controller-manager. They outlive a term. */
+/**
+ * Defines the controller metrics that are stable in kube-controller-manager. Their values are preserved across
+ * leadership terms.
+ */
 import { type Metrics, exponentialBuckets, workQueueMetrics } from '@flotilla/base/metrics';
 
 export type ControllerMetrics = ReturnType<typeof controllerMetrics>;

@@ -1,3 +1,4 @@
+/** Defines the settings that an operator can configure for the controllers. */
 import type { KeyPair } from '@flotilla/base/certificate-signing';
 import type { CloudProvider } from '../cloud/provider.ts';
 
@@ -10,34 +11,45 @@ export interface ClusterCidr {
 
 /** The volume directory of a single-machine cluster. */
 export interface LocalVolumes {
-  /** An absolute path. */
+  /** The absolute path of the directory that contains the volumes. */
   readonly directory: string;
-  /** Removes a volume's directory, whichever users own its files. A missing one is no error. */
+  /**
+   * Removes a volume's directory, regardless of which users own its files. Succeeds if the directory does not exist.
+   */
   remove(path: string): Promise<void>;
 }
 
 /** Operator-configurable settings of the controllers. */
 export interface ControllerSettings {
-  /** How long a node may miss its heartbeats before it counts as unreachable. */
+  /** Seconds without a heartbeat after which a node is considered unreachable. */
   readonly nodeMonitorGraceSeconds: number;
-  /** How long pods stay on a node with a NoExecute taint for which they have no toleration. */
+  /** Seconds that a pod stays on a node with a NoExecute taint that the pod does not tolerate. */
   readonly podEvictionSeconds: number;
-  /** Terminated pods beyond this number are garbage-collected, oldest first. */
+  /** Maximum number of terminated pods to keep. Any more are garbage-collected, oldest first. */
   readonly terminatedPodThreshold: number;
-  /** Undefined if an external cloud controller manages nodes and load balancers. */
+  /** The built-in cloud provider. Undefined if an external cloud controller manages nodes and load balancers. */
   readonly cloud: CloudProvider | undefined;
-  /** At most one for each IP family. Empty if another component allocates pod CIDRs. */
+  /**
+   * The ranges from which nodes get their pod CIDRs, at most one per IP family. Empty if another component allocates
+   * pod CIDRs.
+   */
   readonly clusterCidrs: readonly ClusterCidr[];
-  /** `nodes`: each volume is a directory that the node of its pod keeps. Undefined if another provisioner provides volumes. */
+  /**
+   * Where the built-in provisioner stores volumes. With `nodes`, each volume is a directory on the node that runs its
+   * pod. Undefined if another provisioner provides volumes.
+   */
   readonly localVolumes: LocalVolumes | 'nodes' | undefined;
-  /** The CA with which pods verify the API server, as PEM. Undefined: `kube-root-ca.crt` is not published. */
+  /**
+   * The CA certificate with which pods verify the API server, as PEM. If undefined, `kube-root-ca.crt` is not
+   * published.
+   */
   readonly rootCa: string | undefined;
-  /** The key that signs the tokens in ServiceAccount token Secrets, as PEM. Undefined: no such tokens are issued. */
+  /** The key that signs the tokens in ServiceAccount token Secrets, as PEM. If undefined, no such tokens are issued. */
   readonly serviceAccountKey: string | undefined;
-  /** Signs approved CertificateSigningRequests. Undefined: none are signed. */
+  /** The CA that signs approved CertificateSigningRequests. If undefined, no requests are signed. */
   readonly certificateAuthority: KeyPair | undefined;
-  /** Signs kubelets' serving certificates. Undefined: `certificateAuthority` does. */
+  /** The CA that signs kubelet serving certificates. If undefined, `certificateAuthority` signs them. */
   readonly kubeletServingAuthority: KeyPair | undefined;
-  /** Maximum lifetime of a signed certificate. */
+  /** Maximum lifetime of a signed certificate, in milliseconds. */
   readonly certificateLifeMs: number;
 }

@@ -1,6 +1,6 @@
 /**
- * The collector's writes. Each applies only to the version that the cache shows. An object that is already gone is no
- * error.
+ * The API writes of the garbage collector. Each write has a precondition, so that it applies only to the cached version
+ * of the object. A write to an object that was already deleted is not an error.
  */
 import type { KubeObject } from '@flotilla/api';
 import { type ApiClient, isConflict, isNotFound } from '@flotilla/api-client';
@@ -27,7 +27,8 @@ export function createCollector(client: ApiClient): Collector {
       const { name, namespace, uid = '', resourceVersion } = object.metadata;
       const options = { preconditions: { uid, resourceVersion }, propagationPolicy };
       const deleting = client.resource(type).delete({ name, namespace }, options, { signal });
-      // A newer version may have other owners, or none. It is judged when the cache shows it.
+      // A conflict is ignored, because the newer version of the object may have different owners or none. The object is
+      // evaluated again when that version reaches the cache.
       await unlessGone(deleting, isConflict);
     },
     removeOwners: (placed, uids, signal) => update(placed, withoutOwners(placed.object, uids), signal),

@@ -1,6 +1,6 @@
 /**
- * Owners and dependents, as the caches show them. There is no graph beside the caches: each indexes its objects by the uids of
- * their owners, and that is the graph. It spans everything that is served, custom resources included.
+ * The garbage collector's graph of owners and dependents. The graph is not a separate data structure: each cache
+ * indexes its objects by the uids of their owners. It covers all served resources, including custom resources.
  */
 import type { KubeObject, OwnerReference } from '@flotilla/api';
 import {
@@ -19,30 +19,39 @@ const byOwner: Index<KubeObject> = {
   valuesOf: ({ metadata }) => (metadata.ownerReferences ?? []).map(({ uid }) => uid),
 };
 
-/** An object together with its resource, which a cached object alone does not name in a usable way. */
+/** An object paired with its resource type, which cannot easily be derived from the cached object alone. */
 export interface Placed {
   readonly type: ServedResource;
   readonly object: KubeObject;
 }
 
-/** Key on the queue: `deployments.apps default/web`. */
+/** Returns the work queue key of an object, e.g. `deployments.apps default/web`. */
 export function graphKey({ type, object }: Placed): string {
   return `${qualifiedResourceName(type)} ${keyOf(object)}`;
 }
 
 export interface Graph {
   find(graphKey: string): Placed | undefined;
-  /** The owner that a reference of the dependent names, if a cache shows it. */
+  /**
+   * Returns the owner that one of the dependent's owner references points to, or undefined if that owner is not in a
+   * cache.
+   */
   cachedOwner(dependent: KubeObject, reference: OwnerReference): Placed | undefined;
   dependentsOf(object: KubeObject): readonly Placed[];
-  /** For each owner reference of the dependent: whether that owner exists. It asks the server about those that no cache shows. */
+  /**
+   * Resolves each owner reference of the dependent to find out whether the owner exists. Owners that are not in a cache
+   * are read from the API server.
+   */
   ownersOf(
     dependent: Placed,
     signal: AbortSignal,
   ): Promise<readonly { readonly reference: OwnerReference; readonly owner: Owner }[]>;
 }
 
-/** `unknown`: the reference can't be resolved, so nothing may be concluded. */
+/**
+ * The result of resolving an owner reference. `unknown` means that the reference cannot be resolved, so the owner must
+ * not be treated as deleted.
+ */
 export type Owner =
   | { readonly state: 'exists'; readonly object: KubeObject }
   | { readonly state: 'absent' }
@@ -52,7 +61,7 @@ export function createGraph(everyResource: EveryResource, client: ApiClient): Gr
   const { all } = everyResource;
   return {
     find(key) {
-      // Split at the first space only: the name of a role may contain spaces.
+      // Split at the first space only, because the name of an RBAC role may contain spaces.
       const space = key.indexOf(' ');
       const found = all.get(key.slice(0, space));
       const object = found?.cache.get(key.slice(space + 1));
@@ -79,7 +88,8 @@ export function createGraph(everyResource: EveryResource, client: ApiClient): Gr
         // A namespaced object cannot own a cluster-scoped one. As in Kubernetes, such a dependent is never collected.
         if (type.namespaced && !dependentType.namespaced) return { state: 'unknown' };
         const cached = cache.get(nameKey(type.namespaced ? { namespace, name } : { name }));
-        // Caches of different resources are not equally new: a dependent may be seen before its owner.
+        // An owner that is not in the cache is read from the API server, because one cache can lag behind another and a
+        // dependent may appear before its owner.
         const owner = cached?.metadata.uid === uid ? cached : await reader(type, name);
         return owner?.metadata.uid === uid ? { state: 'exists', object: owner } : { state: 'absent' };
       };
@@ -90,10 +100,16 @@ export function createGraph(everyResource: EveryResource, client: ApiClient): Gr
   };
 }
 
-/** After this many reads for one dependent, whole resources are listed instead. An object may name thousands of owners. */
+/**
+ * Maximum number of individual GET requests for the owners of one dependent. Further owners are looked up by listing
+ * their resource, because an object can have thousands of owner references.
+ */
 const singleReadsMax = 16;
 
-/** Returns a function that reads the owners of one dependent from the server. It returns undefined for one that does not exist. */
+/**
+ * Returns a function that reads the owners of one dependent from the API server. That function returns undefined for an
+ * owner that does not exist.
+ */
 function createOwnerReader(
   client: ApiClient,
   { namespace, signal }: { readonly namespace: string | undefined; readonly signal: AbortSignal },

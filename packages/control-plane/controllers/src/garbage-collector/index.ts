@@ -1,7 +1,7 @@
 /**
- * Garbage collection by owner references. An object is deleted when all its owners are gone. An owner that is deleted
- * in the foreground waits for its blocking dependents. An owner that is deleted with `Orphan` first releases its
- * dependents.
+ * The garbage collector, which follows owner references. It deletes an object when all of its owners have been deleted.
+ * An owner that is deleted in the foreground waits for its blocking dependents. If an owner is deleted with the
+ * `Orphan` policy, the references to it are first removed from its dependents.
  */
 import { type KubeObject, deepEqual, namespaces } from '@flotilla/api';
 import type { Requeue } from '@flotilla/api-client';
@@ -12,7 +12,10 @@ import type { ControllerContext, ControllerDefinition } from '../framework/contr
 import { type Collector, createCollector, foregroundFinalizer, orphanFinalizer } from './deletion.ts';
 import { type Graph, type Placed, createGraph, graphKey } from './graph.ts';
 
-/** The start of a key that stands for a resource whose cache is new, or has missed events. */
+/**
+ * Prefix of a queue key that refers to a whole resource instead of one object. Such a key is queued when the resource's
+ * cache is new or has missed events.
+ */
 const ownersPrefix = 'owners among ';
 
 export const garbageCollector: ControllerDefinition = {
@@ -33,7 +36,8 @@ export const garbageCollector: ControllerDefinition = {
       const means = { graph, collector, blocked, signal };
       if (!isDying(placed.object)) return await collectIfOwnerless(placed, means);
       if (hasFinalizer(placed.object, orphanFinalizer)) {
-        // A dependent that no cache shows yet would keep its reference, and be collected after its owner.
+        // Wait for the caches to catch up. Otherwise a dependent that is not cached yet would keep its owner reference,
+        // and would be garbage-collected instead of orphaned.
         await untilCachesAreNew(context, signal);
         return await orphan(placed, means);
       }
@@ -83,13 +87,14 @@ function propagationOf(object: KubeObject): 'Background' | 'Foreground' | 'Orpha
   return hasFinalizer(object, foregroundFinalizer) ? 'Foreground' : 'Background';
 }
 
-/** Resolves when the caches show everything that was written before the call. */
+/** Waits until the caches contain every write that was made before the call. */
 async function untilCachesAreNew(
   { manager, caches, everyResource }: ControllerContext,
   signal: AbortSignal,
 ): Promise<void> {
-  // An object's resourceVersion may come from the store of an aggregated server. This list's version comes from the
-  // cluster's store. The watches are the manager's, and without a bookmark each idle one would be opened anew.
+  // The current revision is taken from a list of namespaces, because an object's own resourceVersion may come from the
+  // store of an aggregated API server. The list uses the manager's client and requests bookmarks, because the caches'
+  // watches belong to the manager, and without a bookmark every idle watch would have to be reopened.
   const hints = { wantsBookmarks: true };
   const { resourceVersion } = await manager.resource(namespaces).list({ limit: 1, hints, signal });
   const revision = Number(resourceVersion);
@@ -105,7 +110,8 @@ async function orphan(placed: Placed, { graph, collector, signal }: Means): Prom
 async function deleteDependents(placed: Placed, means: Means): Promise<Requeue | void> {
   const { graph, collector, blocked, signal } = means;
   const { uid } = placed.object.metadata;
-  // In a cycle of owners each would wait for the next, forever. So an object does not wait for one that waits for it.
+  // An object does not wait for a dependent that is itself waiting for the object. Otherwise a cycle of owner
+  // references would block the deletion forever.
   const above = waitingFor(placed.object, graph);
   const blocking = graph
     .dependentsOf(placed.object)
@@ -124,7 +130,7 @@ async function deleteDependents(placed: Placed, means: Means): Promise<Requeue |
   return await blocked.tell(placed.object, message, signal);
 }
 
-/** The uids of the owners that wait for the object, and of the owners that wait for those. */
+/** Returns the uids of all direct and indirect owners whose foreground deletion is waiting for the object. */
 function waitingFor(object: KubeObject, graph: Graph): ReadonlySet<string> {
   const uids = new Set<string>();
   const open = [object];
@@ -141,10 +147,14 @@ function waitingFor(object: KubeObject, graph: Graph): ReadonlySet<string> {
   return uids;
 }
 
-/** Queues a changed object. When it is deleted, also queues its dependents and the owners that waited for it. */
+/**
+ * Registers handlers on every cache that queue a changed object if it may need garbage collection. When an object is
+ * deleted, they also queue its dependents and the owners that were waiting for it.
+ */
 function enqueueRelated({ everyResource, queue, atEnd }: ControllerContext, graph: Graph): void {
   const enqueue = (placed: Placed): void => queue.add(graphKey(placed));
-  // An owner that the cache shows will queue its dependents when it is deleted.
+  // An object whose owners are all cached and not waiting for it need not be queued now, because the deletion of a
+  // cached owner queues its dependents.
   const concerns = (object: KubeObject): boolean =>
     isDying(object) ||
     (object.metadata.ownerReferences ?? []).some((reference) => {
@@ -182,7 +192,10 @@ function enqueueRelated({ everyResource, queue, atEnd }: ControllerContext, grap
   hasBegun = true;
 }
 
-/** No event tells of an owner that came and went while its resource was not watched. So after the next list, all dependents are looked at. */
+/**
+ * Queues every object that has an owner of the given resource. This is needed after that resource is listed, because no
+ * event reports an owner that was created and deleted while the resource was not being watched.
+ */
 function enqueueOwnedBy({ everyResource: { all }, queue }: ControllerContext, word: string): Requeue | undefined {
   const owners = all.get(word);
   if (!owners) return undefined;

@@ -1,10 +1,11 @@
 /**
- * The health of each controller: the number of waiting keys, the age of the oldest one, and the time of the last
- * success. A controller is stuck when a key has waited or been worked on for two minutes in which no reconcile ended. A
- * new leader whose caches have not caught up for that long is stuck too.
+ * Tracks the health of each controller: the number of queued keys, the age of the oldest key, and the time of the last
+ * successful reconcile. A controller is stuck if a key has been queued or in progress for two minutes and no reconcile
+ * has finished in that time. A new leader whose caches have not synced after two minutes is also stuck.
  *
- * A failed reconcile counts as ended, so a controller whose reconciles all fail is not stuck. One object that the
- * server refuses is enough to cause that, and any user can create one. `failingMs` reports it instead.
+ * A failed reconcile counts as finished, so a controller whose reconciles all fail is not considered stuck. The reason
+ * is that a single object that the API server rejects can cause this, and any user can create such an object.
+ * `failingMs` reports this situation instead.
  */
 import type { Reconcile, WorkQueue } from '@flotilla/api-client';
 import type { Clock } from '@flotilla/base';
@@ -25,9 +26,16 @@ export interface ControllerHealth {
 }
 
 export interface HealthBoard {
-  /** @returns a reconcile to run instead, which also records when calls end and succeed. */
+  /**
+   * Starts tracking the health of a controller.
+   * @returns a wrapper to call instead of `reconcile`, which records when each call finishes and whether it succeeded,
+   *   and `forget`, which stops the tracking
+   */
   watch(name: string, queue: WorkQueue, reconcile: Reconcile): { readonly reconcile: Reconcile; forget(): void };
-  /** Shows a leader's wait for its caches under the name `caches`, for as long as it lasts. */
+  /**
+   * Runs `wait`, in which a new leader waits for its caches to sync, and reports it as a pseudo-controller named
+   * `caches` until it finishes.
+   */
   whileCatchingUp(wait: () => Promise<void>): Promise<void>;
   all(): readonly ControllerHealth[];
 }

@@ -1,8 +1,11 @@
-/** The controllers' health, as readiness checks and as metrics. */
+/** Exposes the health of the controllers as readiness checks and as metrics. */
 import { type CheckResult, type Metric, buildGauge } from '@flotilla/base/metrics';
 import { type ControllerHealth, cachesName } from './board.ts';
 
-/** One check for each controller. A standby has none, so it is ready: it can take over immediately. */
+/**
+ * Returns one readiness check per running controller. A standby controller manager runs no controllers, so it has no
+ * checks and is ready, which is correct because it can take over immediately.
+ */
 export function controllerReadinessChecks(all: readonly ControllerHealth[]): readonly CheckResult[] {
   return all.map((health) => ({ name: health.name, problem: health.isStuck ? problemOf(health) : undefined }));
 }
@@ -13,7 +16,7 @@ function problemOf({ name, depth, oldestMs }: ControllerHealth): string {
   return `${depth} keys queued, the oldest for ${seconds} s, and no reconcile has finished`;
 }
 
-/** Kubernetes has none of these. */
+/** Returns gauges for the health of each controller. These metrics do not exist in Kubernetes. */
 export function healthMetrics(all: readonly ControllerHealth[]): readonly Metric[] {
   const gauge = (name: string, help: string, read: (health: ControllerHealth) => number | undefined): Metric => {
     const samples = all.flatMap((health) => {

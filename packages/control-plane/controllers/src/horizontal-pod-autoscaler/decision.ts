@@ -1,4 +1,7 @@
-/** The size that an autoscaler wants now, and the conditions that explain it. */
+/**
+ * Decides the desired replica count of a HorizontalPodAutoscaler, and builds the status conditions that explain the
+ * decision.
+ */
 import type { autoscalingV2 } from '@flotilla/api';
 import type { Proposal, Unmeasured } from './proposals.ts';
 import { type Scaling, rateLimit, stabilizeRecommendation } from './scaling-rules.ts';
@@ -8,15 +11,18 @@ export type Condition = Pick<autoscalingV2.HorizontalPodAutoscalerCondition, 'ty
 
 export interface Decision {
   readonly replicas: number;
-  /** Why, for the event of a change. */
+  /** The reason for the replica count, shown in the Event that is recorded when the target is rescaled. */
   readonly reason: string;
   readonly conditions: readonly Condition[];
 }
 
-/** The recommendation of the load, before any window or limit. */
+/**
+ * A decision based on metrics. `recommended` is the replica count that the metrics suggest, before stabilization
+ * windows and limits are applied.
+ */
 export type Recommendation = Decision & { readonly recommended: number };
 
-/** The reason why no size can be decided. */
+/** The result when no replica count can be computed, with the reason. */
 export interface Undecided {
   readonly problem: string;
   readonly conditions: readonly Condition[];
@@ -28,7 +34,10 @@ function condition(type: string, status: 'True' | 'False', reason: string, messa
   return { type, status, reason, message };
 }
 
-/** The decisions that follow from the bounds alone, whatever the load is. */
+/**
+ * Returns the decision if `minReplicas` and `maxReplicas` alone determine it, regardless of metrics. Otherwise returns
+ * undefined.
+ */
 export function decisionByBounds({ minReplicas = 1, maxReplicas }: Spec, current: number): Decision | undefined {
   if (current === 0 && minReplicas !== 0) {
     const message = 'scaling is disabled since the replica count of the target is zero';
@@ -42,8 +51,8 @@ export function decisionByBounds({ minReplicas = 1, maxReplicas }: Spec, current
 }
 
 /**
- * The largest proposal wins. A missing metric might have asked for more than the others, so while one is missing pods
- * are added and never removed.
+ * Decides the replica count from the metrics, by taking the largest proposal. While a metric is unavailable, the target
+ * can be scaled up but not down, because that metric might have required more replicas than the others.
  */
 export function decisionByLoad(
   proposals: readonly (Proposal | Unmeasured)[],

@@ -1,6 +1,7 @@
 /**
- * HorizontalPodAutoscaler: keeps as many replicas as the load needs. Every 15 seconds it measures the load, and resizes whatever has a `scale`.
- * The controller remembers nothing beyond its term: a new leader begins with the size that it finds.
+ * The HorizontalPodAutoscaler controller. Every 15 seconds it reads an autoscaler's metrics and resizes the target
+ * through its `scale` subresource. The scaling history is kept in memory for one leadership term only, so a new leader
+ * starts from the target's current replica count.
  */
 import { type Scale, type autoscalingV2, horizontalPodAutoscalers, pods, scalingBehavior } from '@flotilla/api';
 import {
@@ -30,7 +31,8 @@ export const horizontalPodAutoscalerController: ControllerDefinition = {
   name: 'horizontal-pod-autoscaler-controller',
   eventSource: 'horizontal-pod-autoscaler',
   serviceAccount: 'horizontal-pod-autoscaler',
-  // `createTurns` limits how many checks run at a time.
+  // The number of workers is unlimited because `createTurns` below limits how many autoscalers are checked
+  // concurrently.
   workers: Infinity,
   reads: [horizontalPodAutoscalers, pods],
   readsEverything: true,
@@ -65,7 +67,7 @@ function noMatch({ apiVersion = '', kind }: autoscalingV2.CrossVersionObjectRefe
   return `no matches for kind "${kind}" in version "${apiVersion}"`;
 }
 
-/** The scaled object, in its current state. */
+/** The autoscaler's scale target: its resource type and its current Scale. */
 interface Target {
   readonly type: ServedResource;
   readonly scale: Scale;
@@ -138,7 +140,8 @@ async function resize(round: Round, { type, scale }: Target, decision: Measured)
   try {
     await writeScale(context.client, type, { ...scale, spec: { replicas } }, { signal });
   } catch (error) {
-    // The resize may have happened, so it counts towards the rate limits.
+    // If the API server was unreachable, the write may still have been applied, so the change counts toward the scaling
+    // rate limits.
     if (isUnreachable(error)) rememberChange(round, replicas - current);
     if (isUnreachable(error) || isLeaderFenced(error) || isConflict(error)) throw error;
     recordWarning(round, 'FailedRescale', `${size}; error: ${errorMessageOf(error)}`);

@@ -1,7 +1,7 @@
 /**
- * Reads measurements from the three metrics APIs: `metrics.k8s.io` for what pods use, `custom.metrics.k8s.io` for
- * numbers about objects of the cluster, and `external.metrics.k8s.io` for all others. Amounts are in thousandths,
- * because loads are often fractions.
+ * Reads metrics from the three metrics APIs: `metrics.k8s.io` for the resource usage of pods, `custom.metrics.k8s.io`
+ * for metrics about objects in the cluster, and `external.metrics.k8s.io` for all other metrics. Values are in
+ * milli-units (thousandths), because they are often fractional.
  */
 import {
   type LabelSelector,
@@ -21,41 +21,48 @@ import { durationMs, errorMessageOf } from '@flotilla/base';
 export interface Sample {
   readonly millis: number;
   readonly atMs: number;
-  /** The time over which it was measured. */
+  /** The length of the window over which the sample was measured, in milliseconds. */
   readonly windowMs: number;
 }
 
-/** Name of a pod → its sample. */
+/** Metric samples by pod name. */
 export type Samples = ReadonlyMap<string, Sample>;
 
 export interface MetricsReader {
-  /** Returns the usage of a resource by pods, or by one of their containers. */
+  /** Returns each selected pod's usage of a resource. If `container` is set, only that container's usage is counted. */
   resource(
     of: { readonly name: string; readonly container?: string | undefined },
     pods: SelectedPods,
     signal: AbortSignal,
   ): Promise<Samples>;
   ofPods(metric: autoscalingV2.MetricIdentifier, pods: SelectedPods, signal: AbortSignal): Promise<Samples>;
-  /** @returns thousandths */
+  /**
+   * Reads a custom metric that describes a single object.
+   * @returns the value in milli-units
+   */
   ofObject(metric: autoscalingV2.ObjectMetricSource, namespace: string, signal: AbortSignal): Promise<number>;
-  /** The sum of all values of that name. @returns thousandths */
+  /**
+   * Reads an external metric.
+   * @returns the sum of all matching values, in milli-units
+   */
   external(metric: autoscalingV2.MetricIdentifier, namespace: string, signal: AbortSignal): Promise<number>;
 }
 
 export interface SelectedPods {
   readonly namespace: string;
-  /** As text, e.g. `app=web`. */
+  /** The label selector in string form, e.g. `app=web`. */
   readonly selector: string;
 }
 
 const custom = { group: 'custom.metrics.k8s.io', version: 'v1beta2' };
 const external = { group: 'external.metrics.k8s.io', version: 'v1beta1' };
-/** Metrics of custom APIs that name no window. */
+/** The measurement window, in milliseconds, that is assumed for a metric that does not specify one. */
 const defaultWindowMs = 60_000;
 
 /**
- * Creates the reader for one check of one autoscaler. It reads the usage of the pods once, for all resource metrics.
- * @param pluralOf the resource of an object that a metric describes, e.g. `ingresses.networking.k8s.io`
+ * Creates a metrics reader for one check of one autoscaler. The reader fetches pod usage once and reuses it for all
+ * resource metrics.
+ * @param pluralOf returns the resource name for an object that a metric describes, e.g. `ingresses.networking.k8s.io`
  */
 export function createMetricsReader(
   client: ApiClient,
@@ -105,7 +112,7 @@ export function createMetricsReader(
     async ofObject({ metric, describedObject }, namespace, signal) {
       const { apiVersion = '', kind, name } = describedObject;
       const isNamespace = kind === 'Namespace' && parseApiVersion(apiVersion).group === '';
-      // Metrics of a whole namespace have their own path.
+      // The custom metrics API uses a different URL path for metrics that describe a Namespace.
       const ref = isNamespace
         ? { ...custom, resource: 'metrics', namespace: name, name: metric.name }
         : { ...custom, resource: pluralOf(describedObject), namespace, name, subresource: metric.name };
@@ -140,7 +147,10 @@ async function asked<T>(api: string, answer: Promise<T>): Promise<T> {
   }
 }
 
-/** Returns undefined when a container has no measurement, because the pod would then seem to use too little. */
+/**
+ * Returns a pod's usage of a resource in milli-units, summed over all containers or for the named container. Returns
+ * undefined if one of those containers has no value, because the sum would then be too low.
+ */
 function usageOf({ containers }: PodMetrics, resource: string, container: string | undefined): number | undefined {
   const measured = containers.filter(({ name }) => container === undefined || name === container);
   const amounts = measured.flatMap(({ usage }) =>

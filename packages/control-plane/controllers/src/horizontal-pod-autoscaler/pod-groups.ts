@@ -1,27 +1,33 @@
 /**
- * Chooses the pods whose measurements count. A starting pod uses very much or nothing, so it says little about the
- * load.
+ * Selects the pods whose metrics the autoscaler uses. Pods that are still starting are set aside, because their usage
+ * is either very high or zero and does not reflect the load.
  */
 import { type Pod, findCondition, isTerminating } from '@flotilla/api';
 import type { Sample, Samples } from './metrics.ts';
 
-/** After its start, a pod's processor time counts only while the pod is ready. */
+/**
+ * Length of a pod's startup period, in milliseconds. During this period its CPU usage is counted only while the pod is
+ * ready.
+ */
 const startupMs = 300_000;
-/** A pod that became unready within this time after its start was never ready. */
+/**
+ * Initial readiness delay, in milliseconds. A pod that has been unready since within this time after its start is
+ * treated as never having been ready.
+ */
 const firstReadinessMs = 30_000;
 
 export interface PodGroups {
-  /** Name → thousandths, of the pods that count. */
+  /** The metric value of each pod that is counted, in milli-units, by pod name. */
   readonly measured: ReadonlyMap<string, number>;
-  /** Pods that have not begun to serve. */
+  /** The names of the pods that are pending or still starting. */
   readonly unready: readonly string[];
-  /** Pods that run and have no sample. */
+  /** The names of the running pods that have no metric sample. */
   readonly missing: readonly string[];
 }
 
 export interface Measurement {
   readonly samples: Samples;
-  /** Whether processor time is measured: a start takes much of it. */
+  /** True if the metric is CPU usage, which is misleadingly high while a pod starts. */
   readonly isCpu: boolean;
   readonly nowMs: number;
 }

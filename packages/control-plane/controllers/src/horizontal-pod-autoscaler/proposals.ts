@@ -1,4 +1,4 @@
-/** How many replicas each metric of an autoscaler asks for. */
+/** Computes a proposed replica count for each metric of a HorizontalPodAutoscaler. */
 import {
   type Container,
   type Pod,
@@ -22,27 +22,30 @@ type Target = autoscalingV2.MetricTarget;
 
 export interface Proposal {
   readonly replicas: number;
-  /** For people, e.g. `cpu resource utilization (percentage of request)`. */
+  /** A human-readable name of the metric, e.g. `cpu resource utilization (percentage of request)`. */
   readonly name: string;
   readonly status: MetricStatus;
 }
 
-/** Why a metric is not available now. */
+/** The result for a metric that is currently unavailable, with the reason. */
 export interface Unmeasured {
-  /** One CamelCase word, for the condition and the event. */
+  /** The CamelCase reason used in the status condition and in the Event. */
   readonly reason: string;
   readonly message: string;
-  /** Names the missing metric. It is put in front of the message. */
+  /** Text that identifies the unavailable metric. It is prepended to the message. */
   readonly what: string;
 }
 
 export interface Scaled {
   readonly reader: MetricsReader;
   readonly namespace: string;
-  /** The selector of the scaled object's pods, as text. */
+  /** The label selector of the scale target's pods, in string form. */
   readonly selector: string;
   readonly pods: readonly Pod[];
-  /** Replicas as the scaled object wants them, and as it has them. */
+  /**
+   * The scale target's desired replica count (`spec.replicas`). The next field, `present`, is its actual count
+   * (`status.replicas`).
+   */
   readonly current: number;
   readonly present: number;
   readonly tolerance: Tolerance;
@@ -66,7 +69,10 @@ const failures: Readonly<Record<string, (metric: Metric) => Pick<Unmeasured, 're
   }),
 };
 
-/** @throws when the API server cannot be reached: that says nothing about the metric. */
+/**
+ * Reads one metric and returns the replica count that it proposes, or the reason why the metric is unavailable.
+ * @throws if the API server is unreachable, because that does not mean that the metric is unavailable
+ */
 export async function proposeReplicas(
   metric: Metric,
   scaled: Scaled,
@@ -158,7 +164,7 @@ async function byResource(
   }
 }
 
-/** The load in percent of what the pods request. */
+/** Returns a load target that measures usage as a percentage of the pods' resource requests. */
 function utilization(
   requests: ReadonlyMap<string, number>,
   wantedPercent: number,
@@ -200,7 +206,10 @@ function countPods(samples: Samples, { scaled, isCpu, target }: ByPods & { reado
   return { replicas: replicasByPods({ current, groups, target, tolerance }), measured };
 }
 
-/** Computes the count from a load that all pods share: an amount as a whole, or so much for each pod. */
+/**
+ * Computes the replica count from a metric that has one value for the whole workload. The target is either a total
+ * (`value`) or an amount per pod (`averageValue`).
+ */
 function byTotal(millis: number, { value, averageValue }: Target, scaled: Scaled): Count {
   const { current, present, pods, tolerance } = scaled;
   if (averageValue !== undefined) {
@@ -216,7 +225,7 @@ function byTotal(millis: number, { value, averageValue }: Target, scaled: Scaled
   return { replicas, current: { value: milliQuantity(millis) } };
 }
 
-/** Returns the request of a pod, or of one of its containers, in thousandths. */
+/** Returns the resource request of a pod, or of one of its containers, in milli-units. */
 function requestOf(
   { metadata, spec }: Pod,
   { name, container }: { readonly name: string; readonly container?: string },
@@ -259,7 +268,10 @@ function totalOf(containers: Iterable<Container>, resource: string): Total {
   return { total, lacking: undefined };
 }
 
-/** A pod's containers and sidecars by name, and the totals of their requests that were asked for. Each metric asks again. */
+/**
+ * Returns a pod's containers and sidecars by name, together with a cache of their summed requests per resource. The
+ * result is memoized, because every metric needs it.
+ */
 const runningContainers = memoizedWeakly(({ containers, initContainers = [] }: Pod['spec']) => {
   const sidecars = initContainers.filter(({ restartPolicy }) => restartPolicy === 'Always');
   const byName = new Map([...containers, ...sidecars].map((one) => [one.name, one]));

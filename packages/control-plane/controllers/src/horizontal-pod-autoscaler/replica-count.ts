@@ -1,19 +1,22 @@
 /**
- * Computes how many pods bring a load to its target. Pods without measurements are assumed to argue against a change,
- * which makes the change smaller.
+ * Computes the number of pods that brings a metric to its target value. For pods without metrics it assumes
+ * conservative values, which make the change smaller.
  */
 import type { PodGroups } from './pod-groups.ts';
 
-/** How far a load may be from its target without any change, as shares: 0.1 is 10 %. */
+/** How far a metric may deviate from its target without causing a rescale, as fractions: 0.1 means 10 %. */
 export interface Tolerance {
   readonly up: number;
   readonly down: number;
 }
 
 export interface LoadTarget {
-  /** The load of pods relative to the target; 1 is as wanted. @param amounts name of a pod → thousandths */
+  /**
+   * Returns the ratio of the pods' load to the target. A ratio of 1 means that the load is exactly on target.
+   * @param amounts the metric value of each pod in milli-units, by pod name
+   */
   ratioOf(amounts: ReadonlyMap<string, number>): number;
-  /** Returns the usage that a pod without a measurement is taken to have. */
+  /** Returns the usage to assume for a pod that has no metric sample. */
   assumedOf(pod: string): number;
 }
 

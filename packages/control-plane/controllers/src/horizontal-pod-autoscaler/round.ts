@@ -1,4 +1,7 @@
-/** One check of an autoscaler, and what it writes: the status, and events. */
+/**
+ * Defines a round, which is one check of one HorizontalPodAutoscaler, and the functions that write its status and
+ * Events.
+ */
 import { type autoscalingV2, horizontalPodAutoscalers, sameWhenStored, timestamp } from '@flotilla/api';
 import { isNotFound } from '@flotilla/api-client';
 import type { ControllerContext } from '../framework/controller.ts';
@@ -10,10 +13,12 @@ import type { GiveWay } from './turns.ts';
 
 type Autoscaler = autoscalingV2.HorizontalPodAutoscaler;
 
-/** The memory of an autoscaler during a term. */
+/** The state that the controller keeps in memory for one autoscaler during a leadership term. */
 export interface Memory {
   readonly history: ScalingHistory;
-  /** The selector of the pods that it scales: two autoscalers must not share any. */
+  /**
+   * The selector of the pods that the autoscaler scales. It is used to detect two autoscalers that select the same pod.
+   */
   readonly selector: string;
 }
 
@@ -38,7 +43,7 @@ export interface Report {
   readonly current?: number;
   readonly desired?: number;
   readonly metrics?: readonly Proposal['status'][];
-  /** The last one of a type counts. */
+  /** The conditions to set. If several have the same type, the last one wins. */
   readonly conditions: readonly Condition[];
   readonly isResized?: boolean;
 }

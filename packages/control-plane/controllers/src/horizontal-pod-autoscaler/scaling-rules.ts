@@ -1,22 +1,26 @@
 /**
- * How fast replicas may follow a load: a stabilisation window keeps the size from swinging, and policies limit its change within a time.
+ * Limits how fast an autoscaler changes the replica count. Stabilization windows prevent flapping, and scaling policies
+ * limit the change per period.
  *
- * Worked example, with the default rules and 10 pods. The load falls and 4 pods would do: nothing changes until 5 minutes of
- * recommendations agree, and then the size is the highest of these. The load rises and 50 pods would do: 20 after the first 15 seconds,
- * 40 after the next, then 50.
+ * Worked example, with the default rules and 10 pods. If the load falls so that 4 pods would be enough, nothing changes
+ * until all recommendations of the last 5 minutes are lower, and the highest of them is then applied. If the load rises
+ * so that 50 pods are needed, there are 20 pods after the first 15 seconds, 40 after the next 15, and then 50.
  */
 import type { autoscalingV2 } from '@flotilla/api';
 
 type Rules = autoscalingV2.HPAScalingRules;
 
-/** The recommendations and changes of an autoscaler in this leader's term. */
+/** An autoscaler's past recommendations and replica changes during the current leadership term. */
 export interface ScalingHistory {
   readonly recommendations: readonly { readonly atMs: number; readonly replicas: number }[];
-  /** Changes of the size; `by` is negative where pods were removed. */
+  /** Past changes of the replica count. `by` is negative for a scale-down. */
   readonly changes: readonly { readonly atMs: number; readonly by: number }[];
 }
 
-/** The longest window and the longest period that an autoscaler may have. */
+/**
+ * How long the scaling history is kept, in milliseconds. This covers the longest stabilization window and policy period
+ * that an autoscaler may specify.
+ */
 const rememberedMs = 3_600_000;
 
 export function extendScalingHistory(
@@ -42,7 +46,10 @@ export interface Scaling {
   readonly nowMs: number;
 }
 
-/** The size nearest to the current one on which the recommendations of both windows agree. */
+/**
+ * Applies the stabilization windows to the desired replica count. It scales up only to the lowest recommendation in the
+ * scale-up window, and down only to the highest recommendation in the scale-down window.
+ */
 export function stabilizeRecommendation(desired: number, { current, history, behavior, nowMs }: Scaling): number {
   const within = ({ stabilizationWindowSeconds: seconds = 0 }: Rules): readonly number[] =>
     history.recommendations.filter(({ atMs }) => atMs > nowMs - seconds * 1000).map(({ replicas }) => replicas);
@@ -51,7 +58,10 @@ export function stabilizeRecommendation(desired: number, { current, history, beh
   return Math.min(Math.max(current, lowest), highest);
 }
 
-/** The size that the policies allow now, at most when it grows and at least when it shrinks. */
+/**
+ * Returns the replica count that the scaling policies currently allow: the maximum when scaling up, and the minimum
+ * when scaling down.
+ */
 export function rateLimit(direction: 'up' | 'down', { current, history, behavior, nowMs }: Scaling): number {
   const { policies = [], selectPolicy } = direction === 'up' ? behavior.scaleUp : behavior.scaleDown;
   if (selectPolicy === 'Disabled') return current;

@@ -1,4 +1,7 @@
-/** The pods that an autoscaler scales, and how many of them its metrics ask for. */
+/**
+ * Finds the pods that an autoscaler scales, validates their selector, and collects the replica count that each metric
+ * proposes.
+ */
 import {
   type Pod,
   type Scale,
@@ -52,8 +55,8 @@ export async function collectProposals(
 }
 
 /**
- * Checks the selector. Without one the pods cannot be measured, and pods that two autoscalers select would be scaled by
- * both.
+ * Returns a problem if the scale target's selector is empty, or matches pods that another autoscaler also scales.
+ * Without a selector the pods cannot be measured, and shared pods would be scaled by both autoscalers.
  */
 export function selectorProblem(round: Round, selector: string): Undecided | undefined {
   const { memories, autoscaler, context } = round;

@@ -1,9 +1,10 @@
 /**
- * Lets a few checks of autoscalers run at a time, in the order of their arrival. A check gives up its place between two metrics, so
- * an autoscaler with thousands of metrics delays the others by one request, and not by all of its requests.
+ * Limits how many autoscaler checks run concurrently, in first-in, first-out order. A check yields its slot between two
+ * metrics, so an autoscaler with thousands of metrics delays the other autoscalers by one request at a time, not by all
+ * of its requests.
  */
 
-/** Lets every check that waits go first. */
+/** Releases the caller's slot, and resolves after all checks that were already waiting have received a slot. */
 export type GiveWay = () => Promise<void>;
 
 export function createTurns(size: number): (check: (giveWay: GiveWay) => Promise<void>) => Promise<void> {

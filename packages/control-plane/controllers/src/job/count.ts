@@ -1,23 +1,25 @@
 /**
- * Counts each finished pod of a job exactly once, even if a controller dies. Each pod has a finalizer. When the pod has
- * ended, its uid is written to `uncountedTerminatedPods` in the job's status. Then the finalizer is removed. When the
- * cache shows that, the uid is replaced by a higher count. Each step updates only the version that it has read, and can
- * be repeated. A success of an indexed job needs no uid: its index is written to `completedIndexes`, where it counts
- * once.
+ * Counts each finished pod of a Job exactly once, even if the controller crashes. Every pod has a tracking finalizer.
+ * When a pod has finished, the controller adds its uid to `uncountedTerminatedPods` in the Job's status, and then
+ * removes the finalizer. Once the cache shows that the finalizer is gone, the controller removes the uid and increments
+ * the counter. Each step is idempotent and updates only the version that it has read. A succeeded pod of an Indexed Job
+ * needs no uid, because its index is added to `completedIndexes`, where it can appear only once.
  */
 import { type Job, type JobStatus, type Pod } from '@flotilla/api';
 import { indexesText, parseIndexes } from './indexes.ts';
 import { failuresBefore, hasFailed, completionIndexOf, isIndexed, isTracked } from './pod.ts';
 import { failureVerdict } from './policies.ts';
 
-/** The most finished pods that one write adds to the status, which has to stay small. */
+/** Maximum number of finished pods that one write adds to the Job's status. The limit keeps the status small. */
 const most = 500;
 
 export interface Count {
   readonly status: JobStatus;
-  /** The finished pods that the status counts: their finalizers may be removed once the status is written. */
+  /**
+   * The finished pods that are recorded in `status`. Their finalizers may be removed once that status has been written.
+   */
   readonly noted: readonly Pod[];
-  /** Whether all finished pods are counted, and the status has no uid left. */
+  /** True if no pod has the tracking finalizer any more and `uncountedTerminatedPods` is empty. */
   readonly isSettled: boolean;
   readonly succeeded: number;
   readonly failed: number;
@@ -40,7 +42,8 @@ export function countEnds(job: Job, pods: readonly Pod[]): Count {
   const indexed = isIndexed(job);
   const succeededIndexes = parseIndexes(status.completedIndexes, job.spec.completions);
   const failedIndexes = parseIndexes(status.failedIndexes, job.spec.completions);
-  // The pods that a failed job deletes fail no index.
+  // Once the Job is failing, the controller deletes its remaining pods. Those deletions must not mark more indexes as
+  // failed.
   const isLost = status.conditions?.some((one) => one.type === 'FailureTarget' && one.status === 'True') === true;
   const noted: Pod[] = [];
   for (const [uid, pod] of tracked) {

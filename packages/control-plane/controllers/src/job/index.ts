@@ -1,6 +1,7 @@
 /**
- * Job: runs pods until enough have succeeded, or too many have failed. `count.ts` counts the finished pods, `outcome.ts` decides whether
- * the job is over, and `plan.ts` which pods it needs.
+ * The Job controller. It runs pods until enough of them have succeeded or too many have failed. `count.ts` counts the
+ * finished pods, `outcome.ts` decides whether the Job has finished, and `plan.ts` decides which pods to create and
+ * delete.
  */
 import {
   type Job,
@@ -33,7 +34,10 @@ import { awaitingReplacement, planPods } from './plan.ts';
 const recheckMs = 1000;
 const ownerKind = selectingOwner(jobs);
 
-/** Pods that are not counted yet, by `namespace/name` of their job, which may no longer exist. */
+/**
+ * Indexes the pods that still have the tracking finalizer by the `namespace/name` of their Job, which may no longer
+ * exist.
+ */
 const byTrackingJob: Index<Pod> = {
   name: 'tracking job',
   valuesOf: (pod) => {
@@ -59,14 +63,15 @@ export const jobController: ControllerDefinition = {
     enqueueOn(pods, (pod, change) => [...concernedBy(pod, change), ...byTrackingJob.valuesOf(pod)]);
 
     return async (key, signal) => {
-      // A pod without its finalizer is counted only in the newest status. From an older status the controller would
-      // create one pod too many.
+      // Wait until the cache shows the last status write. A pod whose finalizer was removed is counted only in that
+      // latest status, so with a stale status the controller would create an extra pod.
       if (!statuses.areSeen(key, caches.of(jobs).revision)) return { requeueAfterMs: recheckMs };
       const job = caches.of(jobs).get(key);
       const tracking = caches.of(pods).find(byTrackingJob, key);
       const { managedBy = 'kubernetes.io/job-controller' } = job?.spec ?? {};
       if (managedBy !== 'kubernetes.io/job-controller') return undefined;
-      // The pods of a job that is removed or over are not counted, so their finalizers can go.
+      // The pods of a deleted or finished Job no longer need to be counted, so their tracking finalizers can be
+      // removed.
       const orphans = tracking.filter((pod) => !job || isOver(job) || !isControlledBy(pod, job));
       await untrack(context, orphans, signal);
       if (!job || isOver(job)) return undefined;
@@ -93,7 +98,9 @@ async function advance(state: State, signal: AbortSignal): Promise<{ readonly re
   const { context, writer, job, owned, nowMs } = state;
   const strays = writer.alive(job, owned).filter((pod) => isActive(pod) && !isTracked(pod));
   if (strays.length > 0) {
-    // The end of a pod without the finalizer is not counted: such pods were adopted, or a leader died before it deleted them.
+    // Add the tracking finalizer to active pods that lack it, because otherwise they would not be counted when they
+    // finish. Such pods were either adopted, or a previous leader removed the finalizer and crashed before it deleted
+    // them.
     await track(context, strays, signal);
     return { requeueAfterMs: recheckMs };
   }
@@ -103,10 +110,12 @@ async function advance(state: State, signal: AbortSignal): Promise<{ readonly re
   const plan = outcome
     ? { create: [], remove: alive.filter(isActive), waitMs: Infinity }
     : planPods(job, { pods: owned, alive, count, nowMs });
-  // A namespace that is being deleted takes no new pod, and deletes the job only after its pods.
+  // The namespace is checked too, because a terminating namespace rejects new pods, and the Job is deleted only after
+  // its pods.
   const namespace = context.caches.of(namespaces).get(job.metadata.namespace ?? '');
   const dying = (job.metadata.deletionTimestamp ?? namespace?.metadata.deletionTimestamp) !== undefined;
-  // A surplus pod counts as a failure only if the job has failed.
+  // Remove the finalizer from surplus pods before deleting them, so that they are not counted as failures. They do
+  // count as failures if the Job itself has failed.
   if (outcome?.type !== 'Failed') await untrack(context, plan.remove, signal);
   const removal = await writer.remove(job, plan.remove, signal);
   const made = dying ? [] : plan.create.map((wanted) => () => jobPod(writer, job, wanted));
@@ -117,7 +126,7 @@ async function advance(state: State, signal: AbortSignal): Promise<{ readonly re
   const released = count.noted.filter((pod) => !kept.has(pod));
 
   const current = await writeStatus(state, { count, outcome }, signal);
-  // The written status has counted these pods, so their finalizers can go.
+  // The status that was just written records these pods, so their tracking finalizers can now be removed.
   await untrack(context, released, signal);
   const failure = removal ?? creation;
   if (failure) throw failure;
@@ -170,7 +179,7 @@ async function writeStatus(
   const suspended = job.spec.suspend === true && (wasSuspended || !outcome);
   const active = owned.filter(isActive);
   const terminating = owned.filter((pod) => isTerminating(pod) && !isFinished(pod));
-  // The final condition is written when no pod runs any more and all are counted.
+  // The terminal condition (Complete or Failed) is written only after all pods have stopped and have been counted.
   const isEnd = outcome !== undefined && active.length + terminating.length === 0 && count.isSettled;
   const conditions = withConditions(job, { outcome, isEnd, now });
   const status = {
@@ -204,7 +213,11 @@ async function writeStatus(
   }
 }
 
-/** A suspended job loses its start time. But the API server lets no job end without one, unless it had nothing to do. */
+/**
+ * Returns the value for `status.startTime`. It is cleared while the Job is suspended, and reset when the Job resumes. A
+ * suspended Job that finishes still gets a start time, because the API server requires one on a finished Job unless
+ * `completions` is 0.
+ */
 function startTimeOf(
   job: Job,
   { outcome, now }: { readonly outcome: Outcome | undefined; readonly now: string },

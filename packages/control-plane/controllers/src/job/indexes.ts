@@ -1,12 +1,15 @@
-/** Sets of completion indexes, as a job's status writes them: `1,3-5,7`. */
+/** Parses and formats sets of completion indexes in the notation of a Job's status, e.g. `1,3-5,7`. */
 
-/** Includes both ends. */
+/** A range of completion indexes. Both ends are inclusive. */
 export interface IndexRange {
   readonly first: number;
   readonly last: number;
 }
 
-/** @param below indexes from this one on are left out: the job needs fewer by now. */
+/**
+ * Parses a string such as `1,3-5,7` into ranges.
+ * @param below only indexes below this number are returned, because the Job's `completions` may have been reduced
+ */
 export function parseRanges(text: string | undefined, below = Infinity): readonly IndexRange[] {
   return (text ?? '').split(',').flatMap((part) => {
     const [first = 0, last = first] = part.split('-').map(Number);
@@ -14,7 +17,10 @@ export function parseRanges(text: string | undefined, below = Infinity): readonl
   });
 }
 
-/** Lists every index, so it is for a job's status only. A range in a spec may have billions of indexes. */
+/**
+ * Parses a string such as `1,3-5,7` into a set of individual indexes. Use it only for a Job's status, because a range
+ * in a spec can contain billions of indexes.
+ */
 export function parseIndexes(text: string | undefined, below = Infinity): Set<number> {
   const indexes = new Set<number>();
   for (const { first, last } of parseRanges(text, below)) {

@@ -1,10 +1,13 @@
-/** Records what the Job controller does, with kube-controller-manager's label values. */
+/** Records the metrics of the Job controller, with the same label values as kube-controller-manager. */
 import type { Job } from '@flotilla/api';
 import type { ControllerContext } from '../framework/controller.ts';
 import { findJobCondition, isOver } from './outcome.ts';
 import { isIndexed } from './pod.ts';
 
-/** A sync in progress. It is `reconciling` while it waits for the cache to show earlier writes. */
+/**
+ * The state of a Job sync in progress, for the `action` metric label. The action is `reconciling` while the sync waits
+ * for the cache to show earlier writes.
+ */
 export interface Sync {
   action: 'reconciling' | 'tracking' | 'pods_created' | 'pods_deleted';
 }
@@ -29,10 +32,10 @@ export async function timedSync<T>(
   }
 }
 
-/** Counts what a status write has added. */
+/** Updates the metrics for finished pods and finished Jobs, based on the difference that a status write has made. */
 export function countProgress({ metrics }: ControllerContext, { old, written }: { old: Job; written: Job }): void {
   for (const result of ['succeeded', 'failed'] as const) {
-    // An Indexed Job that is scaled down loses successes.
+    // The difference can be negative, because scaling down an Indexed Job reduces its count of succeeded pods.
     const added = Math.max(0, (written.status?.[result] ?? 0) - (old.status?.[result] ?? 0));
     metrics.jobPodsFinished.with(modeOf(old), result).add(added);
   }

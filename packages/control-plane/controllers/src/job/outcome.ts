@@ -1,4 +1,4 @@
-/** Whether a job is over, and why: in the reasons and messages of Kubernetes. */
+/** Decides whether a Job has completed or failed, and why. The reasons and messages are the same as in Kubernetes. */
 import { type Job, type JobCondition, type Pod, isFinished } from '@flotilla/api';
 import type { Count } from './count.ts';
 import { hasFailed } from './pod.ts';
@@ -10,7 +10,10 @@ export interface Outcome {
   readonly message: string;
 }
 
-/** Final condition → the condition that announces it before the last pod has ended. */
+/**
+ * Maps each terminal Job condition to the interim condition that announces the outcome while pods are still
+ * terminating.
+ */
 export const interimTypes = { Complete: 'SuccessCriteriaMet', Failed: 'FailureTarget' } as const;
 
 export function findJobCondition({ status }: Job, type: string): JobCondition | undefined {
@@ -21,12 +24,15 @@ export function isOver(job: Job): boolean {
   return findJobCondition(job, 'Complete') !== undefined || findJobCondition(job, 'Failed') !== undefined;
 }
 
-/** Undefined while the job goes on. */
+/** Returns the Job's outcome (Complete or Failed), or undefined if the Job has not finished yet. */
 export function decideJobOutcome(job: Job, pods: readonly Pod[], count: Count, nowMs: number): Outcome | undefined {
   return decided(job) ?? failure(job, pods, count, nowMs) ?? success(job, pods, count);
 }
 
-/** The outcome that the status already announces: it never changes. */
+/**
+ * Returns the outcome that an interim condition in the Job's status already announces. Once announced, an outcome never
+ * changes.
+ */
 function decided(job: Job): Outcome | undefined {
   for (const type of ['Failed', 'Complete'] as const) {
     const { reason = '', message = '' } = findJobCondition(job, interimTypes[type]) ?? {};
@@ -59,14 +65,17 @@ function failure(job: Job, pods: readonly Pod[], count: Count, nowMs: number): O
   return undefined;
 }
 
-/** Milliseconds until the job has been active for too long. */
+/**
+ * Returns the milliseconds until the Job exceeds `activeDeadlineSeconds`. Returns undefined if the Job has no deadline,
+ * has not started, or is suspended.
+ */
 export function deadlineInMs({ spec, status }: Job, nowMs: number): number | undefined {
   if (spec.activeDeadlineSeconds === undefined || status?.startTime === undefined || spec.suspend === true)
     return undefined;
   return Date.parse(status.startTime) + spec.activeDeadlineSeconds * 1000 - nowMs;
 }
 
-/** Containers that the kubelet restarts count as failures too. */
+/** Returns true if the container restarts of a Job with `restartPolicy: OnFailure` have reached its `backoffLimit`. */
 function restartsExceed({ spec }: Job, pods: readonly Pod[]): boolean {
   if (spec.template.spec.restartPolicy !== 'OnFailure') return false;
   const statuses = pods
@@ -81,7 +90,7 @@ function success(job: Job, pods: readonly Pod[], { succeeded, succeededIndexes }
   const matched = successReached(job, succeededIndexes);
   if (matched !== undefined) return { type: 'Complete', reason: 'SuccessPolicy', message: matched };
   const { completions } = job.spec;
-  // A suspended job does not wait for its pods: they are being deleted.
+  // A suspended Job can complete without waiting for its active pods, because they are being deleted.
   const active = job.spec.suspend !== true && pods.some((pod) => !isFinished(pod) && !hasFailed(pod, job));
   const enough = completions === undefined ? succeeded > 0 : succeeded >= completions;
   if (!enough || active) return undefined;

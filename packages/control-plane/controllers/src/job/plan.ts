@@ -1,8 +1,9 @@
 /**
- * Plans which pods a running job needs now. A pure function.
+ * Decides which pods to create and delete for a running Job. The functions in this file are pure.
  *
- * As many run as `parallelism` allows and `completions` still needs. After a failure the next pod waits 10 s, then 20
- * s, 40 s, … up to 10 min; a success starts anew. With `backoffLimitPerIndex` each index has its own delay.
+ * The number of active pods is limited by `parallelism` and by the remaining `completions`. After a failure, the next
+ * pod is created with a backoff of 10 s, then 20 s, 40 s, and so on up to 10 min. A success resets the backoff. With
+ * `backoffLimitPerIndex`, each index has its own backoff.
  */
 import { type Job, type Pod, isFinished, isTerminating } from '@flotilla/api';
 import { burstMax } from '../ownership/slow-start.ts';
@@ -14,14 +15,17 @@ import { failureVerdict } from './policies.ts';
 
 export interface NewPod {
   readonly index: number | undefined;
-  /** How often the index has failed. */
+  /** The number of times that the pod's completion index has failed so far. */
   readonly failures: number;
 }
 
 export interface Plan {
   readonly create: readonly NewPod[];
   readonly remove: readonly Pod[];
-  /** When more can be made, milliseconds; Infinity when only an event will tell. */
+  /**
+   * Milliseconds until the backoff ends and more pods can be created. Infinity if no timer is needed because only a
+   * watch event can change the plan.
+   */
   readonly waitMs: number;
 }
 
@@ -43,7 +47,7 @@ export function planPods(
   const { completions, parallelism = 1 } = spec;
   const open =
     completions === undefined ? Infinity : Math.max(0, completions - count.succeeded - count.failedIndexes.size);
-  // Without a number of completions, the first success lets the others finish and starts no more.
+  // If `completions` is not set, no new pods are started after the first success, but the active pods may finish.
   const wanted =
     completions === undefined && count.succeeded > 0
       ? Math.min(active.length, parallelism)
@@ -52,7 +56,8 @@ export function planPods(
   const surplus = new Set(isIndexed(job) ? duplicates(active, count, completions ?? 0) : []);
   const rest = active.filter((pod) => !surplus.has(pod));
   const remove = [...surplus, ...leastWanted(rest, rest.length - wanted)];
-  // With this policy a pod keeps its place, and its index, until it has ended.
+  // With `podReplacementPolicy: Failed`, a terminating pod still counts toward parallelism and holds its index until it
+  // has finished.
   const occupying = spec.podReplacementPolicy === 'Failed' ? pods.filter((pod) => !isFinished(pod)) : active;
   const missing = Math.min(burstMax, wanted - occupying.length);
   if (missing <= 0 || remove.length > 0) return { create: [], remove, waitMs: Infinity };
@@ -69,12 +74,18 @@ export function planPods(
   return { ...newIndexes(job, { pods, occupying, count, missing, nowMs }), remove };
 }
 
-/** Leaves out pods that were deleted as surplus: they did not fail. */
+/**
+ * Returns the Job's pods that have finished or failed. Pods that were deleted as surplus are excluded, because they did
+ * not fail.
+ */
 function endedOf(pods: readonly Pod[], job: Job): readonly Pod[] {
   return pods.filter((pod) => (isFinished(pod) || hasFailed(pod, job)) && (isTracked(pod) || !isTerminating(pod)));
 }
 
-/** Pods whose index has succeeded, is out of range, or already has an older pod. */
+/**
+ * Returns the unneeded pods of an Indexed Job: those whose index has already succeeded, is out of range, or is also
+ * used by an older pod.
+ */
 function duplicates(active: readonly Pod[], { succeededIndexes }: Count, completions: number): readonly Pod[] {
   const seen = new Set<number>();
   const byAge = [...active].sort((a, b) =>
@@ -96,7 +107,10 @@ interface Indexing {
   readonly nowMs: number;
 }
 
-/** The lowest indexes that nobody works on. */
+/**
+ * Plans new pods for the lowest completion indexes that are not finished and have no pod. Indexes that are in backoff
+ * are skipped.
+ */
 function newIndexes(job: Job, { pods, occupying, count, missing, nowMs }: Indexing): Omit<Plan, 'remove'> {
   const taken = new Set([...occupying.map(completionIndexOf), ...count.succeededIndexes, ...count.failedIndexes]);
   const perIndex = job.spec.backoffLimitPerIndex !== undefined;
@@ -109,7 +123,7 @@ function newIndexes(job: Job, { pods, occupying, count, missing, nowMs }: Indexi
     if (taken.has(index)) continue;
     const failed = ended.get(index) ?? [];
     const failures = Math.max(0, ...failed.map((pod) => failuresAfter(pod, job)));
-    // Earlier pods of the index may be deleted by now, but their failures still make the pause longer.
+    // Earlier pods of the index may have been deleted already, but their failures still increase the backoff.
     const indexWaitMs = perIndex ? pauseLeftMs(failed, { failures: Math.max(failures, failed.length), nowMs }) : 0;
     if (indexWaitMs > 0) waitMs = Math.min(waitMs, indexWaitMs);
     else create.push({ index, failures });
@@ -117,14 +131,17 @@ function newIndexes(job: Job, { pods, occupying, count, missing, nowMs }: Indexi
   return { create, waitMs };
 }
 
-/** How often the pod's index has failed, the failure of this pod included. */
+/**
+ * Returns the number of failures of the pod's completion index, including this pod's failure unless the pod failure
+ * policy ignores it.
+ */
 function failuresAfter(pod: Pod, job: Job): number {
   return failuresBefore(pod) + (failureVerdict(job, pod).action === 'Ignore' ? 0 : 1);
 }
 
 /**
- * The failed pods that must keep their finalizer. With `backoffLimitPerIndex` only the last pod of an index tells how often the index
- * has failed, so that pod stays until its replacement exists.
+ * Returns the failed pods that must keep their tracking finalizer. With `backoffLimitPerIndex`, the failure count of an
+ * index is stored only on its latest pod, so that pod must be kept until its replacement exists.
  */
 export function awaitingReplacement(job: Job, pods: readonly Pod[], count: Count): ReadonlySet<Pod> {
   const kept = new Set<Pod>();
@@ -149,7 +166,7 @@ function groupByIndex(pods: readonly Pod[], job: Job): ReadonlyMap<number, reado
   return groups;
 }
 
-/** How long to wait after the failures since the last success. */
+/** Returns the remaining backoff in milliseconds, based on the pods that have failed since the last success. */
 function pauseMs(ended: readonly Pod[], job: Job, nowMs: number): number {
   const successes = ended.filter(({ status }) => status?.phase === 'Succeeded').map(endedAtMs);
   const lastSuccessMs = Math.max(-Infinity, ...successes);
@@ -157,7 +174,10 @@ function pauseMs(ended: readonly Pod[], job: Job, nowMs: number): number {
   return pauseLeftMs(since, { failures: since.length, nowMs });
 }
 
-/** The pause begins when the last of the failed pods has ended, and doubles with each failure. */
+/**
+ * Returns the remaining backoff in milliseconds. The backoff starts when the last of the failed pods finished, and
+ * doubles with each failure.
+ */
 function pauseLeftMs(
   failed: readonly Pod[],
   { failures, nowMs }: { readonly failures: number; readonly nowMs: number },

@@ -1,4 +1,7 @@
-/** A job's pods: how they are created, and how their state is read. */
+/**
+ * Builds the pods of a Job, and reads their Job-related state, such as the completion index and whether they have
+ * failed.
+ */
 import { type Container, type EnvVar, type Job, type Pod, findCondition, isTerminating } from '@flotilla/api';
 import type { PodWriter } from '../ownership/pod-writer.ts';
 
@@ -19,18 +22,21 @@ export function completionIndexOf({ metadata }: Pod): number | undefined {
   return text !== undefined && /^\d+$/u.test(text) ? Number(text) : undefined;
 }
 
-/** How often the pods of this index had failed when the pod was made. */
+/** Returns the number of times that the pod's completion index had already failed when the pod was created. */
 export function failuresBefore({ metadata }: Pod): number {
   return Number(metadata.annotations?.[failureCountKey] ?? 0);
 }
 
-/** Whether the pod counts as failed. A pod that is being deleted does, unless its job waits for pods to end. */
+/**
+ * Returns true if the pod counts as failed. A terminating pod that has not succeeded also counts, unless the Job has
+ * `podReplacementPolicy: Failed`.
+ */
 export function hasFailed(pod: Pod, { spec }: Job): boolean {
   if (pod.status?.phase === 'Failed') return true;
   return spec.podReplacementPolicy !== 'Failed' && isTerminating(pod) && pod.status?.phase !== 'Succeeded';
 }
 
-/** When its last container ended, milliseconds since the epoch. */
+/** Returns the time when the pod's last container terminated, in milliseconds since the epoch. */
 export function endedAtMs({ metadata, status }: Pod): number {
   const ends = (status?.containerStatuses ?? []).map(({ state }) => Date.parse(state?.terminated?.finishedAt ?? ''));
   const known = ends.filter((endMs) => !Number.isNaN(endMs));
@@ -39,7 +45,10 @@ export function endedAtMs({ metadata, status }: Pod): number {
   return Date.parse(ready ?? metadata.deletionTimestamp ?? metadata.creationTimestamp ?? '') || 0;
 }
 
-/** @param index absent for a job without indexes. */
+/**
+ * Builds a new pod for the Job, with the tracking finalizer.
+ * @param index the completion index, or undefined if the Job is not Indexed
+ */
 export function jobPod(
   writer: PodWriter,
   job: Job,

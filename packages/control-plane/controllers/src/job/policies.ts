@@ -1,4 +1,7 @@
-/** The policies of a job: which failures of pods end the job, count or are ignored, and which successes are enough. */
+/**
+ * Evaluates a Job's `podFailurePolicy` (whether a pod failure fails the Job, is counted or is ignored) and its
+ * `successPolicy` (which succeeded indexes complete the Job).
+ */
 import type { Job, Pod, PodFailurePolicyRule } from '@flotilla/api';
 import { keyOf } from '@flotilla/api-client';
 import { countWithin, parseRanges } from './indexes.ts';
@@ -10,7 +13,10 @@ export interface Verdict {
   readonly message: string;
 }
 
-/** The first matching rule decides; a failure without a matching rule counts. */
+/**
+ * Returns the action of the first `podFailurePolicy` rule that matches the failed pod. If no rule matches, the action
+ * is `Count`.
+ */
 export function failureVerdict({ spec }: Job, pod: Pod): Verdict {
   for (const [i, rule] of (spec.podFailurePolicy?.rules ?? []).entries()) {
     const matched = exitCodeMatch(rule, pod) ?? conditionMatch(rule, pod);
@@ -41,7 +47,10 @@ function conditionMatch({ onPodConditions = [] }: PodFailurePolicyRule, pod: Pod
   return found && `Pod ${keyOf(pod)} has condition ${found.type}`;
 }
 
-/** Why the indexes that have succeeded are enough; undefined when they are not. */
+/**
+ * Returns a message that names the first `successPolicy` rule which the succeeded indexes satisfy, or undefined if they
+ * satisfy no rule.
+ */
 export function successReached({ spec }: Job, succeeded: ReadonlySet<number>): string | undefined {
   const { completions = 0, successPolicy } = spec;
   if (!successPolicy) return undefined;

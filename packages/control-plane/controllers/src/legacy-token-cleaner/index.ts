@@ -1,10 +1,11 @@
 /**
- * Kubernetes before 1.24 made a Secret with a token for each service account, and listed it in the account's `secrets`. Such a token
- * is marked invalid when nobody has used it for a year, and is deleted a year after that. Secrets that the account does not list were
- * made by hand, and stay. So do those that a pod uses.
+ * The legacy ServiceAccount token cleaner. Kubernetes before 1.24 generated a token Secret for each ServiceAccount and
+ * listed it in the account's `secrets`. This controller marks such a token as invalid when it has been unused for a
+ * year, and deletes it a year later. It keeps Secrets that the account does not list, because they were created
+ * manually, and Secrets that a pod uses.
  *
- * An API server that notes each use of such a token in a label says so in a ConfigMap. Without that ConfigMap nothing is cleaned,
- * because a token in daily use would look unused.
+ * An API server that records each use of these tokens in a label announces this feature in a ConfigMap. If that
+ * ConfigMap is missing, the controller cleans up nothing, because even a token in daily use would look unused.
  */
 import {
   type Secret,
@@ -40,7 +41,8 @@ export const legacyTokenCleaner: ControllerDefinition = {
       try {
         if (isUnused(context, secret)) await retire(context, secret, signal);
       } catch (error) {
-        // The Secret is gone, or the API server notes no uses.
+        // NotFound means that the Secret was deleted, or that the tracking ConfigMap is missing because the API server
+        // does not record token use.
         if (!isNotFound(error)) throw error;
       }
       return { requeueAfterMs: dayMs };
@@ -48,7 +50,10 @@ export const legacyTokenCleaner: ControllerDefinition = {
   },
 };
 
-/** Whether that day ended a whole period ago. False for a text that is no day. */
+/**
+ * Returns true if at least `periodMs` (one year) has passed since the end of the given day. Returns false if `day` is
+ * not a valid date.
+ */
 function isLongAgo(day: string | undefined, nowMs: number): boolean {
   return Date.parse(day ?? '') + dayMs + periodMs <= nowMs;
 }
@@ -63,7 +68,10 @@ function isUnused({ caches, clock }: ControllerContext, secret: Secret): boolean
   return !neighbors.some((pod) => namedObjects(pod).secrets.has(name));
 }
 
-/** Both writes apply only to the version that was checked: the token may have been used since. */
+/**
+ * Marks an unused token as invalid, or deletes it if it has been invalid for a year. Both writes apply only to the
+ * version of the Secret that was checked, because the token may have been used in the meantime.
+ */
 async function retire({ client, clock }: ControllerContext, secret: Secret, signal: AbortSignal): Promise<void> {
   const nowMs = clock.wallMs();
   const { data } = await client.resource(configMaps).get(legacyTokenTracking, { signal });

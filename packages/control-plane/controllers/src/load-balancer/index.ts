@@ -1,7 +1,8 @@
 /**
- * Gives each service of type LoadBalancer a load balancer of the cloud provider, and writes its addresses into the service's status.
- * Services get no finalizer. Instead the provider's list shows the load balancers whose services were deleted while no controller ran.
- * While the administrator has switched the load balancers off, the controller only withdraws the addresses that it has given.
+ * The service load balancer controller. It provisions a load balancer from the cloud provider for each Service of type
+ * LoadBalancer, and writes the addresses to the Service's status. It adds no finalizer to Services. Instead it lists
+ * the provider's load balancers to find those whose Service was deleted while the controller was not running. If the
+ * administrator has disabled load balancers, the controller only withdraws the addresses that it assigned.
  */
 import {
   type EndpointSlice,
@@ -26,9 +27,12 @@ import type { Index } from '../caches/caches.ts';
 import type { LoadBalancers } from '../cloud/provider.ts';
 import { type ControllerContext, type ControllerDefinition, nothingToDo } from '../framework/controller.ts';
 
-/** The time until a service that got no load balancer, or whose addresses may change, is tried again. */
+/**
+ * Delay in milliseconds before a Service is reconciled again if provisioning its load balancer failed or its addresses
+ * may change.
+ */
 const retryMs = 10_000;
-/** The key that stands for all load balancers. */
+/** A special queue key that triggers a reconcile of all load balancers. */
 const everyBalancer = '*';
 const settingsKey = nameKey(addressSettings);
 const excludedLabel = 'node.kubernetes.io/exclude-from-external-load-balancers';
@@ -42,7 +46,8 @@ export const loadBalancerController: ControllerDefinition = {
   name: 'service-lb-controller',
   eventSource: 'service-controller',
   serviceAccount: 'service-controller',
-  // The provider's interface guarantees one call at a time.
+  // There is only one worker, because the `LoadBalancers` interface guarantees providers that calls are never
+  // concurrent.
   workers: 1,
   reads: [services, nodes, endpointSlices, configMaps],
   register(context) {
@@ -74,7 +79,7 @@ export const loadBalancerController: ControllerDefinition = {
         return undefined;
       }
       const service = caches.of(services).get(key);
-      // The API server itself clears the status of a service that changes its type.
+      // The status need not be cleared here, because the API server clears it when a Service's type changes.
       if (!service || !needsBalancer(service)) return await balancers.remove(key, signal);
       if (isSwitchedOff()) return await withdraw(context, balancers, service, signal);
       const isEnsured = await ensure(context, balancers, service, signal);
@@ -83,7 +88,10 @@ export const loadBalancerController: ControllerDefinition = {
   },
 };
 
-/** @returns whether the service has its load balancer. If not, an event says why. */
+/**
+ * Creates or updates the Service's load balancer and writes its addresses to the status.
+ * @returns false if the provider failed, in which case a Warning Event gives the reason
+ */
 async function ensure(
   { caches, client, recorder }: ControllerContext,
   balancers: LoadBalancers,
@@ -104,7 +112,10 @@ async function ensure(
   return true;
 }
 
-/** Removes the service's load balancer, and leaves a status that another controller has written as it is. */
+/**
+ * Removes the Service's load balancer and clears its addresses from the status. A status that another controller wrote
+ * is left unchanged.
+ */
 async function withdraw(
   { caches, client, recorder }: ControllerContext,
   balancers: LoadBalancers,
@@ -119,7 +130,10 @@ async function withdraw(
   recorder.record(service, { type: 'Normal', reason: 'DeletedLoadBalancer', message });
 }
 
-/** The status without the ports that the spec no longer has. They are then free for other Services, even if the new ones are refused. */
+/**
+ * Returns the Service's load balancer ingress entries without the ports that were removed from its spec. This frees
+ * those ports for other Services, even if the provider rejects the Service's new ports.
+ */
 function withoutDroppedPorts({ spec, status }: Service): readonly coreV1.LoadBalancerIngress[] {
   const wanted = new Set(spec.ports?.map(({ port, protocol = 'TCP' }) => `${port}/${protocol}`));
   return (status?.loadBalancer?.ingress ?? []).flatMap((entry) => {
@@ -129,7 +143,10 @@ function withoutDroppedPorts({ spec, status }: Service): readonly coreV1.LoadBal
   });
 }
 
-/** A service with a class gets its load balancer from another program. */
+/**
+ * Returns true if this controller is responsible for the Service's load balancer. A Service with a `loadBalancerClass`
+ * is handled by another controller.
+ */
 function needsBalancer({ spec }: Service): boolean {
   return spec.type === 'LoadBalancer' && spec.loadBalancerClass === undefined;
 }
@@ -138,7 +155,9 @@ function isBackend(node: Node): boolean {
   return !isTerminating(node) && node.metadata.labels?.[excludedLabel] === undefined;
 }
 
-/** All of a node that may matter to a load balancer. */
+/**
+ * Returns the properties of a node that can affect a load balancer, so that two versions of the node can be compared.
+ */
 function backendOf(node: Node): readonly unknown[] {
   const addresses = [internalAddressOf(node), ...publicAddressesOf(node)];
   return [isBackend(node), node.spec.providerID, findCondition(node, 'Ready')?.status, addresses];

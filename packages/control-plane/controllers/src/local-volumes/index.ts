@@ -1,6 +1,7 @@
 /**
- * The built-in provisioner: a claim gets a directory (see `places.ts`). The directory goes with the claim, unless the class says
- * `Retain`. Nothing keeps a pod from writing more than the claim asks for. While the add-on `storage` is disabled, no volume is created.
+ * The built-in volume provisioner. It creates a directory for each PersistentVolumeClaim (see `places.ts`), and deletes
+ * the directory with the claim unless the StorageClass has the `Retain` policy. The requested size is not enforced.
+ * While the `storage` add-on is disabled, no volumes are created.
  */
 import {
   type PersistentVolume,
@@ -31,7 +32,10 @@ import { removeFinalizer } from '../ownership/finalizer.ts';
 import { type VolumeLocation, type VolumePlace, hostnameOf, selectedNode, sharedMachine } from './places.ts';
 import { registerUpkeep } from './upkeep.ts';
 
-/** Keeps a volume until its directory is removed, no matter who deletes the volume. */
+/**
+ * The finalizer that keeps a PersistentVolume until its directory has been removed, regardless of who deletes the
+ * volume.
+ */
 const finalizer = 'external-provisioner.volume.kubernetes.io/finalizer';
 const reclaimableByNode: Index<PersistentVolume> = {
   name: 'node of a reclaimable volume',
@@ -124,14 +128,15 @@ async function provision(
   try {
     const problem = problemOf(claim.spec);
     if (problem !== undefined) throw new Error(problem);
-    // A file name has at most 255 bytes.
+    // The directory name is truncated because a file name can have at most 255 bytes.
     const location = await place.create(
       claim,
       `${name}_${claim.metadata.namespace}_${claim.metadata.name}`.slice(0, 255),
     );
     await client.resource(persistentVolumes).create(volumeFor({ claim, storageClass, name, ...location }), { signal });
   } catch (error) {
-    // The binder has not yet seen the volume.
+    // The volume was already provisioned. The claim is still unbound only because the volume binder has not seen the
+    // volume yet.
     if (isAlreadyExists(error)) return;
     if (isUnreachable(error) || signal.aborted) throw error;
     const message = `failed to provision volume with StorageClass "${storageClass.metadata.name}": ${errorMessageOf(error)}`;
@@ -176,7 +181,10 @@ interface Reclaiming {
   readonly volume: PersistentVolume;
 }
 
-/** Removes the directory of a volume whose claim is gone, and then the volume. */
+/**
+ * Reclaims a volume whose claim was deleted. With the `Delete` policy, it removes the directory and then the
+ * PersistentVolume.
+ */
 async function reclaim(context: ControllerContext, { place, volume }: Reclaiming, signal: AbortSignal): Promise<void> {
   if (!isReclaimable(volume)) return;
   const { metadata, spec } = volume;

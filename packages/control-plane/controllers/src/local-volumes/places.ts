@@ -1,4 +1,7 @@
-/** The two places of a volume's directory: the machine that all nodes share, or the node of the claim's first pod. */
+/**
+ * Implements the two possible locations of a local volume's directory: on the single machine that all nodes share, or
+ * on the node that was selected for the claim's first pod.
+ */
 import { chmod, mkdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import {
@@ -20,7 +23,7 @@ import { syncDirectory } from '@flotilla/base';
 import type { Caches } from '../caches/caches.ts';
 import type { LocalVolumes } from '../framework/settings.ts';
 
-/** The parts of a PersistentVolume that say where it is. */
+/** The fields of a PersistentVolume that describe its location. */
 export interface VolumeLocation {
   readonly labels?: Readonly<Record<string, string>>;
   readonly annotations?: Readonly<Record<string, string>>;
@@ -28,21 +31,31 @@ export interface VolumeLocation {
 }
 
 export interface VolumePlace {
-  /** @throws Error whose message tells the claim's owner why it gets no volume */
+  /**
+   * Allocates a directory for the claim and returns its location.
+   * @throws Error with a message for the claim's owner, if the volume cannot be provisioned
+   */
   create(claim: PersistentVolumeClaim, directoryName: string): Promise<VolumeLocation>;
-  /** @returns whether the directory is gone */
+  /**
+   * Removes the volume's directory, or checks whether the kubelets have removed it.
+   * @returns true if the directory no longer exists
+   */
   remove(volume: PersistentVolume): Promise<boolean>;
 }
 
-/** All nodes reach the directory, so the claim's pods may move. */
+/**
+ * Stores volumes on the machine that all nodes share. Every node can access the directory, so the claim's pods can run
+ * on any node.
+ */
 export function sharedMachine({ directory, remove }: LocalVolumes): VolumePlace {
   return {
     async create(_, directoryName) {
       const path = join(directory, directoryName);
       await mkdir(path, { recursive: true });
-      // Containers run as users of their own.
+      // The directory must be world-writable, because containers can run as any user.
       await chmod(path, 0o777);
-      // The PersistentVolume is the record that the directory exists, so the directory must survive a power loss first.
+      // Sync the parent directory before the PersistentVolume is created. Otherwise a power loss could leave a volume
+      // whose directory does not exist.
       await syncDirectory(directory);
       return { source: { hostPath: { path, type: 'Directory' } } };
     },
@@ -60,7 +73,10 @@ export function hostnameOf({ metadata }: Node): string {
   return metadata.labels?.[hostnameLabel] ?? metadata.name;
 }
 
-/** The node's kubelet creates and removes the directory. The volume of a node that is down waits for it, or for the Node's deletion. */
+/**
+ * Stores each volume on the node that the scheduler selected, whose kubelet creates and removes the directory. If that
+ * node is down, deletion of the volume waits until the node returns or its Node object is deleted.
+ */
 export function selectedNode(caches: Caches): VolumePlace {
   return {
     async create({ metadata }, directoryName) {
@@ -68,7 +84,7 @@ export function selectedNode(caches: Caches): VolumePlace {
       if (name === undefined) throw new Error('volumes are on one node: set volumeBindingMode to WaitForFirstConsumer');
       const node = caches.of(nodes).get(name);
       if (node?.metadata.annotations?.[removedVolumesAnnotation] === undefined) {
-        throw new Error(`the kubelet of node ${name} keeps no volumes`);
+        throw new Error(`the kubelet of node ${name} does not provide local volumes`);
       }
       const isPerNode = metadata.annotations?.[volumePerNodeAnnotation] === 'true';
       const { labels, nodeAffinity } = placeOnNode(isPerNode ? everyNode : hostnameOf(node));

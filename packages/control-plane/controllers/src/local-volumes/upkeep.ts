@@ -1,6 +1,7 @@
 /**
- * Looks after a volume while it is in use. The provisioner records the directories that kubelets have created, ends the holds of
- * commands that have died, and has the pods rescheduled that a move has left on the wrong node.
+ * Maintains local volumes while they are in use. The provisioner records the directories that kubelets have created,
+ * removes expired holds (locks left on a volume by commands that crashed), and deletes pods that are still on the old
+ * node after their volume was moved, so that they are rescheduled.
  */
 import {
   type Node,
@@ -31,7 +32,10 @@ import type { Index } from '../caches/caches.ts';
 import type { ControllerContext } from '../framework/controller.ts';
 import { byClaim } from '../volume-protection/claims-of-pod.ts';
 
-/** A pod whose template names the old node comes back there. This keeps it from being replaced without a pause. */
+/**
+ * Minimum interval in milliseconds between two deletions of the pods of a moved volume. A pod whose template names the
+ * old node is recreated on that node, and would otherwise be replaced in a tight loop.
+ */
 const reschedulingIntervalMs = 10_000;
 
 const createdOn = ({ metadata }: Node): readonly string[] =>
@@ -39,10 +43,14 @@ const createdOn = ({ metadata }: Node): readonly string[] =>
 
 const byCreatedDirectory: Index<Node> = { name: 'created directory', valuesOf: createdOn };
 
-/** @returns the reconcile function for the name of a volume */
+/**
+ * Registers the event handlers for maintaining volumes that are in use.
+ * @returns a reconcile function whose key is the name of a PersistentVolume
+ */
 export function registerUpkeep(context: ControllerContext, queueKey: (volumeName: string) => string): Reconcile {
   const { caches, client, clock, enqueueOn, queue, recorder } = context;
-  // A directory's name begins with that of its volume, and no object's name has an underscore.
+  // The part of a directory name before the first underscore is the volume's name, because object names cannot contain
+  // underscores.
   enqueueOn(nodes, (node) => createdOn(node).map((directory) => queueKey(directory.split('_')[0] ?? '')));
   enqueueOn(pods, (pod) =>
     byClaim.valuesOf(pod).flatMap((key) => {
@@ -52,7 +60,10 @@ export function registerUpkeep(context: ControllerContext, queueKey: (volumeName
       return volume && wasMoved(volume) ? [queueKey(volume.metadata.name)] : [];
     }),
   );
-  /** Volume name → its hold, and when this controller first saw the hold like that. */
+  /**
+   * For each volume name, the value of the volume's hold annotation and the time when this controller first saw that
+   * value.
+   */
   const holds = new Map<string, { readonly text: string; readonly sinceMs: number }>();
   const rescheduledAtMs = new Map<string, number>();
 
@@ -76,7 +87,8 @@ export function registerUpkeep(context: ControllerContext, queueKey: (volumeName
     if (strays.length === 0) return;
     const waitMs = (rescheduledAtMs.get(name) ?? -Infinity) + reschedulingIntervalMs - clock.monotonicMs();
     if (waitMs > 0) return queue.addAfter(queueKey(name), waitMs);
-    // The cache of pods may know of a later move than the cache of volumes.
+    // Read the volume from the API server, because it may have moved again, and the pod cache may be more recent than
+    // the volume cache.
     const current = await client.resource(persistentVolumes).get({ name }, { signal });
     if (nodeOfVolume(current) !== nodeOfVolume(volume)) return;
     rescheduledAtMs.set(name, clock.monotonicMs());
@@ -90,7 +102,8 @@ export function registerUpkeep(context: ControllerContext, queueKey: (volumeName
 
   return async (name, signal) => {
     const volume = caches.of(persistentVolumes).get(name);
-    // The volume by which a Compose project shares another's directory has no record, but it can be held.
+    // A link is a volume through which one Compose project shares another project's directory. It has no record of
+    // directories, but it can have a hold.
     const isLink = volume?.metadata.labels?.[sharedVolumeLabel] !== undefined;
     if (!volume || (volumeDirectoryName(volume) === undefined && !isLink) || isReclaimable(volume)) {
       for (const memory of [holds, rescheduledAtMs]) memory.delete(name);
@@ -114,7 +127,11 @@ function wasMoved({ metadata }: PersistentVolume): boolean {
   return metadata.annotations?.[movedFromAnnotation] !== undefined;
 }
 
-/** The volume's directories, if the record must change. A node's word counts only for a volume that reaches it. */
+/**
+ * Returns the updated record of the volume's directories by node name, or undefined if the record needs no change. A
+ * node that reports having created the directory is recorded only if the volume is assigned to that node or to every
+ * node.
+ */
 function newRecord({ caches }: ControllerContext, volume: PersistentVolume): ReadonlyMap<string, string> | undefined {
   const [home, directory = '', recorded] = [
     nodeOfVolume(volume),
@@ -124,7 +141,9 @@ function newRecord({ caches }: ControllerContext, volume: PersistentVolume): Rea
   const entries = (list: readonly Node[]) => list.map(({ metadata }) => [metadata.name, directory] as const);
   if (!recorded) {
     if (home !== everyNode) return undefined;
-    // Earlier versions created such a volume on every node. Only the nodes that join from now on start empty.
+    // A per-node volume without a record comes from an earlier Flotilla version, which created the directory on every
+    // node. All current nodes that store volumes are therefore recorded, and only nodes that join later start with an
+    // empty directory.
     const keepers = caches
       .of(nodes)
       .list()
@@ -138,7 +157,10 @@ function newRecord({ caches }: ControllerContext, volume: PersistentVolume): Rea
   return creators.length === 0 ? undefined : new Map([...recorded, ...entries(creators)]);
 }
 
-/** The pods that are bound to a node which their volume has left, and that a controller will replace. */
+/**
+ * Returns the pods of a moved volume that are bound to a node other than the volume's new node. Only pods that have a
+ * controller to replace them are included.
+ */
 function strayPods({ caches }: ControllerContext, volume: PersistentVolume) {
   const { namespace, name = '', uid } = volume.spec.claimRef ?? {};
   const key = nameKey({ namespace, name });

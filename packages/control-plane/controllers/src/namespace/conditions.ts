@@ -1,8 +1,11 @@
-/** The conditions that report the remaining content of a terminating namespace, in the words of Kubernetes. */
+/**
+ * Builds the status conditions that report the remaining content of a terminating namespace. The reasons and messages
+ * are the same as in Kubernetes.
+ */
 import { type NamespaceCondition, deepEqual } from '@flotilla/api';
 import { type Content, podsKey } from './content.ts';
 
-/** Condition → its reason and message when nothing is wrong. */
+/** For each condition type, the reason and message to use when there is no problem. */
 const fine = {
   NamespaceDeletionDiscoveryFailure: ['ResourcesDiscovered', 'All resources successfully discovered'],
   NamespaceDeletionGroupVersionParsingFailure: ['ParsedGroupVersions', 'All legacy kube types successfully parsed'],
@@ -16,13 +19,17 @@ const fine = {
 type ConditionType = keyof typeof fine;
 type Trouble = readonly [reason: string, message: string];
 
-/** @returns `known` itself when it says all this already. */
+/**
+ * Returns the namespace's conditions, updated for its remaining content. Returns the `known` array itself if nothing
+ * has changed.
+ */
 export function contentConditions(
   known: readonly NamespaceCondition[],
   content: Content,
   now: string,
 ): readonly NamespaceCondition[] {
-  // Kubernetes counts the remaining objects only once the pods are gone. Until then, only our event names them.
+  // As in Kubernetes, the conditions list remaining objects only after all pods are gone. Until then, the objects
+  // appear only in Flotilla's `DeletionBlocked` Event.
   const troubles = troublesOf(content.remaining.has(podsKey) ? { ...content, remaining: new Map() } : content);
   const wanted = (Object.keys(fine) as ConditionType[]).map((type) => {
     const trouble = troubles[type];
@@ -36,7 +43,7 @@ export function contentConditions(
   return deepEqual(merged, known) ? known : merged;
 }
 
-/** The messages of the conditions that hold, as one. */
+/** Returns the messages of all conditions that report a problem, joined into one string. */
 export function troublesText(content: Content): string {
   return Object.values(troublesOf(content))
     .map(([, message]) => message)

@@ -1,7 +1,7 @@
 /**
- * The content of a namespace that is being deleted: everything that the server serves within namespaces, pods first, so
- * that pods end before the objects that they need are deleted. It is listed from the server, not from a cache: nothing
- * may be overlooked.
+ * Deletes the content of a terminating namespace: the objects of all namespaced resources. Pods are deleted first, so
+ * that they stop before the objects that they depend on disappear. Objects are listed from the API server, not from a
+ * cache, so that none is missed.
  */
 import { type KubeObject, type Namespace, type Pod, isFinished } from '@flotilla/api';
 import {
@@ -16,9 +16,9 @@ import {
 import { errorMessageOf } from '@flotilla/base';
 
 export interface Content {
-  /** `plural.group` → the objects that still exist. */
+  /** The objects that still exist, keyed by `plural.group`. */
   readonly remaining: ReadonlyMap<string, readonly KubeObject[]>;
-  /** Versions whose server does not answer: they may still have objects. */
+  /** The API group versions for which discovery failed. They may still have objects in the namespace. */
   readonly staleVersions: readonly string[];
   /** The errors of failed deletions. */
   readonly failures: readonly string[];
@@ -31,23 +31,30 @@ export function isEmpty({ remaining, staleVersions, failures }: Content): boolea
 /** The key of pods in `remaining`. */
 export const podsKey = 'pods.';
 
-/** Adds a failure if pods without finalizers outlive the longest of their grace periods, counted from the namespace's deletion. */
+/**
+ * Returns the content with an added failure if pods without finalizers still exist after the longest of their grace
+ * periods, counted from the namespace's deletion.
+ */
 export function withOverduePods(content: Content, { metadata: namespace }: Namespace, nowMs: number): Content {
   const pods = (content.remaining.get(podsKey) ?? []) as readonly Pod[];
   const waitedSeconds = (nowMs - Date.parse(namespace.deletionTimestamp ?? '')) / 1000;
   const isAwaited = (pod: Pod): boolean =>
     Boolean(pod.metadata.finalizers?.length) ||
     (!isFinished(pod) && waitedSeconds < (pod.spec.terminationGracePeriodSeconds ?? 0));
-  // A delete also returns a pod that it has removed at once.
+  // Pods without a deletion grace period are not overdue. They were removed immediately, and are in the list only
+  // because a delete request returns the deleted pod.
   if (pods.some(isAwaited) || pods.every(({ metadata }) => !metadata.deletionGracePeriodSeconds)) return content;
   const failure = `unexpected items still remain in namespace: ${namespace.name} for gvr: /v1, Resource=pods`;
   return { ...content, failures: [...content.failures, failure] };
 }
 
-/** How many objects are deleted at a time. */
+/** Maximum number of objects of one resource that are deleted concurrently. */
 const batchSize = 100;
 
-/** Deletes all content. @returns the content that still exists afterwards. */
+/**
+ * Deletes all objects in the namespace. Other resources are deleted only once no pods remain.
+ * @returns the content that still exists afterward
+ */
 export async function deleteContent(client: ApiClient, namespace: string, signal: AbortSignal): Promise<Content> {
   const { resources, staleVersions } = await discoverResources(client, { signal });
   const remaining = new Map<string, readonly KubeObject[]>();

@@ -1,6 +1,6 @@
 /**
- * Namespace: deletes the content of a terminating namespace. When nothing is left, it removes the `kubernetes`
- * finalizer, and the namespace is deleted. Conditions and an event report what blocks the deletion.
+ * The namespace controller. It deletes the content of a terminating namespace and then removes the `kubernetes`
+ * finalizer, which completes the deletion. Status conditions and an Event report what blocks the deletion.
  */
 import { type Namespace, namespaceFinalizer, namespaces, timestamp } from '@flotilla/api';
 import { type ApiClient, isNotFound, keyOf } from '@flotilla/api-client';
@@ -9,7 +9,10 @@ import type { ControllerDefinition } from '../framework/controller.ts';
 import { contentConditions, troublesText } from './conditions.ts';
 import { type Content, deleteContent, isEmpty, withOverduePods } from './content.ts';
 
-/** Content can take time to go (grace periods, other finalizers), so check again this often. */
+/**
+ * Interval in milliseconds for rechecking a terminating namespace. Its objects can take time to disappear, because of
+ * grace periods and finalizers.
+ */
 const recheckMs = 500;
 
 export const namespaceController: ControllerDefinition = {

@@ -1,10 +1,11 @@
 /**
- * Decides on kubelets' certificate requests, and binds each approved key to the node's name
- * (docs/decisions/node-identity.md). It replaces the standard approver, which gives a bootstrap token a certificate
- * for any name, and approves no serving certificates.
+ * The node identity controller. It approves or denies kubelets' CertificateSigningRequests, and binds each approved key
+ * to the node's name (docs/decisions/node-identity.md). It replaces the standard approver, which lets a bootstrap token
+ * obtain a certificate for any node name and does not approve serving certificates.
  *
- * One worker reads the Node and the identity from the API server, and writes the identity before the approval: of two
- * requests for one name, only the first is approved. Keys are `csr/NAME` and `node/NAME`.
+ * A single worker reads the Node and its identity ConfigMap from the API server, and writes the identity before it
+ * approves the request. So if two requests claim the same node name, only the first is approved. The queue keys are
+ * `csr/NAME` and `node/NAME`.
  */
 import { createPublicKey } from 'node:crypto';
 import {
@@ -30,9 +31,15 @@ import { kubeletClientSigner, kubeletServingSigner } from '../certificate-signin
 import type { ControllerContext, ControllerDefinition } from '../framework/controller.ts';
 import { type NodeState, judgeNodeRequest } from './judge.ts';
 
-/** An identity whose node has not registered by then is deleted, so a token leaves no credential that nobody sees. */
+/**
+ * Time in milliseconds within which a node must register after its identity was created. Otherwise the identity is
+ * deleted, so that a bootstrap token cannot leave behind a valid credential without a visible Node.
+ */
 const registrationTimeoutMs = 10 * 60_000;
-/** A rotation changes the key, and a node's other daemons follow later. */
+/**
+ * Maximum number of keys per use (client or serving) that stay bound to a node. Older keys are kept because, after a
+ * certificate rotation, the node's other daemons switch to the new key only later.
+ */
 const keptKeys = 8;
 
 const uses = new Map<string, NodeKeyUse>([
@@ -57,7 +64,8 @@ export const nodeIdentityController: ControllerDefinition = {
       const node = nodeOfIdentity(metadata);
       return node === undefined ? [] : [`node/${node}`];
     });
-    // A request for a serving certificate waits until its node has reported the addresses.
+    // A change to a Node also queues its pending requests, because a request for a serving certificate waits until the
+    // Node reports the requested addresses.
     enqueueOn(nodes, ({ metadata: { name, deletionTimestamp } }, change) => [
       ...(change === 'added' || change === 'deleted' || deletionTimestamp !== undefined ? [`node/${name}`] : []),
       ...requests.list().flatMap((request) => (request.spec.username === `system:node:${name}` ? keysOf(request) : [])),
@@ -87,7 +95,8 @@ async function decide(
   const verdict = judgeNodeRequest({ use, spec, asked, keyHash }, state, caches.of(nodes).list());
   if (!verdict) return undefined;
   if (state && verdict.type === 'Approved') {
-    // The key that asked stays, however many requests follow.
+    // Also bind the key that authenticated this request again, so that repeated requests cannot push it out of the
+    // `keptKeys` most recent keys.
     const asking = use === 'client' ? (spec.extra?.[nodeKeyExtra] ?? []) : [];
     await bindKeys(state, { use, keys: [keyHash, ...asking] }, context, signal);
   }
@@ -95,10 +104,16 @@ async function decide(
   return undefined;
 }
 
-/** A DNS subdomain that leaves room for the prefix of the identity's name. */
+/**
+ * Matches a valid node name: a DNS subdomain of at most 239 characters, so that the name of its identity ConfigMap,
+ * which adds a prefix, is valid too.
+ */
 const nodeNameForm = /^(?=.{1,239}$)[a-z0-9]([a-z0-9-]*[a-z0-9])?(\.[a-z0-9]([a-z0-9-]*[a-z0-9])?)*$/;
 
-/** Deletes an identity that was revoked. */
+/**
+ * Reads a Node and its identity ConfigMap from the API server. An identity that has been revoked is deleted and
+ * returned as undefined.
+ */
 async function stateOf(name: string, { client }: ControllerContext, signal: AbortSignal): Promise<NodeState> {
   const identity = await unlessNotFound(client.resource(configMaps).get(nodeIdentityPlace(name), { signal }));
   const node = await unlessNotFound(client.resource(nodes).get({ name }, { signal }));
@@ -121,7 +136,10 @@ async function bindKeys(
   else if (!deepEqual(data, identity.data)) await resource.update({ ...identity, data }, { signal });
 }
 
-/** Ties an identity to its Node, once that is registered. */
+/**
+ * Records the Node's uid in its identity ConfigMap once the Node has registered. Deletes the identity if the Node does
+ * not register in time.
+ */
 async function followNode(name: string, context: ControllerContext, signal: AbortSignal): Promise<Requeue | undefined> {
   const { client, clock } = context;
   const { node, identity } = await stateOf(name, context, signal);

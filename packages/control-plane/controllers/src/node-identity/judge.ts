@@ -1,4 +1,7 @@
-/** The rules for kubelets' certificate requests. The signers check subjects and usages. */
+/**
+ * The rules for approving or denying kubelets' CertificateSigningRequests. Subjects and key usages are validated by the
+ * signers, not here.
+ */
 import { isIP } from 'node:net';
 import {
   type CertificateSigningRequest,
@@ -17,11 +20,11 @@ export interface NodeRequest {
   readonly use: NodeKeyUse;
   readonly spec: CertificateSigningRequest['spec'];
   readonly asked: RequestedCertificate;
-  /** The hash of the key that is to be certified. */
+  /** The hash of the public key for which a certificate is requested. */
   readonly keyHash: string;
 }
 
-/** The objects of the node that a request names. */
+/** The Node object and the identity ConfigMap for the node name in a certificate request. */
 export interface NodeState {
   readonly name: string;
   readonly node: Node | undefined;
@@ -32,8 +35,9 @@ const approved = (message: string): Verdict => ({ type: 'Approved', reason: 'Aut
 const denied = (reason: string, message: string): Verdict => ({ type: 'Denied', reason, message });
 
 /**
- * @param state undefined if the request names no valid node
- * @returns undefined if the request must wait
+ * Decides whether to approve or deny a kubelet's certificate request.
+ * @param state undefined if the request does not contain a valid node name
+ * @returns undefined if the request cannot be decided yet
  */
 export function judgeNodeRequest(
   request: NodeRequest,
@@ -46,12 +50,14 @@ export function judgeNodeRequest(
   const keys = boundKeys(identity, node, 'client');
   if (use === 'client' && spec.username?.startsWith('system:node:') !== true) {
     if (keys.includes(keyHash)) return approved('The key is already bound to the node.');
-    // A name that is an IP address would make its node the owner of that address.
+    // A name that is another node's IP address also counts as taken, because the new node could otherwise get a
+    // certificate for that address.
     const isTaken =
       node ?? identity ?? (isIP(name) !== 0 && nodes.some((other) => nodeAddressKeys(other).includes(name)));
     return isTaken ? denied('NodeNameTaken', `The node name "${name}" is taken.`) : approved('The node name is free.');
   }
-  // The node may have been removed since it asked, and its name taken by another.
+  // Check that the requester's key is still bound to the node. The node may have been removed since it sent the
+  // request, and another node may have taken its name.
   const [askingKey = 'none'] = spec.extra?.[nodeKeyExtra] ?? [];
   if (spec.username !== asked.commonName || !keys.includes(askingKey)) {
     return denied('NotTheNode', `The requester is not node "${name}".`);

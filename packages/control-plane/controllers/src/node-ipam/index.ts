@@ -1,22 +1,25 @@
-/** Gives each node its ranges of pod addresses, one for each family of `--cluster-cidr`. A node keeps its ranges as long as it exists. */
+/**
+ * The node IPAM controller. It allocates pod CIDRs to each node, one per IP family in `--cluster-cidr`. A node keeps
+ * its pod CIDRs for as long as it exists.
+ */
 import { type Node, nodes } from '@flotilla/api';
 import { isNotFound, keyOf } from '@flotilla/api-client';
 import type { ControllerDefinition } from '../framework/controller.ts';
 import { divideClusterCidr } from './parts.ts';
 
-/** The time until a node that found no free range is tried again. */
+/** Delay in milliseconds before retrying a node for which no pod CIDR was free. */
 const retryMs = 30_000;
 
 export const nodeIpamController: ControllerDefinition = {
   name: 'node-ipam-controller',
   eventSource: 'cidrAllocator',
   serviceAccount: 'node-controller',
-  // One node at a time: a range that is given is taken at once.
+  // A single worker handles one node at a time, and marks each CIDR as used as soon as it allocates it.
   workers: 1,
   reads: [nodes],
   register({ caches, client, recorder, settings, enqueueOn }) {
     const families = settings.clusterCidrs.map(divideClusterCidr);
-    /** Node → ranges that it was given in this term; the cache may not show them yet. */
+    /** The pod CIDRs allocated during this leadership term, by node name. The cache may not show them yet. */
     const given = new Map<string, readonly string[]>();
     enqueueOn(nodes, (node, change) => {
       const ranges = [...(node.spec.podCIDRs ?? []), ...(change === 'deleted' ? (given.get(keyOf(node)) ?? []) : [])];

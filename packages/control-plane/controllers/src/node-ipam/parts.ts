@@ -1,6 +1,6 @@
 /**
- * Hands out a range in parts of equal size. The next part is the lowest free one after the last part given. So a freed
- * part is not reused at once, while traffic to its old pods may still arrive.
+ * Allocates equal-sized subnets ("parts") of a cluster CIDR. It always picks the next free subnet after the one it
+ * allocated last. A freed subnet is therefore not reused immediately, while traffic for its old pods may still arrive.
  */
 import { type AddressRange, addressRangeText, parseAddressRange } from '@flotilla/api';
 import { assert } from '@flotilla/base';
@@ -8,9 +8,11 @@ import type { ClusterCidr } from '../framework/settings.ts';
 
 export interface Parts {
   readonly family: AddressRange['family'];
-  /** Undefined when all are taken. */
+  /** Allocates the next free subnet and returns it as a CIDR. Returns undefined if all subnets are in use. */
   take(): string | undefined;
-  /** Marks a part that a node already has. A range outside of these parts is ignored. */
+  /**
+   * Marks a subnet that a node already has as in use. A CIDR that is not one of this allocator's subnets is ignored.
+   */
   hold(cidr: string): void;
   free(cidr: string): void;
 }
@@ -22,7 +24,7 @@ export function divideClusterCidr({ cidr, nodePrefixLength }: ClusterCidr): Part
   const network = bits.slice(0, prefixLength);
   const width = nodePrefixLength - prefixLength;
   const count = 2 ** width;
-  /** The bits of the parts that are taken. */
+  /** The network prefixes of the subnets in use, as bit strings. */
   const taken = new Set<string>();
   let next = 0;
 

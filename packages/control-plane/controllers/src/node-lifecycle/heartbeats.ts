@@ -1,8 +1,8 @@
 /**
- * Tracks each node's last heartbeat on our own clock. A heartbeat is any *change* of the node's Lease or status; the
- * times written in them are ignored. Every node gets a full grace period when a term begins. The heartbeat before the
- * last is remembered too: a lagging cache may show it again after the server was read directly, and that is no new
- * heartbeat.
+ * Tracks the time of each node's last heartbeat on the controller's own clock. A heartbeat is any *change* of the
+ * timestamps in the node's Lease or status; their values are never compared with the local time. Every node gets a full
+ * grace period when a leadership term begins. The previous heartbeat is also remembered, because a lagging cache can
+ * show it again after a direct read from the API server, and it must not count as a new heartbeat.
  */
 import { type Lease, type Node, findCondition } from '@flotilla/api';
 import type { Clock } from '@flotilla/base';
@@ -10,10 +10,13 @@ import type { Clock } from '@flotilla/base';
 export const nodeLeaseNamespace = 'kube-node-lease';
 
 export interface Heartbeats {
-  /** Takes note of what is known now; @returns for how long nothing changed, milliseconds. */
+  /**
+   * Records a heartbeat if the Node or its Lease shows a new one.
+   * @returns the milliseconds since the node's last heartbeat
+   */
   silenceMs(node: Node, lease: Lease | undefined): number;
   forget(name: string): void;
-  /** Every node begins anew with a full period of grace. */
+  /** Resets the heartbeat time of all nodes to now, which gives each node a full grace period. */
   restart(): void;
 }
 
@@ -36,7 +39,10 @@ export function createHeartbeats(clock: Clock): Heartbeats {
   };
 }
 
-/** Uses only what the node itself writes. This controller's own writes to the status must not look like a heartbeat. */
+/**
+ * Returns a string that changes with every heartbeat of the node. It uses only values that the kubelet writes, so that
+ * this controller's own status updates do not count as heartbeats.
+ */
 function beatOf(node: Node, lease: Lease | undefined): string {
   const ready = findCondition(node, 'Ready');
   const reportedTime = ready?.reason === 'NodeStatusNeverUpdated' ? undefined : ready?.lastHeartbeatTime;

@@ -1,8 +1,8 @@
 /**
- * Node lifecycle: a node that misses its heartbeats becomes Unknown, and its pods not ready; taints tell the scheduler
- * and the taint eviction about its conditions. The taints are removed when the heartbeats return. `zones.ts` limits how
- * fast nodes are emptied. A node's grace period is at least the duration of its own Lease, and longer while
- * the control plane is slow.
+ * The node lifecycle controller. When a node misses its heartbeats, the controller sets the node's conditions to
+ * Unknown and marks its pods as not ready. It mirrors node conditions as taints, for the scheduler and the taint
+ * eviction controller, and removes the taints when the heartbeats resume. `zones.ts` limits the eviction rate. A node's
+ * grace period is at least the duration of its Lease, and is extended while the control plane is slow.
  */
 import {
   type Lease,
@@ -56,18 +56,27 @@ export const nodeLifecycleController: ControllerDefinition = {
       recoveryMs: settings.nodeMonitorGraceSeconds * 1000,
       clock,
     });
-    /** A Lease may also get shorter. */
+    /**
+     * Maximum time in milliseconds between two checks of a node. Waiting for a node's whole grace period is not safe,
+     * because its Lease duration can be shortened in the meantime.
+     */
     const recheckMs = settings.nodeMonitorGraceSeconds * 1000;
     let wereAllDown = false;
     enqueueOn(nodes, (node) => [keyOf(node)]);
-    /** Silence counts from the moment at which a heartbeat arrives, not from the next reconcile. */
+    /**
+     * Records a heartbeat as soon as a node's Lease changes, so that the grace period starts then and not at the next
+     * reconcile.
+     */
     const hear = ({ metadata }: Lease): void => {
       const node = metadata.namespace === nodeLeaseNamespace && caches.of(nodes).get(metadata.name);
       if (node) silenceMsOf(node);
     };
     atEnd(caches.of(leases).onChange({ added: hear, updated: (_, lease) => hear(lease) }));
 
-    /** A cache may lag behind: the node is silent only if the server has no newer Lease either. */
+    /**
+     * Returns true if the node has sent no heartbeat for its whole grace period. The cache may be stale, so this is
+     * confirmed by reading the Node and its Lease from the API server.
+     */
     const isSilent = async (node: Node, signal: AbortSignal): Promise<boolean> => {
       const { name } = node.metadata;
       if (silenceMsOf(node) < graceMsOf(node)) return false;
@@ -83,20 +92,22 @@ export const nodeLifecycleController: ControllerDefinition = {
         heartbeats.forget(name);
         return undefined;
       }
-      // If all nodes were silent, the fault was probably on this side. So all get a new grace period.
+      // When the cluster recovers from all nodes being down, every node gets a new grace period, because the fault was
+      // probably in the control plane.
       const areAllDown = zones.allAreDown();
       if (wereAllDown && !areAllDown) heartbeats.restart();
       wereAllDown = areAllDown;
       const silent = await isSilent(cached, signal);
       const node = silent ? await asUnknown(context, cached, signal) : cached;
-      // A node that is Unknown but not silent has just come back, or has a new grace period.
+      // Ready=Unknown alone does not count as a failure. If such a node is not silent, it has just resumed its
+      // heartbeats or has been given a new grace period.
       const hasFailed = silent || findCondition(node, 'Ready')?.status === 'False';
       const waitMs = await writeTaints(context, { node, hasFailed, zones }, signal);
       if (findCondition(node, 'Ready') && !isReady(node)) await markPodsNotReady(context, node, signal);
       const graceMs = graceMsOf(cached);
       const silenceInMs = graceMs - silenceMsOf(cached);
       const lookInMs = Math.min(silenceInMs > 0 ? silenceInMs : graceMs, recheckMs);
-      // A long wait ends early, on a whole second, so that one wake-up serves many nodes.
+      // A long delay is rounded down to end on a whole second, so that one timer wake-up handles many nodes.
       const earlyMs = lookInMs > 2000 ? (clock.monotonicMs() + lookInMs) % 1000 : 0;
       return { requeueAfterMs: Math.max(50, Math.min(waitMs, lookInMs - earlyMs)) };
     };
@@ -111,7 +122,10 @@ async function freshNode({ client }: ControllerContext, name: string, signal: Ab
   return await client.resource(nodes).get({ name }, { signal }).catch(undefinedIfGone);
 }
 
-/** The controller's own role allows no access to Leases. */
+/**
+ * Reads a node's Lease from the API server. It uses the manager's client, because the controller's own RBAC role does
+ * not permit reading Leases.
+ */
 function freshLease({ manager }: ControllerContext, name: string, signal: AbortSignal): Promise<Lease | undefined> {
   return readLive(manager.resource(leases), { namespace: nodeLeaseNamespace, name }, signal);
 }
@@ -132,7 +146,10 @@ async function asUnknown(
   return await client.resource(nodes).updateStatus({ ...node, status: { ...node.status, conditions } }, { signal });
 }
 
-/** @returns when the taints must be looked at again, milliseconds from now. */
+/**
+ * Updates the node's condition taints and its deprecated OS and architecture labels.
+ * @returns the milliseconds after which the taints must be checked again
+ */
 async function writeTaints(
   { client, clock, metrics }: ControllerContext,
   { node, hasFailed, zones }: { readonly node: Node; readonly hasFailed: boolean; readonly zones: Zones },
@@ -154,7 +171,7 @@ async function writeTaints(
   return waitMs ?? Infinity;
 }
 
-/** Marks the pods of a silent node as not ready: they may not serve any more, so services must not send clients to them. */
+/** Marks the pods of a node that is not ready as not ready, so that Services stop sending traffic to them. */
 async function markPodsNotReady(
   { caches, client, clock }: ControllerContext,
   node: Node,
@@ -168,13 +185,19 @@ async function markPodsNotReady(
   await Promise.all(ready.map(mark));
 }
 
-/** Deprecated labels that are kept equal to the current ones, for old node selectors. */
+/**
+ * Maps the OS and architecture labels to their deprecated names. The controller keeps both in sync, for old node
+ * selectors.
+ */
 const oldNames: Readonly<Record<string, string>> = {
   'kubernetes.io/os': 'beta.kubernetes.io/os',
   'kubernetes.io/arch': 'beta.kubernetes.io/arch',
 };
 
-/** The node's labels as they should be; undefined when they are so already. */
+/**
+ * Returns the node's labels with the deprecated OS and architecture labels added or corrected, or undefined if no
+ * change is needed.
+ */
 function withArchitectureLabels({ metadata }: Node): StringMap | undefined {
   const { labels = {} } = metadata;
   const missing = Object.entries(oldNames).flatMap(([name, oldName]) => {
@@ -186,7 +209,10 @@ function withArchitectureLabels({ metadata }: Node): StringMap | undefined {
 
 const reportedConditions = ['Ready', 'MemoryPressure', 'DiskPressure', 'PIDPressure'];
 
-/** Every condition that the node itself reports becomes Unknown once its heartbeats have stopped. */
+/**
+ * Returns the conditions for a node whose heartbeats have stopped. Every condition that the kubelet reports is set to
+ * Unknown.
+ */
 function unknownConditions(node: Node, now: string): readonly NodeCondition[] {
   const known = node.status?.conditions ?? [];
   const others = known.filter(({ type }) => !reportedConditions.includes(type));

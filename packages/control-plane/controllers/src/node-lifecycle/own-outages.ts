@@ -1,36 +1,47 @@
 /**
- * Notices when this controller could not have heard the nodes: its process was paused, its API server did not answer, or its
- * leadership was in doubt. A term can outlast all three, and the nodes must not be blamed for the silence.
+ * Detects periods in which the node lifecycle controller could not receive heartbeats: its process was paused, its API
+ * server did not respond, or its leadership was uncertain. A leadership term can survive all three, and nodes must not
+ * be marked unhealthy for heartbeats missed in such a period.
  *
- * It also notices when it is only slow. A heartbeat passes through several processes that are then probably as slow, and waits in each.
+ * It also detects when the controller is merely slow. A heartbeat passes through several processes, which are then
+ * probably just as slow, and is delayed in each of them.
  */
 import { type Fence, isRenewableFence } from '@flotilla/api-client';
 import type { Clock } from '@flotilla/base';
 
 export interface OwnOutages {
-  /** Milliseconds since the end of the last outage; Infinity if there was none. */
+  /** Returns the milliseconds since the controller's last outage ended, or Infinity if there has been no outage. */
   msSinceLast(): number;
-  /** Milliseconds by which the nodes' grace period is longer now, because this process or its API server is slow. */
+  /**
+   * Returns the milliseconds by which the nodes' grace period is currently extended, because this process or its API
+   * server is slow.
+   */
   extraGraceMs(): number;
-  /** Runs a read from the API server. One that fails, or is slow, counts as an outage. */
+  /** Runs a read from the API server and measures it. A read that fails or is very slow counts as an outage. */
   read<T>(call: () => Promise<T>): Promise<T>;
   close(): void;
 }
 
 export interface OwnOutagesOptions {
   readonly clock: Clock;
-  /** The nodes' grace period. A node renews its Lease four times in it. */
+  /** The nodes' grace period, in milliseconds. A node renews its Lease four times per grace period. */
   readonly graceMs: number;
   readonly fence: Fence | undefined;
 }
 
-/** A timer or a read that is less late says nothing about slowness. */
+/** The smallest timer delay or read latency, in milliseconds, that counts as a sign of a slow control plane. */
 const leastDelayMs = 500;
-/** Clients that have timed out on a slow server need minutes to connect and list again. */
+/**
+ * How long a measured delay extends the grace period, in milliseconds. It is this long because clients that timed out
+ * on a slow API server need minutes to reconnect and relist.
+ */
 const delayMemoryMs = 300_000;
 const maxDelays = 32;
 const gracePerDelay = 20;
-/** A dead node must be noticed on a slow cluster too. */
+/**
+ * Upper limit for the extension of the grace period, in multiples of the normal grace period. The limit ensures that a
+ * dead node is detected even on a slow cluster.
+ */
 const maxExtraGracePeriods = 4;
 
 export function watchOwnOutages({ clock, graceMs, fence }: OwnOutagesOptions): OwnOutages {
@@ -59,7 +70,8 @@ export function watchOwnOutages({ clock, graceMs, fence }: OwnOutagesOptions): O
     },
     extraGraceMs() {
       const recent = delays.filter(({ atMs }) => clock.monotonicMs() - atMs < delayMemoryMs);
-      // The longest delay is left out: a single pause is an outage, and not slowness.
+      // Use the second-longest delay, because a single long delay indicates a one-time outage and not a slow control
+      // plane.
       const [, delayMs = 0] = recent.map(({ ms }) => ms).sort((a, b) => b - a);
       return Math.min(gracePerDelay * delayMs, maxExtraGracePeriods * graceMs);
     },

@@ -1,11 +1,14 @@
-/** The taints that follow from a node's conditions. They keep new pods off the node, and evict those on it. */
+/**
+ * Computes the taints that correspond to a node's conditions. These taints keep new pods off the node and evict the
+ * pods that run on it.
+ */
 import { type Node, type Taint, findCondition } from '@flotilla/api';
 
 export const notReadyTaint = 'node.kubernetes.io/not-ready';
 export const unreachableTaint = 'node.kubernetes.io/unreachable';
 const unschedulableTaint = 'node.kubernetes.io/unschedulable';
 
-/** Conditions that keep new pods away while they are true. */
+/** Maps node condition types to the NoSchedule taints that are set while the condition is true. */
 const pressureTaints: Readonly<Record<string, string>> = {
   MemoryPressure: 'node.kubernetes.io/memory-pressure',
   DiskPressure: 'node.kubernetes.io/disk-pressure',
@@ -15,12 +18,18 @@ const pressureTaints: Readonly<Record<string, string>> = {
 
 const ownKeys = new Set([notReadyTaint, unreachableTaint, unschedulableTaint, ...Object.values(pressureTaints)]);
 
-/** With this taint an operator says that the node's machine is off, so nothing runs there any more. */
+/**
+ * Returns true if the node has the out-of-service taint, with which an operator declares that the machine is shut down
+ * and runs no pods.
+ */
 export function hasOutOfServiceTaint({ spec }: Node): boolean {
   return spec.taints?.some(({ key }) => key === 'node.kubernetes.io/out-of-service') === true;
 }
 
-/** The taint that follows from a node's Ready condition; undefined for a node that is ready or has never reported. */
+/**
+ * Returns the taint key that corresponds to the node's Ready condition, or undefined if the node is ready or has no
+ * Ready condition.
+ */
 export function taintForReadyCondition(node: Node): string | undefined {
   switch (findCondition(node, 'Ready')?.status) {
     case 'False':
@@ -37,14 +46,14 @@ export function hasEvictingTaint({ spec }: Node): boolean {
 }
 
 export interface WantedTaints {
-  /** Whether a new evicting taint may be added now. An existing one stays either way. */
+  /** True if a NoExecute taint may be added now. An existing NoExecute taint is kept regardless of this flag. */
   readonly mayEvict: boolean;
-  /** Whether all evictions are suspended. Evicting taints are then removed. */
+  /** True if all evictions are suspended. The controller's NoExecute taints are then removed. */
   readonly holdsEverything: boolean;
   readonly now: string;
 }
 
-/** The node's taints as its conditions want them; `undefined` when they are so already. */
+/** Returns the taints that the node should have according to its conditions, or undefined if no change is needed. */
 export function wantedTaints(
   node: Node,
   { mayEvict, holdsEverything, now }: WantedTaints,

@@ -1,15 +1,17 @@
 /**
- * How fast nodes may be emptied. When one node fails, its pods move. When most of a zone fails at once, the fault is more likely
- * the network's than the nodes', and moving everything would make it worse.
+ * Limits the rate at which failed nodes have their pods evicted. When a single node fails, its pods should move. When
+ * most of a zone fails at the same time, the cause is more likely the network than the nodes, and evicting all pods
+ * would make things worse.
  *
- * | zone                                          | nodes emptied                                              |
- * | --------------------------------------------- | ---------------------------------------------------------- |
- * | normal                                        | one in 10 s                                                |
- * | 55 % or more (and more than 2) are not ready  | one in 100 s; none in a zone of 50 nodes or fewer           |
- * | no node is ready                              | as normal: other zones can take the pods                   |
- * | no node is ready in any zone                  | none: the fault is on this side, and there is nowhere to go |
+ * | state of the zone                            | eviction rate                                                 |
+ * | -------------------------------------------- | ------------------------------------------------------------- |
+ * | normal                                       | one node per 10 s                                             |
+ * | 55 % or more (and more than 2) are not ready | one node per 100 s; zero in a zone of 50 nodes or fewer       |
+ * | no node is ready                             | the normal rate, because other zones can run the pods         |
+ * | no node is ready in any zone                 | zero: the control plane is at fault, and no node can run pods |
  *
- * Nodes that fail together reach the end of their grace periods one by one. So a node that is late counts as not ready here.
+ * Nodes that fail together reach the end of their grace periods at different times. A node with overdue heartbeats
+ * therefore already counts as not ready here.
  */
 import { type Node, isReady } from '@flotilla/api';
 import type { Clock } from '@flotilla/base';
@@ -20,11 +22,11 @@ const unhealthyShare = 0.55;
 const largeZoneNodes = 50;
 
 export interface Zones {
-  /** Whether no node of any zone is ready. */
+  /** Returns true if the cluster has nodes and none of them is ready. */
   allAreDown(): boolean;
   /**
-   * Asks for permission to empty a node. Returns undefined if it is granted, or else the milliseconds until the next
-   * try.
+   * Requests permission from the zone's rate limiter to evict a node's pods. Returns undefined if permission is
+   * granted, and otherwise the milliseconds to wait before retrying.
    */
   take(node: Node): number | undefined;
 }
@@ -34,29 +36,35 @@ interface Health {
   readonly notReady: number;
 }
 
-/** `region:zone`; empty for a node that has neither. */
+/** Returns the key of the node's zone as `region:zone`, or an empty string if the node has neither label. */
 export function zoneKeyOf({ metadata }: Node): string {
   const { labels = {} } = metadata;
   const key = `${labels['topology.kubernetes.io/region'] ?? ''}:${labels['topology.kubernetes.io/zone'] ?? ''}`;
   return key === ':' ? '' : key;
 }
 
-/** The nodes that may be emptied each second. */
+/** Returns the eviction rate for a zone with the given health, in nodes per second. */
 export function evictionRate({ ready, notReady }: Health): number {
   const isDisrupted = ready > 0 && notReady > 2 && notReady / (ready + notReady) >= unhealthyShare;
   if (!isDisrupted) return normalPerSecond;
   return ready + notReady > largeZoneNodes ? cautiousPerSecond : 0;
 }
 
-/** How long a count of the nodes is reused. In a mass failure, each node would otherwise cause a count of all nodes. */
+/**
+ * How long the counts of ready and unready nodes are cached, in milliseconds. Without caching, a mass failure would
+ * scan all nodes once per failed node.
+ */
 const countedForMs = 500;
 const retryMs = 5000;
 
 export interface ZonesOptions {
   nodes(): readonly Node[];
-  /** Whether a node has missed heartbeats, although its grace period has not ended. */
+  /** Returns true if the node's heartbeat is overdue, even if its grace period has not ended yet. */
   isLate(node: Node): boolean;
-  /** How long evictions stay suspended after a mass failure: nodes come back one by one. */
+  /**
+   * How long evictions stay suspended after a mass failure, in milliseconds. The delay is needed because nodes recover
+   * one by one.
+   */
   readonly recoveryMs: number;
   readonly clock: Clock;
 }

@@ -1,6 +1,7 @@
 /**
- * Node TTL: an annotation tells each kubelet for how many seconds it may keep a Secret or a ConfigMap without asking again. The time
- * grows with the number of nodes. Flotilla's kubelet watches those objects instead; the annotation is for kubelets that ask.
+ * The node TTL controller. It annotates each Node with the number of seconds for which the kubelet may cache a Secret
+ * or a ConfigMap. The TTL grows with the number of nodes. Flotilla's kubelet watches these objects and does not need
+ * the annotation, which exists for kubelets that poll.
  */
 import { nodes } from '@flotilla/api';
 import { isNotFound, keyOf } from '@flotilla/api-client';
@@ -15,7 +16,10 @@ interface Step {
 }
 
 const smallest: Step = { minNodes: 0, maxNodes: 100, ttlSeconds: 0 };
-/** The steps of Kubernetes. They overlap, so that one node that comes and goes does not change all the others. */
+/**
+ * The TTL for each range of cluster sizes, as in Kubernetes. The ranges overlap, so that repeatedly adding and removing
+ * one node does not update all other nodes each time.
+ */
 const steps: readonly Step[] = [
   smallest,
   { minNodes: 90, maxNodes: 500, ttlSeconds: 15 },

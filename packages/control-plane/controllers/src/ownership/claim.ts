@@ -1,7 +1,7 @@
 /**
- * Which objects an owner with a selector controls: those that refer to it and match. One that matches and has no
- * controller is adopted; one that refers to it and no longer matches is released. Both writes apply only to the
- * version that the cache shows.
+ * Determines which objects an owner with a selector controls: those that have a controller reference to the owner and
+ * match the selector. A matching object without a controller is adopted, and a controlled object that no longer matches
+ * is released. Both writes apply only to the cached version of the object.
  */
 import {
   type KubeObject,
@@ -18,10 +18,13 @@ import { patchCached } from '../caches/patch-cached.ts';
 export interface Claim<T extends KubeObject> {
   readonly owner: KubeObject;
   readonly selector: LabelRequirements;
-  /** Objects of the owner's namespace: its own, and those without a controller. */
+  /** The objects to consider: those in the owner's namespace that the owner controls or that have no controller. */
   readonly candidates: readonly T[];
   readonly resource: ResourceClient<T>;
-  /** Reads the owner from the server. An owner that is gone or being deleted adopts nothing. */
+  /**
+   * Reads the owner from the API server. It is called before an adoption, because an owner that is deleted or
+   * terminating must not adopt objects.
+   */
   freshOwner(): Promise<KubeObject>;
   readonly signal: AbortSignal;
 }
@@ -62,7 +65,7 @@ function withOwner<T extends KubeObject>(object: T, reference: OwnerReference): 
   return { ...object, metadata: { ...object.metadata, ownerReferences } };
 }
 
-/** The object without its references to those owners. */
+/** Returns a copy of the object without the owner references that have the given uids. */
 export function withoutOwners<T extends KubeObject>(object: T, uids: ReadonlySet<string>): T {
   const ownerReferences = (object.metadata.ownerReferences ?? []).filter(({ uid }) => !uids.has(uid));
   return { ...object, metadata: { ...object.metadata, ownerReferences } };

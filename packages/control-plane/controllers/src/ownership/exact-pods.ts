@@ -1,4 +1,4 @@
-/** Creates and deletes pods of one template until the wanted number is active. */
+/** Creates or deletes pods from one template until the desired number of pods is active. */
 import type { KubeObject, Pod, PodTemplateSpec } from '@flotilla/api';
 import { isActive } from '../pod/state.ts';
 import type { PodWriter } from './pod-writer.ts';
@@ -9,16 +9,16 @@ export interface ExactPods {
   readonly owner: KubeObject;
   readonly template: PodTemplateSpec;
   readonly replicas: number;
-  /** The owner's pods that did not finish, as a settled cache shows them. */
+  /** The owner's unfinished pods, read from a cache that already reflects the controller's own writes. */
   readonly claimed: readonly Pod[];
 }
 
 export interface Scaled {
-  /** Whether anything was written. If so, the owner must be reconciled again. */
+  /** True if the call tried to create or delete pods. The owner must then be reconciled again. */
   readonly changed: boolean;
   /** The new pods, which the cache may not show yet. */
   readonly made: readonly Pod[];
-  /** Why not everything could be done. */
+  /** The first error that occurred while creating or deleting pods, if any. */
   readonly failure: Error | undefined;
 }
 

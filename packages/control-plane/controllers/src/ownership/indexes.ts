@@ -2,7 +2,7 @@
 import { type KubeObject, controllerOf } from '@flotilla/api';
 import type { Index } from '../caches/caches.ts';
 
-/** Objects by the uid of the one owner that controls them. */
+/** Indexes objects by the uid of their controlling owner. */
 export const byController: Index<KubeObject> = {
   name: 'controller',
   valuesOf: (object) => {
@@ -11,7 +11,7 @@ export const byController: Index<KubeObject> = {
   },
 };
 
-/** Objects without a controlling owner, by namespace. */
+/** Indexes the objects that have no controlling owner by namespace. */
 export const uncontrolled: Index<KubeObject> = {
   name: 'uncontrolled',
   valuesOf: (object) => (controllerOf(object) ? [] : [object.metadata.namespace ?? '']),

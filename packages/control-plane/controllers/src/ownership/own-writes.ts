@@ -1,13 +1,14 @@
 /**
- * Remembers the writes of a term that a cache may not show yet, for each key. A controller that counts (pods, replicas) decides nothing for
- * a key until the cache has caught up with the newest version that its own writes returned.
+ * Tracks, for each queue key, the controller's own writes that the cache may not show yet. A controller that counts
+ * pods or replicas makes no decision for a key until the cache has reached the latest resourceVersion that its writes
+ * returned.
  */
 import { parseResourceVersion } from '@flotilla/api-client';
 import type { KubeObject } from '@flotilla/api';
 
 export interface OwnWrites {
   wrote(key: string, object: KubeObject): void;
-  /** Whether a cache at that revision shows all writes for the key. */
+  /** Returns true if a cache at `cacheRevision` already reflects all recorded writes for the key. */
   areSeen(key: string, cacheRevision: number): boolean;
 }
 

@@ -1,6 +1,6 @@
 /**
- * An owner that finds its dependents by a selector, as a ReplicaSet finds its pods. All workload controllers use this
- * file to find the owners that a change concerns, and the dependents of an owner.
+ * Supports owners that find their dependents with a selector, as a ReplicaSet finds its pods. All workload controllers
+ * use this file to map a changed dependent to its owners, and to find the dependents of an owner.
  */
 import {
   type Kind,
@@ -24,7 +24,7 @@ export interface OwnerKind<T extends KubeObject> {
   selectorOf(owner: T): LabelRequirements;
 }
 
-/** An owner whose `spec.selector` is a label selector. */
+/** Returns the `OwnerKind` for a kind whose `spec.selector` is a label selector. */
 export function selectingOwner<
   T extends KubeObject & { readonly spec: { readonly selector?: LabelSelector | undefined } },
 >(type: Kind<T>): OwnerKind<T> {
@@ -32,7 +32,8 @@ export function selectingOwner<
 }
 
 /**
- * A change concerns the dependent's controller. If it has none, the change concerns every owner that would adopt it.
+ * Returns a function that maps a changed dependent to the keys of the owners to reconcile: the dependent's controller
+ * or, if it has no controller, every owner whose selector matches it.
  */
 export function findOwners<T extends KubeObject>(
   caches: Caches,
@@ -58,7 +59,10 @@ function isOfType(
   return kind === type.kind && parseApiVersion(apiVersion).group === type.group;
 }
 
-/** The owner that controls a dependent, if it is of that kind and is known. */
+/**
+ * Returns the dependent's controlling owner from the cache, or undefined if that owner is not of the given type or is
+ * not cached.
+ */
 export function controllerAmong<T extends KubeObject>(
   caches: Caches,
   type: ResourceType<T>,
@@ -76,7 +80,7 @@ export interface Dependents<O extends KubeObject, T extends KubeObject> {
   readonly owner: O;
   readonly ownerKind: OwnerKind<O>;
   readonly type: ResourceType<T>;
-  /** Chooses the dependents that count. The others are neither adopted nor released. */
+  /** Selects the dependents to consider. Objects that it rejects are not returned, adopted or released. */
   readonly filter?: (dependent: T) => boolean;
 }
 
@@ -102,7 +106,7 @@ export async function findDependents<O extends KubeObject, T extends KubeObject>
   });
 }
 
-/** An owner that adopts nothing: its dependents are those that refer to it. */
+/** Returns an `OwnerKind` whose selector matches no objects, so that the owner never adopts any. */
 export function nothingSelected<T extends KubeObject>(type: Kind<T>): OwnerKind<T> {
   return { type, selectorOf: () => nothing };
 }

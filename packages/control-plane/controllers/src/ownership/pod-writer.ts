@@ -1,14 +1,16 @@
 /**
- * Creates and removes the pods of an owner so that their count stays exact, even if a controller dies or an answer is
- * lost.
+ * Creates and deletes the pods of an owner in a way that keeps their count exact, even if the controller crashes or a
+ * response is lost.
  *
- * - A pod's name is generated here, not by the server. A create whose answer was lost is _open_: it is sent again under
- *   the same name before anything is counted, and "created" and "already exists" then both mean that there is one pod
- *   of that name.
- * - After creates, nothing is counted for the owner until the pod cache has reached the newest version they returned.
- * - A pod whose delete was sent counts as gone from then on, even while the cache still shows it.
+ * - The pod's name is generated here, not by the API server. A create request whose response was lost is called _open_.
+ *   It is retried with the same name before any pods are counted. Success and AlreadyExists then both mean that exactly
+ *   one pod with that name exists.
+ * - After creating pods, the owner's pods are not counted until the pod cache has reached the latest resourceVersion
+ *   that the create requests returned.
+ * - A pod counts as deleted as soon as its delete request has succeeded, even while the cache still shows it.
  *
- * Creates come in batches of 1, 2, 4, …: a template that the server refuses costs one call for each try, not hundreds.
+ * Pods are created in batches of 1, 2, 4, and so on, so a template that the API server rejects causes one failed
+ * request per attempt instead of hundreds.
  */
 import {
   type KubeObject,
@@ -34,11 +36,14 @@ import type { ControllerContext } from '../framework/controller.ts';
 import { createOwnWrites } from './own-writes.ts';
 import { slowStart } from './slow-start.ts';
 
-/** A pod that differs from its template is built only when its turn comes: the template may be large, and a quota may refuse the first pod. */
+/**
+ * A pod to create, or a function that builds it just before it is created. Building pods lazily avoids wasted work when
+ * the template is large and a quota rejects the first pod.
+ */
 type PodDraft = Pod | (() => Pod);
 
 export interface Created {
-  /** The pods that exist now. Only their metadata is sure to be as stored. */
+  /** The pods that were created. Only their metadata is guaranteed to match the stored objects. */
   readonly made: readonly Pod[];
   /** The first failure, if there was one. */
   readonly failure: Error | undefined;
@@ -46,20 +51,24 @@ export interface Created {
 
 export interface PodWriter {
   /**
-   * Whether the cache's pods may be counted. Open creates are sent again first. If there were any, or the cache lags
-   * behind, the result is false and the owner must be reconciled again.
+   * Retries the owner's create requests whose responses were lost, and returns true if its pods can now be counted from
+   * the cache. Returns false if there were such requests or the cache is behind; the owner must then be reconciled
+   * again.
    */
   settle(owner: KubeObject, signal: AbortSignal): Promise<boolean>;
-  /** The pods that stay: neither being deleted, nor deleted by this term. */
+  /** Returns the pods in `claimed` that are not terminating and that this writer has not deleted. */
   alive(owner: KubeObject, claimed: readonly Pod[]): readonly Pod[];
   create(owner: KubeObject, wanted: readonly PodDraft[], signal: AbortSignal): Promise<Created>;
-  /** @returns the first failure, if there was one. */
+  /**
+   * Deletes the given pods in batches of increasing size.
+   * @returns the first error, if any
+   */
   remove(owner: KubeObject, surplus: readonly Pod[], signal: AbortSignal): Promise<Error | undefined>;
-  /** Makes a pod from the template, with a new random name. */
+  /** Builds a pod from the template, with a new random name. The pod is not sent to the API server. */
   draw(owner: KubeObject, template: PodTemplateSpec): Pod;
 }
 
-/** The messages of the owner's events about its pods. */
+/** Formats the messages of the Events that are recorded on an owner when its pods are created or deleted. */
 export interface PodEventTexts {
   created(owner: KubeObject, name: string): string;
   notCreated(owner: KubeObject, pod: Pod, why: string): string;
@@ -78,10 +87,10 @@ export function createPodWriter(
   { client, caches, recorder, randomness }: ControllerContext,
   texts: PodEventTexts = defaultTexts,
 ): PodWriter {
-  // The writes of a batch, and those of other owners at the same moment, are sent in one call.
+  // This client combines the writes of a batch, and concurrent writes for other owners, into one request.
   const resource = client.withBatchedWrites().resource(pods);
   const written = createOwnWrites();
-  /** Uid of the owner → name → the pod whose create may have been lost. */
+  /** The pods whose create request has had no response yet, by owner uid and then by pod name. */
   const open = new Map<string, Map<string, Pod>>();
   const deletedUids = new Map<string, Set<string>>();
 
@@ -101,12 +110,14 @@ export function createPodWriter(
       recorder.record(owner, { type: 'Normal', reason: 'SuccessfulCreate', message: texts.created(owner, name) });
       return made;
     } catch (error) {
-      // A create without an answer may have succeeded, so the pod's name stays open.
+      // A create request without a response may still have succeeded, so the pod stays in `open` and is retried with
+      // the same name.
       if (isUnreachable(error)) throw error;
       close();
-      // The namespace is being deleted, so the owner will be deleted too.
+      // This error is ignored, because the owner will be deleted with its terminating namespace.
       if (isNamespaceTerminating(error)) return undefined;
-      // As in Kubernetes, a taken name is no warning: the pod of a previous owner may still be terminating.
+      // As in Kubernetes, AlreadyExists records no Warning Event, because a previous owner's pod with the same name may
+      // still be terminating.
       if (isAlreadyExists(error)) throw error;
       const refusal = owner.kind === statefulSets.kind ? error : withoutRandomName(error, pod);
       const message = texts.notCreated(owner, pod, errorMessageOf(refusal));
@@ -167,11 +178,17 @@ export function createPodWriter(
   };
 }
 
-/** The refusals of the mutating admission plugins, which run before an API server generates a name. */
+/**
+ * Matches the rejection messages of the mutating admission plugins, which run before the API server generates a name
+ * from `generateName`.
+ */
 const earlyRefusal =
   /is forbidden: (error looking up service account|no PriorityClass with name|the \w+ value of (priority|PreemptionPolicy)|pod rejected: )/;
 
-/** Kubernetes leaves the name to the API server, so its early refusals name only the prefix. Ours read the same. */
+/**
+ * Replaces the pod's name with its `generateName` prefix in errors from mutating admission, so that the message is the
+ * same as in Kubernetes. There the API server generates the name, and does so only after those plugins have run.
+ */
 function withoutRandomName(error: unknown, { metadata: { name, generateName = name } }: Pod): unknown {
   const message = errorMessageOf(error);
   return earlyRefusal.test(message) ? new Error(message.replace(name, generateName), { cause: error }) : error;
@@ -203,8 +220,9 @@ export function podOfTemplate(owner: KubeObject, template: PodTemplateSpec, name
 }
 
 /**
- * Returns undefined when the name was taken, but the pod was gone before it could be read. A pod of another owner is
- * a failure.
+ * Creates the pod, or returns the existing pod with that name if the same owner controls it. Returns undefined if that
+ * existing pod was deleted before it could be read.
+ * @throws the AlreadyExists error if the existing pod is not controlled by the owner
  */
 async function createOrFind(
   resource: ResourceClient<Pod>,

@@ -1,6 +1,7 @@
 /**
- * Which pods are deleted first when there are too many. In this order: without a node, pending, not ready, of low
- * deletion cost, on a node with more siblings, ready for a shorter time, restarted more often, younger.
+ * Ranks pods for deletion during a scale-down. The criteria, in order of precedence, prefer pods that: have no node,
+ * are pending, are not ready, have a lower deletion cost, share their node with more replicas, have been ready for a
+ * shorter time, have more restarts, and are newer.
  */
 import { type Pod, isReady } from '@flotilla/api';
 import { readySinceMs } from '../pod/state.ts';
@@ -17,7 +18,7 @@ export function leastWanted(pods: readonly Pod[], count: number): readonly Pod[]
   const nodeOf = ({ spec }: Pod): string => spec.nodeName ?? '';
   for (const pod of pods) siblings.set(nodeOf(pod), (siblings.get(nodeOf(pod)) ?? 0) + 1);
 
-  /** A pod with a smaller value is deleted first. */
+  /** The ranking criteria, in order of precedence. The pod with the smaller value is deleted first. */
   const measures: readonly Measure[] = [
     (pod) => (nodeOf(pod) === '' ? 0 : 1),
     ({ status }) => phaseRanks[status?.phase ?? ''] ?? 0,
@@ -31,7 +32,10 @@ export function leastWanted(pods: readonly Pod[], count: number): readonly Pod[]
   return [...pods].sort((a, b) => compare(measures, a, b)).slice(0, count);
 }
 
-/** Names decide last, so that every controller makes the same choice. */
+/**
+ * Compares two pods by the first measure on which they differ. Ties are broken by name, so that the order is
+ * deterministic.
+ */
 function compare(measures: readonly Measure[], a: Pod, b: Pod): number {
   for (const measure of measures) {
     const difference = measure(a) - measure(b);

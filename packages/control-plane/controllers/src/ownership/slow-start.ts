@@ -1,8 +1,14 @@
-/** Batches of 1, 2, 4, … up to 64, each awaited whole; the first batch with a failure is the last. */
+/**
+ * Runs operations with a slow start: in batches of 1, 2, 4, and so on up to 64. Each batch finishes before the next one
+ * starts, and no more batches run after a failure.
+ */
 
 const largestBatch = 64;
 
-/** @returns the first failure, if there was one. */
+/**
+ * Calls `act` for each item, in batches of increasing size, and stops after the first batch that has a failure.
+ * @returns the first error, if any
+ */
 export async function slowStart<T>(items: readonly T[], act: (item: T) => Promise<void>): Promise<Error | undefined> {
   let start = 0;
   for (let size = 1; start < items.length; size = Math.min(2 * size, largestBatch)) {
@@ -14,5 +20,5 @@ export async function slowStart<T>(items: readonly T[], act: (item: T) => Promis
   return undefined;
 }
 
-/** The most pods that one step of scaling creates or removes, whatever number their owner names. */
+/** Maximum number of pods that one reconcile creates or deletes, regardless of how many replicas the owner requests. */
 export const burstMax = 500;

@@ -1,10 +1,11 @@
 /**
- * Writes the status of owners that count replicas, and skips intermediate states when the server is busy.
+ * Writes the status of workloads that count replicas, and skips intermediate states when the API server is slow.
  *
- * A status is _interim_ when it reports no new generation and no lost pod, and pods are still missing. An interim
- * status waits ten times as long as the last write took, and includes the pods that become ready meanwhile. Every other
- * status is written at once. An example: 15 pods become ready within a second. If a write takes 3 ms, each pod is
- * reported 30 ms late. If a write takes 200 ms, the only status says 15, and is written when the last pod is ready.
+ * A status is _interim_ if its observedGeneration is unchanged, its ready and available counts have not dropped, and
+ * some replicas are still unavailable. An interim status is delayed by ten times the duration of the last write, so
+ * that it also covers the pods that become ready in the meantime. Any other status is written immediately. For example,
+ * suppose that 15 pods become ready within a second. If a write takes 3 ms, each pod is reported 30 ms late. If a write
+ * takes 200 ms, only one status is written, with all 15 pods, when the last pod is ready.
  */
 import { type Kind, type KubeObject, sameWhenStored } from '@flotilla/api';
 import { isNotFound, keyOf } from '@flotilla/api-client';
@@ -24,17 +25,21 @@ interface Counting extends KubeObject {
 }
 
 export interface Report<T extends Counting> {
-  /** The owner as the cache shows it. */
+  /** The cached version of the workload, before the status update. */
   readonly stored: T;
   readonly reported: T;
 }
 
 export interface StatusWriter<T extends Counting> {
-  /** Whether the cache shows the last status of the key. A status that is written over an old version would be refused. */
+  /**
+   * Returns true if the cache already shows the last status written for the key. Until then, another status write would
+   * fail with a conflict.
+   */
   isSeen(key: string): boolean;
   /**
-   * A status that has to wait puts its key on the queue again. After a conflict the caller must retry, because it has read an old owner.
-   * @returns the owner as it is stored now
+   * Writes the status if it has changed. An interim status may be postponed, in which case the key is queued again.
+   * After a conflict error the caller must retry, because its copy of the workload is stale.
+   * @returns the workload as it is now stored
    */
   write(report: Report<T>, signal: AbortSignal): Promise<T>;
 }
@@ -44,7 +49,7 @@ export function createStatusWriter<T extends Counting>(
   type: Kind<T>,
 ): StatusWriter<T> {
   const written = createOwnWrites();
-  /** A version of an owner → the moment when an interim status may replace it. */
+  /** For each cached version of a workload, the time from which an interim status may be written over it. */
   const dueMs = new WeakMap<T, number>();
   let lastWriteMs = 0;
 
@@ -82,7 +87,10 @@ export function createStatusWriter<T extends Counting>(
   };
 }
 
-/** Whether the owner is new, or its spec has changed since its controller last reported. */
+/**
+ * Returns true if the workload's `status.observedGeneration` differs from its generation, which means that it is new or
+ * its spec has changed.
+ */
 export function isUnobserved({ metadata, status }: Counting): boolean {
   return metadata.generation !== status?.observedGeneration;
 }

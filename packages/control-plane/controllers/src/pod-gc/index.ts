@@ -1,6 +1,7 @@
 /**
- * Pod garbage collection: removes pods on nodes that no longer exist or are out of service, pods that were deleted before they
- * had a node, and the oldest of the finished ones beyond a threshold.
+ * The pod garbage collector. It deletes pods on nodes that no longer exist, terminating pods on nodes that are out of
+ * service, terminating pods that were never scheduled, and the oldest finished pods when their number exceeds a
+ * threshold.
  */
 import { type Node, type Pod, isFinished, isReady, isTerminating, nodes, pods } from '@flotilla/api';
 import { isLeaderFenced, isNotFound, keyOf } from '@flotilla/api-client';
@@ -10,15 +11,18 @@ import { hasOutOfServiceTaint } from '../node-lifecycle/taints.ts';
 import { byNode } from '../pod/indexes.ts';
 import { markPod, removePod } from '../pod/removal.ts';
 
-/** The one key of this controller: each run looks at all pods that may have to go. */
+/** The only queue key of this controller. Each reconcile checks all pods that may need to be deleted. */
 const sweepKey = 'all pods';
 const sweepEveryMs = 20_000;
-/** How long a node must be missing before its pods are removed. It may be created again under the same name. */
+/**
+ * How long a node must be missing before its pods are deleted, in milliseconds. The delay allows the Node to be
+ * recreated with the same name.
+ */
 const quarantineMs = 40_000;
-/** How many pods are removed at a time. */
+/** Maximum number of pods that are deleted concurrently. */
 const batchSize = 50;
 
-/** The pods that a sweep may have to remove. With this index, it need not look at all pods. */
+/** Indexes the pods that are candidates for garbage collection, so that a sweep does not have to scan all pods. */
 const byFate: Index<Pod> = {
   name: 'fate',
   valuesOf: (pod) => {
@@ -65,7 +69,8 @@ export const podGarbageCollector: ControllerDefinition = {
         removeLost(context, { pod, message: 'PodGC: node is out of service' }, signal),
       );
       const unneededFailures = await inBatches(unneeded(context), async (pod) => {
-        // A Job may wait for the end of a pod that never ran, and no kubelet will report it.
+        // Mark an unscheduled pod as Failed first, because a Job may be waiting for the pod to finish and no kubelet
+        // will ever report that.
         if (!isFinished(pod)) await markPod(client, { pod, phase: 'Failed', nowMs: clock.wallMs() }, signal);
         await removePod(client, pod, { graceSeconds: 0, signal });
       });
@@ -76,7 +81,11 @@ export const podGarbageCollector: ControllerDefinition = {
   },
 };
 
-/** A failure does not stop the other pods: the server may refuse every write to one pod, for example for its size. @returns the failures */
+/**
+ * Calls `act` for all pods, in batches. A failure does not stop the remaining pods, because the API server may
+ * permanently reject writes to one pod, for example because it is too large.
+ * @returns the errors of the failed calls
+ */
 async function inBatches(all: readonly Pod[], act: (pod: Pod) => Promise<void>): Promise<readonly unknown[]> {
   const failures: unknown[] = [];
   for (let start = 0; start < all.length; start += batchSize) {
@@ -86,7 +95,10 @@ async function inBatches(all: readonly Pod[], act: (pod: Pod) => Promise<void>):
   return failures;
 }
 
-/** Whether an administrator has marked the machine as off: its pods have ended. */
+/**
+ * Returns true if the node is not ready and has the out-of-service taint, with which an administrator declares that the
+ * machine is shut down.
+ */
 function isOutOfService(node: Node): boolean {
   return !isReady(node) && hasOutOfServiceTaint(node);
 }

@@ -1,14 +1,14 @@
-/** Pod indexes, so that the cost of a lookup does not grow with the number of unrelated pods. */
+/** Defines indexes on the pod cache, so that the cost of a lookup does not grow with the number of unrelated pods. */
 import { type LabelRequirements, type Pod, matchesLabels, pods } from '@flotilla/api';
 import type { Caches, Index } from '../caches/caches.ts';
 
-/** Pods by the node that they are bound to. */
+/** Indexes pods by the name of the node that they are bound to. */
 export const byNode: Index<Pod> = {
   name: 'node',
   valuesOf: ({ spec }) => (spec.nodeName === undefined || spec.nodeName === '' ? [] : [spec.nodeName]),
 };
 
-/** One index value for each label. */
+/** Returns one index value per label, in the form `namespace key=value`. */
 export function labelValues(namespace: string | undefined, labels: Pod['metadata']['labels']): readonly string[] {
   return Object.entries(labels ?? {}).map(([key, value]) => `${namespace} ${key}=${value}`);
 }
@@ -27,7 +27,9 @@ export function selectedPods(caches: Caches, namespace: string | undefined, sele
   return candidates.filter(({ metadata }) => matchesLabels(selector, metadata.labels));
 }
 
-/** The labels that every selected pod has, as `labelValues` writes them. */
+/**
+ * Returns the labels that every pod matching the selector must have, as index values in the format of `labelValues`.
+ */
 export function requiredLabels(namespace: string | undefined, selector: LabelRequirements): string[] {
   return selector
     .filter(({ operator, values }) => operator === 'in' && values.size === 1)

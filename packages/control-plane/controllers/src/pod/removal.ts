@@ -1,4 +1,7 @@
-/** Conditions that controllers write into the status of a pod whose kubelet cannot. */
+/**
+ * Updates the status of a pod, or deletes the pod, on behalf of a kubelet that cannot do so, for example because its
+ * node is down.
+ */
 import { type Pod, type PodCondition, findCondition, pods, timestamp } from '@flotilla/api';
 import { type ApiClient, isNotFound } from '@flotilla/api-client';
 import { patchCached } from '../caches/patch-cached.ts';
@@ -9,11 +12,13 @@ export interface PodMark {
   readonly pod: Pod;
   readonly condition?: NewCondition;
   readonly phase?: 'Failed' | undefined;
-  /** Wall clock, milliseconds. */
+  /** The current wall-clock time, in milliseconds since the epoch. */
   readonly nowMs: number;
 }
 
-/** Sets a condition, a phase or both, unless the pod has them already. A pod that is gone is no error. */
+/**
+ * Sets a condition, a phase or both on a pod, unless the pod already has them. Succeeds if the pod no longer exists.
+ */
 export async function markPod(client: ApiClient, mark: PodMark, signal: AbortSignal): Promise<void> {
   const { pod, condition, phase = pod.status?.phase, nowMs } = mark;
   const isKnown = !condition || findCondition(pod, condition.type)?.status === condition.status;
@@ -27,7 +32,7 @@ export async function markPod(client: ApiClient, mark: PodMark, signal: AbortSig
   }
 }
 
-/** Deletes a pod whose kubelet will not say when it has ended. */
+/** Deletes a pod, with the given grace period if there is one. Succeeds if the pod no longer exists. */
 export async function removePod(
   client: ApiClient,
   { metadata }: Pod,

@@ -1,10 +1,12 @@
 /**
- * Moves work back to a node that has returned. Kubernetes has no such controller: there, a replacement stays where it is.
+ * The rebalance controller. It moves pods back to a node that has recovered from a failure. Kubernetes has no such
+ * controller, and leaves replacement pods where they are.
  *
- * A node that is being emptied gets an annotation with the time of its failure. Once it has been Ready for a while, each ReplicaSet
- * that has at least two pods more on another node loses one there, by eviction, and the scheduler places the new pod. Only pods that
- * were created since the failure are evicted, one of a ReplicaSet at a time, and only while all its pods are available. A ReplicaSet
- * is left alone as soon as an eviction has not improved its spread.
+ * A node whose pods are being evicted gets an annotation with the time of its failure. After the node has been Ready
+ * again for a while, the controller looks for ReplicaSets that have at least two more pods on another node than on this
+ * one. It evicts a pod from that other node, and the scheduler places the replacement. It evicts only pods that were
+ * created after the failure, one pod per ReplicaSet at a time, and only while all pods of the ReplicaSet are available.
+ * It stops rebalancing a ReplicaSet as soon as an eviction fails to improve the spread.
  */
 import {
   type Node,
@@ -26,21 +28,24 @@ import { byController } from '../ownership/indexes.ts';
 import { availableInMs, isActive } from '../pod/state.ts';
 
 const failedAtAnnotation = 'flotilla.dev/failed-at';
-/** The cluster autoscaler's annotation, with which a pod asks not to be moved. */
+/** The cluster autoscaler's annotation. A pod that sets it to `false` is not evicted for rebalancing. */
 const safeToEvictAnnotation = 'cluster-autoscaler.kubernetes.io/safe-to-evict';
 
-/** A node must be Ready for this long before it gets work back. */
+/** How long a recovered node must be Ready before pods are moved back to it, in milliseconds. */
 const settleMs = 15_000;
-/** After this long, ReplicaSets that are still unavailable or protected by a PodDisruptionBudget stay as they are. */
+/**
+ * How long the controller keeps trying to rebalance after a node has recovered, in milliseconds. ReplicaSets that are
+ * then still unavailable or blocked by a PodDisruptionBudget are left as they are.
+ */
 const giveUpMs = 600_000;
 const stepMs = 2_000;
-/** The clocks of the servers, which write a pod's creation time, may differ by this much. */
+/** Allowance for clock skew between the API servers, which set the creation time of pods, in milliseconds. */
 const clockSkewMs = 5_000;
 
-/** The progress for one node. A new leader begins anew. */
+/** The progress of rebalancing for one recovered node. It is kept only in memory, so a new leader starts over. */
 interface Return {
   readonly readySinceMs: number;
-  /** ReplicaSet uid → its last evicted pod, and its imbalance before that. */
+  /** For each ReplicaSet uid, the pod that was evicted last and the ReplicaSet's imbalance before that eviction. */
   readonly moves: Map<string, { readonly pod: Pod; readonly imbalance: number }>;
 }
 
@@ -82,7 +87,10 @@ interface Target extends Return {
   readonly failedAtMs: number;
 }
 
-/** Evicts at most one pod of each ReplicaSet. @returns whether there may be more to do */
+/**
+ * Performs one rebalancing step, which evicts at most one pod of each ReplicaSet.
+ * @returns true if another step may be needed
+ */
 async function moveSome(context: ControllerContext, target: Target, signal: AbortSignal): Promise<boolean> {
   const { caches, clock } = context;
   let isBusy = false;
@@ -105,7 +113,11 @@ async function moveSome(context: ControllerContext, target: Target, signal: Abor
   return isBusy;
 }
 
-/** The imbalance is the sum of the squares of the pods per node: it falls with each move to a node that has at least two fewer. */
+/**
+ * Picks the next pod of a ReplicaSet to evict, and returns it with the ReplicaSet's current imbalance. The imbalance is
+ * the sum of the squared pod counts per node. It decreases whenever a pod moves to a node that has at least two fewer
+ * pods.
+ */
 function nextMove(own: readonly Pod[], { node, failedAtMs }: Target): { pod: Pod; imbalance: number } | undefined {
   const counts = new Map<string | undefined, number>();
   for (const { spec } of own) counts.set(spec.nodeName, (counts.get(spec.nodeName) ?? 0) + 1);
@@ -134,7 +146,10 @@ function admits(node: Node, set: ReplicaSet): boolean {
   );
 }
 
-/** @returns false if the pod is gone, or a PodDisruptionBudget forbids it now */
+/**
+ * Evicts a pod and records an Event on it.
+ * @returns false if the pod no longer exists, or if a PodDisruptionBudget currently forbids the eviction
+ */
 async function evict(
   { client, recorder }: ControllerContext,
   pod: Pod,
@@ -157,7 +172,7 @@ function failedAtOf({ metadata }: Node): string | undefined {
   return metadata.annotations?.[failedAtAnnotation];
 }
 
-/** @param value null removes the annotation */
+/** Sets the node's `flotilla.dev/failed-at` annotation, or removes it if `value` is null. */
 async function annotate(
   { client }: ControllerContext,
   node: Node,

@@ -1,4 +1,4 @@
-/** ReplicaSet: keeps the number of active pods of a template at `spec.replicas`. */
+/** The ReplicaSet controller. It keeps the number of a ReplicaSet's active pods equal to `spec.replicas`. */
 import { replicaSets } from '@flotilla/api';
 import { selectingOwner } from '../ownership/owner-kind.ts';
 import { replicasController } from './replicas.ts';

@@ -1,6 +1,6 @@
 /**
- * Keeps the number of active pods at `spec.replicas`. ReplicaSets share this loop with the older
- * ReplicationControllers, which differ only in their selector.
+ * The reconcile loop that keeps the number of active pods equal to `spec.replicas`. It is shared by ReplicaSets and the
+ * older ReplicationControllers, which differ only in their selector.
  */
 import {
   type Pod,
@@ -21,7 +21,7 @@ import { computeAvailability, computeReplicaSetStatus } from './status.ts';
 
 export type Replicated = ReplicaSet | ReplicationController;
 
-/** After a write, the key is reconciled again after this time, even if no event arrives. */
+/** Delay in milliseconds before a key is reconciled again after a write, even if no watch event arrives. */
 const recheckMs = 1000;
 const noTemplate: PodTemplateSpec = { metadata: { name: '' }, spec: { containers: [] } };
 
@@ -32,7 +32,8 @@ export function replicasController<T extends Replicated>(
   const { type } = ownerKind;
   return {
     ...names,
-    // A worker mostly waits for the server, and the pods of all workers are created together.
+    // Many workers are cheap here, because a worker mostly waits for the API server, and the pod creations of all
+    // workers are batched.
     workers: 64,
     batchesWrites: true,
     reads: [type, pods],
@@ -47,7 +48,7 @@ export function replicasController<T extends Replicated>(
       });
 
       return async (key, signal) => {
-        // The event of the last write will queue the key again.
+        // Wait until the cache shows the last status write. The watch event for that write queues the key again.
         if (!statuses.isSeen(key)) return { requeueAfterMs: recheckMs };
         const owner = caches.of(type).get(key);
         if (!owner) return undefined;

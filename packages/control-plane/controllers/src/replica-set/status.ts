@@ -1,4 +1,4 @@
-/** The status of a ReplicaSet or ReplicationController, which follows from its pods. */
+/** Computes the status of a ReplicaSet or ReplicationController from its pods. */
 import {
   type Pod,
   type ReplicaSet,
@@ -18,9 +18,15 @@ export interface Availability {
   readonly fullyLabeledReplicas: number;
   readonly readyReplicas: number;
   readonly availableReplicas: number;
-  /** ReplicationControllers have no such field. */
+  /**
+   * The number of terminating pods. Set only for ReplicaSets, because a ReplicationController's status has no such
+   * field.
+   */
   readonly terminatingReplicas?: number;
-  /** When the next pod becomes available by the mere passing of time, milliseconds. */
+  /**
+   * Milliseconds until the next ready pod reaches `minReadySeconds` and becomes available. Undefined if no pod is
+   * waiting for that.
+   */
   readonly nextInMs: number | undefined;
 }
 
@@ -42,7 +48,7 @@ export function computeAvailability({ kind, spec }: Replicated, claimed: readonl
 export interface Observed {
   readonly owner: Replicated;
   readonly availability: Availability;
-  /** Why not all pods could be made or removed. */
+  /** The error from creating or deleting pods, if any. It becomes the ReplicaFailure condition. */
   readonly failure: Error | undefined;
 }
 

@@ -1,4 +1,7 @@
-/** ReplicationController: the predecessor of ReplicaSet. Its selector can only test labels for equality. */
+/**
+ * The controller for ReplicationControllers, the predecessor of ReplicaSets. Their selectors can only test labels for
+ * equality.
+ */
 import { replicationControllers, requirementsOfMap } from '@flotilla/api';
 import { replicasController } from '../replica-set/replicas.ts';
 

@@ -1,10 +1,10 @@
-/** The resource claims that a pod uses: those that it names, and those that were made for it alone. */
+/** Finds the ResourceClaims that a pod uses: those that its spec names, and those that were generated for the pod. */
 import { type Pod, isControlledBy, namedObjects, resourceClaims, type resourceV1 } from '@flotilla/api';
 import type { Caches, Index } from '../caches/caches.ts';
 
 export type ResourceClaim = resourceV1.ResourceClaim;
 
-/** Pods by `namespace/name` of the resource claims that their spec or their status names. */
+/** Indexes pods by the `namespace/name` of each ResourceClaim that their spec or status names. */
 export const byResourceClaim: Index<Pod> = {
   name: 'resource claim',
   valuesOf(pod) {
@@ -13,7 +13,10 @@ export const byResourceClaim: Index<Pod> = {
   },
 };
 
-/** A claim that only the status names counts only while the pod owns it: somebody else may have taken the name. */
+/**
+ * Returns the cached ResourceClaims that the pod uses. A claim that is named only in the pod's status is included only
+ * if the pod controls it, because an unrelated claim may have been created with the same name.
+ */
 export function findResourceClaims(caches: Caches, pod: Pod): readonly ResourceClaim[] {
   const isInSpec = ({ metadata }: ResourceClaim): boolean =>
     pod.spec.resourceClaims?.some(({ resourceClaimName }) => resourceClaimName === metadata.name) === true;

@@ -1,4 +1,7 @@
-/** Makes a pod's claims from templates, and writes their names into the pod's status. A claim that somebody deleted is made again. */
+/**
+ * Generates a pod's ResourceClaims from ResourceClaimTemplates, and records their names in the pod's status. A
+ * generated claim that was deleted is created again.
+ */
 import { createHash } from 'node:crypto';
 import {
   type Pod,
@@ -19,9 +22,12 @@ import { byController } from '../ownership/indexes.ts';
 import type { OwnWrites } from '../ownership/own-writes.ts';
 import type { ResourceClaim } from './claims-of-pod.ts';
 
-/** Says for which entry of `spec.resourceClaims` a claim was made. */
+/** The annotation that records for which entry of the pod's `spec.resourceClaims` a ResourceClaim was generated. */
 const entryAnnotation = 'resource.kubernetes.io/pod-claim-name';
-/** With two hyphens and five letters, a name has 63 characters at most. */
+/**
+ * Maximum combined length of the pod name and the entry name in a generated claim name. With two hyphens and a
+ * five-character suffix, the claim name then has at most 63 characters.
+ */
 const namesMaxLength = 56;
 
 interface Generating {
@@ -42,7 +48,7 @@ export async function generateClaims(
   for (const entry of pod.spec.resourceClaims ?? []) {
     const { name, resourceClaimTemplateName } = entry;
     const status = statuses.get(name);
-    // A status without a claim's name says that the entry needs no claim.
+    // A status entry without a `resourceClaimName` means that no claim is needed for this entry.
     if (!resourceClaimTemplateName || (status && status.resourceClaimName === undefined)) continue;
     const claim =
       owned.find(({ metadata }) => metadata.name === status?.resourceClaimName) ??
@@ -59,7 +65,10 @@ export async function generateClaims(
   }
 }
 
-/** @returns undefined while the template is missing, and in a namespace that is being deleted. */
+/**
+ * Creates the ResourceClaim for one entry of the pod's `spec.resourceClaims`, from the entry's template.
+ * @returns undefined if the template does not exist or the namespace is terminating
+ */
 async function createClaim(
   { caches, client, recorder }: ControllerContext,
   { pod, written, entry }: Generating & { readonly entry: PodResourceClaim },
@@ -98,8 +107,9 @@ async function createClaim(
 }
 
 /**
- * `pod-entry-x7k2p`. The letters are computed from the pod's uid, so a repeated create cannot make a second claim. Long
- * names are cut in proportion, so that a part of each remains.
+ * Returns the name for a generated claim, e.g. `pod-entry-x7k2p`. The suffix is derived from the pod's uid, so a
+ * retried create cannot produce a second claim. If the pod name and the entry name are too long, both are truncated
+ * proportionally.
  */
 function claimName(caches: Caches, { metadata }: Pod, entry: PodResourceClaim): string {
   const share = Math.min(1, namesMaxLength / (metadata.name.length + entry.name.length));

@@ -1,6 +1,7 @@
 /**
- * Resource claims live as long as pods need them. A pod gets a claim for each template that it names (`generate.ts`). A claim is reserved for
- * the pods that run with it, and gives its devices back after the last one (`reservations.ts`). To allocate devices is a scheduler's work.
+ * The ResourceClaim controller. It generates a claim for each template that a pod names (`generate.ts`). It also
+ * reserves claims for the pods that use them, and deallocates a claim's devices after its last pod has finished
+ * (`reservations.ts`). Allocating devices is the scheduler's job.
  */
 import {
   type Pod,
@@ -21,10 +22,12 @@ import { type ResourceClaim, byResourceClaim } from './claims-of-pod.ts';
 import { generateClaims } from './generate.ts';
 import { isDone, releaseClaim, reserveClaims } from './reservations.ts';
 
-/** After a write, the key is reconciled again after this time, even if no event arrives. */
+/** Delay in milliseconds before a key is reconciled again after a write, even if no watch event arrives. */
 const recheckMs = 1000;
 
-/** The queue has two sorts of keys: `pod namespace/name` and `claim namespace/name`. */
+/**
+ * Returns the queue key of a pod. The queue holds two types of keys: `pod namespace/name` and `claim namespace/name`.
+ */
 const podKey = (pod: Pod): string => `pod ${keyOf(pod)}`;
 const claimKey = (claim: ResourceClaim): string => `claim ${keyOf(claim)}`;
 
@@ -36,7 +39,7 @@ const byTemplate: Index<Pod> = {
     ),
 };
 
-/** Claims by the uids of the objects that keep them: their consumers and their controller. */
+/** Indexes ResourceClaims by the uids of their controlling owner and of the consumers in `reservedFor`. */
 const byKeeper: Index<ResourceClaim> = {
   name: 'keeper',
   valuesOf: (claim) => [...byController.valuesOf(claim), ...(claim.status?.reservedFor ?? []).map(({ uid }) => uid)],

@@ -1,6 +1,6 @@
 /**
- * Maintains a claim's reservations, and frees its devices after the last consumer. Every write applies only to the
- * version that was checked.
+ * Maintains a ResourceClaim's `reservedFor` list, and deallocates its devices when the last consumer is done. Every
+ * write applies only to the version of the claim that was checked.
  */
 import {
   type Pod,
@@ -21,20 +21,26 @@ import { type ResourceClaim, findResourceClaims } from './claims-of-pod.ts';
 type Consumer = resourceV1.ResourceClaimConsumerReference;
 
 /**
- * A scheduler puts this finalizer on each claim that it allocates. This controller does not free an allocation without
- * the finalizer.
+ * The finalizer that a scheduler adds to each claim that it allocates. This controller deallocates only claims that
+ * have this finalizer.
  */
 const finalizer = 'resource.kubernetes.io/delete-protection';
 const reservationsMax = 256;
-/** A pod that only the server knows may end before the cache ever shows it. Then no event tells of that end. */
+/**
+ * Delay in milliseconds before rechecking a claim that is reserved for a pod which is not in the cache yet. Such a pod
+ * may be deleted before the cache ever shows it, and no watch event would then report the deletion.
+ */
 const unseenRecheckMs = 10_000;
 
-/** Whether the pod will never run again. */
+/** Returns true if the pod will never run again: it has finished, or it was deleted before it was scheduled. */
 export function isDone(pod: Pod): boolean {
   return isFinished(pod) || (isTerminating(pod) && !pod.spec.nodeName);
 }
 
-/** A scheduler reserves claims before it binds a pod. This is for pods that got their node in another way. */
+/**
+ * Reserves a bound pod's allocated claims for that pod. The scheduler normally does this before binding, so this
+ * function matters for pods that were assigned to a node in another way.
+ */
 export async function reserveClaims(
   { caches, client }: ControllerContext,
   pod: Pod,
@@ -53,7 +59,10 @@ export async function reserveClaims(
   }
 }
 
-/** Takes off the reservations of pods that are done. A claim that nobody needs any more gives its devices back. */
+/**
+ * Removes the reservations of finished or deleted pods from a claim, and deallocates the claim's devices once no
+ * reservation is left.
+ */
 export async function releaseClaim(
   context: ControllerContext,
   { claim, blocked }: { readonly claim: ResourceClaim; readonly blocked: BlockedDeletions },
@@ -82,7 +91,11 @@ function isProtected({ metadata }: ResourceClaim): boolean {
   return metadata.finalizers?.includes(finalizer) === true;
 }
 
-/** A consumer that is not a pod keeps its reservation. The program that reserved the claim must release it. */
+/**
+ * Determines whether a consumer still needs its reservation. Returns `unseen` for a pod that exists on the API server
+ * but is not in the cache yet. A consumer that is not a pod always stays, because the component that reserved the claim
+ * must release it.
+ */
 async function fateOf(
   { caches, client }: ControllerContext,
   { claim, consumer }: { readonly claim: ResourceClaim; readonly consumer: Consumer },
@@ -97,7 +110,10 @@ async function fateOf(
   return live?.metadata.uid === uid && !isDone(live) ? 'unseen' : 'done';
 }
 
-/** For a claim without a living consumer. A claim that was never reserved keeps its devices: its first pod may still come. */
+/**
+ * Cleans up a claim that has no active consumer: deallocates it, clears its reservations, or deletes it if the pod that
+ * owns it is done. A claim that was never reserved keeps its devices, because its first pod may still be scheduled.
+ */
 async function retire(context: ControllerContext, claim: ResourceClaim, signal: AbortSignal): Promise<void> {
   const resource = context.client.resource(resourceClaims);
   const { allocation, reservedFor = [] } = claim.status ?? {};
@@ -113,7 +129,10 @@ async function retire(context: ControllerContext, claim: ResourceClaim, signal: 
   }
 }
 
-/** The claims of a pod that is gone are left to the garbage collector. */
+/**
+ * Returns true if the claim's owner is a pod that still exists but will never run again. The claims of deleted pods are
+ * left to the garbage collector.
+ */
 function hasDoneOwner({ caches }: ControllerContext, claim: ResourceClaim): boolean {
   const owner = controllerOf(claim);
   const pod = owner && caches.of(pods).get(`${claim.metadata.namespace}/${owner.name}`);

@@ -1,10 +1,12 @@
 /**
- * ResourceQuota: counts the usage of a namespace. Once a count exists, our API server keeps it up to date in the
- * transactions of the objects. This controller makes the first count, and corrects wrong ones: on a server that counts
- * only new objects, after a change of the quota, or when a pod's grace period ends on a lost node.
+ * The ResourceQuota controller, which computes the resource usage of a namespace. Once a quota has a usage, Flotilla's
+ * API server keeps it up to date in the same transaction that writes each object. This controller computes the initial
+ * usage and corrects it when it is wrong: with an API server that accounts only for new objects, after the quota
+ * changes, or when the grace period of a pod on a lost node ends.
  *
- * A cache may lag behind, so it only triggers a new count and is never counted itself. The objects are listed after the
- * quota was read. An object that is created meanwhile changes the quota, so the write fails.
+ * The caches may be stale, so they only trigger a recount, and the written usage always comes from lists read from the
+ * API server. The objects are listed after the quota is read. If an object is created in between, its creation updates
+ * the quota, so the controller's write fails with a conflict.
  */
 import {
   type KubeObject,
@@ -22,12 +24,21 @@ import { readLive } from '../caches/live-read.ts';
 import type { ControllerContext, ControllerDefinition } from '../framework/controller.ts';
 import { countedStatus, quotaLimitsResource } from './usage.ts';
 
-/** Changes that come together are counted once. */
+/**
+ * Delay in milliseconds between a change to an object and the check of its quotas, so that a burst of changes causes
+ * only one check.
+ */
 const settleMs = 1_000;
-/** While the cache disagrees with the count. */
+/**
+ * Delay in milliseconds before a quota is checked again after a recount. The recounts repeat until the caches agree
+ * with the quota's status.
+ */
 const recheckMs = 10_000;
 const recountEveryMs = 300_000;
-/** Events have no cache, and expire without a request that would lower their count. So they are listed this often. */
+/**
+ * Interval in milliseconds for recounting the Events of a namespace. Events must be listed periodically, because they
+ * are not cached and they expire without a request that would lower the quota's usage.
+ */
 const recountEventsEveryMs = 60_000;
 const eventCount = 'count/events';
 
@@ -59,7 +70,7 @@ export const resourceQuotaController: ControllerDefinition = {
     };
     atEnd(everyResource.onServed((resource) => (resource.type.namespaced ? follow(resource) : undefined)));
 
-    /** Quota → when its Events were last counted. */
+    /** For each quota key, the time when the Events in its namespace were last counted. */
     const eventsCountedAtMs = new Map<string, number>();
 
     return async (key, signal) => {
@@ -72,7 +83,8 @@ export const resourceQuotaController: ControllerDefinition = {
       const status = countedStatus(quota, counted, clock.wallMs());
       if (quotaLimitsResource(quota, events)) {
         const dueInMs = (eventsCountedAtMs.get(key) ?? -Infinity) + recountEventsEveryMs - clock.monotonicMs();
-        // Until the next count is due, the API server's running total is trusted.
+        // Until the next recount of Events is due, use the Event count that the API server maintains in the quota's
+        // status.
         const total = dueInMs > 0 ? quota.status?.used?.[eventCount] : undefined;
         if (total !== undefined && isCounted(quota, { ...status, used: { ...status.used, [eventCount]: total } }))
           return { requeueAfterMs: dueInMs };
@@ -83,7 +95,8 @@ export const resourceQuotaController: ControllerDefinition = {
       } catch (error) {
         if (!isNotFound(error)) throw error;
       }
-      // The count may include an object that the cache will never see, and whose deletion then triggers nothing.
+      // Check again soon, because the recount may include a short-lived object that never reaches the cache, so that
+      // its deletion would not queue the quota.
       return { requeueAfterMs: recheckMs };
     };
   },
@@ -111,7 +124,10 @@ function resourcesOf({ everyResource }: ControllerContext, quota: ResourceQuota)
   return [...everyResource.all.values()].filter(({ type }) => quotaLimitsResource(quota, type));
 }
 
-/** Compares the amounts by value, because one amount has several spellings. */
+/**
+ * Returns true if the quota's status already equals `wanted`. Quantities are compared in canonical form, because the
+ * same amount can be written in several ways.
+ */
 function isCounted({ status }: ResourceQuota, wanted: NonNullable<ResourceQuota['status']>): boolean {
   const plain = (list: Readonly<Record<string, string>> = {}) =>
     Object.fromEntries(Object.entries(list).map(([name, amount]) => [name, canonicalQuantity(amount)]));

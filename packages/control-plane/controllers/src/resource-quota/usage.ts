@@ -1,4 +1,4 @@
-/** The total usage of the objects in a namespace, as a quota counts it. */
+/** Computes the usage of a ResourceQuota from the objects in its namespace. */
 import {
   type KubeObject,
   type Quantity,
@@ -17,12 +17,12 @@ export interface Counted {
   readonly objects: readonly KubeObject[];
 }
 
-/** Whether a quota limits anything for which objects of this resource count. */
+/** Returns true if objects of the given resource type count toward any of the quota's hard limits. */
 export function quotaLimitsResource({ spec }: ResourceQuota, type: ResourceType): boolean {
   return type.namespaced && Object.keys(spec.hard ?? {}).some((name) => countsTowards(type, name));
 }
 
-/** The quota's status as it should be. */
+/** Returns the status that the quota should have: its hard limits, and the summed usage of the given objects. */
 export function countedStatus(
   quota: ResourceQuota,
   counted: readonly Counted[],

@@ -1,7 +1,7 @@
 /**
- * The templates that a StatefulSet or DaemonSet has had, as ControllerRevisions: `kubectl rollout history` and `undo`
- * read them, and pods carry the revision that they were made from. A revision's name is computed from the template, so
- * a repeated create cannot make a second one.
+ * Stores the pod template history of a StatefulSet or DaemonSet as ControllerRevisions. `kubectl rollout history` and
+ * `kubectl rollout undo` read them, and each pod has a label with the revision that it was created from. A revision's
+ * name is derived from the template, so a retried create cannot produce a duplicate.
  */
 import {
   type ControllerRevision,
@@ -27,22 +27,25 @@ export type Versioned = KubeObject & {
 };
 
 export interface RevisionHistory {
-  /** The revision of the owner's template. */
+  /** The revision for the owner's current pod template. */
   readonly newest: ControllerRevision;
-  /** All of them, oldest first. */
+  /** All revisions of the owner, oldest first. */
   readonly all: readonly ControllerRevision[];
-  /** How often another template had taken the name that a revision should get. */
+  /** The number of hash collisions so far, in which the name for a new revision was already in use. */
   readonly collisionCount: number;
 }
 
 export interface HistoryOptions<T extends Versioned> {
   readonly owner: T;
   readonly ownerKind: OwnerKind<T>;
-  /** Labels of the revision, beside those of the template. */
+  /** Returns the labels to put on a new revision in addition to the template's labels. */
   labelsOf(hash: string): Readonly<Record<string, string>>;
 }
 
-/** Finds, renumbers or makes the revision of the owner's template. */
+/**
+ * Returns the owner's revisions, after ensuring that the newest one matches its pod template. An older matching
+ * revision is renumbered; otherwise a new revision is created.
+ */
 export async function revisionHistory<T extends Versioned>(
   context: ControllerContext,
   { owner, ownerKind, labelsOf }: HistoryOptions<T>,
@@ -79,9 +82,11 @@ export async function revisionHistory<T extends Versioned>(
       data,
       revision,
     };
-    // The garbage collector deletes or orphans the revisions of a deleted owner, and must not find a new one each time.
+    // Do not create a revision for a terminating owner. The garbage collector is deleting or orphaning its revisions,
+    // and would keep finding new ones.
     const newest = owner.metadata.deletionTimestamp === undefined ? await createOrFind(wanted) : wanted;
-    // An orphan is no collision: it is adopted next, unless the cache has yet to show the owner's deletion.
+    // An identical revision without a controller is not a hash collision. The next reconcile adopts it, unless the
+    // owner was deleted and the cache does not show that yet.
     if (newest && (isControlledBy(newest, owner) || !controllerOf(newest)) && deepEqual(newest.data, data)) {
       return { newest, all: [...all, newest], collisionCount: collisions };
     }
@@ -102,14 +107,18 @@ function byRevision(a: ControllerRevision, b: ControllerRevision): number {
 }
 
 /**
- * A strategic merge patch that puts the template back, as `kubectl rollout undo` sends it. Its keys are sorted, because Kubernetes'
- * controllers compare revisions as bytes.
+ * Converts a pod template to the `data` of a ControllerRevision: a strategic merge patch that restores the template,
+ * which `kubectl rollout undo` sends. The keys are sorted, because Kubernetes' controllers compare revisions byte by
+ * byte.
  */
 export function toRevisionData(template: PodTemplateSpec): unknown {
   return JSON.parse(stableJson({ spec: { template: { ...template, $patch: 'replace' } } }));
 }
 
-/** Before 1.34, Kubernetes wrote `creationTimestamp: null` into every template. That is no reason for a rollout. */
+/**
+ * Returns true if the revision contains the given data. It ignores the `creationTimestamp: null` that Kubernetes before
+ * 1.34 wrote into every template, because that difference must not trigger a rollout.
+ */
 export function hasData(revision: Pick<ControllerRevision, 'data'>, data: unknown): boolean {
   if (deepEqual(revision.data, data)) return true;
   const text = JSON.stringify(revision.data ?? null);
@@ -117,7 +126,7 @@ export function hasData(revision: Pick<ControllerRevision, 'data'>, data: unknow
   return current !== text && deepEqual(JSON.parse(current), data);
 }
 
-/** The template that a revision keeps. */
+/** Returns the pod template that is stored in a ControllerRevision. */
 export function revisionTemplate({ data }: ControllerRevision): PodTemplateSpec {
   const { spec } = data as { readonly spec: { readonly template: PodTemplateSpec & { readonly $patch?: string } } };
   const { $patch: _, ...template } = spec.template;

@@ -1,4 +1,7 @@
-/** Each namespace has a ConfigMap `kube-root-ca.crt`: pods use it to verify the API server. */
+/**
+ * The root CA publisher. It maintains the ConfigMap `kube-root-ca.crt` in every namespace, which pods use to verify the
+ * API server.
+ */
 import { type ConfigMap, configMaps, deepEqual, namespaces } from '@flotilla/api';
 import { isAlreadyExists, isNamespaceTerminating, isNotFound } from '@flotilla/api-client';
 import type { ControllerDefinition } from '../framework/controller.ts';
@@ -25,7 +28,8 @@ export const rootCaPublisher: ControllerDefinition = {
         if (present) await client.resource(configMaps).update({ ...present, data }, { signal });
         else await client.resource(configMaps).create(wanted, { signal });
       } catch (error) {
-        // Another writer was faster, or the namespace is being deleted.
+        // These errors are expected: another client created or deleted the ConfigMap first, or the namespace is being
+        // deleted.
         if (!isAlreadyExists(error) && !isNamespaceTerminating(error) && !isNotFound(error)) throw error;
       }
       return undefined;

@@ -1,7 +1,7 @@
 /**
- * Tokens in Secrets, for clients that can't ask for one: a Secret of the type `kubernetes.io/service-account-token`
- * that names an account gets a token of it, which is valid as long as both exist. The Secret is deleted when its
- * account is gone.
+ * The ServiceAccount token controller, for clients that cannot use the TokenRequest API. It writes a token into each
+ * Secret of type `kubernetes.io/service-account-token` that names a ServiceAccount. The token is valid as long as both
+ * the Secret and the ServiceAccount exist. The Secret is deleted if its ServiceAccount no longer exists.
  */
 import { type Secret, type ServiceAccount, secrets, serviceAccounts } from '@flotilla/api';
 import { type ApiClient, isNotFound, keyOf } from '@flotilla/api-client';
@@ -13,7 +13,9 @@ const tokenType = 'kubernetes.io/service-account-token';
 const nameAnnotation = 'kubernetes.io/service-account.name';
 const uidAnnotation = 'kubernetes.io/service-account.uid';
 
-/** The key of the account that a Secret is for; undefined for other Secrets. */
+/**
+ * Returns the `namespace/name` of the ServiceAccount that a token Secret belongs to, or undefined for any other Secret.
+ */
 export function serviceAccountKeyOf({ type, metadata }: Secret): string | undefined {
   const account = metadata.annotations?.[nameAnnotation];
   return type === tokenType && account ? `${metadata.namespace}/${account}` : undefined;
@@ -61,7 +63,10 @@ export const serviceAccountTokenController: ControllerDefinition = {
   },
 };
 
-/** The cache may not show yet an account that was made right before its Secret. */
+/**
+ * Reads a ServiceAccount from the API server, or returns undefined if it does not exist. The cache may not yet show an
+ * account that was created just before its Secret.
+ */
 async function read(client: ApiClient, key: string, signal: AbortSignal): Promise<ServiceAccount | undefined> {
   const [namespace, name = ''] = key.split('/');
   try {
@@ -72,7 +77,10 @@ async function read(client: ApiClient, key: string, signal: AbortSignal): Promis
   }
 }
 
-/** Returns undefined when the Secret is already complete. */
+/**
+ * Returns the Secret with its token, CA certificate, namespace and account uid filled in, or undefined if it already
+ * has all of them.
+ */
 async function withToken(
   secret: Secret,
   account: ServiceAccount,

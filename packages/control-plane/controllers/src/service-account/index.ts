@@ -1,4 +1,7 @@
-/** Creates the service account `default` in each namespace. Pods that name no account use it. */
+/**
+ * The ServiceAccount controller. It creates the `default` ServiceAccount in every namespace, for pods that do not
+ * specify one.
+ */
 import { namespaces, serviceAccounts } from '@flotilla/api';
 import { isAlreadyExists, isNamespaceTerminating, isNotFound } from '@flotilla/api-client';
 import type { ControllerDefinition } from '../framework/controller.ts';
@@ -23,7 +26,8 @@ export const serviceAccountController: ControllerDefinition = {
         const account = { apiVersion: 'v1', kind: 'ServiceAccount', metadata: { namespace, name } };
         await client.resource(serviceAccounts).create(account, { signal });
       } catch (error) {
-        // Another writer was faster, or the namespace is being deleted.
+        // These errors are expected: another client created the ServiceAccount first, or the namespace is being
+        // deleted.
         if (!isAlreadyExists(error) && !isNamespaceTerminating(error) && !isNotFound(error)) throw error;
       }
       return undefined;

@@ -1,6 +1,7 @@
 /**
- * ServiceCIDR: marks each range Ready, and keeps a deleted one until no IPAddress depends on it. kube-apiserver relies on this;
- * Flotilla's API server does the same by itself, usually first.
+ * The ServiceCIDR controller. It marks each ServiceCIDR as Ready, and uses a finalizer to keep a deleted one until no
+ * IPAddress depends on it. kube-apiserver needs this controller. Flotilla's API server does the same work itself,
+ * usually before the controller does.
  */
 import { type ServiceCIDR, findCondition, ipAddresses, serviceCidrs, timestamp } from '@flotilla/api';
 import { keyOf, unlessNotFound } from '@flotilla/api-client';
@@ -10,7 +11,10 @@ import type { ControllerDefinition } from '../framework/controller.ts';
 import { removeFinalizer } from '../ownership/finalizer.ts';
 
 const finalizer = 'networking.k8s.io/service-cidr-finalizer';
-/** Time for every API server to stop allocating from a deleted range. */
+/**
+ * How long a deleted ServiceCIDR keeps its finalizer, in milliseconds, so that every API server has time to stop
+ * allocating from it.
+ */
 const deletionGraceMs = 10_000;
 
 const ready = { type: 'Ready', status: 'True', reason: '', message: 'Kubernetes Service CIDR is ready' };
@@ -62,7 +66,7 @@ export const serviceCidrController: ControllerDefinition = {
   },
 };
 
-/** True if an allocated address lies in this range, and in none that stays. */
+/** Returns true if an allocated IPAddress is in this ServiceCIDR and in no other ServiceCIDR that will remain. */
 function isInUse(caches: Caches, { spec }: ServiceCIDR): boolean {
   const staying = caches
     .of(serviceCidrs)

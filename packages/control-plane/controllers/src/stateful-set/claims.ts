@@ -1,6 +1,7 @@
 /**
- * The claims of a StatefulSet's members. They outlive the pods; by the set's retention policy they end with the set, or
- * with the member that was scaled away. Their owner references express that, and the garbage collector deletes them.
+ * Manages the PersistentVolumeClaims of a StatefulSet's pods. The claims outlive the pods. Depending on the retention
+ * policy, they are deleted with the StatefulSet or when their pod is scaled down. This file sets the matching owner
+ * references, and the garbage collector does the deletion.
  */
 import {
   type OwnerReference,
@@ -18,9 +19,9 @@ import { claimName, memberName, ordinalOf } from './members.ts';
 import { isWithin } from './plan.ts';
 
 /**
- * Makes the claims of a member that are missing.
- * @returns whether the member may use them. A claim that is to be deleted with the previous pod of that name must be
- * gone first.
+ * Creates the missing PersistentVolumeClaims for the StatefulSet pod with the given ordinal.
+ * @returns false if the pod must not be created yet, because one of its claims is terminating or is still owned by the
+ *   previous pod with the same name
  */
 export async function ensureClaims(
   { caches, client, recorder }: ControllerContext,
@@ -74,7 +75,10 @@ function retention({ spec }: StatefulSet): { readonly whenDeleted: string; reado
   return { whenDeleted, whenScaled };
 }
 
-/** Makes the owners of the member's claims what the retention policy says. @returns whether any has changed */
+/**
+ * Updates the owner references of a pod's claims to match the StatefulSet's retention policy.
+ * @returns true if any claim was changed
+ */
 export async function settleOwners(
   { caches, client }: ControllerContext,
   { set, pod }: { readonly set: StatefulSet; readonly pod: Pod },
@@ -96,7 +100,8 @@ export async function settleOwners(
     const isOurs = ({ kind, name: owner }: OwnerReference): boolean =>
       (kind === 'StatefulSet' && owner === set.metadata.name) || (kind === 'Pod' && owner === pod.metadata.name);
     const others = (claim.metadata.ownerReferences ?? []).filter((reference) => !isOurs(reference));
-    // A claim has only one controller. If it has another one, this set must not delete it.
+    // An object can have only one controller reference. If something else controls the claim, the StatefulSet adds no
+    // reference, so that it never causes the claim's deletion.
     const ownerReferences = others.some(({ controller }) => controller) ? others : [...others, ...wanted()];
     if (deepEqual(ownerReferences, claim.metadata.ownerReferences ?? [])) continue;
     const resource = client.resource(persistentVolumeClaims);

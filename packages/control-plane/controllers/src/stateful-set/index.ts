@@ -1,4 +1,7 @@
-/** StatefulSet: members with names, volumes and an order. `plan.ts` decides what is next; a name is never given to two pods at once. */
+/**
+ * The StatefulSet controller. It manages pods that have stable names, their own volumes and a defined order. `plan.ts`
+ * decides the next step. Two pods never have the same name at the same time.
+ */
 import {
   type ControllerRevision,
   type Pod,
@@ -30,7 +33,7 @@ import { isRunningAndReady, computeStatefulSetStatus } from './status.ts';
 const recheckMs = 1000;
 const ownerKind = selectingOwner(statefulSets);
 
-/** The messages of events about members. */
+/** The messages of the Events that a StatefulSet gets when its pods are created or deleted. */
 const texts: PodEventTexts = {
   created: ({ metadata }, name) => `create Pod ${name} in StatefulSet ${metadata.name} successful`,
   notCreated: ({ metadata }, pod, why) =>
@@ -54,7 +57,8 @@ export const statefulSetController: ControllerDefinition = {
       const set = caches.of(statefulSets).get(key);
       if (!set) return undefined;
       if (!(await writer.settle(set, signal))) return { requeueAfterMs: recheckMs };
-      // A pod with another name is not adopted, whatever its labels are: it would be deleted with the set.
+      // Adopt only pods named `<set>-<ordinal>`, even if other pods match the selector, because an adopted pod is
+      // deleted with the StatefulSet.
       const filter = (pod: Pod): boolean => ordinalOf(set, pod) !== undefined;
       const members = await findDependents(context, { owner: set, ownerKind, type: pods, filter }, signal);
       const history = await revisionHistory(context, { owner: set, ownerKind, labelsOf }, signal);
@@ -109,7 +113,8 @@ async function advance(
   });
   for (const pod of repair) await repairMember(context, { set, pod }, signal);
   const { type, rollingUpdate } = set.spec.updateStrategy;
-  // Members below the partition stay with the template that they had. Without one, so do those that the update has not reached.
+  // Pods below the partition are recreated from the old revision. If no partition is set, the same applies to the pods
+  // that the rolling update has not reached yet.
   const unreached = [...alive].filter((pod) => revisionOfPod(pod) === current.metadata.name).length;
   const partition = type === 'OnDelete' ? 0 : (rollingUpdate?.partition ?? unreached);
   const creation = await slowStart(create, async (ordinal) => {
@@ -119,7 +124,7 @@ async function advance(
     const { failure } = await writer.create(set, [pod], signal);
     if (failure) throw failure;
   });
-  // Surplus pods stay while a member can't be created.
+  // If a pod could not be created, do not scale down: pods outside the desired ordinal range are kept for now.
   const removable = creation ? remove.filter((pod) => isWithin(set, ordinalOf(set, pod))) : remove;
   const removal = await writer.remove(set, removable, signal);
   return { changed: create.length + remove.length > 0, failure: removal ?? creation };

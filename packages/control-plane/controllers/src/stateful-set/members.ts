@@ -1,4 +1,7 @@
-/** The members of a StatefulSet: which pod has which ordinal, and what a pod must be to be that member. */
+/**
+ * Defines the identity of a StatefulSet's pods (its members): the ordinal, and the name, labels, hostname and volumes
+ * that follow from it.
+ */
 import type { Pod, PodTemplateSpec, StatefulSet, Volume } from '@flotilla/api';
 import { podOfTemplate } from '../ownership/pod-writer.ts';
 import { revisionLabel } from '../revisions/revision-history.ts';
@@ -6,7 +9,7 @@ import { revisionLabel } from '../revisions/revision-history.ts';
 const podNameLabel = 'statefulset.kubernetes.io/pod-name';
 const podIndexLabel = 'apps.kubernetes.io/pod-index';
 
-/** The ordinal in a pod's name; undefined for a pod that is no member. */
+/** Returns the ordinal in a pod's name, or undefined if the name does not have the form `<set>-<ordinal>`. */
 export function ordinalOf(set: StatefulSet, { metadata }: Pod): number | undefined {
   const prefix = `${set.metadata.name}-`;
   const digits = metadata.name.startsWith(prefix) ? metadata.name.slice(prefix.length) : '';
@@ -30,7 +33,7 @@ export function claimName(
 
 export interface Version {
   readonly template: PodTemplateSpec;
-  /** The name of its ControllerRevision. */
+  /** The name of the ControllerRevision that contains the template. */
   readonly revision: string;
 }
 

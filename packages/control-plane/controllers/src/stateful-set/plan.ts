@@ -1,13 +1,15 @@
 /**
- * Plans the next step of a StatefulSet: a pure function from members and revisions to the pods to create and to remove.
+ * Plans the next step of a StatefulSet. A pure function computes, from the existing pods and revisions, which pods to
+ * create and delete.
  *
- * With `podManagementPolicy: OrderedReady` there is one step at a time: a member is created when all members before it are available, and
- * the last one is removed first. With `Parallel`, members don't wait for each other. Scaling comes before updating. An update replaces
- * members from the last to the partition, with at most `maxUnavailable` of them missing. Without that field, a member waits only for
- * those after it.
+ * With `podManagementPolicy: OrderedReady`, there is one step at a time: a pod is created when all pods with lower
+ * ordinals are available, and the highest ordinal is deleted first. With `Parallel`, pods do not wait for each other.
+ * Scaling takes precedence over updating. A rolling update replaces pods from the highest ordinal down to the
+ * partition, with at most `maxUnavailable` of them unavailable. If that field is not set, a pod is replaced as soon as
+ * all pods with higher ordinals are updated and available.
  *
- * Example, three members, a new template, `maxUnavailable: 1`: web-2 is removed; web-2 is created; when it is available, web-1 is removed;
- * …
+ * Example with three replicas, a new template and `maxUnavailable: 1`: web-2 is deleted and then recreated. When it is
+ * available, web-1 is deleted, and so on.
  */
 import { type Pod, type StatefulSet, isFinished, scaledValue } from '@flotilla/api';
 import { burstMax } from '../ownership/slow-start.ts';
@@ -17,26 +19,32 @@ export interface PlanInput {
   readonly set: StatefulSet;
   readonly pods: readonly Pod[];
   readonly updateRevision: string;
-  /** Whether a pod is being deleted, or this term has sent its delete. */
+  /**
+   * Returns true if the pod is terminating, or if the controller has deleted it and the cache does not show that yet.
+   */
   isLeaving(pod: Pod): boolean;
   isAvailable(pod: Pod): boolean;
 }
 
 export interface Plan {
-  /** Ordinals, in the order in which to make them. */
+  /** The ordinals of the pods to create, in order of creation. */
   readonly create: readonly number[];
   readonly remove: readonly Pod[];
 }
 
 export const nothing: Plan = { create: [], remove: [] };
 
-/** @returns also the pods whose turn it is to get their labels and the owners of their claims corrected. */
+/**
+ * Returns the pods to create and delete in the next step. `repair` lists the pods whose identity labels and claim owner
+ * references should be checked and corrected now.
+ */
 export function planNext(input: PlanInput): Plan & { readonly repair: readonly Pod[] } {
   const { set, pods } = input;
   const start = firstOrdinal(set);
   const count = set.spec.replicas ?? 1;
   const byOrdinal = new Map(pods.map((pod) => [ordinalOf(set, pod), pod]));
-  // This many ordinals include every gap that can be filled in this step.
+  // `replicas` can be huge, so only the first `pods.length + burstMax` ordinals are considered. They include every
+  // missing pod that one step can create.
   const members = Array.from({ length: Math.min(count, pods.length + burstMax) }, (_, i) => ({
     ordinal: start + i,
     pod: byOrdinal.get(start + i),
@@ -66,7 +74,10 @@ interface Member {
   readonly pod: Pod | undefined;
 }
 
-/** @returns undefined when all members are there and available, and no other. */
+/**
+ * Plans one scaling step under the OrderedReady policy. Returns undefined if all desired pods are available and there
+ * are no surplus pods.
+ */
 function scaleOne(input: PlanInput, members: readonly Member[], surplus: readonly Pod[]): Plan | undefined {
   const { isLeaving } = input;
   for (const { ordinal, pod } of members) {
@@ -76,7 +87,8 @@ function scaleOne(input: PlanInput, members: readonly Member[], surplus: readonl
   }
   const [last] = surplus;
   if (!last) return undefined;
-  // The last pod may go if it is available, or if no other surplus pod is unavailable. Otherwise it waits for the other one.
+  // The surplus pod with the highest ordinal may be deleted if it is available, or if it is the only unavailable
+  // surplus pod. Otherwise the scale-down waits for the other unavailable pod.
   const firstUnwell = surplus.findLast((pod) => !isWell(input, pod));
   const mayGo = !isLeaving(last) && (isWell(input, last) || last === firstUnwell);
   return mayGo ? { ...nothing, remove: [last] } : nothing;
@@ -103,10 +115,12 @@ function updateMembers(
     const next = targets.find((pod) => isOld(pod) || !isWell(input, pod));
     return next && isOld(next) ? { ...nothing, remove: [next] } : nothing;
   }
-  // The controller of Kubernetes rounds down, although its API reference says up. Half of three members must not be two.
+  // A percentage is rounded down, as in Kubernetes' controller, although the API reference says that it is rounded up.
+  // 50 % of three pods must not allow two to be unavailable.
   const allowed = Math.max(1, scaledValue(maxUnavailable, { total: count, roundUp: false }));
   const away = count - present.filter((pod) => isWell(input, pod)).length;
   let budget = allowed - away;
-  // An unavailable pod may always be replaced: it does not count against `maxUnavailable`.
+  // A pod that is already unavailable may always be replaced, because replacing it uses none of the `maxUnavailable`
+  // budget.
   return { ...nothing, remove: targets.filter(isOld).filter((pod) => !isAvailable(pod) || budget-- > 0) };
 }

@@ -1,4 +1,4 @@
-/** The status of a StatefulSet, which follows from its members. */
+/** Computes the status of a StatefulSet from its pods. */
 import { type Pod, type StatefulSet, type StatefulSetStatus, isReady, isTerminating } from '@flotilla/api';
 import type { RevisionHistory } from '../revisions/revision-history.ts';
 import { availableInMs } from '../pod/state.ts';
@@ -8,7 +8,7 @@ export interface StatusInput {
   readonly set: StatefulSet;
   readonly pods: readonly Pod[];
   readonly history: RevisionHistory;
-  /** The revision that the members had before the update. */
+  /** The name of the revision that the pods had before the current rolling update. */
   readonly currentRevision: string;
   readonly nowMs: number;
 }

@@ -1,8 +1,9 @@
 /**
- * Taint eviction: a pod leaves a node with a NoExecute taint when its toleration is over.
+ * The taint eviction controller. It deletes a pod from a node with a NoExecute taint when the pod's toleration expires.
  *
- * The time of the toleration begins when the pod and the taint are first on the same node. Taints of the cluster have a time, so a new
- * leader continues the count. A taint that a user made has none, and counts from the moment when this term first saw it.
+ * The toleration period starts when the pod and the taint are first both on the node. Taints that the control plane
+ * adds have a `timeAdded`, so a new leader continues the same countdown. For a user's taint without `timeAdded`, the
+ * period starts when the current leader first sees the taint.
  */
 import {
   type Node,
@@ -29,7 +30,7 @@ export const taintEvictionController: ControllerDefinition = {
   reads: [nodes, pods],
   register(context) {
     const { caches, clock, enqueueOn, recorder, settings } = context;
-    /** Pod uid → the key of a taint → the time at which this term first saw the pod on a node with that taint. */
+    /** The time at which this leader first saw a pod on a node with a given taint, by pod uid and then by taint key. */
     const firstSeenMs = new Map<string, ReadonlyMap<string, number>>();
     const nodeOf = ({ spec }: Pod): Node | undefined => caches.of(nodes).get(spec.nodeName ?? '');
     enqueueOn(nodes, (node) =>
@@ -40,7 +41,10 @@ export const taintEvictionController: ControllerDefinition = {
       const node = nodeOf(pod);
       return change !== 'deleted' && node && evictingTaints(node).length > 0 ? [keyOf(pod)] : [];
     });
-    /** Called when the node no longer has a taint that evicts the pod. */
+    /**
+     * Cancels the pending eviction of a pod, if there is one. Called when the node no longer has a taint that would
+     * evict the pod.
+     */
     const cancel = (pod: Pod): void => {
       if (!firstSeenMs.delete(pod.metadata.uid ?? '')) return;
       const message = `Cancelling deletion of Pod ${keyOf(pod)}`;
@@ -91,10 +95,12 @@ async function evict(
     const text = `Marking for deletion Pod ${keyOf(pod)}`;
     recorder.record(pod, { type: 'Normal', reason: 'TaintManagerEviction', message: text });
   }
-  // An unreachable kubelet can't confirm the end of the pod. A member of a StatefulSet must not run twice, so it waits all the same.
+  // Pods on an unreachable node are force-deleted, because the kubelet cannot confirm that they have stopped.
+  // StatefulSet pods are the exception, because two pods with the same identity must never run at once.
   const force = isUnreachable && controllerOf(pod)?.kind !== 'StatefulSet';
   if (isTerminating(pod) && !force) return;
-  // Without a grace period the API server would remove the pod at once.
+  // On an unreachable node, raise a grace period of 0 to 1 s. Otherwise the API server would remove the pod
+  // immediately, as in a forced deletion.
   const usual = isUnreachable && pod.spec.terminationGracePeriodSeconds === 0 ? 1 : undefined;
   await removePod(client, pod, { graceSeconds: force ? 0 : usual, signal });
 }
@@ -104,9 +110,9 @@ function evictingTaints({ spec }: Node): readonly Taint[] {
 }
 
 /**
- * For how long the pod tolerates the taint, milliseconds: the first toleration that matches decides. Without a matching
- * toleration, a pod stays for `defaultSeconds` on a node that is not ready or unreachable, and leaves at once for any
- * other taint.
+ * Returns how long the pod tolerates the taint, in milliseconds, according to the first matching toleration. Without a
+ * matching toleration, the result is `defaultSeconds` for the not-ready and unreachable taints, and 0 for any other
+ * taint.
  */
 function toleratedMs(taint: Taint, { spec }: Pod, defaultSeconds: number): number {
   const toleration = (spec.tolerations ?? []).find((one) => tolerates([one], taint));

@@ -22,12 +22,12 @@ export const tokenCleaner: ControllerDefinition = {
       const leftMs = secret ? endMsOf(secret) - clock.wallMs() : Infinity;
       if (!secret || leftMs === Infinity) return undefined;
       if (leftMs > 0) return { requeueAfterMs: leftMs };
-      // The token may have been given more time since.
+      // The resourceVersion precondition prevents deleting a token whose expiration was extended after it was cached.
       const { uid = '', resourceVersion } = secret.metadata;
       try {
         await client.resource(secrets).delete(secret.metadata, { preconditions: { uid, resourceVersion } }, { signal });
       } catch (error) {
-        // Another writer was faster.
+        // These errors are expected: another client deleted or changed the Secret first.
         if (!isNotFound(error) && !isConflict(error)) throw error;
       }
       return undefined;

@@ -1,4 +1,7 @@
-/** TTL after finished: deletes a job and its pods `ttlSecondsAfterFinished` after the job has finished. */
+/**
+ * The TTL-after-finished controller. It deletes a Job and its pods once `ttlSecondsAfterFinished` has passed since the
+ * Job finished.
+ */
 import { type Job, jobs } from '@flotilla/api';
 import { isConflict, isNotFound, keyOf } from '@flotilla/api-client';
 import type { ControllerDefinition } from '../framework/controller.ts';
@@ -17,7 +20,8 @@ export const ttlAfterFinishedController: ControllerDefinition = {
       if (!cached || leftMs === undefined) return undefined;
       if (leftMs > 0) return { requeueAfterMs: leftMs };
       try {
-        // Read the job from the server: its TTL may have been extended.
+        // Read the Job from the API server before deleting it, because its TTL may have been extended since it was
+        // cached.
         const fresh = await client.resource(jobs).get(cached.metadata, { signal });
         const freshLeftMs = leftOf(fresh, clock.wallMs());
         if (freshLeftMs === undefined) return undefined;
@@ -33,7 +37,10 @@ export const ttlAfterFinishedController: ControllerDefinition = {
   },
 };
 
-/** When the job is to be deleted, in milliseconds since the epoch. */
+/**
+ * Returns the time when a finished Job expires, in milliseconds since the epoch. Returns undefined if the Job has no
+ * TTL, has not finished, or is already being deleted.
+ */
 function expiryMs(job: Job): number | undefined {
   const { ttlSecondsAfterFinished } = job.spec;
   const end = findJobCondition(job, 'Complete') ?? findJobCondition(job, 'Failed');

@@ -1,6 +1,7 @@
 /**
- * Binds one claim: finds its volume, and writes both sides of the binding, the volume's first. Each write can be repeated: if a controller
- * dies between them, the next one completes the binding. An annotation on the claim asks the provisioner to create a new volume.
+ * Binds one PersistentVolumeClaim: finds a volume for it, and writes the binding first to the volume and then to the
+ * claim. Both writes are idempotent, so if the controller crashes between them, the next leader completes the binding.
+ * If no volume matches, an annotation on the claim requests a new one from the provisioner.
  */
 import {
   type PersistentVolume,
@@ -43,7 +44,8 @@ export async function bindClaim(
   const volume = named === '' ? undefined : caches.of(persistentVolumes).get(named);
   const isFree = volume !== undefined && volume.spec.claimRef === undefined;
   if (isBound(claim)) {
-    // A volume that has lost its side of the binding gets it again, before another claim gets the data.
+    // If the volume of a bound claim has lost its `claimRef`, restore the binding before another claim can bind to the
+    // volume and get its data.
     if (volume && (isFree || isReservedFor(volume, claim))) return await bind(context, { claim, volume }, signal);
     const [reason, message] = volume
       ? ['ClaimMisbound', 'Two claims are bound to the same volume, this one is bound incorrectly']
@@ -64,7 +66,8 @@ export async function bindClaim(
   const all = caches.of(persistentVolumes).list();
   const reserved = all.find((one) => isReservedFor(one, claim));
   const waits = storageClass?.volumeBindingMode === 'WaitForFirstConsumer';
-  // The claim waits until the scheduler has chosen the pod's node. The scheduler then reserves a volume, or names the node.
+  // With WaitForFirstConsumer, the binder does not pick a volume. Once the scheduler has chosen the pod's node, it
+  // either reserves a volume or annotates the claim with that node.
   const found = reserved ?? (waits ? undefined : matchingVolume(claim, all));
   if (found) return await bind(context, { claim, volume: found }, signal);
   await writePhase(context, claim, { phase: 'Pending' }, signal);
@@ -140,12 +143,13 @@ async function bind(context: ControllerContext, { claim, volume }: Pair, signal:
     current = await client.resource(persistentVolumeClaims).update(bound, { signal });
   }
   const { accessModes } = volume.spec;
-  // After a resize, the program that expands the volume reports the new size, once the file system has grown too.
+  // Keep the capacity of a claim that is already Bound. After a resize, the volume's resizer updates it, but only once
+  // the file system has been expanded too.
   const { capacity } = current.status?.phase === 'Bound' ? current.status : volume.spec;
   await writePhase(context, current, { phase: 'Bound', accessModes, capacity }, signal);
 }
 
-/** Writes the volume's side of the binding: from then on, no other claim gets the volume. */
+/** Sets the volume's `claimRef` to the claim, so that no other claim can bind to the volume. */
 async function reserve(
   { client }: ControllerContext,
   { claim, volume }: Pair,

@@ -1,6 +1,7 @@
 /**
- * Binds volumes and claims, one to one. `claim.ts` binds, and `volume.ts` handles the phases of a volume. Two claims
- * never get the same volume: only one worker binds, and each write applies only to the version that was read.
+ * The PersistentVolume binder, which binds volumes and claims one to one. `claim.ts` does the binding, and `volume.ts`
+ * maintains the phase of each volume. Two claims never get the same volume, because there is only one worker and each
+ * write applies only to the version that was read.
  */
 import { type PersistentVolume, persistentVolumeClaims, persistentVolumes, pods, storageClasses } from '@flotilla/api';
 import { isNotFound, keyOf } from '@flotilla/api-client';
@@ -31,7 +32,8 @@ export const volumeBinder: ControllerDefinition = {
         .map((claim) => `claim ${keyOf(claim)}`);
     enqueueOn(persistentVolumeClaims, (claim) => {
       const { volumeName = '' } = claim.spec;
-      // A volume names its claim before the claim names the volume, and the claim may go in between.
+      // Also queue the volumes whose `claimRef` points to this claim. A binding is written to the volume first, and the
+      // claim may be deleted before its `volumeName` is set.
       const reserved = caches
         .of(persistentVolumes)
         .find(byClaimUid, claim.metadata.uid ?? '')

@@ -1,4 +1,7 @@
-/** Reconciles one volume: whether a claim is bound to it, and what happens when that claim is deleted. */
+/**
+ * Reconciles the phase of one PersistentVolume, depending on whether a claim is bound to it and whether that claim has
+ * been deleted.
+ */
 import {
   type PersistentVolume,
   isReservedFor,
@@ -16,7 +19,7 @@ export async function settleVolume(
 ): Promise<void> {
   const { claimRef, persistentVolumeReclaimPolicy: policy = 'Retain' } = volume.spec;
   const { uid = '', namespace, name = '' } = claimRef ?? {};
-  // Without a uid, the volume is only reserved for a claim of that name.
+  // A volume without a uid in its `claimRef` is not bound. At most it is reserved for a future claim with that name.
   if (uid === '') return await writePhase(context, volume, 'Available', signal);
   const claim = await findClaim(context, { namespace, name, uid }, signal);
   if (claim && isReservedFor(volume, claim)) {
@@ -35,8 +38,8 @@ export async function settleVolume(
 }
 
 /**
- * Asks the server if the cache has no such claim, or another claim of that name. A volume's data must not count as free
- * too early.
+ * Returns the claim that a volume refers to. If the cache has no claim with that uid, the claim is read from the API
+ * server, so that a stale cache cannot cause the volume to be released too early.
  */
 async function findClaim(
   { caches, client }: ControllerContext,

@@ -1,6 +1,7 @@
 /**
- * Volumes grow with their claims. Admission lets a claim grow only where its class allows that. A directory of this machine has no size of its
- * own; for all other volumes their own driver must be there.
+ * The volume expansion controller. It grows a volume when its claim requests more storage, which admission permits only
+ * if the StorageClass allows expansion. Built-in local volumes are directories without a size limit, so only their
+ * recorded capacity changes. All other volumes must be expanded by their own driver.
  */
 import {
   type PersistentVolume,
@@ -59,7 +60,10 @@ interface Pair {
   readonly volume: PersistentVolume;
 }
 
-/** Writes the volume first: a claim never shows more than its volume has. */
+/**
+ * Raises the capacity of the volume and then that of the claim. This order ensures that a claim never reports more
+ * capacity than its volume has.
+ */
 async function expand(
   { client, recorder }: ControllerContext,
   { claim, volume }: Pair,

@@ -1,7 +1,8 @@
 /**
- * Prevents the deletion of storage that is in use. Admission gives a finalizer to claims, volumes and classes of volume
- * attributes. This controller removes it once the object is being deleted and is unused. A claim is used by a pod that
- * may still run, a volume by a claim, and a class by a claim or a volume.
+ * The controllers that prevent the deletion of storage that is in use. Admission adds a finalizer to
+ * PersistentVolumeClaims, PersistentVolumes and VolumeAttributesClasses. These controllers remove it once the object is
+ * being deleted and is unused. A claim is in use if a scheduled, unfinished pod refers to it, a volume if it is bound
+ * to a claim, and a class if a claim or a volume refers to it.
  */
 import {
   type KubeObject,
@@ -52,7 +53,7 @@ export const claimProtectionController: ControllerDefinition = {
       const uses = (pod: Pod): boolean => !isFinished(pod) && (pod.spec.nodeName ?? '') !== '';
       const users = caches.of(pods).find(byClaim, key).filter(uses);
       if (users.length > 0) return await blocked.tell(claim, `Still used by ${formatObjectSample(users)}`, signal);
-      // A cache may lag behind: a pod that got its node just now counts too.
+      // Confirm with a list from the API server, because the cache may not yet show a pod that was just scheduled.
       const { namespace } = claim.metadata;
       const { items } = await client.resource(pods).list({ namespace, signal });
       if (items.some((pod) => uses(pod) && byClaim.valuesOf(pod).includes(key))) return undefined;
@@ -110,7 +111,8 @@ export const attributesClassProtectionController: ControllerDefinition = {
         ...caches.of(persistentVolumes).find(volumesByClass, name),
       ];
       if (users.length > 0) return await blocked.tell(object, `Still used by ${formatObjectSample(users)}`, signal);
-      // A cache may lag behind: a claim or a volume that was made just now counts too.
+      // Confirm with lists from the API server, because the caches may not yet show a claim or a volume that was just
+      // created.
       const claims = await client.resource(persistentVolumeClaims).list({ signal });
       const volumes = await client.resource(persistentVolumes).list({ signal });
       const used = [...claims.items.flatMap(claimsByClass.valuesOf), ...volumes.items.flatMap(volumesByClass.valuesOf)];

@@ -1,4 +1,7 @@
-/** The controllers behind the cloud seam, with providers whose machines and load balancers the test can see and change. */
+/**
+ * Tests the controllers that use a cloud provider, with fake providers whose instances and load balancers the tests can
+ * inspect and change.
+ */
 import { type Node, nodes, services } from '@flotilla/api';
 import { keyOf } from '@flotilla/api-client';
 import { type Instances, type LoadBalancers, localCloud } from '@flotilla/controllers';
@@ -12,7 +15,7 @@ const addNode = ({ client }: Cluster, name: string, spec: Node['spec']): Promise
 const cloudTaints = ({ spec }: Node): readonly string[] =>
   (spec.taints ?? []).map(({ key }) => key).filter((key) => key.includes('cloudprovider'));
 
-t.test('the local provider completes the nodes that wait for it, and no others', async (t) => {
+t.test('the local cloud provider initializes only nodes that have the uninitialized taint', async (t) => {
   const cluster = await startCluster();
   await cluster.startControllers({ cloud: localCloud('127.12.0.0/16') });
   await addNode(cluster, 'new', waiting);
@@ -24,60 +27,66 @@ t.test('the local provider completes the nodes that wait for it, and no others',
   await cluster.close();
 });
 
-t.test('a node that is not ready follows its machine', async (t) => {
-  let state: Awaited<ReturnType<Instances['stateOf']>> | undefined = 'shutDown';
-  const instances: Instances = {
-    describe: () => Promise.resolve({ providerId: 'test://1', zone: 'a' }),
-    stateOf: () => (state ? Promise.resolve(state) : Promise.reject(new Error('no answer'))),
-  };
-  const cluster = await startCluster();
-  await cluster.startControllers({ cloud: { instances } });
-  await addNode(cluster, 'rented', waiting);
-  await addNode(cluster, 'own', {});
-  await cluster.run(1000);
-  t.same(cloudTaints(await nodeOf(cluster, 'rented')), ['node.cloudprovider.kubernetes.io/shutdown']);
-  state = 'running';
-  await cluster.run(6000);
-  t.same(cloudTaints(await nodeOf(cluster, 'rented')), []);
-  state = undefined;
-  await cluster.run(6000);
-  t.match((await nodeOf(cluster, 'rented')).metadata.labels, { 'topology.kubernetes.io/zone': 'a' });
-  state = 'gone';
-  await cluster.run(20_000, 1000);
-  const { items } = await cluster.client.resource(nodes).list();
-  t.same(items.map(keyOf), ['n1', 'n2', 'own']);
-  await cluster.close();
-});
+t.test(
+  'a not-ready node is tainted while its cloud instance is shut down, and is deleted once the instance no longer exists',
+  async (t) => {
+    let state: Awaited<ReturnType<Instances['stateOf']>> | undefined = 'shutDown';
+    const instances: Instances = {
+      describe: () => Promise.resolve({ providerId: 'test://1', zone: 'a' }),
+      stateOf: () => (state ? Promise.resolve(state) : Promise.reject(new Error('no answer'))),
+    };
+    const cluster = await startCluster();
+    await cluster.startControllers({ cloud: { instances } });
+    await addNode(cluster, 'rented', waiting);
+    await addNode(cluster, 'own', {});
+    await cluster.run(1000);
+    t.same(cloudTaints(await nodeOf(cluster, 'rented')), ['node.cloudprovider.kubernetes.io/shutdown']);
+    state = 'running';
+    await cluster.run(6000);
+    t.same(cloudTaints(await nodeOf(cluster, 'rented')), []);
+    state = undefined;
+    await cluster.run(6000);
+    t.match((await nodeOf(cluster, 'rented')).metadata.labels, { 'topology.kubernetes.io/zone': 'a' });
+    state = 'gone';
+    await cluster.run(20_000, 1000);
+    const { items } = await cluster.client.resource(nodes).list();
+    t.same(items.map(keyOf), ['n1', 'n2', 'own']);
+    await cluster.close();
+  },
+);
 
-t.test('load balancers follow the nodes, and go with their services even if no controller saw those go', async (t) => {
-  const backends = new Map<string, readonly string[]>([['default/deleted', []]]);
-  const balancers: LoadBalancers = {
-    list: async () => [...backends.keys()],
-    async ensure(service, members) {
-      backends.set(keyOf(service), members.map(keyOf).toSorted());
-      return [{ hostname: 'web.example.com' }];
-    },
-    remove: async (key) => void backends.delete(key),
-  };
-  const cluster = await startCluster();
-  await cluster.startControllers({ cloud: { loadBalancers: () => balancers } });
-  const resource = cluster.client.resource(services);
-  const metadata = { namespace: 'default', name: 'web' };
-  await resource.create({
-    apiVersion: 'v1',
-    kind: 'Service',
-    metadata,
-    spec: { type: 'LoadBalancer', ports: [{ port: 80 }] },
-  });
-  await cluster.run(1000);
-  t.same((await resource.get(metadata)).status?.loadBalancer?.ingress, [{ hostname: 'web.example.com' }]);
-  t.same([...backends], [['default/web', ['n1', 'n2']]]);
-  const body = { metadata: { labels: { 'node.kubernetes.io/exclude-from-external-load-balancers': '' } } };
-  await cluster.client.resource(nodes).patch({ name: 'n1' }, { type: 'application/merge-patch+json', body });
-  await cluster.run(1000);
-  t.same(backends.get('default/web'), ['n2']);
-  await resource.delete(metadata);
-  await cluster.run(1000);
-  t.equal(backends.size, 0);
-  await cluster.close();
-});
+t.test(
+  'load balancers track the eligible nodes, and are removed with their Service even if no controller saw its deletion',
+  async (t) => {
+    const backends = new Map<string, readonly string[]>([['default/deleted', []]]);
+    const balancers: LoadBalancers = {
+      list: async () => [...backends.keys()],
+      async ensure(service, members) {
+        backends.set(keyOf(service), members.map(keyOf).toSorted());
+        return [{ hostname: 'web.example.com' }];
+      },
+      remove: async (key) => void backends.delete(key),
+    };
+    const cluster = await startCluster();
+    await cluster.startControllers({ cloud: { loadBalancers: () => balancers } });
+    const resource = cluster.client.resource(services);
+    const metadata = { namespace: 'default', name: 'web' };
+    await resource.create({
+      apiVersion: 'v1',
+      kind: 'Service',
+      metadata,
+      spec: { type: 'LoadBalancer', ports: [{ port: 80 }] },
+    });
+    await cluster.run(1000);
+    t.same((await resource.get(metadata)).status?.loadBalancer?.ingress, [{ hostname: 'web.example.com' }]);
+    t.same([...backends], [['default/web', ['n1', 'n2']]]);
+    const body = { metadata: { labels: { 'node.kubernetes.io/exclude-from-external-load-balancers': '' } } };
+    await cluster.client.resource(nodes).patch({ name: 'n1' }, { type: 'application/merge-patch+json', body });
+    await cluster.run(1000);
+    t.same(backends.get('default/web'), ['n2']);
+    await resource.delete(metadata);
+    await cluster.run(1000);
+    t.equal(backends.size, 0);
+    await cluster.close();
+  },
+);

@@ -1,3 +1,4 @@
+/** Tests the service load balancer controller with the local and the node-port providers. */
 import { type Service, addressSettings, configMaps, endpointSlices, events, nodes, services } from '@flotilla/api';
 import { localCloud, nodePortsCloud } from '@flotilla/controllers';
 import t, { type Test } from 'tap';
@@ -19,57 +20,66 @@ async function addresses(cluster: Cluster): Promise<Readonly<Record<string, stri
   );
 }
 
-t.test('each load balancer gets an address of its own, and keeps it as long as it is one', async (t) => {
-  const cluster = await startCluster();
-  await cluster.startControllers({ cloud: localCloud('127.12.0.0/30') });
-  await create(cluster, 'plain', { type: 'ClusterIP' });
-  await create(cluster, 'foreign', { loadBalancerClass: 'example.com/other' });
-  await create(cluster, 'asking', { loadBalancerIP: '127.12.0.2' });
-  await cluster.run(500);
-  await create(cluster, 'first');
-  await create(cluster, 'too-late');
-  await cluster.run(1000);
-  const given = {
-    plain: undefined,
-    foreign: undefined,
-    asking: '127.12.0.2',
-    first: '127.12.0.1',
-    'too-late': undefined,
-  };
-  t.same(await addresses(cluster), given);
-  const first = await cluster.client.resource(services).get({ namespace: 'default', name: 'first' });
-  await cluster.client.resource(services).update({ ...first, spec: { ...first.spec, type: 'ClusterIP' } });
-  await cluster.run(1000);
-  t.equal((await addresses(cluster))['first'], undefined);
-  await cluster.close();
-});
-
-t.test('a service that asks for another address gets it, if the address is in the range', async (t) => {
-  const cluster = await startCluster();
-  await cluster.startControllers({ cloud: localCloud('127.12.0.0/16') });
-  await create(cluster, 'web');
-  for (const loadBalancerIP of ['127.12.3.4', '127.0.0.2']) {
+t.test(
+  'the local provider gives each LoadBalancer Service a distinct IP, and withdraws it when the Service changes type',
+  async (t) => {
+    const cluster = await startCluster();
+    await cluster.startControllers({ cloud: localCloud('127.12.0.0/30') });
+    await create(cluster, 'plain', { type: 'ClusterIP' });
+    await create(cluster, 'foreign', { loadBalancerClass: 'example.com/other' });
+    await create(cluster, 'asking', { loadBalancerIP: '127.12.0.2' });
     await cluster.run(500);
-    const patch = { type: 'application/merge-patch+json', body: { spec: { loadBalancerIP } } } as const;
-    await cluster.client.resource(services).patch({ namespace: 'default', name: 'web' }, patch);
-    await cluster.run(500);
-    t.same(await addresses(cluster), { web: '127.12.3.4' });
-  }
-  await cluster.close();
-});
+    await create(cluster, 'first');
+    await create(cluster, 'too-late');
+    await cluster.run(1000);
+    const given = {
+      plain: undefined,
+      foreign: undefined,
+      asking: '127.12.0.2',
+      first: '127.12.0.1',
+      'too-late': undefined,
+    };
+    t.same(await addresses(cluster), given);
+    const first = await cluster.client.resource(services).get({ namespace: 'default', name: 'first' });
+    await cluster.client.resource(services).update({ ...first, spec: { ...first.spec, type: 'ClusterIP' } });
+    await cluster.run(1000);
+    t.equal((await addresses(cluster))['first'], undefined);
+    await cluster.close();
+  },
+);
 
-t.test("127.0.0.1 is shared, but not a port of the cluster's own, nor another Service's", async (t) => {
-  const cluster = await startCluster();
-  t.teardown(() => cluster.close());
-  await cluster.startControllers({ cloud: localCloud('127.12.0.0/16', ['6443/TCP']) });
-  for (const [name, port] of Object.entries({ web: 80, other: 81, rival: 80, api: 6443 })) {
-    await create(cluster, name, { loadBalancerIP: '127.0.0.1', ports: [{ port }] });
-    await cluster.run(500);
-  }
-  t.same(await addresses(cluster), { web: '127.0.0.1', other: '127.0.0.1', rival: undefined, api: undefined });
-});
+t.test(
+  "a Service that changes its loadBalancerIP gets the new address only if it is in the provider's range",
+  async (t) => {
+    const cluster = await startCluster();
+    await cluster.startControllers({ cloud: localCloud('127.12.0.0/16') });
+    await create(cluster, 'web');
+    for (const loadBalancerIP of ['127.12.3.4', '127.0.0.2']) {
+      await cluster.run(500);
+      const patch = { type: 'application/merge-patch+json', body: { spec: { loadBalancerIP } } } as const;
+      await cluster.client.resource(services).patch({ namespace: 'default', name: 'web' }, patch);
+      await cluster.run(500);
+      t.same(await addresses(cluster), { web: '127.12.3.4' });
+    }
+    await cluster.close();
+  },
+);
 
-t.test('without a range load balancers are left to others', async (t) => {
+t.test(
+  'LoadBalancer Services can share 127.0.0.1, but not on a reserved port or a port that another Service uses',
+  async (t) => {
+    const cluster = await startCluster();
+    t.teardown(() => cluster.close());
+    await cluster.startControllers({ cloud: localCloud('127.12.0.0/16', ['6443/TCP']) });
+    for (const [name, port] of Object.entries({ web: 80, other: 81, rival: 80, api: 6443 })) {
+      await create(cluster, name, { loadBalancerIP: '127.0.0.1', ports: [{ port }] });
+      await cluster.run(500);
+    }
+    t.same(await addresses(cluster), { web: '127.0.0.1', other: '127.0.0.1', rival: undefined, api: undefined });
+  },
+);
+
+t.test('without a cloud provider, the controller assigns no address to a LoadBalancer Service', async (t) => {
   const cluster = await startCluster();
   await cluster.startControllers();
   await create(cluster, 'web');
@@ -78,7 +88,10 @@ t.test('without a range load balancers are left to others', async (t) => {
   await cluster.close();
 });
 
-/** Starts the controller as a cluster of machines has it, with two nodes at 192.0.2.1 and 192.0.2.2. */
+/**
+ * Starts the load balancer controller with the node-port provider, as in a multi-machine cluster. The two nodes have
+ * the addresses 192.0.2.1 and 192.0.2.2.
+ */
 async function startWithoutCloud(t: Test): Promise<Cluster> {
   const cluster = await startCluster({ nodes: 2 });
   t.teardown(() => cluster.close());
@@ -92,134 +105,153 @@ async function startWithoutCloud(t: Test): Promise<Cluster> {
   return cluster;
 }
 
-t.test('with `loadBalancers: none`, the addresses are withdrawn and those of another controller stay', async (t) => {
-  const cluster = await startWithoutCloud(t);
-  const { client } = cluster;
-  await create(cluster, 'web');
-  await cluster.run(1000);
-  const data = { loadBalancers: 'none' };
-  await client.resource(configMaps).create({ apiVersion: 'v1', kind: 'ConfigMap', metadata: addressSettings, data });
-  await cluster.run(1000);
-  const foreign = [
-    { ip: '192.0.2.240', ipMode: 'VIP' },
-    { ip: '192.0.2.241', ipMode: 'Proxy', ports: [{ port: 82, protocol: 'TCP' }] },
-    { ip: '192.0.2.1', ipMode: 'VIP', ports: [{ port: 83, protocol: 'TCP' }] },
-  ];
-  for (const [i, entry] of foreign.entries()) {
-    await create(cluster, `other-${i}`, { ports: [{ port: 81 + i }] });
-    await cluster.run(500);
-    const service = await client.resource(services).get({ namespace: 'default', name: `other-${i}` });
-    t.same(service.status?.loadBalancer?.ingress ?? [], [], 'a new Service is left pending');
-    await client.resource(services).updateStatus({ ...service, status: { loadBalancer: { ingress: [entry] } } });
-  }
-  await cluster.run(11_000, 1000);
-  t.hasStrict(await addresses(cluster), {
-    web: undefined,
-    'other-0': '192.0.2.240',
-    'other-1': '192.0.2.241',
-    'other-2': '192.0.2.1',
-  });
-  const reasons = (await client.resource(events).list()).items.map(({ reason = '' }) => reason);
-  t.same(reasons.toSorted(), ['DeletedLoadBalancer', 'EnsuredLoadBalancer']);
-
-  await client.resource(configMaps).delete(addressSettings);
-  await cluster.run(1000);
-  t.hasStrict(await addresses(cluster), { web: '192.0.2.1', 'other-0': '192.0.2.1' }, 'they can be switched on again');
-});
-
-t.test("without a cloud, a load balancer is its ports on the nodes' addresses, and a clash is told", async (t) => {
-  const cluster = await startWithoutCloud(t);
-  const { client } = cluster;
-  const ingressOf = async (name: string) =>
-    (await client.resource(services).get({ namespace: 'default', name })).status?.loadBalancer?.ingress ?? [];
-  await create(cluster, 'web');
-  await cluster.run(500);
-  await create(cluster, 'second');
-  await create(cluster, 'api', { ports: [{ port: 6443 }] });
-  await create(cluster, 'local', { ports: [{ port: 81 }], externalTrafficPolicy: 'Local' });
-  await client.resource(endpointSlices).create({
-    apiVersion: 'discovery.k8s.io/v1',
-    kind: 'EndpointSlice',
-    metadata: { namespace: 'default', name: 'local', labels: { 'kubernetes.io/service-name': 'local' } },
-    addressType: 'IPv4',
-    ports: [],
-    endpoints: [{ addresses: ['10.244.1.2'], nodeName: 'n2' }],
-  });
-  await cluster.run(1000);
-  const ports = [{ port: 80, protocol: 'TCP' }];
-  t.same(
-    await ingressOf('web'),
-    ['192.0.2.1', '192.0.2.2'].map((ip) => ({ ip, ipMode: 'Proxy', ports })),
-  );
-  t.same(
-    (await ingressOf('local')).map(({ ip }) => ip),
-    ['192.0.2.2'],
-  );
-  t.same([await ingressOf('second'), await ingressOf('api')], [[], []]);
-  const warnings = (await client.resource(events).list()).items.filter(({ type }) => type === 'Warning');
-  t.same(warnings.map(({ message }) => message ?? '').sort(), [
-    'port 6443/TCP of the nodes is used by Flotilla itself; choose another port',
-    'port 80/TCP of the nodes is used by Service default/web; choose another port',
-  ]);
-  await client.resource(services).delete({ namespace: 'default', name: 'web' });
-  await cluster.run(11_000, 1000);
-  t.equal((await ingressOf('second')).length, 2, 'a port that is given up goes to the next Service');
-});
-
-t.test("the status lists the public addresses, and the virtual address in place of the nodes' own", async (t) => {
-  /** Each node is its address in the cluster, followed by the public addresses that it reports. */
-  const list = (described: readonly string[], virtual: string | undefined, spec: object) => {
-    const all = described.map((text, i) => {
-      const [address = '', reported = ''] = text.split(' ');
-      const metadata = { name: `n${i}`, annotations: { 'flotilla.dev/public-addresses': reported } };
-      return {
-        apiVersion: 'v1',
-        kind: 'Node',
-        metadata,
-        spec: {},
-        status: { addresses: [{ type: 'InternalIP', address }] },
-      } as const;
+t.test(
+  'with `loadBalancers: none`, the controller withdraws its own addresses and keeps those that another controller wrote',
+  async (t) => {
+    const cluster = await startWithoutCloud(t);
+    const { client } = cluster;
+    await create(cluster, 'web');
+    await cluster.run(1000);
+    const data = { loadBalancers: 'none' };
+    await client.resource(configMaps).create({ apiVersion: 'v1', kind: 'ConfigMap', metadata: addressSettings, data });
+    await cluster.run(1000);
+    const foreign = [
+      { ip: '192.0.2.240', ipMode: 'VIP' },
+      { ip: '192.0.2.241', ipMode: 'Proxy', ports: [{ port: 82, protocol: 'TCP' }] },
+      { ip: '192.0.2.1', ipMode: 'VIP', ports: [{ port: 83, protocol: 'TCP' }] },
+    ];
+    for (const [i, entry] of foreign.entries()) {
+      await create(cluster, `other-${i}`, { ports: [{ port: 81 + i }] });
+      await cluster.run(500);
+      const service = await client.resource(services).get({ namespace: 'default', name: `other-${i}` });
+      t.same(service.status?.loadBalancer?.ingress ?? [], [], 'a new Service is left pending');
+      await client.resource(services).updateStatus({ ...service, status: { loadBalancer: { ingress: [entry] } } });
+    }
+    await cluster.run(11_000, 1000);
+    t.hasStrict(await addresses(cluster), {
+      web: undefined,
+      'other-0': '192.0.2.240',
+      'other-1': '192.0.2.241',
+      'other-2': '192.0.2.1',
     });
-    const service = {
-      apiVersion: 'v1',
-      kind: 'Service',
-      metadata: { name: 'web' },
-      spec: { ports: [{ port: 80 }], ...spec },
-    } as const;
-    const balancers = nodePortsCloud([], virtual).loadBalancers?.({ services: () => [], slicesOf: () => [] });
-    return balancers
-      ?.ensure(service, all, new AbortController().signal)
-      .then((entries) => entries.map(({ ip }) => ip).join());
-  };
-  const [virtual, local] = ['10.0.0.100', { externalTrafficPolicy: 'Local' }];
-  const cases = [
-    [['10.0.0.1', '192.0.2.2'], undefined, {}, '10.0.0.1,192.0.2.2'],
-    [['10.0.0.1 192.0.2.1', '10.0.0.2', '192.0.2.3'], undefined, {}, '192.0.2.1,192.0.2.3'],
-    [['10.0.0.1 192.0.2.9', '10.0.0.2 192.0.2.9'], undefined, {}, '192.0.2.9'],
-    [['10.0.0.1 127.0.0.1,web,::1,169.254.169.254'], undefined, {}, '10.0.0.1'],
-    [['10.0.0.1 192.0.2.1'], undefined, { loadBalancerIP: '10.0.0.1' }, '10.0.0.1'],
-    [['10.0.0.1 192.0.2.1', '192.0.2.2 192.0.2.2'], virtual, {}, '10.0.0.100,192.0.2.1'],
-    [['10.0.0.1', '10.0.0.2'], virtual, local, '10.0.0.1,10.0.0.2'],
-    [['10.0.0.1 192.0.2.1'], virtual, { loadBalancerIP: virtual }, virtual],
-  ] as const;
-  for (const [described, address, spec, expected] of cases) t.equal(await list(described, address, spec), expected);
-});
+    const reasons = (await client.resource(events).list()).items.map(({ reason = '' }) => reason);
+    t.same(reasons.toSorted(), ['DeletedLoadBalancer', 'EnsuredLoadBalancer']);
 
-t.test('a Service that gave up a port does not get it back from its next owner', async (t) => {
-  const cluster = await startCluster();
-  t.teardown(() => cluster.close());
-  await cluster.startControllers({ cloud: localCloud('127.12.0.0/16', ['6443/TCP']) });
-  const movePort = async (port: number): Promise<void> => {
-    const patch = { type: 'application/merge-patch+json', body: { spec: { ports: [{ port }] } } } as const;
-    await cluster.client.resource(services).patch({ namespace: 'default', name: 'older' }, patch);
+    await client.resource(configMaps).delete(addressSettings);
+    await cluster.run(1000);
+    t.hasStrict(
+      await addresses(cluster),
+      { web: '192.0.2.1', 'other-0': '192.0.2.1' },
+      'they can be switched on again',
+    );
+  },
+);
+
+t.test(
+  "the node-port provider serves a LoadBalancer Service on the nodes' addresses, and reports port conflicts in Events",
+  async (t) => {
+    const cluster = await startWithoutCloud(t);
+    const { client } = cluster;
+    const ingressOf = async (name: string) =>
+      (await client.resource(services).get({ namespace: 'default', name })).status?.loadBalancer?.ingress ?? [];
+    await create(cluster, 'web');
     await cluster.run(500);
-  };
-  await create(cluster, 'older', { loadBalancerIP: '127.0.0.1', ports: [{ port: 80 }] });
-  await cluster.run(500);
-  // The new port is refused, which must not leave the old one in the status.
-  await movePort(6443);
-  await create(cluster, 'next', { loadBalancerIP: '127.0.0.1', ports: [{ port: 80 }] });
-  await cluster.run(500);
-  await movePort(80);
-  t.same(await addresses(cluster), { older: undefined, next: '127.0.0.1' });
-});
+    await create(cluster, 'second');
+    await create(cluster, 'api', { ports: [{ port: 6443 }] });
+    await create(cluster, 'local', { ports: [{ port: 81 }], externalTrafficPolicy: 'Local' });
+    await client.resource(endpointSlices).create({
+      apiVersion: 'discovery.k8s.io/v1',
+      kind: 'EndpointSlice',
+      metadata: { namespace: 'default', name: 'local', labels: { 'kubernetes.io/service-name': 'local' } },
+      addressType: 'IPv4',
+      ports: [],
+      endpoints: [{ addresses: ['10.244.1.2'], nodeName: 'n2' }],
+    });
+    await cluster.run(1000);
+    const ports = [{ port: 80, protocol: 'TCP' }];
+    t.same(
+      await ingressOf('web'),
+      ['192.0.2.1', '192.0.2.2'].map((ip) => ({ ip, ipMode: 'Proxy', ports })),
+    );
+    t.same(
+      (await ingressOf('local')).map(({ ip }) => ip),
+      ['192.0.2.2'],
+    );
+    t.same([await ingressOf('second'), await ingressOf('api')], [[], []]);
+    const warnings = (await client.resource(events).list()).items.filter(({ type }) => type === 'Warning');
+    t.same(warnings.map(({ message }) => message ?? '').sort(), [
+      'port 6443/TCP of the nodes is used by Flotilla itself; choose another port',
+      'port 80/TCP of the nodes is used by Service default/web; choose another port',
+    ]);
+    await client.resource(services).delete({ namespace: 'default', name: 'web' });
+    await cluster.run(11_000, 1000);
+    t.equal((await ingressOf('second')).length, 2, 'a port that is given up goes to the next Service');
+  },
+);
+
+t.test(
+  "the node-port provider lists public node addresses in a Service's status, and a virtual IP instead of internal ones",
+  async (t) => {
+    /**
+     * Returns the ingress IPs that the provider lists for the given nodes. Each node is described by its internal
+     * address, followed by the public addresses that it reports.
+     */
+    const list = (described: readonly string[], virtual: string | undefined, spec: object) => {
+      const all = described.map((text, i) => {
+        const [address = '', reported = ''] = text.split(' ');
+        const metadata = { name: `n${i}`, annotations: { 'flotilla.dev/public-addresses': reported } };
+        return {
+          apiVersion: 'v1',
+          kind: 'Node',
+          metadata,
+          spec: {},
+          status: { addresses: [{ type: 'InternalIP', address }] },
+        } as const;
+      });
+      const service = {
+        apiVersion: 'v1',
+        kind: 'Service',
+        metadata: { name: 'web' },
+        spec: { ports: [{ port: 80 }], ...spec },
+      } as const;
+      const balancers = nodePortsCloud([], virtual).loadBalancers?.({ services: () => [], slicesOf: () => [] });
+      return balancers
+        ?.ensure(service, all, new AbortController().signal)
+        .then((entries) => entries.map(({ ip }) => ip).join());
+    };
+    const [virtual, local] = ['10.0.0.100', { externalTrafficPolicy: 'Local' }];
+    const cases = [
+      [['10.0.0.1', '192.0.2.2'], undefined, {}, '10.0.0.1,192.0.2.2'],
+      [['10.0.0.1 192.0.2.1', '10.0.0.2', '192.0.2.3'], undefined, {}, '192.0.2.1,192.0.2.3'],
+      [['10.0.0.1 192.0.2.9', '10.0.0.2 192.0.2.9'], undefined, {}, '192.0.2.9'],
+      [['10.0.0.1 127.0.0.1,web,::1,169.254.169.254'], undefined, {}, '10.0.0.1'],
+      [['10.0.0.1 192.0.2.1'], undefined, { loadBalancerIP: '10.0.0.1' }, '10.0.0.1'],
+      [['10.0.0.1 192.0.2.1', '192.0.2.2 192.0.2.2'], virtual, {}, '10.0.0.100,192.0.2.1'],
+      [['10.0.0.1', '10.0.0.2'], virtual, local, '10.0.0.1,10.0.0.2'],
+      [['10.0.0.1 192.0.2.1'], virtual, { loadBalancerIP: virtual }, virtual],
+    ] as const;
+    for (const [described, address, spec, expected] of cases) t.equal(await list(described, address, spec), expected);
+  },
+);
+
+t.test(
+  'a LoadBalancer Service that released a port cannot take it back from the Service that now uses it',
+  async (t) => {
+    const cluster = await startCluster();
+    t.teardown(() => cluster.close());
+    await cluster.startControllers({ cloud: localCloud('127.12.0.0/16', ['6443/TCP']) });
+    const movePort = async (port: number): Promise<void> => {
+      const patch = { type: 'application/merge-patch+json', body: { spec: { ports: [{ port }] } } } as const;
+      await cluster.client.resource(services).patch({ namespace: 'default', name: 'older' }, patch);
+      await cluster.run(500);
+    };
+    await create(cluster, 'older', { loadBalancerIP: '127.0.0.1', ports: [{ port: 80 }] });
+    await cluster.run(500);
+    // Port 6443 is reserved and is rejected. Port 80 must still be removed from the Service's status.
+    await movePort(6443);
+    await create(cluster, 'next', { loadBalancerIP: '127.0.0.1', ports: [{ port: 80 }] });
+    await cluster.run(500);
+    await movePort(80);
+    t.same(await addresses(cluster), { older: undefined, next: '127.0.0.1' });
+  },
+);

@@ -1,3 +1,4 @@
+/** Tests the allocation of pod CIDRs to nodes, and the validation of `--cluster-cidr`. */
 import { events, nodes } from '@flotilla/api';
 import { parseClusterCidrs } from '@flotilla/controllers';
 import t from 'tap';
@@ -5,7 +6,7 @@ import { startCluster } from '../support/cluster.ts';
 
 const ofNodes = { ipv4: 24, ipv6: 64 };
 
-t.test('each node gets a range of each family, and none has that of another', async (t) => {
+t.test('node IPAM gives each node a unique pod CIDR per IP family, including after a leader change', async (t) => {
   const cluster = await startCluster({ nodes: 2 });
   t.teardown(() => cluster.close());
   const { client, run } = cluster;
@@ -24,7 +25,7 @@ t.test('each node gets a range of each family, and none has that of another', as
     own: ['10.244.1.0/24', 'fd00:10:244:1::/64'],
   });
 
-  // Another leader goes on where the first one was.
+  // A new leader must respect the CIDRs that the first leader allocated.
   await first.close();
   await cluster.startControllers({ clusterCidrs });
   await add('n4');
@@ -39,18 +40,21 @@ t.test('each node gets a range of each family, and none has that of another', as
   t.strictSame((await ranges())['n5'], ['10.244.1.0/24', 'fd00:10:244:1::/64']);
 });
 
-t.test('ranges that can not be given out are refused', (t) => {
-  const rejection = (...cidrs: string[]) => {
-    try {
-      parseClusterCidrs(cidrs, ofNodes);
-      return '';
-    } catch (error) {
-      return String(error);
-    }
-  };
-  t.match(rejection('10.244.0.0'), '"10.244.0.0" is not a CIDR');
-  t.match(rejection('10.244.0.0/16', '10.245.0.0/16'), 'second IPv4 CIDR');
-  t.match(rejection('10.244.0.0/25'), '--node-cidr-mask-size-ipv4 must be from 25 to 32 for 10.244.0.0/25, not 24');
-  t.match(rejection('fd00::/40'), '--node-cidr-mask-size-ipv6 must be from 40 to 56');
-  t.end();
-});
+t.test(
+  'parseClusterCidrs rejects a malformed CIDR, two CIDRs of one family, and a node mask size that does not fit',
+  (t) => {
+    const rejection = (...cidrs: string[]) => {
+      try {
+        parseClusterCidrs(cidrs, ofNodes);
+        return '';
+      } catch (error) {
+        return String(error);
+      }
+    };
+    t.match(rejection('10.244.0.0'), '"10.244.0.0" is not a CIDR');
+    t.match(rejection('10.244.0.0/16', '10.245.0.0/16'), 'second IPv4 CIDR');
+    t.match(rejection('10.244.0.0/25'), '--node-cidr-mask-size-ipv4 must be from 25 to 32 for 10.244.0.0/25, not 24');
+    t.match(rejection('fd00::/40'), '--node-cidr-mask-size-ipv6 must be from 40 to 56');
+    t.end();
+  },
+);

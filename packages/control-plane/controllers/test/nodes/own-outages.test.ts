@@ -1,10 +1,11 @@
+/** Tests how the node lifecycle controller detects its own outages and slowness. */
 import { type Clock, createManualClock, sleep } from '@flotilla/base';
 import t from 'tap';
 import { watchOwnOutages } from '../../dist/node-lifecycle/own-outages.js';
 
 const graceMs = 8000;
 
-t.test('a pause of more than half the grace period is an outage', async (t) => {
+t.test('watchOwnOutages treats a process pause of more than half the node grace period as an outage', async (t) => {
   const manual = createManualClock();
   let pausedMs = 0;
   const clock: Clock = { ...manual, monotonicMs: () => manual.monotonicMs() + pausedMs };
@@ -19,7 +20,7 @@ t.test('a pause of more than half the grace period is an outage', async (t) => {
   outages.close();
 });
 
-t.test('a read that fails or is slow is an outage, and a quick one is not', async (t) => {
+t.test('watchOwnOutages treats a failed or slow API read as an outage, but not a fast one', async (t) => {
   const clock = createManualClock();
   const outages = watchOwnOutages({ clock, graceMs, fence: undefined });
   const readFor = (ms: number) => Promise.all([outages.read(() => sleep(clock, ms)), clock.advance(ms)]);
@@ -44,7 +45,7 @@ for (const [delaysMs, extraMs] of [
   [[9_000, 9_000], 64_000],
 ] as const) {
   void t.test(
-    `timers that are late by [${delaysMs.join(', ')}] ms add ${extraMs} ms to the grace period, for five minutes`,
+    `controller timers that fire [${delaysMs.join(', ')}] ms late extend the node grace period by ${extraMs} ms for five minutes`,
     async (t) => {
       const manual = createManualClock();
       let lateMs = 0;

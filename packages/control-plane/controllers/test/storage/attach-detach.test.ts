@@ -1,4 +1,7 @@
-/** CSI volumes follow their pods from node to node. */
+/**
+ * Tests the attach-detach controller, which attaches CSI volumes to the nodes of their pods and detaches them
+ * afterward.
+ */
 import { createHash } from 'node:crypto';
 import { csiDrivers, nodes, persistentVolumes, pods, volumeAttachments } from '@flotilla/api';
 import { apiUnreachable } from '@flotilla/api-client';
@@ -32,7 +35,7 @@ async function withVolume(t: Test, accessMode?: string): Promise<Cluster> {
   return cluster;
 }
 
-/** The pod `a` has the volume mounted on `n1`. */
+/** Starts a cluster in which the pod `a` has the volume attached and mounted on the node `n1`. */
 async function withMount(t: Test): Promise<Cluster> {
   const cluster = await withVolume(t);
   await createUser(cluster.client, a);
@@ -48,46 +51,52 @@ async function after({ client, clock }: Cluster, seconds = 2): Promise<unknown> 
   return await readAttachmentNodes(client);
 }
 
-t.test('a node lists a volume once its attacher has succeeded, and the pod hears how that goes', async (t) => {
-  const cluster = await withVolume(t);
-  const { client } = cluster;
-  await createUser(client, a);
-  t.same(await after(cluster), { attachments: ['n1'], listed: [] });
-  const name = `csi-${createHash('sha256').update(`disk-1${driver}n1`).digest('hex')}`;
-  const attachment = await client.resource(volumeAttachments).get({ name });
-  t.same(attachment.spec, { attacher: driver, nodeName: 'n1', source: { persistentVolumeName: 'disk' } });
-  await client
-    .resource(volumeAttachments)
-    .updateStatus({ ...attachment, status: { attached: false, attachError: { message: 'no slot' } } });
-  t.same(await after(cluster), { attachments: ['n1'], listed: [] });
-  t.same(await readEvents(cluster, 'FailedAttachVolume'), [
-    'Pod a: AttachVolume.Attach failed for volume "disk" : no slot',
-  ]);
-  await runAttacher(client);
-  t.same(await after(cluster), onFirst);
-  t.same(await readEvents(cluster, 'SuccessfulAttachVolume'), [
-    'Pod a: AttachVolume.Attach succeeded for volume "disk"',
-  ]);
-});
+t.test(
+  'a Node lists a CSI volume as attached once the attacher succeeds, and the pod gets Events for failure and success',
+  async (t) => {
+    const cluster = await withVolume(t);
+    const { client } = cluster;
+    await createUser(client, a);
+    t.same(await after(cluster), { attachments: ['n1'], listed: [] });
+    const name = `csi-${createHash('sha256').update(`disk-1${driver}n1`).digest('hex')}`;
+    const attachment = await client.resource(volumeAttachments).get({ name });
+    t.same(attachment.spec, { attacher: driver, nodeName: 'n1', source: { persistentVolumeName: 'disk' } });
+    await client
+      .resource(volumeAttachments)
+      .updateStatus({ ...attachment, status: { attached: false, attachError: { message: 'no slot' } } });
+    t.same(await after(cluster), { attachments: ['n1'], listed: [] });
+    t.same(await readEvents(cluster, 'FailedAttachVolume'), [
+      'Pod a: AttachVolume.Attach failed for volume "disk" : no slot',
+    ]);
+    await runAttacher(client);
+    t.same(await after(cluster), onFirst);
+    t.same(await readEvents(cluster, 'SuccessfulAttachVolume'), [
+      'Pod a: AttachVolume.Attach succeeded for volume "disk"',
+    ]);
+  },
+);
 
-t.test('a volume for one node moves when it is unmounted and detached, and no sooner', async (t) => {
-  const cluster = await withMount(t);
-  const { client } = cluster;
-  await createUser(client, b);
-  t.same(await after(cluster), onFirst);
-  t.same(await readEvents(cluster, 'FailedAttachVolume'), [
-    'Pod b: Multi-Attach error for volume "disk" Volume is already used by pod(s) a',
-  ]);
-  await removeUser(client, 'a');
-  t.same(await after(cluster, 3600), onFirst, 'a ready node may take any time to unmount');
-  await reportNode(client, 'n1', { volumesInUse: null });
-  t.same(await after(cluster), leaving);
-  await runAttacher(client);
-  t.same(await after(cluster), { attachments: ['n2'], listed: [] });
-});
+t.test(
+  'a ReadWriteOnce volume is attached to a new node only after it is unmounted and detached from the old node',
+  async (t) => {
+    const cluster = await withMount(t);
+    const { client } = cluster;
+    await createUser(client, b);
+    t.same(await after(cluster), onFirst);
+    t.same(await readEvents(cluster, 'FailedAttachVolume'), [
+      'Pod b: Multi-Attach error for volume "disk" Volume is already used by pod(s) a',
+    ]);
+    await removeUser(client, 'a');
+    t.same(await after(cluster, 3600), onFirst, 'a ready node may take any time to unmount');
+    await reportNode(client, 'n1', { volumesInUse: null });
+    t.same(await after(cluster), leaving);
+    await runAttacher(client);
+    t.same(await after(cluster), { attachments: ['n2'], listed: [] });
+  },
+);
 
 for (const accessMode of ['ReadWriteMany', 'ReadOnlyMany']) {
-  t.test(`a volume that is ${accessMode} is attached once to each node that needs it`, async (t) => {
+  t.test(`a ${accessMode} volume gets one VolumeAttachment for each node that needs it`, async (t) => {
     const cluster = await withVolume(t, accessMode);
     for (const user of [a, b, { ...b, name: 'c' }]) await createUser(cluster.client, user);
     t.same(await after(cluster), { attachments: ['n1', 'n2'], listed: [] });
@@ -96,7 +105,7 @@ for (const accessMode of ['ReadWriteMany', 'ReadOnlyMany']) {
 
 for (const isLost of [false, true]) {
   t.test(
-    `no second node gets the volume while the cache lacks the first attachment${isLost ? ', whose answer was lost' : ''}`,
+    `a ReadWriteOnce volume is not attached to a second node while the cache lacks the first attachment${isLost ? ', whose answer was lost' : ''}`,
     async (t) => {
       const cluster = await withVolume(t);
       const { client, server } = cluster;
@@ -117,18 +126,21 @@ for (const isLost of [false, true]) {
   );
 }
 
-t.test('a mount that the cache does not show keeps the volume attached', async (t) => {
-  const cluster = await withMount(t);
-  const { client, server } = cluster;
-  await reportNode(client, 'n1', { volumesInUse: null });
-  await after(cluster);
-  server.history.holdWatches('/nodes');
-  await reportNode(client, 'n1', { volumesInUse: [volume] });
-  await removeUser(client, 'a');
-  t.same(await after(cluster), onFirst);
-});
+t.test(
+  'a volume is not detached while the node reports it in use, even if the cached Node does not show that yet',
+  async (t) => {
+    const cluster = await withMount(t);
+    const { client, server } = cluster;
+    await reportNode(client, 'n1', { volumesInUse: null });
+    await after(cluster);
+    server.history.holdWatches('/nodes');
+    await reportNode(client, 'n1', { volumesInUse: [volume] });
+    await removeUser(client, 'a');
+    t.same(await after(cluster), onFirst);
+  },
+);
 
-t.test('a mounted volume is taken from a node that is not ready after six minutes', async (t) => {
+t.test('a mounted volume that no pod needs is force-detached from a not-ready node after six minutes', async (t) => {
   const cluster = await withMount(t);
   await reportNode(cluster.client, 'n1', { conditions: [{ type: 'Ready', status: 'Unknown' }] });
   t.same(await after(cluster, 3600), onFirst, 'never while a pod needs it');
@@ -137,25 +149,31 @@ t.test('a mounted volume is taken from a node that is not ready after six minute
   t.same(await after(cluster), leaving);
 });
 
-t.test('a mounted volume is taken from a node that is out of service at once', async (t) => {
-  const cluster = await withMount(t);
-  await removeUser(cluster.client, 'a');
-  t.same(await after(cluster), onFirst);
-  const taints = [{ key: 'node.kubernetes.io/out-of-service', effect: 'NoExecute' }];
-  await cluster.client.resource(nodes).patch({ name: 'n1' }, merge({ spec: { taints } }));
-  t.same(await after(cluster), leaving);
-});
+t.test(
+  'a mounted volume that no pod needs is detached immediately from a node with the out-of-service taint',
+  async (t) => {
+    const cluster = await withMount(t);
+    await removeUser(cluster.client, 'a');
+    t.same(await after(cluster), onFirst);
+    const taints = [{ key: 'node.kubernetes.io/out-of-service', effect: 'NoExecute' }];
+    await cluster.client.resource(nodes).patch({ name: 'n1' }, merge({ spec: { taints } }));
+    t.same(await after(cluster), leaving);
+  },
+);
 
-t.test('a volume is taken from a deleted node after six minutes, also without its PersistentVolume', async (t) => {
-  const cluster = await withMount(t);
-  await cluster.client.resource(nodes).delete({ name: 'n1' });
-  await removeUser(cluster.client, 'a');
-  await cluster.client.resource(persistentVolumes).delete({ name: 'disk' });
-  t.same(await after(cluster, 359), { attachments: ['n1'], listed: [] });
-  t.same(await after(cluster), leaving);
-});
+t.test(
+  'a volume is detached from a deleted node after six minutes, even if its PersistentVolume was deleted too',
+  async (t) => {
+    const cluster = await withMount(t);
+    await cluster.client.resource(nodes).delete({ name: 'n1' });
+    await removeUser(cluster.client, 'a');
+    await cluster.client.resource(persistentVolumes).delete({ name: 'disk' });
+    t.same(await after(cluster, 359), { attachments: ['n1'], listed: [] });
+    t.same(await after(cluster), leaving);
+  },
+);
 
-t.test('a pod that is being deleted needs its volume until its containers have ended', async (t) => {
+t.test("a terminating pod's volume stays attached until its containers have terminated", async (t) => {
   const cluster = await withMount(t);
   const { client } = cluster;
   const at = { namespace: 'default', name: 'a' };
@@ -171,26 +189,32 @@ t.test('a pod that is being deleted needs its volume until its containers have e
   t.same(await after(cluster), leaving);
 });
 
-t.test('an attachment that somebody deletes is no longer listed, and is made again', async (t) => {
-  const cluster = await withMount(t);
-  const resource = cluster.client.resource(volumeAttachments);
-  for (const { metadata } of (await resource.list()).items) await resource.delete(metadata);
-  t.same(await after(cluster), leaving);
-  await runAttacher(cluster.client);
-  t.same(await after(cluster), { attachments: ['n1'], listed: [] });
-});
+t.test(
+  "a deleted VolumeAttachment is removed from the Node's status, and is recreated while a pod needs the volume",
+  async (t) => {
+    const cluster = await withMount(t);
+    const resource = cluster.client.resource(volumeAttachments);
+    for (const { metadata } of (await resource.list()).items) await resource.delete(metadata);
+    t.same(await after(cluster), leaving);
+    await runAttacher(cluster.client);
+    t.same(await after(cluster), { attachments: ['n1'], listed: [] });
+  },
+);
 
-t.test('nothing is attached for a driver that needs no attachment, or to a node that does not ask', async (t) => {
-  const cluster = await withVolume(t);
-  const { client } = cluster;
-  const metadata = { name: driver };
-  await client
-    .resource(csiDrivers)
-    .create({ apiVersion: 'storage.k8s.io/v1', kind: 'CSIDriver', metadata, spec: { attachRequired: false } });
-  await client.resource(nodes).patch({ name: 'n2' }, merge({ metadata: { annotations: null } }));
-  await after(cluster);
-  for (const user of [b, { ...a, name: 'c' }]) await createUser(client, user);
-  t.same(await after(cluster), nowhere);
-  await client.resource(csiDrivers).delete(metadata);
-  t.same(await after(cluster), { attachments: ['n1'], listed: [] });
-});
+t.test(
+  'no VolumeAttachment is created if the CSIDriver needs none, or the node has not opted in to controller-managed attach',
+  async (t) => {
+    const cluster = await withVolume(t);
+    const { client } = cluster;
+    const metadata = { name: driver };
+    await client
+      .resource(csiDrivers)
+      .create({ apiVersion: 'storage.k8s.io/v1', kind: 'CSIDriver', metadata, spec: { attachRequired: false } });
+    await client.resource(nodes).patch({ name: 'n2' }, merge({ metadata: { annotations: null } }));
+    await after(cluster);
+    for (const user of [b, { ...a, name: 'c' }]) await createUser(client, user);
+    t.same(await after(cluster), nowhere);
+    await client.resource(csiDrivers).delete(metadata);
+    t.same(await after(cluster), { attachments: ['n1'], listed: [] });
+  },
+);

@@ -1,3 +1,7 @@
+/**
+ * Tests how the local volume provisioner maintains volumes in use: directory records, holds, and the pods of moved
+ * volumes.
+ */
 import {
   type PersistentVolume,
   createdVolumesAnnotation,
@@ -22,7 +26,10 @@ import { startCluster } from '../support/cluster.ts';
 const annotating = (annotations: object) =>
   ({ type: 'application/merge-patch+json', body: { metadata: { annotations } } }) as const;
 
-/** The nodes `n1` and `n2`, and the volume `pv` with the directory `pv_data`. */
+/**
+ * Starts a cluster with the nodes `n1` and `n2`, and the local volume `pv`, whose directory is `pv_data` on the node
+ * `home`.
+ */
 async function environment(t: Test, home: string, annotations: Readonly<Record<string, string>>) {
   const cluster = await startCluster();
   t.teardown(() => cluster.close());
@@ -51,56 +58,71 @@ async function environment(t: Test, home: string, annotations: Readonly<Record<s
   };
 }
 
-void t.test("a directory is recorded on the word of the volume's own node", async (t) => {
-  const { annotation, reportCreated } = await environment(t, 'n1', { [directoriesAnnotation]: '{}' });
-  await reportCreated('n2');
-  t.equal(await annotation(directoriesAnnotation), '{}');
-  await reportCreated('n1');
-  t.equal(await annotation(directoriesAnnotation), '{"n1":"pv_data"}');
-});
-
-void t.test('a per-node volume of an earlier version counts as created on all present nodes', async (t) => {
-  const { annotation } = await environment(t, everyNode, {});
-  t.same(JSON.parse((await annotation(directoriesAnnotation)) ?? ''), { n1: 'pv_data', n2: 'pv_data' });
-});
-
-void t.test('a hold lasts while it is renewed, and no longer', async (t) => {
-  const { annotation, run, volumes } = await environment(t, 'n1', { [holdAnnotation]: 'first' });
-  await run(holdTimeoutMs - 5_000, 1_000);
-  await volumes.patch({ name: 'pv' }, annotating({ [holdAnnotation]: 'renewed' }));
-  await run(holdTimeoutMs - 5_000, 1_000);
-  t.equal(await annotation(holdAnnotation), 'renewed');
-  await run(10_000, 1_000);
-  t.equal(await annotation(holdAnnotation), undefined);
-});
-
-void t.test("an abandoned hold also ends on a volume that shares another one's directory", async (t) => {
-  const { run, volumes } = await environment(t, 'n1', {});
-  await volumes.create({
-    apiVersion: 'v1',
-    kind: 'PersistentVolume',
-    metadata: { name: 'link', labels: { [sharedVolumeLabel]: 'pv' }, annotations: { [holdAnnotation]: 'first' } },
-    spec: { accessModes: ['ReadWriteOnce'], capacity: { storage: '1Gi' }, hostPath: { path: '/v/pv_data' } },
-  });
-  await run(holdTimeoutMs + 5_000, 1_000);
-  t.equal((await volumes.get({ name: 'link' })).metadata.annotations?.[holdAnnotation], undefined);
-});
-
-void t.test("a volume's node changes only together with its directory, and only to another of its own", async (t) => {
-  const { volumes } = await environment(t, 'n1', {});
-  const move = async (path: string): Promise<PersistentVolume> => {
-    const volume = await volumes.get({ name: 'pv' });
-    return volumes.update({
-      ...volume,
-      spec: { ...volume.spec, local: { path }, nodeAffinity: placeOnNode('n2').nodeAffinity },
-    });
-  };
-  for (const path of ['/v/pv_data', '/v/other_data', '/etc/pv_next']) await t.rejects(move(path), /immutable/, path);
-  await t.resolves(move('/v/pv_next'));
-});
+void t.test(
+  "the provisioner records a local volume's directory only when the volume's own node reports having created it",
+  async (t) => {
+    const { annotation, reportCreated } = await environment(t, 'n1', { [directoriesAnnotation]: '{}' });
+    await reportCreated('n2');
+    t.equal(await annotation(directoriesAnnotation), '{}');
+    await reportCreated('n1');
+    t.equal(await annotation(directoriesAnnotation), '{"n1":"pv_data"}');
+  },
+);
 
 void t.test(
-  'a pod that is bound to the node which its volume has left is deleted, if it has a controller',
+  'a per-node local volume from an earlier Flotilla version is recorded as existing on all current nodes',
+  async (t) => {
+    const { annotation } = await environment(t, everyNode, {});
+    t.same(JSON.parse((await annotation(directoriesAnnotation)) ?? ''), { n1: 'pv_data', n2: 'pv_data' });
+  },
+);
+
+void t.test(
+  'the hold annotation on a local volume is kept while it is renewed, and removed when it times out',
+  async (t) => {
+    const { annotation, run, volumes } = await environment(t, 'n1', { [holdAnnotation]: 'first' });
+    await run(holdTimeoutMs - 5_000, 1_000);
+    await volumes.patch({ name: 'pv' }, annotating({ [holdAnnotation]: 'renewed' }));
+    await run(holdTimeoutMs - 5_000, 1_000);
+    t.equal(await annotation(holdAnnotation), 'renewed');
+    await run(10_000, 1_000);
+    t.equal(await annotation(holdAnnotation), undefined);
+  },
+);
+
+void t.test(
+  "an expired hold annotation is also removed from a volume that shares another volume's directory",
+  async (t) => {
+    const { run, volumes } = await environment(t, 'n1', {});
+    await volumes.create({
+      apiVersion: 'v1',
+      kind: 'PersistentVolume',
+      metadata: { name: 'link', labels: { [sharedVolumeLabel]: 'pv' }, annotations: { [holdAnnotation]: 'first' } },
+      spec: { accessModes: ['ReadWriteOnce'], capacity: { storage: '1Gi' }, hostPath: { path: '/v/pv_data' } },
+    });
+    await run(holdTimeoutMs + 5_000, 1_000);
+    t.equal((await volumes.get({ name: 'link' })).metadata.annotations?.[holdAnnotation], undefined);
+  },
+);
+
+void t.test(
+  "a local volume's node affinity may change only together with its path, and only to another directory of that volume",
+  async (t) => {
+    const { volumes } = await environment(t, 'n1', {});
+    const move = async (path: string): Promise<PersistentVolume> => {
+      const volume = await volumes.get({ name: 'pv' });
+      return volumes.update({
+        ...volume,
+        spec: { ...volume.spec, local: { path }, nodeAffinity: placeOnNode('n2').nodeAffinity },
+      });
+    };
+    for (const path of ['/v/pv_data', '/v/other_data', '/etc/pv_next']) await t.rejects(move(path), /immutable/, path);
+    await t.resolves(move('/v/pv_next'));
+  },
+);
+
+void t.test(
+  'after a local volume is moved, a pod still bound to the old node is deleted, but only if it has a controller',
   async (t) => {
     const { client, run, volumes } = await environment(t, 'n2', { [movedFromAnnotation]: 'n1' });
     const namespace = 'default';

@@ -1,3 +1,4 @@
+/** Tests the built-in local volume provisioner with real directories on one machine. */
 import { existsSync, mkdirSync, mkdtempSync, readdirSync, realpathSync, statSync, writeFileSync } from 'node:fs';
 import { rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -43,7 +44,9 @@ async function environment(t: Test, classes: Readonly<Record<string, Partial<Sto
       const spec = { accessModes: ['ReadWriteOnce'], resources, storageClassName, ...more };
       await client.resource(persistentVolumeClaims).create({ apiVersion, kind, metadata: at, spec });
     },
-    /** The clock is the test's, and the disk takes its own time. */
+    /**
+     * Advances the manual clock until the condition is true. It must poll, because disk operations run in real time.
+     */
     async until(isSo: () => Promise<boolean>) {
       while (!(await isSo())) {
         await run(500);
@@ -55,65 +58,74 @@ async function environment(t: Test, classes: Readonly<Record<string, Partial<Sto
   };
 }
 
-t.test('a claim gets a directory once its pod has a node; it grows, and goes with the claim', async (t) => {
-  const { client, run, until, claim, bound, volumes, directory } = await environment(t, {
-    standard: { volumeBindingMode: 'WaitForFirstConsumer', allowVolumeExpansion: true },
-  });
-  await claim('standard');
-  await run(2_000);
-  t.strictSame(await volumes(), [], 'nobody needs it yet');
-  const merge = (body: object) =>
-    client.resource(persistentVolumeClaims).patch(at, { type: 'application/merge-patch+json', body });
-  await merge({ metadata: { annotations: { [selectedNodeAnnotation]: 'n1' } } });
-  await until(async () => (await bound()).status?.phase === 'Bound');
-  t.match((await bound()).status?.capacity, { storage: '1Gi' });
-  const [volume] = await volumes();
-  const path = volume?.spec.hostPath?.path ?? '';
-  t.equal(statSync(path).mode & 0o777, 0o777, 'containers of any user write into it');
-  writeFileSync(join(path, 'file'), 'data');
+t.test(
+  "the local provisioner creates a PVC's directory once a node is selected, expands the volume, and deletes it with the PVC",
+  async (t) => {
+    const { client, run, until, claim, bound, volumes, directory } = await environment(t, {
+      standard: { volumeBindingMode: 'WaitForFirstConsumer', allowVolumeExpansion: true },
+    });
+    await claim('standard');
+    await run(2_000);
+    t.strictSame(await volumes(), [], 'nobody needs it yet');
+    const merge = (body: object) =>
+      client.resource(persistentVolumeClaims).patch(at, { type: 'application/merge-patch+json', body });
+    await merge({ metadata: { annotations: { [selectedNodeAnnotation]: 'n1' } } });
+    await until(async () => (await bound()).status?.phase === 'Bound');
+    t.match((await bound()).status?.capacity, { storage: '1Gi' });
+    const [volume] = await volumes();
+    const path = volume?.spec.hostPath?.path ?? '';
+    t.equal(statSync(path).mode & 0o777, 0o777, 'containers of any user write into it');
+    writeFileSync(join(path, 'file'), 'data');
 
-  await merge({ spec: { resources: { requests: { storage: '2Gi' } } } });
-  await run(2_000);
-  t.match((await bound()).status?.capacity, { storage: '2Gi' });
-  t.match((await volumes())[0]?.spec.capacity, { storage: '2Gi' });
+    await merge({ spec: { resources: { requests: { storage: '2Gi' } } } });
+    await run(2_000);
+    t.match((await bound()).status?.capacity, { storage: '2Gi' });
+    t.match((await volumes())[0]?.spec.capacity, { storage: '2Gi' });
 
-  await client.resource(persistentVolumeClaims).delete(at);
-  await until(async () => (await volumes()).length === 0);
-  t.strictSame(readdirSync(directory), []);
-});
+    await client.resource(persistentVolumeClaims).delete(at);
+    await until(async () => (await volumes()).length === 0);
+    t.strictSame(readdirSync(directory), []);
+  },
+);
 
-t.test('a class may keep the data, also when its volume is deleted by hand', async (t) => {
-  const { client, until, claim, bound, volumes } = await environment(t, { kept: { reclaimPolicy: 'Retain' } });
-  await claim('kept');
-  await until(async () => (await bound()).status?.phase === 'Bound');
-  const [volume] = await volumes();
-  await client.resource(persistentVolumeClaims).delete(at);
-  await until(async () => (await volumes())[0]?.status?.phase === 'Released');
-  await client.resource(persistentVolumes).delete({ name: volume?.metadata.name ?? '' });
-  await until(async () => (await volumes()).length === 0);
-  t.ok(existsSync(volume?.spec.hostPath?.path ?? ''));
-});
+t.test(
+  "with the Retain policy, a local volume's directory is kept even when its PersistentVolume is deleted",
+  async (t) => {
+    const { client, until, claim, bound, volumes } = await environment(t, { kept: { reclaimPolicy: 'Retain' } });
+    await claim('kept');
+    await until(async () => (await bound()).status?.phase === 'Bound');
+    const [volume] = await volumes();
+    await client.resource(persistentVolumeClaims).delete(at);
+    await until(async () => (await volumes())[0]?.status?.phase === 'Released');
+    await client.resource(persistentVolumes).delete({ name: volume?.metadata.name ?? '' });
+    await until(async () => (await volumes()).length === 0);
+    t.ok(existsSync(volume?.spec.hostPath?.path ?? ''));
+  },
+);
 
-t.test('a path outside of the volumes is never removed', async (t) => {
-  const { client, until, claim, bound, volumes, directory } = await environment(t, { standard: {} });
-  await claim('standard');
-  await until(async () => (await bound()).status?.phase === 'Bound');
-  const [volume] = await volumes();
-  const other = join(directory, 'deeper', 'data');
-  mkdirSync(other, { recursive: true });
-  const { annotations } = volume?.metadata ?? {};
-  const { claimRef, hostPath: _, ...spec } = volume?.spec ?? {};
-  await client.resource(persistentVolumes).create({
-    apiVersion: persistentVolumes.apiVersion,
-    kind: persistentVolumes.kind,
-    metadata: { name: 'forged', annotations },
-    spec: { ...spec, hostPath: { path: other }, claimRef: { ...claimRef, name: 'gone', uid: 'gone' } },
-  });
-  await until(async () => (await volumes()).every(({ metadata }) => metadata.name !== 'forged'));
-  t.ok(existsSync(other));
-});
+t.test(
+  'the local provisioner never removes a path that is not a volume directory, even if a forged PersistentVolume names it',
+  async (t) => {
+    const { client, until, claim, bound, volumes, directory } = await environment(t, { standard: {} });
+    await claim('standard');
+    await until(async () => (await bound()).status?.phase === 'Bound');
+    const [volume] = await volumes();
+    const other = join(directory, 'deeper', 'data');
+    mkdirSync(other, { recursive: true });
+    const { annotations } = volume?.metadata ?? {};
+    const { claimRef, hostPath: _, ...spec } = volume?.spec ?? {};
+    await client.resource(persistentVolumes).create({
+      apiVersion: persistentVolumes.apiVersion,
+      kind: persistentVolumes.kind,
+      metadata: { name: 'forged', annotations },
+      spec: { ...spec, hostPath: { path: other }, claimRef: { ...claimRef, name: 'gone', uid: 'gone' } },
+    });
+    await until(async () => (await volumes()).every(({ metadata }) => metadata.name !== 'forged'));
+    t.ok(existsSync(other));
+  },
+);
 
-t.test('a claim on what a directory cannot be is told so', async (t) => {
+t.test('the local provisioner rejects a PVC for a block volume with a ProvisioningFailed Event', async (t) => {
   const { client, until, claim, volumes } = await environment(t, { standard: {} });
   await claim('standard', { volumeMode: 'Block' });
   const rejection = async () =>

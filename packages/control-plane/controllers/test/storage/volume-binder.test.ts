@@ -1,9 +1,10 @@
+/** Tests the Events that the PersistentVolume binder records for a claim with WaitForFirstConsumer binding. */
 import { persistentVolumeClaims, pods, storageClasses } from '@flotilla/api';
 import t from 'tap';
 import { clusterWith } from '../support/cluster.ts';
 import { readEvents } from '../support/events.ts';
 
-t.test('a claim that waits for its first consumer names the pod that is not yet scheduled', async (t) => {
+t.test('a WaitForFirstConsumer PVC gets a WaitForPodScheduled Event that names its unscheduled pod', async (t) => {
   const cluster = await clusterWith(t, ['persistentvolume-binder-controller']);
   const { client, clock } = cluster;
   await client.resource(storageClasses).create({

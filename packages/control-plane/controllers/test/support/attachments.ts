@@ -1,4 +1,4 @@
-/** A CSI volume for tests, with stand-ins for its driver's attacher and for kubelets. */
+/** Test fixtures for a CSI volume, with functions that simulate the driver's external attacher and the kubelets. */
 import {
   type Pod,
   isTerminating,
@@ -16,7 +16,10 @@ export const volume = `kubernetes.io/csi/${driver}^disk-1`;
 const v1 = { apiVersion: 'v1' };
 const merge = (body: object) => ({ type: 'application/merge-patch+json', body }) as const;
 
-/** The nodes `n1` and `n2`, which ask for attachments, and the claim `data` with its PersistentVolume `disk`. */
+/**
+ * Creates the nodes `n1` and `n2`, which opt in to controller-managed attachment, and the claim `data`, bound to the
+ * PersistentVolume `disk`.
+ */
 export async function createVolume(client: ApiClient, accessMode = 'ReadWriteOnce'): Promise<void> {
   const annotations = { 'volumes.kubernetes.io/controller-managed-attach-detach': 'true' };
   const status = { conditions: [{ type: 'Ready', status: 'True' }] };
@@ -49,7 +52,10 @@ export function removeUser(client: ApiClient, name: string): Promise<unknown> {
   return client.resource(pods).delete({ namespace: 'default', name }, { gracePeriodSeconds: 0 });
 }
 
-/** One round of the attacher: it attaches what is new, and lets go of what is being deleted. */
+/**
+ * Simulates one pass of the CSI attacher. It marks new VolumeAttachments as attached, and removes the finalizer from
+ * terminating ones.
+ */
 export async function runAttacher(client: ApiClient): Promise<void> {
   const resource = client.resource(volumeAttachments);
   for (const attachment of (await resource.list()).items) {
@@ -69,7 +75,10 @@ export function reportNode(client: ApiClient, name: string, status: object): Pro
   return client.resource(nodes).patch({ name }, merge({ status }), { subresource: 'status' });
 }
 
-/** The nodes that have an attachment, and the nodes that list the volume as attached. */
+/**
+ * Returns the names of the nodes that have a VolumeAttachment, and of the nodes whose status lists the volume as
+ * attached.
+ */
 export async function readAttachmentNodes(
   client: ApiClient,
 ): Promise<Record<'attachments' | 'listed', readonly string[]>> {

@@ -1,6 +1,6 @@
 /**
- * A cluster for tests: an API server in memory, controllers on a clock that the test moves, and a stand-in for scheduler and
- * kubelets that binds pods, lets them run and ends them.
+ * A simulated cluster for tests. It has an in-memory API server, controllers that run on a manual clock, and a fake
+ * scheduler and fake kubelets that bind, run and terminate pods.
  */
 import {
   type Deployment,
@@ -24,10 +24,13 @@ export interface Cluster {
   readonly clock: ManualClock;
   readonly server: MemoryServer;
   readonly client: ApiClient;
-  /** Moves time in small steps, with everybody at work in each. Where nothing happens for long, longer steps cost less. */
+  /**
+   * Advances the clock by `ms` in steps of `stepMs`, and runs the fake scheduler and kubelets in each step. Use longer
+   * steps to get through idle periods faster.
+   */
   run(ms: number, stepMs?: number): Promise<void>;
   startControllers(options?: Partial<ControllersOptions>): Promise<RunningControllers>;
-  /** The behavior of the kubelets; a test may replace it. */
+  /** Hooks that control the behavior of the fake kubelets. Tests may replace them. */
   kubelet: { ready(pod: Pod): boolean; heartbeats(node: string): boolean; leaseSeconds(node: string): number };
   deployment(name?: string): Promise<Deployment>;
   replicaSets(): Promise<readonly ReplicaSet[]>;
@@ -81,11 +84,14 @@ export async function startCluster(
   return cluster;
 }
 
-/** A cluster in which only the named controllers run, until the test ends. Without nodes, pods stay as the test leaves them. */
+/**
+ * Starts a cluster that runs only the named controllers, and closes it when the test ends. By default it has no nodes,
+ * so pods are never scheduled or started.
+ */
 export async function clusterWith(t: Test, controllers: readonly string[], { nodes = 0 } = {}): Promise<Cluster> {
   const cluster = await startCluster({ nodes });
   t.teardown(() => cluster.close());
-  // A long lease is seldom renewed, so days pass quickly.
+  // A very long leader lease is rarely renewed, which makes it cheap to advance the clock by days.
   await cluster.startControllers({ controllers, leaderElection: { ttlSeconds: 1_000_000 } });
   await cluster.clock.advance(100);
   return cluster;
@@ -112,20 +118,23 @@ async function beat({ client, clock, kubelet }: Cluster, names: readonly string[
         if (!isNotFound(error)) throw error;
       });
     const metadata = present?.metadata ?? at;
-    // An update of a lease that is absent creates it.
+    // Updating a Lease that does not exist creates it.
     await client.resource(leases).update({ apiVersion: 'coordination.k8s.io/v1', kind: 'Lease', metadata, spec });
     await recover(client, name, readyNode(name, clock));
   }
 }
 
-/** A kubelet that lives says so when the server believes otherwise. */
+/** Simulates a live kubelet that reports its node as Ready again after the control plane has marked it otherwise. */
 async function recover(client: ApiClient, name: string, fresh: Node): Promise<void> {
   const node = await client.resource(nodes).get({ name });
   if (node.status?.conditions?.some(({ type, status }) => type === 'Ready' && status === 'True') === true) return;
   await client.resource(nodes).updateStatus({ ...node, status: { ...node.status, ...fresh.status } });
 }
 
-/** Binds what has no node, runs what is bound, ends what is being deleted; each only on nodes that live. */
+/**
+ * Runs one step of the fake scheduler and kubelets: binds unscheduled pods, starts bound pods, and removes terminating
+ * pods. It acts only on nodes that are sending heartbeats.
+ */
 async function tend({ client, clock, kubelet }: Cluster, names: readonly string[]): Promise<void> {
   const living = names.filter((name) => kubelet.heartbeats(name));
   const { items } = await client.resource(pods).list();

@@ -1,4 +1,4 @@
-/** Objects for tests of devices, and a stand-in for a scheduler that allocates them. */
+/** Test fixtures for ResourceClaims and ResourceSlices, and a function that allocates devices as a scheduler would. */
 import {
   type Pod,
   type PodResourceClaim,
@@ -51,7 +51,10 @@ interface Allocation {
   readonly finalizers?: readonly string[];
 }
 
-/** Gives the claim the device `gpu-0`, as a scheduler does: first the finalizer, then the status. */
+/**
+ * Allocates the device `gpu-0` to the claim as a scheduler does: it first adds the finalizer and then writes the
+ * status.
+ */
 export async function allocate(
   client: ApiClient,
   claim: v1.ResourceClaim,
@@ -64,7 +67,7 @@ export async function allocate(
     .updateStatus({ ...held, status: { allocation: { devices: { results } }, reservedFor } });
 }
 
-/** Creates or replaces a slice of the pool `pool`. */
+/** Creates or replaces a ResourceSlice in the pool named `pool`, with one device that has the given taints. */
 export function putSlice(
   client: ApiClient,
   taints: readonly v1.DeviceTaint[],

@@ -1,7 +1,8 @@
+/** A test helper that reads the Events which the controllers have recorded. */
 import { events } from '@flotilla/api';
 import type { Cluster } from './cluster.ts';
 
-/** The events with that reason, each as `Kind name: message`. */
+/** Returns the Events that have the given reason, sorted and formatted as `Kind name: message`. */
 export async function readEvents({ client }: Cluster, reason: string): Promise<readonly string[]> {
   const { items } = await client.resource(events).list();
   return items

@@ -1,4 +1,7 @@
-/** Clients whose server has the metrics APIs: a load that all running pods share evenly, and numbers of other kinds. */
+/**
+ * Creates test clients with fake metrics APIs. They report a CPU load that all running pods share evenly, and custom
+ * and external metrics that the test sets.
+ */
 import {
   type PodMetrics,
   canonicalQuantity,
@@ -11,11 +14,11 @@ import { type ApiClient, type MemoryServer, type ResourceRef, type Transport, cl
 import type { Clock } from '@flotilla/base';
 
 export interface Load {
-  /** Thousandths of a processor, of all pods together. */
+  /** The total CPU usage of all pods, in millicores. */
   cpuMillis: number;
-  /** Path of a custom or external metric → its values, by pod where it is one of pods. */
+  /** The values of custom and external metrics, by request path. For a per-pod metric, `of` is the name of the pod. */
   readonly numbers: Map<string, readonly { readonly of: string; readonly value: string }[]>;
-  /** Pods of which nothing is known. */
+  /** The names of the pods for which the resource metrics API returns no sample. */
   readonly silent: Set<string>;
 }
 
@@ -23,7 +26,10 @@ export function noLoad(): Load {
   return { cpuMillis: 0, numbers: new Map(), silent: new Set() };
 }
 
-/** @param transport that of a client of the server. Default: the server's own */
+/**
+ * Returns a client whose requests to the metrics APIs are answered from `load`.
+ * @param transport the transport for all other requests. Default: a new transport to `server`
+ */
 export function clientUnderLoad(
   server: MemoryServer,
   load: Load,

@@ -1,8 +1,12 @@
+/** Builds ValidatingAdmissionPolicy objects for tests. */
 import type { ValidatingAdmissionPolicy, Validation } from '@flotilla/api';
 
 type Spec = ValidatingAdmissionPolicy['spec'];
 
-/** @param resources each as `group/version/plural`. */
+/**
+ * Returns `matchConstraints` that match the creation of the given resources.
+ * @param resources the resources, each in the form `group/version/plural`
+ */
 export function matching(...resources: readonly string[]): Pick<Spec, 'matchConstraints'> {
   const resourceRules = resources.map((resource) => {
     const [group = '', version = '', ...plural] = resource.split('/');
@@ -11,7 +15,10 @@ export function matching(...resources: readonly string[]): Pick<Spec, 'matchCons
   return { matchConstraints: { resourceRules } };
 }
 
-/** The policy `policy`. It is for Deployments unless `spec` says otherwise. */
+/**
+ * Builds a ValidatingAdmissionPolicy named `policy` with one validation. It matches Deployments unless `spec` overrides
+ * that.
+ */
 export function buildPolicy(validation: Validation, spec: Spec = {}): ValidatingAdmissionPolicy {
   return {
     apiVersion: 'admissionregistration.k8s.io/v1',

@@ -1,9 +1,15 @@
-/** Holds each controller to the stock role of its ServiceAccount, in every test of this package. */
+/**
+ * Checks, in the tests of this package, that each controller makes only requests which the built-in RBAC role of its
+ * ServiceAccount permits.
+ */
 import { type ApiClient, type ObjectName, type ResourceRef, type Transport, clientOver } from '@flotilla/api-client';
 import { controllerRoles } from '@flotilla/apiserver/controller-roles';
 import t from 'tap';
 
-/** For the option `clientAs`. A call that the role does not allow fails the test file. Accounts with namespaced Roles are not checked. */
+/**
+ * Returns a client for the `clientAs` option that fails the test file on any request which the account's built-in
+ * ClusterRole does not permit. Accounts that use namespaced Roles are not checked.
+ */
 export function clientWithStockRole(account: ObjectName, issuer: ApiClient): ApiClient {
   const { transport, fence } = issuer;
   const rules = controllerRoles.find(({ name }) => name === account.name)?.rules;

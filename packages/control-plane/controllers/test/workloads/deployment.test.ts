@@ -1,3 +1,4 @@
+/** Tests the Deployment controller: rollouts, rollbacks, pausing, proportional scaling and the revision history. */
 import { type Deployment, deployments, pods } from '@flotilla/api';
 import { isConflict } from '@flotilla/api-client';
 import t from 'tap';
@@ -22,7 +23,7 @@ function withSpec(deployment: Deployment, spec: Partial<Deployment['spec']>): De
   return { ...deployment, spec: { ...deployment.spec, ...spec } };
 }
 
-/** Revision → wanted replicas, of all ReplicaSets. */
+/** Returns the desired replica count of every ReplicaSet, keyed by its revision. */
 async function sizes(cluster: Cluster): Promise<Record<string, number>> {
   const rows = (await cluster.replicaSets()).map(({ metadata, spec }) => [
     metadata.annotations?.['deployment.kubernetes.io/revision'] ?? '?',
@@ -31,7 +32,7 @@ async function sizes(cluster: Cluster): Promise<Record<string, number>> {
   return Object.fromEntries(rows) as Record<string, number>;
 }
 
-t.test('a deployment becomes its pods, and says when it is complete', async (t) => {
+t.test('a new Deployment gets its pods, and its status reports that the rollout is complete', async (t) => {
   const cluster = await startCluster();
   await cluster.startControllers();
   await cluster.client.resource(deployments).create(webDeployment());
@@ -47,39 +48,42 @@ t.test('a deployment becomes its pods, and says when it is complete', async (t) 
   await cluster.close();
 });
 
-t.test('a rolling update never leaves its bounds, and an undo takes the old ReplicaSet again', async (t) => {
-  const cluster = await startCluster();
-  await cluster.startControllers();
-  const rollingUpdate = { maxSurge: 2, maxUnavailable: 1 };
-  await cluster.client
-    .resource(deployments)
-    .create(webDeployment({ replicas: 6, strategy: { type: 'RollingUpdate', rollingUpdate } }));
-  await cluster.run(3000);
-  await change(cluster, (deployment) => withImage(deployment, 'web:2'));
-  let steps = 0;
-  for (let i = 0; i < 60; i++) {
-    await cluster.run(100);
-    const all = (await cluster.pods()).filter(({ metadata }) => metadata.deletionTimestamp === undefined);
-    const ready = all.filter(({ status }) =>
-      status?.conditions?.some((one) => one.type === 'Ready' && one.status === 'True'),
+t.test(
+  "a Deployment's rolling update stays within maxSurge and maxUnavailable, and a rollback reuses the old ReplicaSet",
+  async (t) => {
+    const cluster = await startCluster();
+    await cluster.startControllers();
+    const rollingUpdate = { maxSurge: 2, maxUnavailable: 1 };
+    await cluster.client
+      .resource(deployments)
+      .create(webDeployment({ replicas: 6, strategy: { type: 'RollingUpdate', rollingUpdate } }));
+    await cluster.run(3000);
+    await change(cluster, (deployment) => withImage(deployment, 'web:2'));
+    let steps = 0;
+    for (let i = 0; i < 60; i++) {
+      await cluster.run(100);
+      const all = (await cluster.pods()).filter(({ metadata }) => metadata.deletionTimestamp === undefined);
+      const ready = all.filter(({ status }) =>
+        status?.conditions?.some((one) => one.type === 'Ready' && one.status === 'True'),
+      );
+      if (all.length > 8 || ready.length < 5) t.fail(`${all.length} pods, ${ready.length} ready`);
+      const { '1': old = 0, '2': current = 0 } = await sizes(cluster);
+      if (old > 0 && current > 0) steps++;
+    }
+    t.ok(steps > 1, 'it took more than one step');
+    t.same(await sizes(cluster), { '1': 0, '2': 6 });
+    await change(cluster, (deployment) => withImage(deployment, 'web:1'));
+    await cluster.run(6000);
+    t.same(await sizes(cluster), { '2': 0, '3': 6 }, 'the first one is the third revision now');
+    const history = (await cluster.replicaSets()).map(
+      ({ metadata }) => metadata.annotations?.['deployment.kubernetes.io/revision-history'],
     );
-    if (all.length > 8 || ready.length < 5) t.fail(`${all.length} pods, ${ready.length} ready`);
-    const { '1': old = 0, '2': current = 0 } = await sizes(cluster);
-    if (old > 0 && current > 0) steps++;
-  }
-  t.ok(steps > 1, 'it took more than one step');
-  t.same(await sizes(cluster), { '1': 0, '2': 6 });
-  await change(cluster, (deployment) => withImage(deployment, 'web:1'));
-  await cluster.run(6000);
-  t.same(await sizes(cluster), { '2': 0, '3': 6 }, 'the first one is the third revision now');
-  const history = (await cluster.replicaSets()).map(
-    ({ metadata }) => metadata.annotations?.['deployment.kubernetes.io/revision-history'],
-  );
-  t.ok(history.includes('1'));
-  await cluster.close();
-});
+    t.ok(history.includes('1'));
+    await cluster.close();
+  },
+);
 
-t.test('a template that never becomes ready stops the rollout, and the deadline is told', async (t) => {
+t.test('a Deployment rollout whose pods never become ready stalls and reports ProgressDeadlineExceeded', async (t) => {
   const cluster = await startCluster();
   await cluster.startControllers();
   await cluster.client.resource(deployments).create(webDeployment({ replicas: 4, progressDeadlineSeconds: 30 }));
@@ -103,7 +107,7 @@ for (const strategy of [
   { type: 'RollingUpdate', rollingUpdate: { maxSurge: 0, maxUnavailable: 1 } },
 ]) {
   t.test(
-    `${strategy.type} without a surge: after a good rollout, one that never gets ready exceeds its deadline`,
+    `a ${strategy.type} Deployment without surge reports ProgressDeadlineExceeded for a bad rollout that follows a good one`,
     async (t) => {
       const cluster = await startCluster();
       await cluster.startControllers({ controllers: ['deployment-controller', 'replicaset-controller'] });
@@ -125,7 +129,7 @@ for (const strategy of [
   );
 }
 
-t.test('Recreate ends the last old pod before the first new one begins', async (t) => {
+t.test('a Recreate Deployment terminates all old pods before it creates the first new pod', async (t) => {
   const cluster = await startCluster();
   await cluster.startControllers();
   await cluster.client.resource(deployments).create(webDeployment({ strategy: { type: 'Recreate' } }));
@@ -141,7 +145,7 @@ t.test('Recreate ends the last old pod before the first new one begins', async (
   await cluster.close();
 });
 
-t.test('a paused deployment changes its size but not its template', async (t) => {
+t.test('a paused Deployment still scales, but does not roll out a new template until it is resumed', async (t) => {
   const cluster = await startCluster();
   await cluster.startControllers();
   await cluster.client.resource(deployments).create(webDeployment());
@@ -157,7 +161,7 @@ t.test('a paused deployment changes its size but not its template', async (t) =>
   await cluster.close();
 });
 
-t.test('resized in the middle of a rollout, each ReplicaSet takes its share', async (t) => {
+t.test('a Deployment that is scaled during a rollout scales its ReplicaSets proportionally', async (t) => {
   const cluster = await startCluster();
   await cluster.startControllers();
   const strategy = { type: 'RollingUpdate', rollingUpdate: { maxSurge: 3, maxUnavailable: 2 } };
@@ -173,7 +177,7 @@ t.test('resized in the middle of a rollout, each ReplicaSet takes its share', as
   await cluster.close();
 });
 
-t.test('old ReplicaSets beyond the history limit go', async (t) => {
+t.test('a Deployment deletes its old ReplicaSets beyond revisionHistoryLimit', async (t) => {
   const cluster = await startCluster();
   await cluster.startControllers();
   await cluster.client.resource(deployments).create(webDeployment({ replicas: 1, revisionHistoryLimit: 2 }));
@@ -186,7 +190,7 @@ t.test('old ReplicaSets beyond the history limit go', async (t) => {
   await cluster.close();
 });
 
-t.test('an orphaned ReplicaSet that matches is adopted, with its pods', async (t) => {
+t.test('a Deployment adopts a matching orphaned ReplicaSet and keeps its pods', async (t) => {
   const cluster = await startCluster();
   const first = await cluster.startControllers();
   await cluster.client.resource(deployments).create(webDeployment());
@@ -206,7 +210,7 @@ t.test('an orphaned ReplicaSet that matches is adopted, with its pods', async (t
   await cluster.close();
 });
 
-t.test('the newest ReplicaSet of a paused deployment gets its annotations and minReadySeconds', async (t) => {
+t.test('a paused Deployment still copies its annotations and minReadySeconds to its newest ReplicaSet', async (t) => {
   const cluster = await clusterWith(t, ['deployment-controller']);
   const resource = cluster.client.resource(deployments);
   const { metadata } = await resource.create(webDeployment());

@@ -1,3 +1,4 @@
+/** Tests the HorizontalPodAutoscaler controller against fake metrics APIs. */
 import { type autoscalingV2, deployments, events, horizontalPodAutoscalers } from '@flotilla/api';
 import t, { type Test } from 'tap';
 import { type Cluster, startCluster, webDeployment } from '../support/cluster.ts';
@@ -10,11 +11,14 @@ interface Environment extends Cluster {
   readonly load: Load;
   replicas(): Promise<number | undefined>;
   autoscaler(): Promise<autoscalingV2.HorizontalPodAutoscaler>;
-  /** The state and reason of a condition. */
+  /** Returns the status and reason of one of the autoscaler's conditions, e.g. `True ValidMetricFound`. */
   condition(type: string): Promise<string>;
 }
 
-/** A deployment of so many pods that ask for a tenth of a processor each, and its autoscaler. */
+/**
+ * Starts a cluster with a Deployment of `replicas` pods that each request 100m of CPU, and a HorizontalPodAutoscaler
+ * for it.
+ */
 async function environment(t: Test, spec: Partial<Spec>, replicas = 2): Promise<Environment> {
   const cluster = await startCluster();
   t.teardown(() => cluster.close());
@@ -26,7 +30,8 @@ async function environment(t: Test, spec: Partial<Spec>, replicas = 2): Promise<
   const containers = [{ name: 'web', image: 'web:1', resources: { requests: { cpu: '100m' } } }];
   const template = { ...web.template, spec: { containers } };
   await client.resource(deployments).create({ ...rest, spec: { ...web, template } });
-  // Pods that have just started say nothing about the load.
+  // Let the pods run for a while before creating the autoscaler, because it ignores the CPU usage of pods that have
+  // just started.
   load.cpuMillis = 50 * replicas;
   await cluster.run(20_000, 1_000);
   await client.resource(horizontalPodAutoscalers).create({
@@ -59,72 +64,81 @@ const cpu = (averageUtilization: number): autoscalingV2.MetricSpec => ({
   resource: { name: 'cpu', target: { type: 'Utilization', averageUtilization } },
 });
 
-t.test('replicas follow the load, up at once and down when five minutes agree', async (t) => {
-  const { load, replicas, run, condition, autoscaler, client } = await environment(t, {});
-  await run(1_000);
-  t.equal(await replicas(), 2, 'a load as it should be changes nothing');
-  t.equal(await condition('ScalingLimited'), 'False DesiredWithinRange');
-  load.cpuMillis = 105;
-  await run(15_000, 1_000);
-  t.equal(await replicas(), 2, 'nor does one that is nearly so');
-  load.cpuMillis = 300;
-  await run(15_000, 1_000);
-  t.equal(await replicas(), 6);
-  t.equal(await condition('AbleToScale'), 'True SucceededRescale');
-  await run(45_000, 1_000);
-  const { status } = await autoscaler();
-  t.match(status, { currentReplicas: 6, desiredReplicas: 6 });
-  t.strictSame(status?.currentMetrics, [
-    { type: 'Resource', resource: { name: 'cpu', current: { averageUtilization: 50, averageValue: '50m' } } },
-  ]);
-  load.cpuMillis = 60;
-  await run(240_000, 1_000);
-  t.equal(await replicas(), 6);
-  t.equal(await condition('AbleToScale'), 'True ScaleDownStabilized');
-  await run(120_000, 1_000);
-  t.equal(await replicas(), 2);
-  const told = (await client.resource(events).list()).items.filter(({ reason }) => reason === 'SuccessfulRescale');
-  t.strictSame(told.map(({ message = '' }) => message).sort(), [
-    'New size: 2; reason: All metrics below target',
-    'New size: 6; reason: cpu resource utilization (percentage of request) above target',
-  ]);
-});
+t.test(
+  'the HPA scales up immediately under load, and scales down only after the five-minute stabilization window',
+  async (t) => {
+    const { load, replicas, run, condition, autoscaler, client } = await environment(t, {});
+    await run(1_000);
+    t.equal(await replicas(), 2, 'a load as it should be changes nothing');
+    t.equal(await condition('ScalingLimited'), 'False DesiredWithinRange');
+    load.cpuMillis = 105;
+    await run(15_000, 1_000);
+    t.equal(await replicas(), 2, 'nor does one that is nearly so');
+    load.cpuMillis = 300;
+    await run(15_000, 1_000);
+    t.equal(await replicas(), 6);
+    t.equal(await condition('AbleToScale'), 'True SucceededRescale');
+    await run(45_000, 1_000);
+    const { status } = await autoscaler();
+    t.match(status, { currentReplicas: 6, desiredReplicas: 6 });
+    t.strictSame(status?.currentMetrics, [
+      { type: 'Resource', resource: { name: 'cpu', current: { averageUtilization: 50, averageValue: '50m' } } },
+    ]);
+    load.cpuMillis = 60;
+    await run(240_000, 1_000);
+    t.equal(await replicas(), 6);
+    t.equal(await condition('AbleToScale'), 'True ScaleDownStabilized');
+    await run(120_000, 1_000);
+    t.equal(await replicas(), 2);
+    const told = (await client.resource(events).list()).items.filter(({ reason }) => reason === 'SuccessfulRescale');
+    t.strictSame(told.map(({ message = '' }) => message).sort(), [
+      'New size: 2; reason: All metrics below target',
+      'New size: 6; reason: cpu resource utilization (percentage of request) above target',
+    ]);
+  },
+);
 
-t.test('a size outside the bounds is mended whatever the load, and zero stays zero', async (t) => {
-  const { load, client, replicas, run, condition } = await environment(t, { minReplicas: 3, maxReplicas: 4 });
-  await run(1_000);
-  t.equal(await replicas(), 3);
-  load.cpuMillis = 900;
-  await run(45_000, 1_000);
-  t.equal(await replicas(), 4);
-  t.equal(await condition('ScalingLimited'), 'True TooManyReplicas');
-  const patch = { type: 'application/merge-patch+json', body: { spec: { replicas: 0 } } } as const;
-  await client.resource(deployments).patch(at, patch);
-  await run(20_000, 1_000);
-  t.equal(await replicas(), 0);
-  t.equal(await condition('ScalingActive'), 'False ScalingDisabled');
-});
+t.test(
+  'the HPA keeps the replica count between minReplicas and maxReplicas, and does not scale a target that is at zero',
+  async (t) => {
+    const { load, client, replicas, run, condition } = await environment(t, { minReplicas: 3, maxReplicas: 4 });
+    await run(1_000);
+    t.equal(await replicas(), 3);
+    load.cpuMillis = 900;
+    await run(45_000, 1_000);
+    t.equal(await replicas(), 4);
+    t.equal(await condition('ScalingLimited'), 'True TooManyReplicas');
+    const patch = { type: 'application/merge-patch+json', body: { spec: { replicas: 0 } } } as const;
+    await client.resource(deployments).patch(at, patch);
+    await run(20_000, 1_000);
+    t.equal(await replicas(), 0);
+    t.equal(await condition('ScalingActive'), 'False ScalingDisabled');
+  },
+);
 
-t.test('policies limit how much changes within their period', async (t) => {
-  const { load, replicas, run, condition } = await environment(t, {
-    behavior: {
-      scaleUp: { policies: [{ type: 'Pods', value: 1, periodSeconds: 60 }] },
-      scaleDown: { selectPolicy: 'Disabled', stabilizationWindowSeconds: 0 },
-    },
-  });
-  load.cpuMillis = 1_000;
-  await run(50_000, 1_000);
-  t.equal(await replicas(), 3);
-  t.equal(await condition('ScalingLimited'), 'True ScaleUpLimit');
-  await run(60_000, 1_000);
-  t.equal(await replicas(), 4);
-  load.cpuMillis = 10;
-  await run(60_000, 1_000);
-  t.equal(await replicas(), 4);
-  t.equal(await condition('ScalingLimited'), 'True ScaleDownLimit');
-});
+t.test(
+  "the HPA's scaling policies limit the replica change per period, and selectPolicy Disabled prevents scaling down",
+  async (t) => {
+    const { load, replicas, run, condition } = await environment(t, {
+      behavior: {
+        scaleUp: { policies: [{ type: 'Pods', value: 1, periodSeconds: 60 }] },
+        scaleDown: { selectPolicy: 'Disabled', stabilizationWindowSeconds: 0 },
+      },
+    });
+    load.cpuMillis = 1_000;
+    await run(50_000, 1_000);
+    t.equal(await replicas(), 3);
+    t.equal(await condition('ScalingLimited'), 'True ScaleUpLimit');
+    await run(60_000, 1_000);
+    t.equal(await replicas(), 4);
+    load.cpuMillis = 10;
+    await run(60_000, 1_000);
+    t.equal(await replicas(), 4);
+    t.equal(await condition('ScalingLimited'), 'True ScaleDownLimit');
+  },
+);
 
-t.test('a metric without numbers adds nothing and removes nothing, and says why', async (t) => {
+t.test('while a metric is unavailable, the HPA can scale up but not down, and reports the failure', async (t) => {
   const metric = { name: 'queue' };
   const queue = { type: 'External', external: { metric, target: { type: 'AverageValue', averageValue: '10' } } };
   const { load, client, replicas, run, condition } = await environment(t, { metrics: [cpu(50), queue] }, 4);
@@ -149,66 +163,72 @@ t.test('a metric without numbers adds nothing and removes nothing, and says why'
   t.equal(await condition('ScalingActive'), 'True ValidMetricFound');
 });
 
-t.test('pods without numbers speak against a change', async (t) => {
-  const { load, pods, replicas, run } = await environment(t, {}, 4);
-  const [first, second] = await pods();
-  load.silent.add(first?.metadata.name ?? '');
-  load.cpuMillis = 280;
-  await run(16_000, 1_000);
-  t.equal(await replicas(), 4, 'three use 70 of 50; if the fourth uses nothing, all is well');
-  load.cpuMillis = 360;
-  await run(15_000, 1_000);
-  t.equal(await replicas(), 6, 'three use 90: more are needed in any case');
-  load.silent.add(second?.metadata.name ?? '');
-  load.cpuMillis = 60;
-  await run(400_000, 1_000);
-  t.equal(await replicas(), 5, 'two may use all that they ask for');
-});
+t.test(
+  'the HPA assumes conservative values for pods without metrics, which reduces the change in replicas',
+  async (t) => {
+    const { load, pods, replicas, run } = await environment(t, {}, 4);
+    const [first, second] = await pods();
+    load.silent.add(first?.metadata.name ?? '');
+    load.cpuMillis = 280;
+    await run(16_000, 1_000);
+    t.equal(await replicas(), 4, 'three use 70 of 50; if the fourth uses nothing, all is well');
+    load.cpuMillis = 360;
+    await run(15_000, 1_000);
+    t.equal(await replicas(), 6, 'three use 90: more are needed in any case');
+    load.silent.add(second?.metadata.name ?? '');
+    load.cpuMillis = 60;
+    await run(400_000, 1_000);
+    t.equal(await replicas(), 5, 'two may use all that they ask for');
+  },
+);
 
-t.test('numbers of pods, of objects and of containers count as those of processors do', async (t) => {
-  const ingress = { apiVersion: 'networking.k8s.io/v1', kind: 'Ingress', name: 'front' };
-  const { load, pods, replicas, run, autoscaler } = await environment(t, {
-    metrics: [
-      { type: 'Pods', pods: { metric: { name: 'packets' }, target: { type: 'AverageValue', averageValue: '1k' } } },
-      {
-        type: 'Object',
-        object: { metric: { name: 'requests' }, describedObject: ingress, target: { type: 'Value', value: '100' } },
-      },
-      {
-        type: 'ContainerResource',
-        containerResource: { name: 'cpu', container: 'web', target: { type: 'AverageValue', averageValue: '500m' } },
-      },
-    ],
-  });
-  const packets = async (value: string): Promise<void> => {
-    const names = (await pods()).map(({ metadata }) => metadata.name);
-    load.numbers.set(
-      'pods/*/packets',
-      names.map((of) => ({ of, value })),
+t.test(
+  'the HPA scales on Pods and Object metrics, and reports them and ContainerResource metrics in its status',
+  async (t) => {
+    const ingress = { apiVersion: 'networking.k8s.io/v1', kind: 'Ingress', name: 'front' };
+    const { load, pods, replicas, run, autoscaler } = await environment(t, {
+      metrics: [
+        { type: 'Pods', pods: { metric: { name: 'packets' }, target: { type: 'AverageValue', averageValue: '1k' } } },
+        {
+          type: 'Object',
+          object: { metric: { name: 'requests' }, describedObject: ingress, target: { type: 'Value', value: '100' } },
+        },
+        {
+          type: 'ContainerResource',
+          containerResource: { name: 'cpu', container: 'web', target: { type: 'AverageValue', averageValue: '500m' } },
+        },
+      ],
+    });
+    const packets = async (value: string): Promise<void> => {
+      const names = (await pods()).map(({ metadata }) => metadata.name);
+      load.numbers.set(
+        'pods/*/packets',
+        names.map((of) => ({ of, value })),
+      );
+    };
+    const requests = 'ingresses.networking.k8s.io/front/requests';
+    await packets('1k');
+    load.numbers.set(requests, [{ of: 'front', value: '100' }]);
+    await run(16_000, 1_000);
+    t.equal(await replicas(), 2);
+    await packets('1500');
+    await run(15_000, 1_000);
+    t.equal(await replicas(), 3);
+    await run(10_000);
+    await packets('1k');
+    load.numbers.set(requests, [{ of: 'front', value: '200' }]);
+    await run(15_000, 1_000);
+    t.equal(await replicas(), 6);
+    t.strictSame(
+      (await autoscaler()).status?.currentMetrics.map(({ pods: one, object, containerResource }) =>
+        one ? one.current : (object?.current ?? containerResource?.current),
+      ),
+      [{ averageValue: '1k' }, { value: '200' }, { averageValue: '34m' }],
     );
-  };
-  const requests = 'ingresses.networking.k8s.io/front/requests';
-  await packets('1k');
-  load.numbers.set(requests, [{ of: 'front', value: '100' }]);
-  await run(16_000, 1_000);
-  t.equal(await replicas(), 2);
-  await packets('1500');
-  await run(15_000, 1_000);
-  t.equal(await replicas(), 3);
-  await run(10_000);
-  await packets('1k');
-  load.numbers.set(requests, [{ of: 'front', value: '200' }]);
-  await run(15_000, 1_000);
-  t.equal(await replicas(), 6);
-  t.strictSame(
-    (await autoscaler()).status?.currentMetrics.map(({ pods: one, object, containerResource }) =>
-      one ? one.current : (object?.current ?? containerResource?.current),
-    ),
-    [{ averageValue: '1k' }, { value: '200' }, { averageValue: '34m' }],
-  );
-});
+  },
+);
 
-t.test('two autoscalers of the same pods both stand still', async (t) => {
+t.test('an HPA stops scaling with AmbiguousSelector while another HPA selects the same pods', async (t) => {
   const { load, client, replicas, run, condition, autoscaler } = await environment(t, {});
   const { spec } = await autoscaler();
   await client.resource(horizontalPodAutoscalers).create({

@@ -1,3 +1,4 @@
+/** Tests the StatefulSet controller: pod ordering, rolling updates, ordinals and PersistentVolumeClaim retention. */
 import {
   type StatefulSet,
   controllerRevisions,
@@ -33,7 +34,10 @@ async function change(cluster: Cluster, spec: object): Promise<void> {
   await settle(cluster);
 }
 
-/** `0:1 1:2` says that member 0 has the image web:1, and member 1 has web:2. */
+/**
+ * Returns the StatefulSet's pods as `ordinal:imageTag` pairs. For example, `0:1 1:2` means that pod 0 runs the image
+ * web:1 and pod 1 runs web:2.
+ */
 async function members(cluster: Cluster): Promise<string> {
   const all = await cluster.pods();
   return all
@@ -46,18 +50,18 @@ async function claims({ client }: Cluster): Promise<readonly string[]> {
   return (await client.resource(persistentVolumeClaims).list()).items.map(({ metadata }) => metadata.name).sort();
 }
 
-t.test('a member waits until the one before it is ready', async (t) => {
+t.test('an OrderedReady StatefulSet creates a pod only after the previous pod is ready', async (t) => {
   t.equal(await members(await startSet(t, {}, { isReady: false })), '0:1');
 });
 
-t.test('parallel members come and go without waiting for each other', async (t) => {
+t.test('a Parallel StatefulSet creates and deletes pods without waiting for other pods to be ready', async (t) => {
   const cluster = await startSet(t, { podManagementPolicy: 'Parallel' }, { isReady: false });
   t.equal(await members(cluster), '0:1 1:1 2:1');
   await change(cluster, { replicas: 1 });
   t.equal(await members(cluster), '0:1');
 });
 
-t.test('members below the partition keep their template, even when they are made anew', async (t) => {
+t.test('StatefulSet pods below the partition keep the old template, even when they are recreated', async (t) => {
   const cluster = await startSet(t, { updateStrategy: { type: 'RollingUpdate', rollingUpdate: { partition: 2 } } });
   await change(cluster, newImage);
   await cluster.client.resource(pods).delete({ ...at, name: 'web-0' });
@@ -72,40 +76,49 @@ for (const [podManagementPolicy, stalled] of [
   ['Parallel', '0:1 1:1 2:2 3:2'],
   ['OrderedReady', '0:1 1:1 2:2'],
 ] as const) {
-  t.test(`an update takes no more than maxUnavailable members away, ${podManagementPolicy}`, async (t) => {
-    const updateStrategy = { type: 'RollingUpdate', rollingUpdate: { maxUnavailable: 2 } };
-    const cluster = await startSet(t, { replicas: 4, podManagementPolicy, updateStrategy });
-    cluster.kubelet.ready = ({ spec }) => spec.containers[0]?.image === 'web:1';
-    await change(cluster, newImage);
-    t.equal(await members(cluster), stalled);
-    cluster.kubelet.ready = () => true;
-    await settle(cluster);
-    t.equal(await members(cluster), '0:2 1:2 2:2 3:2');
-  });
+  t.test(
+    `a rolling update of a StatefulSet with ${podManagementPolicy} makes at most maxUnavailable pods unavailable`,
+    async (t) => {
+      const updateStrategy = { type: 'RollingUpdate', rollingUpdate: { maxUnavailable: 2 } };
+      const cluster = await startSet(t, { replicas: 4, podManagementPolicy, updateStrategy });
+      cluster.kubelet.ready = ({ spec }) => spec.containers[0]?.image === 'web:1';
+      await change(cluster, newImage);
+      t.equal(await members(cluster), stalled);
+      cluster.kubelet.ready = () => true;
+      await settle(cluster);
+      t.equal(await members(cluster), '0:2 1:2 2:2 3:2');
+    },
+  );
 }
 
-t.test('without maxUnavailable, only the members after it can hold up the update of a member', async (t) => {
-  const cluster = await startSet(t, { podManagementPolicy: 'Parallel' }, { isReady: false });
-  await change(cluster, newImage);
-  t.equal(await members(cluster), '0:1 1:1 2:2');
-  cluster.kubelet.ready = ({ metadata }) => metadata.name === 'web-2';
-  await settle(cluster);
-  t.equal(await members(cluster), '0:1 1:2 2:2');
-});
+t.test(
+  'without maxUnavailable, the update of a StatefulSet pod waits only for the pods with higher ordinals',
+  async (t) => {
+    const cluster = await startSet(t, { podManagementPolicy: 'Parallel' }, { isReady: false });
+    await change(cluster, newImage);
+    t.equal(await members(cluster), '0:1 1:1 2:2');
+    cluster.kubelet.ready = ({ metadata }) => metadata.name === 'web-2';
+    await settle(cluster);
+    t.equal(await members(cluster), '0:1 1:2 2:2');
+  },
+);
 
-t.test('without rollingUpdate, a member that a stalled update has not reached keeps its template', async (t) => {
-  const cluster = await startSet(t, { updateStrategy: { type: 'RollingUpdate' } });
-  cluster.kubelet.ready = ({ spec }) => spec.containers[0]?.image === 'web:1';
-  await change(cluster, newImage);
-  await cluster.client.resource(pods).delete({ ...at, name: 'web-0' });
-  await settle(cluster);
-  t.equal(await members(cluster), '0:1 1:1 2:2');
-  cluster.kubelet.ready = () => true;
-  await settle(cluster);
-  t.equal(await members(cluster), '0:2 1:2 2:2');
-});
+t.test(
+  'without a rollingUpdate field, a StatefulSet pod that a stalled update has not reached is recreated with the old template',
+  async (t) => {
+    const cluster = await startSet(t, { updateStrategy: { type: 'RollingUpdate' } });
+    cluster.kubelet.ready = ({ spec }) => spec.containers[0]?.image === 'web:1';
+    await change(cluster, newImage);
+    await cluster.client.resource(pods).delete({ ...at, name: 'web-0' });
+    await settle(cluster);
+    t.equal(await members(cluster), '0:1 1:1 2:2');
+    cluster.kubelet.ready = () => true;
+    await settle(cluster);
+    t.equal(await members(cluster), '0:2 1:2 2:2');
+  },
+);
 
-t.test('a percentage of unavailable members is rounded down', async (t) => {
+t.test('a StatefulSet rounds a percentage in maxUnavailable down', async (t) => {
   const updateStrategy = { type: 'RollingUpdate', rollingUpdate: { maxUnavailable: '50%' } };
   const cluster = await startSet(t, { podManagementPolicy: 'Parallel', updateStrategy });
   cluster.kubelet.ready = ({ spec }) => spec.containers[0]?.image === 'web:1';
@@ -113,68 +126,83 @@ t.test('a percentage of unavailable members is rounded down', async (t) => {
   t.equal(await members(cluster), '0:1 1:1 2:2');
 });
 
-t.test('members are numbered from ordinals.start, and follow it', async (t) => {
+t.test('a StatefulSet numbers its pods from ordinals.start, and replaces pods when that value changes', async (t) => {
   const cluster = await startSet(t, { ordinals: { start: 5 } });
   t.equal(await members(cluster), '5:1 6:1 7:1');
   await change(cluster, { ordinals: { start: 3 } });
   t.equal(await members(cluster), '3:1 4:1 5:1');
 });
 
-t.test("while a member's name is taken, surplus members stay and later ones get no claim", async (t) => {
-  const cluster = await startSet(t, { podManagementPolicy: 'Parallel', replicas: 1, volumeClaimTemplates });
-  const stranger = { metadata: { ...at, name: 'web-1' }, spec: newImage.template.spec };
-  await cluster.client.resource(pods).create({ apiVersion: 'v1', kind: 'Pod', ...stranger });
-  await change(cluster, { ordinals: { start: 1 }, replicas: 2 });
-  t.same([await members(cluster), await claims(cluster)], ['0:1 1:2', ['data-web-0', 'data-web-1']]);
-  t.notOk((await cluster.client.resource(events).list()).items.some(({ type }) => type === 'Warning'));
-});
+t.test(
+  "while an unrelated pod has a StatefulSet pod's name, surplus pods are kept and higher ordinals get no PVC",
+  async (t) => {
+    const cluster = await startSet(t, { podManagementPolicy: 'Parallel', replicas: 1, volumeClaimTemplates });
+    const stranger = { metadata: { ...at, name: 'web-1' }, spec: newImage.template.spec };
+    await cluster.client.resource(pods).create({ apiVersion: 'v1', kind: 'Pod', ...stranger });
+    await change(cluster, { ordinals: { start: 1 }, replicas: 2 });
+    t.same([await members(cluster), await claims(cluster)], ['0:1 1:2', ['data-web-0', 'data-web-1']]);
+    t.notOk((await cluster.client.resource(events).list()).items.some(({ type }) => type === 'Warning'));
+  },
+);
 
-t.test('whenScaled: Delete takes the claims of members that are scaled away, and no others', async (t) => {
-  const persistentVolumeClaimRetentionPolicy = { whenScaled: 'Delete' };
-  const cluster = await startSet(t, { volumeClaimTemplates, persistentVolumeClaimRetentionPolicy });
-  await change(cluster, { replicas: 1 });
-  t.same(await claims(cluster), ['data-web-0']);
-  await cluster.client.resource(statefulSets).delete(at);
-  await settle(cluster);
-  t.same([await members(cluster), await claims(cluster)], ['', ['data-web-0']]);
-});
+t.test(
+  'with whenScaled: Delete, a StatefulSet deletes only the PVCs of the pods that a scale-down removes',
+  async (t) => {
+    const persistentVolumeClaimRetentionPolicy = { whenScaled: 'Delete' };
+    const cluster = await startSet(t, { volumeClaimTemplates, persistentVolumeClaimRetentionPolicy });
+    await change(cluster, { replicas: 1 });
+    t.same(await claims(cluster), ['data-web-0']);
+    await cluster.client.resource(statefulSets).delete(at);
+    await settle(cluster);
+    t.same([await members(cluster), await claims(cluster)], ['', ['data-web-0']]);
+  },
+);
 
-t.test('whenDeleted: Delete keeps all claims until the set goes', async (t) => {
-  const persistentVolumeClaimRetentionPolicy = { whenDeleted: 'Delete' };
-  const cluster = await startSet(t, { volumeClaimTemplates, persistentVolumeClaimRetentionPolicy });
-  await change(cluster, { replicas: 1 });
-  t.equal((await claims(cluster)).length, 3);
-  await cluster.client.resource(statefulSets).delete(at);
-  await settle(cluster);
-  t.same(await claims(cluster), []);
-});
+t.test(
+  'with whenDeleted: Delete, a StatefulSet keeps all PVCs on a scale-down and deletes them when it is deleted',
+  async (t) => {
+    const persistentVolumeClaimRetentionPolicy = { whenDeleted: 'Delete' };
+    const cluster = await startSet(t, { volumeClaimTemplates, persistentVolumeClaimRetentionPolicy });
+    await change(cluster, { replicas: 1 });
+    t.equal((await claims(cluster)).length, 3);
+    await cluster.client.resource(statefulSets).delete(at);
+    await settle(cluster);
+    t.same(await claims(cluster), []);
+  },
+);
 
-t.test('a new retention policy reaches the claims in order, with an event for each member', async (t) => {
-  const cluster = await startSet(t, { volumeClaimTemplates });
-  cluster.kubelet.ready = ({ metadata }) => metadata.name !== 'web-1';
-  await cluster.client.resource(pods).delete({ ...at, name: 'web-1' });
-  await settle(cluster);
-  await change(cluster, { persistentVolumeClaimRetentionPolicy: { whenDeleted: 'Delete' } });
-  const { items } = await cluster.client.resource(events).list();
-  t.same(
-    items.filter(({ reason }) => reason === 'SuccessfulUpdate').map(({ message }) => message),
-    ['update Pod web-0 in StatefulSet web successful'],
-  );
-});
+t.test(
+  'a StatefulSet applies a changed PVC retention policy in ordinal order, with an Event for each updated pod',
+  async (t) => {
+    const cluster = await startSet(t, { volumeClaimTemplates });
+    cluster.kubelet.ready = ({ metadata }) => metadata.name !== 'web-1';
+    await cluster.client.resource(pods).delete({ ...at, name: 'web-1' });
+    await settle(cluster);
+    await change(cluster, { persistentVolumeClaimRetentionPolicy: { whenDeleted: 'Delete' } });
+    const { items } = await cluster.client.resource(events).list();
+    t.same(
+      items.filter(({ reason }) => reason === 'SuccessfulUpdate').map(({ message }) => message),
+      ['update Pod web-0 in StatefulSet web successful'],
+    );
+  },
+);
 
 for (const [propagationPolicy, left] of [
   ['Orphan', 1],
   ['Foreground', 0],
 ] as const) {
-  t.test(`a set that is deleted with ${propagationPolicy} makes no new revision`, async (t) => {
-    const cluster = await startSet(t, {});
-    const created: unknown[] = [];
-    cluster.server.intercept = ({ verb, ref, body }) => {
-      if (verb === 'create' && ref.resource === 'controllerrevisions') created.push(body);
-    };
-    await cluster.client.resource(statefulSets).delete(at, { propagationPolicy });
-    await settle(cluster);
-    t.same(created, []);
-    t.equal((await cluster.client.resource(controllerRevisions).list()).items.length, left);
-  });
+  t.test(
+    `a StatefulSet that is being deleted with the ${propagationPolicy} policy creates no new ControllerRevision`,
+    async (t) => {
+      const cluster = await startSet(t, {});
+      const created: unknown[] = [];
+      cluster.server.intercept = ({ verb, ref, body }) => {
+        if (verb === 'create' && ref.resource === 'controllerrevisions') created.push(body);
+      };
+      await cluster.client.resource(statefulSets).delete(at, { propagationPolicy });
+      await settle(cluster);
+      t.same(created, []);
+      t.equal((await cluster.client.resource(controllerRevisions).list()).items.length, left);
+    },
+  );
 }

@@ -1,10 +1,13 @@
-/** The invariants of what each namespace gets, of quotas and of roles. */
+/**
+ * Invariants for the randomized history tests: the default objects in each namespace, ResourceQuota usage, and
+ * aggregated ClusterRoles.
+ */
 import { clusterRoles, configMaps, namespaces, resourceQuotas, serviceAccounts } from '@flotilla/api';
 import { all, at, create, deleteOne, differences, ignoringGone, merge, namesOf } from './edits.ts';
 import type { Subject } from './history.ts';
 
 const furniture: Subject = {
-  name: 'each namespace has its default account and the root authority',
+  name: 'each namespace has its default ServiceAccount and the root CA ConfigMap',
   controllers: ['serviceaccount-controller', 'root-ca-certificate-publisher-controller'],
   nodes: 0,
   settings: () => ({ rootCa: 'PEM' }),
@@ -29,7 +32,8 @@ const furniture: Subject = {
     return differences({ accounts, authorities }, { accounts: names, authorities: names.map(() => 'PEM') });
   },
   known: [
-    // The account comes and goes between two lists: no event tells of it.
+    // The ServiceAccount is created and deleted while the watch is disconnected, so the controller gets no event for
+    // it.
     [
       { act: 'delay a watch', dice: 2, thenMs: 10 },
       { act: 'create a namespace', dice: 1, thenMs: 10 },
@@ -40,7 +44,7 @@ const furniture: Subject = {
 };
 
 const quota: Subject = {
-  name: 'a quota tells what its namespace holds',
+  name: "a ResourceQuota's status matches the objects in its namespace",
   controllers: ['resourcequota-controller'],
   nodes: 0,
   arrange: (environment) => create(environment, resourceQuotas, { metadata: at, spec: { hard: { configmaps: '10' } } }),
@@ -71,7 +75,7 @@ const quota: Subject = {
 };
 
 const aggregation: Subject = {
-  name: 'an aggregated role has the rules of the roles that it selects, through other aggregated roles too',
+  name: 'an aggregated ClusterRole has the rules of all roles that it selects, directly or indirectly',
   controllers: ['clusterrole-aggregation-controller'],
   nodes: 0,
   async arrange(environment) {

@@ -1,4 +1,7 @@
-/** The invariants of attachments. Two of them hold at every moment, so each write of an attachment is checked as it comes. */
+/**
+ * Invariants of the attach-detach controller, for the randomized history tests. Two of them must hold at all times, so
+ * they are checked after every request for a VolumeAttachment.
+ */
 import { nodes, volumeAttachments } from '@flotilla/api';
 import {
   createUser,
@@ -29,7 +32,10 @@ function checkWrites(environment: Environment): void {
   };
 }
 
-/** Each kubelet mounts the volume where it is listed and needed, and unmounts it elsewhere. */
+/**
+ * Simulates the kubelets. Each kubelet mounts the volume if a pod on its node needs it and the Node lists it as
+ * attached, and unmounts it if no pod needs it.
+ */
 async function runKubelets(environment: Environment): Promise<void> {
   const needing = (await livingPods(environment)).map(({ spec }) => spec.nodeName);
   for (const { metadata, status } of await all(environment, nodes)) {
@@ -48,7 +54,7 @@ async function runKubelets(environment: Environment): Promise<void> {
 }
 
 const attaching: Subject = {
-  name: 'a volume for one node is attached where a pod needs it, never twice, and stays while it is mounted',
+  name: 'a ReadWriteOnce volume is attached to one node that needs it, and is never detached while mounted',
   controllers: ['persistentvolume-attach-detach-controller'],
   nodes: 0,
   async arrange(environment) {
@@ -75,7 +81,7 @@ const attaching: Subject = {
       ),
   },
   async problems(environment) {
-    // A move takes three rounds: unmount, detach, attach.
+    // Moving the volume to another node takes three rounds: unmount, detach and attach.
     for (let round = 0; round < 3; round++) {
       await runKubelets(environment);
       await ignoringGone(runAttacher(environment.client));

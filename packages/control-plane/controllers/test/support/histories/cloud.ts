@@ -1,4 +1,4 @@
-/** The invariants of the controllers that speak to a cloud provider. */
+/** Invariants of the controllers that use a cloud provider, for the randomized history tests. */
 import { type Node, nodes, services } from '@flotilla/api';
 import { type CloudProvider, localCloud } from '@flotilla/controllers';
 import { all, create, deleteOne, differences, merge, pick } from './edits.ts';
@@ -8,7 +8,7 @@ import type { Environment } from './environment.ts';
 const states = ['running', 'shutDown', 'gone'] as const;
 const prefix = 'node.cloudprovider.kubernetes.io/';
 
-/** The machines of the history that runs. A machine that is not named here runs. */
+/** The state of each cloud instance in the current history, by node name. An instance without an entry is running. */
 const machines = new Map<string, (typeof states)[number]>();
 const stateOf = ({ metadata }: Node): (typeof states)[number] => machines.get(metadata.name) ?? 'running';
 
@@ -18,7 +18,7 @@ function createNode(environment: Environment, name: string): Promise<void> {
 }
 
 const instances: Subject = {
-  name: 'a node has the id and the state of its machine, and a time for its caches',
+  name: "each node has its cloud instance's provider ID, reflects the instance's state, and has a TTL annotation",
   controllers: ['cloud-node-controller', 'cloud-node-lifecycle-controller', 'ttl-controller'],
   nodes: 0,
   restMs: 70_000,
@@ -54,10 +54,10 @@ const instances: Subject = {
 };
 
 const loadBalancers: Subject = {
-  name: 'each service of type LoadBalancer has an address of its own, while there are any',
+  name: 'each LoadBalancer Service has a unique address, as long as the range has free addresses',
   controllers: ['service-lb-controller'],
   nodes: 0,
-  // The range has two addresses.
+  // This /30 range has only two usable addresses, so some Services get none.
   settings: () => ({ cloud: localCloud('127.12.0.0/30') }),
   arrange: () => Promise.resolve(),
   edits: {

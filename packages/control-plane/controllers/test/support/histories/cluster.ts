@@ -1,4 +1,7 @@
-/** The invariants of the controllers that look after nodes, services, namespaces and what has no owner. */
+/**
+ * Invariants for the randomized history tests: Service endpoints, PodDisruptionBudgets, garbage collection, namespace
+ * deletion and the node lifecycle.
+ */
 import {
   type ConfigMap,
   type OwnerReference,
@@ -44,7 +47,7 @@ const endpointSlice: Subject = {
   nodes: 2,
   async arrange(environment) {
     await createReplicaSet(environment);
-    // As `kubectl create service` names a port.
+    // The port is named in the style of `kubectl create service`.
     const spec = { selector: { app: 'web' }, ports: [{ name: '80-8080', port: 80, targetPort: 8080 }] };
     await environment.client.resource(services).create({ apiVersion: 'v1', kind: 'Service', metadata: at, spec });
   },
@@ -71,7 +74,7 @@ const endpointSlice: Subject = {
 };
 
 const disruption: Subject = {
-  name: 'a PodDisruptionBudget tells how many pods may go',
+  name: "a PodDisruptionBudget's status has the correct number of allowed disruptions",
   controllers: ['disruption-controller', 'replicaset-controller'],
   nodes: 2,
   async arrange(environment) {
@@ -97,7 +100,7 @@ const disruption: Subject = {
 
 const mapNames = ['a', 'b', 'c', 'd', 'e'];
 
-/** Creates a map, unless there is one of that name. */
+/** Creates a ConfigMap with the given owners, unless a ConfigMap with that name already exists. */
 function createOwned(
   environment: Environment,
   name: string,
@@ -115,11 +118,12 @@ function createOwned(
 }
 
 const garbage: Subject = {
-  name: 'what has no owner left goes, and nothing else',
+  name: 'the garbage collector deletes exactly the objects whose owners are all gone',
   controllers: ['garbage-collector-controller'],
   nodes: 0,
   async arrange(environment) {
-    // Each of the first maps is owned by all before it. No edit deletes `root`, so `kept` always has an owner.
+    // The ConfigMaps `a`, `b`, `c` and `kept` are each owned by all ConfigMaps created before them. No edit deletes
+    // `root`, so `kept` always has an owner.
     for (const name of ['a', 'b', 'c']) await createOwned(environment, name, await all(environment, configMaps));
     await createOwned(environment, 'root', []);
     await createOwned(environment, 'kept', await all(environment, configMaps));
@@ -153,13 +157,14 @@ const garbage: Subject = {
 async function fillNamespace(environment: Environment, dice: number): Promise<void> {
   const name = `team-${dice % 3}`;
   await create(environment, namespaces, { metadata: { name }, spec: {} });
-  // The server in memory has no admission, which would refuse this.
+  // Skip a terminating namespace. A real API server would reject the ConfigMap in admission, but the in-memory server
+  // has no admission.
   if (isTerminating(await environment.client.resource(namespaces).get({ name }))) return;
   await create(environment, configMaps, { metadata: { namespace: name, name: `map-${dice % 7}` } });
 }
 
 const namespace: Subject = {
-  name: 'a Namespace that is deleted takes all with it, and nothing else',
+  name: 'deleting a Namespace deletes all of its objects, and none in other namespaces',
   controllers: ['namespace-controller'],
   nodes: 0,
   async arrange(environment) {
@@ -178,7 +183,7 @@ const namespace: Subject = {
 };
 
 const nodeLifecycle: Subject = {
-  name: 'a node that is silent is tainted, and one that is heard of is not',
+  name: 'a node is tainted and emptied if it is not Ready, and has no taints if it is Ready',
   controllers: [
     'node-lifecycle-controller',
     'taint-eviction-controller',
@@ -186,7 +191,8 @@ const nodeLifecycle: Subject = {
     'replicaset-controller',
   ],
   nodes: 3,
-  // A heartbeat comes every 40 s, and a node is silent after 160.
+  // With this Lease duration, a node sends a heartbeat every 40 s and is considered unreachable after 160 s without
+  // one.
   leaseDurationSeconds: 160,
   settings: () => ({ nodeMonitorGraceSeconds: 50, podEvictionSeconds: 20 }),
   restMs: 300_000,

@@ -1,4 +1,4 @@
-/** The invariants of tokens and certificates. */
+/** Invariants of the controllers for tokens and certificates, for the randomized history tests. */
 import { generateKeyPairSync } from 'node:crypto';
 import {
   certificateSigningRequests,
@@ -34,7 +34,7 @@ function createToken(
 }
 
 const accountTokens: Subject = {
-  name: 'a Secret has a token of its account, or goes',
+  name: 'a token Secret either has a token for its ServiceAccount or is deleted',
   controllers: ['serviceaccount-token-controller'],
   nodes: 0,
   worksOutside: true,
@@ -59,7 +59,10 @@ const accountTokens: Subject = {
 
 const longAgo = '2020-01-01';
 const { lastUsed, invalidSince } = legacyTokenLabels;
-/** The labels of tokens of which each is named after its fate. */
+/**
+ * The labels of the legacy token Secrets, by Secret name. Each name describes what the cleaner should do with that
+ * Secret.
+ */
 const legacyTokens: Readonly<Record<string, Record<string, string>>> = {
   stays: { [lastUsed]: '2025-12-01' },
   'is-marked': { [lastUsed]: longAgo },
@@ -67,10 +70,10 @@ const legacyTokens: Readonly<Record<string, Record<string, string>>> = {
 };
 
 const legacyCleaning: Subject = {
-  name: 'a generated token that nobody uses is marked first, and goes a year later',
+  name: 'an unused legacy token is first marked invalid, and is deleted a year later',
   controllers: ['legacy-serviceaccount-token-cleaner-controller'],
   nodes: 0,
-  // The cleaner looks at each token once a day.
+  // The cluster needs more than a day to settle, because the cleaner checks each token once a day.
   restMs: 25 * hourMs,
   async arrange(environment) {
     await create(environment, configMaps, { metadata: legacyTokenTracking, data: { since: longAgo } });
@@ -103,7 +106,7 @@ const legacyCleaning: Subject = {
 const clusterInfo = { namespace: 'kube-public', name: 'cluster-info' };
 const tokenAt = (id: string) => ({ namespace: 'kube-system', name: `bootstrap-token-${id}` });
 const expiring = ({ clock }: Environment, inMs: number) => ({ expiration: base64(timestamp(clock.wallMs() + inMs)) });
-/** The tokens that were given a long life in the history that runs. */
+/** The IDs of the bootstrap tokens whose expiration was extended in the current history. */
 const prolonged = new Set<string>();
 
 function createBootstrapToken(environment: Environment, dice: number): Promise<void> {
@@ -114,7 +117,7 @@ function createBootstrapToken(environment: Environment, dice: number): Promise<v
 }
 
 const bootstrapTokens: Subject = {
-  name: 'a bootstrap token signs for the cluster until it is over, and then goes',
+  name: 'a bootstrap token signs cluster-info until it expires, and is then deleted',
   controllers: ['token-cleaner-controller', 'bootstrap-signer-controller'],
   nodes: 0,
   async arrange(environment) {
@@ -131,7 +134,7 @@ const bootstrapTokens: Subject = {
         .update({ ...secret, data: { ...secret.data, ...expiring(environment, hourMs) } })
         .then(
           () => prolonged.add(secret.metadata.name.slice(-6)),
-          // The cleaner was faster.
+          // The update fails if the token cleaner has already deleted the Secret.
           () => undefined,
         );
     },
@@ -147,7 +150,7 @@ const bootstrapTokens: Subject = {
     );
   },
   known: [
-    // The cache still shows the short life when that is over.
+    // The token's expiration is extended, but the cache still shows the old expiration when that time passes.
     [
       { act: 'create a token', dice: 0, thenMs: 10 },
       { act: 'delay a watch', dice: 1, thenMs: 0 },
@@ -165,7 +168,7 @@ function askForCertificate(environment: Environment, name: string, request: stri
 }
 
 const certificates: Subject = {
-  name: 'the request of a kubelet is approved and signed, no other is, and all go in time',
+  name: "only a kubelet's CertificateSigningRequest is approved and signed, and all requests are cleaned up on time",
   controllers: ['approving', 'signing', 'cleaner'].map((part) => `certificatesigningrequest-${part}-controller`),
   nodes: 0,
   worksOutside: true,
@@ -200,7 +203,7 @@ const certificates: Subject = {
   },
 };
 
-/** Two machines, each with a key of its own, that want the name n1. */
+/** The certificate requests of two machines that have different keys and both claim the node name `n1`, by machine. */
 const rivals = new Map<string, Promise<SigningRequest>>();
 
 async function askForName(environment: Environment, machine: string): Promise<void> {
@@ -211,7 +214,7 @@ async function askForName(environment: Environment, machine: string): Promise<vo
 }
 
 const nodeIdentities: Subject = {
-  name: 'of the machines that ask for one node name, exactly one gets it',
+  name: 'when several machines request the same node name, exactly one request is approved',
   controllers: ['node-identity-controller'],
   nodes: 0,
   worksOutside: true,

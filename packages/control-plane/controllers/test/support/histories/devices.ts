@@ -1,4 +1,4 @@
-/** The invariants of resource claims and of tainted devices. */
+/** Invariants of ResourceClaims and device taint eviction, for the randomized history tests. */
 import { isControlledBy, isFinished, isTerminating, pods, resourceClaims, resourceSlices } from '@flotilla/api';
 import {
   allocate,
@@ -17,7 +17,7 @@ import type { Environment } from './environment.ts';
 const freshName = ({ server }: Environment): string => `web-${server.history.revision}`;
 
 const claims: Subject = {
-  name: 'a living pod has exactly one claim from its template, and only living pods hold claims',
+  name: 'an active pod has exactly one ResourceClaim from its template, and only active pods have reservations',
   controllers: ['resourceclaim-controller'],
   nodes: 0,
   async arrange({ client }) {
@@ -72,7 +72,7 @@ const claims: Subject = {
 const taint = { key: 'example.com/broken', effect: 'NoExecute' };
 
 const taints: Subject = {
-  name: 'a pod leaves a tainted device, unless its claim tolerates the taint for ever',
+  name: 'a pod is evicted from a tainted device unless its ResourceClaim tolerates the taint indefinitely',
   controllers: ['device-taint-eviction-controller'],
   nodes: 0,
   async arrange({ client }) {

@@ -1,4 +1,7 @@
-/** A manager's way to the server. Some writes meet a conflict on it, or happen and lose their answer. */
+/**
+ * A transport between a controller manager and the API server that injects faults. A write can fail with a conflict, or
+ * be applied and lose its response.
+ */
 import { conflict } from '@flotilla/api';
 import { type MemoryServer, type ResourceRef, type Transport, apiUnreachable } from '@flotilla/api-client';
 import { OperatingError } from '@flotilla/base';
@@ -9,9 +12,9 @@ export type Disturbances = Record<'conflict' | 'lost answer' | 'kill', number>;
 export interface DisturbedOptions {
   readonly elections: QuietElections;
   readonly disturbances: Disturbances;
-  /** Ends the manager. */
+  /** Kills the controller manager that uses this transport. */
   readonly kill: () => void;
-  /** Gets the name of each collection that the manager lists. */
+  /** The transport adds the `group/resource` of every collection that the controller manager lists to this set. */
   readonly listed: Set<string>;
 }
 

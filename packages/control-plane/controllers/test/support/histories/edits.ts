@@ -1,4 +1,4 @@
-/** Edits that many histories share. */
+/** Edits and helper functions that are shared by the subjects of the randomized history tests. */
 import { type Kind, type KubeObject, type Pod, isFinished, pods } from '@flotilla/api';
 import { type ResourceType, isAlreadyExists, isConflict, isNotFound } from '@flotilla/api-client';
 import type { Environment } from './environment.ts';
@@ -10,7 +10,7 @@ export const template = {
   spec: { containers: [{ name: 'web', image: 'web:1' }], terminationGracePeriodSeconds: 1 },
 };
 
-/** Merges something into an object that may be gone. */
+/** Applies a merge patch to an object, ignoring NotFound and Conflict errors. */
 export async function merge<T extends KubeObject>(
   { client }: Environment,
   type: ResourceType<T>,
@@ -28,7 +28,7 @@ export async function ignoringGone(write: Promise<unknown>): Promise<void> {
   }
 }
 
-/** Creates an object, unless its name is taken. */
+/** Creates an object, unless an object with that name already exists. */
 export async function create<T extends KubeObject>(
   { client }: Environment,
   type: Kind<T>,
@@ -41,7 +41,9 @@ export async function create<T extends KubeObject>(
   }
 }
 
-/** Deletes one of the objects of a kind, if there are any. */
+/**
+ * Deletes one object of the given type, chosen by the random number `dice`. Does nothing if there are no such objects.
+ */
 export async function deleteOne<T extends KubeObject>(
   environment: Environment,
   type: ResourceType<T>,
@@ -67,7 +69,7 @@ export async function all<T extends KubeObject>({ client }: Environment, type: R
   return (await client.resource(type).list()).items;
 }
 
-/** Pods that live on: not ended, not being deleted. */
+/** Returns the pods that are neither finished nor terminating. */
 export async function livingPods(environment: Environment): Promise<readonly Pod[]> {
   return (await all(environment, pods)).filter(
     (pod) => !isFinished(pod) && pod.metadata.deletionTimestamp === undefined,
@@ -84,7 +86,7 @@ export function isReady({ status }: Pod): boolean {
   return status?.conditions?.some((one) => one.type === 'Ready' && one.status === 'True') === true;
 }
 
-/** Compares what is with what should be; the result is empty when they are the same. */
+/** Compares each field of `wanted` with the same field of `actual`, and returns one message per difference. */
 export function differences(
   actual: Readonly<Record<string, unknown>>,
   wanted: Readonly<Record<string, unknown>>,

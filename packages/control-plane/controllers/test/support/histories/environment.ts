@@ -1,6 +1,6 @@
 /**
- * The world in which histories happen: an API server in memory, two controller managers, simulated nodes and a scheduler that puts a pod where
- * it may be, all on a clock that the history moves.
+ * The simulated cluster in which the randomized history tests run. It has an in-memory API server, two controller
+ * managers, simulated nodes and a minimal scheduler, all on a manual clock that the test advances.
  */
 import { setImmediate } from 'node:timers/promises';
 import { type Node, type Pod, namedNodes, nodes, pods, tolerates } from '@flotilla/api';
@@ -26,19 +26,23 @@ export interface Environment {
   readonly client: ApiClient;
   readonly clock: ManualClock;
   readonly nodes: SimulatedNodes | undefined;
-  /** The load of the pods, as the metrics API tells it. */
+  /** The pod load that the fake metrics API reports. */
   readonly load: Load;
-  /** The collections that managers have listed, in the order of their names. */
+  /** Returns the `group/resource` names of the collections that the controller managers have listed, sorted. */
   collections(): readonly string[];
-  /** The failures that have stopped a manager. */
+  /** The messages of the errors that have crashed a controller manager. */
   readonly crashes: readonly string[];
-  /** Ends the lease of the leader. The leader learns that from a refused write, or from its next keep-alive. */
+  /** Revokes the leader's lease. The leader notices when one of its writes is rejected, or at its next keep-alive. */
   deposeLeader(): void;
-  /** Ends a manager and starts another. A manager that is killed gives nothing back: its lease has to run out. */
+  /**
+   * Stops or kills a controller manager and starts a replacement. A killed manager does not release its lease, so the
+   * lease has to expire.
+   */
   restartManager(which: number, how: 'stop' | 'kill'): Promise<void>;
   /**
-   * The next `count` writes that match are refused as conflicts, or happen and lose their answer. With `kill`, the manager that makes
-   * the last of them is killed before the answer arrives. A count of 0 ends the disturbance.
+   * Injects a fault into the controller managers' next `count` eligible writes: they fail with a conflict, or are
+   * applied and lose their response. With `kill`, the manager that makes the last of these writes is killed before the
+   * response arrives. A count of 0 turns the fault off.
    */
   disturb(how: keyof Disturbances, count: number): void;
   close(): Promise<void>;
@@ -48,12 +52,15 @@ export interface EnvironmentOptions {
   readonly seed: number;
   readonly controllers: readonly string[];
   readonly leaseDurationSeconds: number;
-  /** How many nodes there are; none means that pods stay as they are made. */
+  /** The number of simulated nodes. With 0, pods are never scheduled or started. */
   readonly nodes: number;
   readonly settings?: Partial<ControllerSettings>;
-  /** Whether reconciles wait for a disk or for a signature. The clock stands still meanwhile. */
+  /**
+   * True if reconciles do real asynchronous work, such as disk I/O or signing. The manual clock then waits for running
+   * reconciles to finish.
+   */
   readonly worksOutside?: boolean;
-  /** Stands between each manager and the faults of its transport. */
+  /** Wraps each controller manager's transport. Requests pass through the wrapper before faults are injected. */
   readonly through?: (transport: Transport) => Transport;
 }
 
@@ -61,7 +68,7 @@ const election = 'kube-controller-manager';
 
 interface Manager {
   readonly running: Promise<RunningControllers>;
-  /** From now on nothing that the manager sends arrives. */
+  /** Disconnects the controller manager, so that none of its further requests reach the API server. */
   cut(): void;
 }
 
@@ -71,7 +78,8 @@ export async function createEnvironment(options: EnvironmentOptions): Promise<En
   const everStarted: RunningControllers[] = [];
   const isAtWork = (): boolean => everStarted.some((one) => one.health().some(({ working }) => working > 0));
   const clock = createManualClock(undefined, async () => {
-    // The server and the controllers wait for promises only, and one turn runs all of those.
+    // The in-memory server and the controllers wait only for promises, so one turn of the event loop lets them finish
+    // their work.
     await setImmediate();
     if (worksOutside) while (isAtWork()) await setImmediate();
   });
@@ -140,7 +148,10 @@ export async function createEnvironment(options: EnvironmentOptions): Promise<En
   };
 }
 
-/** Binds each pod to a node that it may be on: in turn, or the one that it names. */
+/**
+ * Starts a minimal scheduler. It binds pods round-robin to the nodes whose taints they tolerate, and respects a pod's
+ * requirement for a named node.
+ */
 function startScheduler(client: ApiClient, clock: ManualClock, group: ReturnType<typeof createTaskGroup>): void {
   const waiting = createInformer(client, pods, { clock, fieldSelector: 'spec.nodeName=' });
   const known = createInformer(client, nodes, { clock });
@@ -156,7 +167,8 @@ function startScheduler(client: ApiClient, clock: ManualClock, group: ReturnType
     if (!node || pod.metadata.deletionTimestamp !== undefined) return;
     bindPod(client, { pod, node: node.metadata.name }).catch((error: unknown) => {
       if (isConflict(error) || isNotFound(error)) return;
-      // A lost answer: the pod is bound, or is seen again.
+      // The response was lost, so retry. If the pod is already bound, the retry fails with a conflict, which is
+      // ignored.
       clock.after(1000, () => bind(pod));
     });
   };

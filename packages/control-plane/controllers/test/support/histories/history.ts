@@ -1,6 +1,7 @@
 /**
- * Random histories of a controller: edits by users, and all faults that can happen between a controller and its server. When no more faults
- * happen and the cluster is at rest, the invariant of the controller must hold. A failing history is shrunk, and printed as its steps.
+ * Runs controllers through random histories. A history is a sequence of user edits and of faults that can occur between
+ * a controller and the API server. After the faults stop and the cluster has settled, the invariant of the subject
+ * under test must hold. A failing history is shrunk and printed as a list of steps.
  */
 import { seed as firstSeed } from '@flotilla/base/test/support/test-run';
 import type { ControllerSettings } from '@flotilla/controllers';
@@ -12,24 +13,30 @@ import { type Environment, createEnvironment } from './environment.ts';
 
 export interface Subject {
   readonly name: string;
-  /** The names of the controllers, as for `--controllers`. */
+  /** The controllers to run, by their names in `--controllers`. */
   readonly controllers: readonly string[];
   readonly nodes: number;
-  /** Called once for each history. */
+  /** Returns the settings for the controllers. It is called once per history. */
   settings?(): Partial<ControllerSettings> | Promise<Partial<ControllerSettings>>;
-  /** Whether reconciles wait for a disk or for a signature. */
+  /** True if reconciles do real asynchronous work, such as disk I/O or signing. */
   readonly worksOutside?: boolean;
-  /** A short lease makes nodes send heartbeats often. Default: so long that they send none. */
+  /**
+   * The duration of the nodes' Leases, which determines how often they send heartbeats. Default: so long that no
+   * heartbeats are sent.
+   */
   readonly leaseDurationSeconds?: number;
   /** Creates the objects that exist before the first step. */
   arrange(environment: Environment): Promise<unknown>;
-  /** Name → an edit by a user or a machine. `dice` is a large random number for the choices within an edit. */
+  /**
+   * The edits that a history can make, by name. Each simulates an action of a user or a machine. `dice` is a large
+   * random number from which the edit derives its choices.
+   */
   readonly edits: Readonly<Record<string, (environment: Environment, dice: number) => Promise<unknown>>>;
-  /** @returns the violations of the invariant when the cluster is at rest. */
+  /** Checks the invariant after the cluster has settled, and returns a message for each violation. */
   problems(environment: Environment): Promise<readonly string[]>;
-  /** The longest time until the cluster is at rest. Default: 3 minutes. */
+  /** How long to let the cluster settle after the last step, in milliseconds. Default: 3 minutes. */
   readonly restMs?: number;
-  /** Histories that broke the invariant once. Every run begins with them. */
+  /** Regression cases: histories that violated the invariant in the past. Every run starts with them. */
   readonly known?: readonly (readonly Step[])[];
 }
 
@@ -54,7 +61,7 @@ export interface Step {
 
 export interface Extent {
   readonly histories: number;
-  /** The most steps of each history. */
+  /** Maximum number of steps in a history. */
   readonly steps: number;
 }
 
@@ -114,7 +121,8 @@ async function take({ edits }: Subject, environment: Environment, { act, dice }:
       return await environment.restartManager(dice, 'stop');
     case 'kill a manager':
       await environment.restartManager(dice, 'kill');
-      // Mostly its lease runs out before the history goes on. Otherwise the next steps may meet no leader.
+      // In two of three cases, wait until the killed manager's lease has expired. In the third, the next steps may run
+      // while there is no leader.
       return await environment.clock.advance(dice % 3 === 0 ? 0 : leaseTtlMs);
     case 'kill the leader at a write':
       return environment.disturb('kill', 1 + (dice % 5));
@@ -124,7 +132,8 @@ async function take({ edits }: Subject, environment: Environment, { act, dice }:
       history.releaseWatches();
       return history.holdWatches(pick(environment.collections(), dice) ?? '/pods');
     case 'lose events':
-      // Events that were held back never arrive, and neither do those that happen until the caches have listed again.
+      // Compacting forces the caches to relist. Watch events that were delayed, or that occur before the relist, are
+      // never delivered.
       history.breakWatches(new Error('the watch was lost'));
       history.releaseWatches();
       history.tick();

@@ -1,4 +1,7 @@
-/** The invariants of the small controllers that keep one thing in step with another. */
+/**
+ * Invariants of several small controllers, such as TTL-after-finished, pod garbage collection and node IPAM, for the
+ * randomized history tests.
+ */
 import {
   type Endpoints,
   type Job,
@@ -30,7 +33,7 @@ const deleteNode = ({ client }: Environment, dice: number): Promise<void> =>
   ignoringGone(client.resource(nodes).delete({ name: `node-${dice % 5}` }));
 
 const ttlAfterFinished: Subject = {
-  name: 'a Job goes when its time after the end is over, and no sooner',
+  name: 'a finished Job is deleted when its ttlSecondsAfterFinished expires, and not earlier',
   controllers: ['ttl-after-finished-controller'],
   nodes: 0,
   async arrange({ client }) {
@@ -58,7 +61,8 @@ const ttlAfterFinished: Subject = {
     },
   },
   async problems(environment) {
-    // No garbage collector runs, so a job that is deleted in the foreground stays to be seen.
+    // No garbage collector runs here, so a Job that was deleted in the foreground still exists, with a
+    // deletionTimestamp.
     const present = await all(environment, jobs);
     const deleted = present.filter(({ metadata }) => metadata.deletionTimestamp !== undefined);
     const due = present.filter(({ metadata, status }) => metadata.name === 'short' && status?.conditions);
@@ -67,7 +71,7 @@ const ttlAfterFinished: Subject = {
 };
 
 const podGc: Subject = {
-  name: 'the pods of a node that is gone go, and no others',
+  name: 'the pod garbage collector deletes the pods of deleted nodes, and no other pods',
   controllers: ['pod-garbage-collector-controller'],
   nodes: 0,
   async arrange(environment) {
@@ -89,7 +93,7 @@ const podGc: Subject = {
 };
 
 const nodeIpam: Subject = {
-  name: 'each node has a range of pod addresses of its own, while there are any',
+  name: 'each node has a unique pod CIDR, as long as the cluster CIDR has free subnets',
   controllers: ['node-ipam-controller'],
   nodes: 0,
   settings: () => ({ clusterCidrs: [{ cidr: '10.0.0.0/22', nodePrefixLength: 24 }] }),
@@ -109,7 +113,7 @@ const createRange = (environment: Environment, dice: number): Promise<void> =>
   create(environment, serviceCidrs, { metadata: { name: `r${dice % 3}` }, spec: { cidrs: [`10.${dice % 3}.0.0/24`] } });
 
 const serviceRanges: Subject = {
-  name: 'a ServiceCIDR is Ready, or goes if it was deleted',
+  name: 'a ServiceCIDR becomes Ready, and a deleted ServiceCIDR is removed',
   controllers: ['service-cidr-controller'],
   nodes: 0,
   arrange: (environment) => createRange(environment, 0),
@@ -133,7 +137,7 @@ function endpointsOf(dice: number): Endpoints {
 }
 
 const mirroring: Subject = {
-  name: 'slices show the Endpoints that are written by hand',
+  name: 'mirrored EndpointSlices match the user-written Endpoints',
   controllers: ['endpointslice-mirroring-controller'],
   nodes: 0,
   async arrange({ client }) {
@@ -168,12 +172,13 @@ const claimSpec = { accessModes: ['ReadWriteOnce'], resources: { requests: { sto
 const volumes = [{ name: 'scratch', ephemeral: { volumeClaimTemplate: { metadata: { name: '' }, spec: claimSpec } } }];
 
 const ephemeralVolumes: Subject = {
-  name: 'each ephemeral volume has a claim that its pod owns',
+  name: 'each ephemeral volume has a PersistentVolumeClaim that its pod owns',
   controllers: ['ephemeral-volume-controller'],
   nodes: 0,
   arrange: nothing,
   edits: {
-    // No garbage collector runs, so a name is not used again: the claim of the earlier pod would be in the way.
+    // Each pod gets a new name. No garbage collector runs here, so the claim of an earlier pod with the same name would
+    // still exist and block the new pod's claim.
     'create a pod': (environment) => createPod(environment, `web-${environment.server.history.revision}`, { volumes }),
     'delete a pod': deletePod,
     async 'delete a claim'(environment) {
@@ -189,7 +194,7 @@ const ephemeralVolumes: Subject = {
 };
 
 const policyStatus: Subject = {
-  name: 'the warnings of an admission policy are those of its newest generation',
+  name: "a ValidatingAdmissionPolicy's type-check warnings match its latest generation",
   controllers: ['validatingadmissionpolicy-status-controller'],
   nodes: 0,
   arrange: ({ client }) => client.resource(validatingAdmissionPolicies).create(buildPolicy({ expression: 'true' })),

@@ -1,11 +1,17 @@
-/** A transport that answers by itself what no invariant of a history is about, because thousands of histories would pay for it. */
+/**
+ * A transport that answers requests locally if no invariant depends on them, to speed up the thousands of randomized
+ * histories.
+ */
 import { type KubeObject, configMaps, groupDiscoveryList, pods, replicaSets } from '@flotilla/api';
 import type { Transport } from '@flotilla/api-client';
 
-/** Discovery tells only the kinds that histories give to the controllers of all kinds. Fifty more caches would stay empty. */
+/**
+ * A reduced discovery document that has only the resources which the histories use with controllers that watch all
+ * resources. Full discovery would start about fifty more caches, which would stay empty.
+ */
 const discovery = (['core', 'named'] as const).map((part) => groupDiscoveryList([configMaps, pods, replicaSets], part));
 
-/** Events are not stored, and a review of access allows everything. */
+/** Wraps a transport so that discovery is reduced, Events are discarded, and every SubjectAccessReview is allowed. */
 export function leanTransport(transport: Transport): Transport {
   return {
     ...transport,

@@ -1,16 +1,20 @@
 /**
- * Elections without idle heartbeats. Leases are granted for ever, so that minutes of rest cost nothing. The two things that a short lease
- * does happen all the same, at the times at which they would: the lease of a dead manager runs out, and a deposed manager is told so.
+ * Leader elections for tests that need no periodic keep-alives. Leases have a practically infinite TTL, so advancing
+ * the clock through idle minutes is cheap. Two effects of a short lease are still simulated with realistic timing: a
+ * dead manager's lease expires, and a deposed manager finds out that it has lost the lease.
  */
 import type { MemoryServer, Transport } from '@flotilla/api-client';
 import { type AsyncQueue, type Clock, type Randomness, createAsyncQueue } from '@flotilla/base';
 
 export const endlessTtlSeconds = 1_000_000_000;
-/** The life of the lease that is imitated. Its holder would renew it after each third. */
+/** The TTL of the simulated lease, in milliseconds. A real holder would renew it after every third of this time. */
 export const leaseTtlMs = 30_000;
 
 export interface QuietElections {
-  /** The elections as one manager sees them. A manager that is dead gives no lease back. */
+  /**
+   * Returns the election service for one controller manager. If the manager is dead, its lease is not revoked
+   * immediately but expires later.
+   */
   serviceFor(manager: { isDead(): boolean }): NonNullable<Transport['elections']>;
   deposeLeader(name: string): void;
 }

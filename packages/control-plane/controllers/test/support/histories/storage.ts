@@ -1,4 +1,4 @@
-/** The invariants of volumes and their claims. */
+/** Invariants of PersistentVolumes and PersistentVolumeClaims, for the randomized history tests. */
 import { mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { basename, join } from 'node:path';
@@ -17,7 +17,7 @@ import type { Subject } from './history.ts';
 import type { Environment } from './environment.ts';
 
 const binding: Subject = {
-  name: 'a claim and its volume belong to each other alone',
+  name: 'PersistentVolumeClaims and PersistentVolumes are bound one to one',
   controllers: [
     'persistentvolume-binder-controller',
     'persistentvolumeclaim-protection-controller',
@@ -80,10 +80,10 @@ const binding: Subject = {
 
 const claimSpec = { accessModes: ['ReadWriteOnce'], resources: { requests: { storage: '1Gi' } } };
 
-/** The place of the local volumes of the history that runs. */
+/** The temporary directory that contains the local volumes of the current history. */
 let directory = '';
 
-/** Puts a file into the volume of each claim that has one. */
+/** Writes a file into the volume of every bound claim. */
 async function writeData(environment: Environment): Promise<void> {
   for (const { spec } of await all(environment, persistentVolumeClaims)) {
     if (spec.volumeName === undefined) continue;
@@ -93,7 +93,7 @@ async function writeData(environment: Environment): Promise<void> {
 }
 
 const localVolumes: Subject = {
-  name: 'each claim of the local class has a directory and the size that it asks for, and no data outlives its claim',
+  name: 'each local PVC has a directory and its requested size, and no data remains after the PVC is deleted',
   controllers: [
     'local-volume-provisioner',
     'persistentvolume-binder-controller',
@@ -131,7 +131,8 @@ const localVolumes: Subject = {
       await all(environment, persistentVolumes),
     ];
     await writeData(environment);
-    // A leader that dies after it has made a directory leaves that behind, empty, if the claim goes before the next leader comes.
+    // Ignore empty directories. One can be left behind if a leader crashes after creating it and the claim is deleted
+    // before the next leader takes over.
     const directories = readdirSync(directory)
       .filter((name) => readdirSync(join(directory, name)).length > 0)
       .sort();
@@ -146,7 +147,7 @@ const localVolumes: Subject = {
     return differences(actual, { volumes: asked, claims: asked, directories: paths });
   },
   known: [
-    // The claim goes before it names the volume that was made for it.
+    // The claim is deleted after its volume was provisioned, but before its `volumeName` was set.
     [
       { act: 'conflicts', dice: 372_535, thenMs: 0 },
       { act: 'claim', dice: 0, thenMs: 0 },
@@ -156,7 +157,7 @@ const localVolumes: Subject = {
 };
 
 const attributesClasses: Subject = {
-  name: 'a class of volume attributes that is deleted stays exactly as long as a claim names it',
+  name: 'a deleted VolumeAttributesClass is kept exactly as long as a PVC refers to it',
   controllers: ['volumeattributesclass-protection-controller'],
   nodes: 0,
   async arrange(environment) {

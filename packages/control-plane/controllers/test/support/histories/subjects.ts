@@ -1,4 +1,7 @@
-/** All controllers whose invariants hold through random histories. */
+/**
+ * Lists all subjects of the randomized history tests. A subject is a set of controllers and the invariant that they
+ * must maintain.
+ */
 import { accessSubjects } from './access.ts';
 import { attachmentSubjects } from './attachments.ts';
 import { cloudSubjects } from './cloud.ts';

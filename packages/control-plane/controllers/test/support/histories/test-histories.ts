@@ -1,4 +1,7 @@
-/** One test for each subject. The histories run in threads: tap follows every promise of its own thread, which makes each of them dearer. */
+/**
+ * Defines one test for each subject of the randomized history tests. The histories run in worker threads, because tap
+ * tracks every promise in its own thread, which makes promises slower there.
+ */
 import { once } from 'node:events';
 import { Worker } from 'node:worker_threads';
 import { assert } from '@flotilla/base';
@@ -13,7 +16,7 @@ export function testHistories(t: Test, { threads, ...extent }: Extent & { readon
   t.jobs = threads;
   const idle = [...all];
   for (const { name } of subjects) {
-    t.test(`whatever happens, ${name}`, async (t) => {
+    t.test(`after random edits and faults, ${name}`, async (t) => {
       const thread = idle.pop();
       assert(thread !== undefined, 'each job has a thread');
       thread.postMessage(name, []);

@@ -1,10 +1,14 @@
-/** The thread in which histories run: it checks each subject whose name it gets, and answers with the failure, if there is one. */
+/**
+ * The worker thread that runs the randomized histories. For each subject name that it receives, it checks that subject
+ * and replies with the failure message, if there is one.
+ */
 import { parentPort, workerData } from 'node:worker_threads';
 import { assert, errorMessageOf } from '@flotilla/base';
 import { type Extent, checkHistories } from './history.ts';
 import { subjects } from './subjects.ts';
 
-// Each history aborts dozens of signals, and each abort makes an error. A failure is told by its steps, not by a stack.
+// Disable stack traces for speed: each history aborts dozens of signals, and each abort creates an error. A failure is
+// reported as a list of steps, so no stack trace is needed.
 Error.stackTraceLimit = 0;
 
 async function failureOf(name: string): Promise<string | undefined> {

@@ -1,4 +1,4 @@
-/** The invariants of the controllers that make pods. */
+/** Invariants of the workload controllers, for the randomized history tests. */
 import {
   type CronJob,
   type Job,
@@ -28,7 +28,7 @@ const relabel = async (environment: Parameters<typeof deletePod>[0], dice: numbe
 };
 
 const replicaSet: Subject = {
-  name: 'a ReplicaSet has exactly so many pods',
+  name: 'a ReplicaSet has exactly the desired number of pods',
   controllers: ['replicaset-controller'],
   nodes: 2,
   arrange: ({ client }) =>
@@ -62,7 +62,7 @@ const replicaSet: Subject = {
 
 const replicationController: Subject = {
   ...replicaSet,
-  name: 'a ReplicationController has exactly so many pods',
+  name: 'a ReplicationController has exactly the desired number of pods',
   controllers: ['replicationcontroller-controller'],
   arrange: ({ client }) =>
     client.resource(replicationControllers).create({
@@ -84,7 +84,7 @@ const replicationController: Subject = {
 };
 
 const deployment: Subject = {
-  name: 'a Deployment ends with one ReplicaSet, of the newest template',
+  name: 'a Deployment converges to one active ReplicaSet, which has the latest template',
   controllers: ['deployment-controller', 'replicaset-controller'],
   nodes: 2,
   arrange: ({ client }) =>
@@ -119,7 +119,7 @@ const deployment: Subject = {
 };
 
 const statefulSet: Subject = {
-  name: 'a StatefulSet has its members, all of the newest template',
+  name: 'a StatefulSet has one pod per ordinal, each with the latest template',
   controllers: ['statefulset-controller'],
   nodes: 2,
   arrange: ({ client }) =>
@@ -148,7 +148,7 @@ const statefulSet: Subject = {
 };
 
 const daemonSet: Subject = {
-  name: 'a DaemonSet has one pod on each node that it is for',
+  name: 'a DaemonSet has exactly one pod on each eligible node',
   controllers: ['daemonset-controller'],
   nodes: 4,
   arrange: ({ client }) =>
@@ -188,13 +188,14 @@ const daemonSet: Subject = {
 };
 
 /**
- * Every pod that ever succeeded with its finalizer, as the server's own history tells. A surplus pod loses the finalizer before it is
- * deleted, and its end does not count: it may succeed when a leader dies between the two writes.
+ * For each API server, the uids of all pods that succeeded while they had the Job's tracking finalizer, recorded from
+ * the server's writes. Surplus pods are excluded: their finalizer is removed before they are deleted, and they can
+ * still succeed if the leader crashes between those two writes.
  */
 const successes = new WeakMap<object, Set<string>>();
 
 const job: Subject = {
-  name: 'a Job runs as many pods to success as it needs, and counts each once',
+  name: 'a Job runs exactly as many successful pods as it needs, and counts each of them once',
   controllers: ['job-controller'],
   nodes: 2,
   async arrange({ client, server }) {
@@ -245,7 +246,8 @@ const job: Subject = {
     );
   },
   known: [
-    // The cache of pods shows that successes are counted, and the cache of jobs does not show the count.
+    // The pod cache shows that the finalizers of the succeeded pods were removed, while the Job cache does not yet show
+    // the status that counts them.
     [
       { act: 'parallelism', dice: 3, thenMs: 100 },
       { act: 'delay a watch', dice: 2, thenMs: 4000 },
@@ -254,7 +256,7 @@ const job: Subject = {
 };
 
 const cronJob: Subject = {
-  name: 'a CronJob has one job for each time, and keeps few',
+  name: 'a CronJob keeps creating Jobs on schedule, and limits its Job history',
   controllers: ['cronjob-controller', 'job-controller'],
   nodes: 2,
   arrange: ({ client }) =>
@@ -294,7 +296,7 @@ const cronJob: Subject = {
 };
 
 const autoscaler: Subject = {
-  name: 'an autoscaler ends at a size that the load asks for',
+  name: 'a HorizontalPodAutoscaler converges to the replica count that the load requires',
   controllers: ['horizontal-pod-autoscaler-controller', 'replicaset-controller'],
   nodes: 2,
   async arrange({ client, load }) {
