@@ -1,4 +1,7 @@
-/** The frame of the dashboard: the sidebar, the keys, and the page that the address names. */
+/**
+ * The entry point and layout of the dashboard. It renders the sidebar and the page that the URL selects, and handles
+ * the keyboard shortcuts.
+ */
 import { type VNode, render } from 'preact';
 import { useErrorBoundary, useLayoutEffect, useState } from 'preact/hooks';
 import { Menu, mainPages, pages } from './menu.tsx';
@@ -14,7 +17,7 @@ function Dashboard(): VNode {
   const route = useRoute();
   const { place, namespace } = route;
   const discovery = useDiscovery();
-  // Collect on every page, so that a chart has a history when it appears.
+  // Collect resource usage on every page, so that a chart already has past samples when it is first shown.
   useUsage(namespace);
   const [isMenuOpen, setIsMenuOpen] = useState(false);
   const page = 'page' in place ? place.page : place.object.kind;
@@ -75,7 +78,7 @@ function onKey(event: KeyboardEvent): void {
 addEventListener('keydown', onKey);
 render(<Dashboard />, document.body);
 
-/** Toggle dark mode. The system decides until the user does. */
+/** A button that toggles dark mode. Until the user clicks it, the theme follows the system preference. */
 function ThemeSwitch(): VNode {
   const [chosen, setChosen] = useState(() => localStorage.getItem('theme') ?? '');
   useLayoutEffect(() => {

@@ -1,4 +1,4 @@
-/** The pages, and the menu that leads to them. */
+/** Defines the pages of the dashboard and the navigation menu that links to them. */
 import type { VNode } from 'preact';
 import { linkTo } from './objects/route.ts';
 import { ClustersPage, RecommendationsPage, StacksPage } from './pages/addons.tsx';
@@ -11,7 +11,7 @@ import { WorkloadsPage } from './pages/workloads.tsx';
 import { lazyComponent } from './parts/lazy.tsx';
 import { type Resource, findServedResource } from './server/discovery.ts';
 
-/** The digit keys choose these. */
+/** The pages of the main menu. The digit keys of the keyboard select them, in this order. */
 export const mainPages = [
   { page: 'overview', title: 'Overview', Page: OverviewPage },
   { page: 'workloads', title: 'Workloads', Page: WorkloadsPage },
@@ -21,7 +21,7 @@ export const mainPages = [
   { page: 'kinds', title: 'All kinds', Page: KindsPage },
 ];
 
-/** Each is in the menu while the server has its kind. */
+/** The pages of add-ons. Each page appears in the menu only if the API server serves the page's `kind`. */
 const addonPages = [
   { page: 'stacks', title: 'Stacks', Page: StacksPage, kind: 'StackService' },
   { page: 'recommendations', title: 'Recommendations', Page: RecommendationsPage, kind: 'VerticalPodAutoscaler' },
@@ -41,7 +41,10 @@ const commonKinds = [
   { page: 'Namespace', title: 'Namespaces' },
 ];
 
-/** The groups of Kubernetes and of the add-ons. */
+/**
+ * Matches the API groups of Kubernetes and of Flotilla's add-ons. Kinds in any other group are listed under "Custom
+ * resources".
+ */
 const ownGroups = /^[^.]*$|\.(k8s\.io|flotilla\.dev|clusternet\.io)$/;
 
 export function Menu({

@@ -1,4 +1,4 @@
-/** The custom resources of add-ons, as far as the page reads them. */
+/** Types for the custom resources of add-ons, with only the fields that the dashboard reads. */
 import type { KubeObject, ResourceList } from '@flotilla/api';
 
 export interface StackService extends KubeObject {

@@ -1,4 +1,4 @@
-/** Amounts of CPU and memory, in cores and bytes. */
+/** Parses, sums and formats amounts of CPU (in cores) and memory (in bytes). */
 import type { Pod, ResourceList } from '@flotilla/api';
 
 export const resourceNames = ['cpu', 'memory'] as const;
@@ -7,7 +7,9 @@ export const resourceTitles = { cpu: 'CPU', memory: 'Memory' } as const;
 
 export const sum = (amounts: readonly number[]): number => amounts.reduce((total, amount) => total + amount, 0);
 
-/** A quantity that the server has checked, such as `250m` or `1Gi`, as a number that is exact enough to draw. */
+/**
+ * Converts a valid Kubernetes quantity, such as `250m` or `1Gi`, to a number. The result is precise enough for charts.
+ */
 export function parseAmount(quantity: string | number = 0): number {
   const [, digits, prefix = '_', binary] = /^(.*?)([numkKMGTPE])?(i)?$/.exec(String(quantity)) ?? [];
   const power = 'num_kMGTPE'.indexOf(prefix.replace('K', 'k')) - 3;
@@ -28,7 +30,10 @@ export function capacityText(list: ResourceList | undefined): string | undefined
   );
 }
 
-/** The total requests of the pods while they run: those of a whole pod, or else of its containers and sidecars. */
+/**
+ * Returns the total request of the pods for a resource. For each pod it uses the pod-level request if there is one, and
+ * otherwise the requests of its containers and sidecars.
+ */
 export function sumPodRequests(pods: readonly Pod[], resource: ResourceName): number {
   const requesters = pods.flatMap(({ spec }) => {
     if (spec.resources?.requests?.[resource] !== undefined) return [spec.resources];

@@ -1,10 +1,10 @@
-/** The consequences of a change, which the page tells the user before it makes the change. */
+/** Builds the warnings that the dashboard shows before the user confirms an action, such as a drain or a deletion. */
 import type { CronJob, Job, KubeObject, Pod, autoscalingV2 } from '@flotilla/api';
 import { conditionsOf } from './health.ts';
 import { controllerUidOf, occupiesNode } from './holdings.ts';
 import { objectKeyOf, qualifiedKindName } from './kinds.ts';
 
-/** A drain leaves static pods and those of DaemonSets. */
+/** Returns true if a drain evicts the pod. A drain skips static pods and DaemonSet pods. */
 export function isEvictedByDrain({ metadata: { annotations, ownerReferences } }: Pod): boolean {
   return (
     annotations?.['kubernetes.io/config.mirror'] === undefined &&
@@ -12,7 +12,10 @@ export function isEvictedByDrain({ metadata: { annotations, ownerReferences } }:
   );
 }
 
-/** Warns of the pods of a node for which `kubectl drain` demands `--force` or `--delete-emptydir-data`. */
+/**
+ * Returns warnings about the pods on a node for which `kubectl drain` would require `--force` or
+ * `--delete-emptydir-data`.
+ */
 export function drainWarnings(pods: readonly Pod[]): readonly string[] {
   const evicted = pods.filter((pod) => occupiesNode(pod) && isEvictedByDrain(pod));
   const warn = (text: string, applies: (pod: Pod) => unknown): readonly string[] => {
@@ -25,7 +28,10 @@ export function drainWarnings(pods: readonly Pod[]): readonly string[] {
   ];
 }
 
-/** To delete an object of these kinds, the user types its name. */
+/**
+ * The warning for each kind whose deletion is especially destructive. To delete an object of such a kind, the user must
+ * type its name.
+ */
 const graveLosses = new Map([
   ['Namespace', 'Everything in it is deleted too.'],
   ['CustomResourceDefinition', 'All objects of this kind are deleted too.'],
@@ -34,7 +40,10 @@ const graveLosses = new Map([
   ['Node', 'Its pods are deleted too, regardless of disruption budgets.'],
 ]);
 
-/** Says what else happens when the object is deleted, and whether the user must type its name. */
+/**
+ * Returns a text about the side effects of deleting the object. `isGrave` is true if the user must type the object's
+ * name to confirm.
+ */
 export function deletionWarning(object: KubeObject): { readonly text: string; readonly isGrave: boolean } {
   const loss = graveLosses.get(qualifiedKindName(object));
   const usual = controllerUidOf(object)
@@ -43,7 +52,10 @@ export function deletionWarning(object: KubeObject): { readonly text: string; re
   return { text: loss ?? usual, isGrave: loss !== undefined };
 }
 
-/** The autoscaler, or else the controller, that may undo a change to the object's replicas. */
+/**
+ * Returns the HorizontalPodAutoscaler that targets the object or, if there is none, the object's controller. Either may
+ * revert a manual change of the replica count.
+ */
 export function findReplicaManager(
   { kind, metadata: { name, ownerReferences } }: KubeObject,
   autoscalers: readonly autoscalingV2.HorizontalPodAutoscaler[],
@@ -56,12 +68,15 @@ export function findReplicaManager(
     : ownerReferences?.find(({ controller }) => controller);
 }
 
-/** Warns that a run by hand overlaps with the CronJob's unfinished Jobs. Undefined if it has none. */
+/**
+ * Returns a warning that a manual run of the CronJob will overlap with its unfinished Jobs, or undefined if it has no
+ * unfinished Jobs.
+ */
 export function overlapWarning({ metadata }: CronJob, jobs: readonly Job[]): string | undefined {
   const isFinished = (job: Job): boolean =>
     conditionsOf(job).some(({ type, status }) => (type === 'Complete' || type === 'Failed') && status === 'True');
   const unfinished = jobs.filter((job) => controllerUidOf(job) === metadata.uid && !isFinished(job));
   if (unfinished.length === 0) return undefined;
   const names = unfinished.map((job) => job.metadata.name).join(', ');
-  return `The new Job runs beside ${names}: concurrencyPolicy does not apply to it.`;
+  return `The new Job will overlap with ${names}: concurrencyPolicy does not apply to it.`;
 }

@@ -1,4 +1,4 @@
-/** The endpoints of a Service, and why there are none. */
+/** Lists the endpoints of a Service, and explains why a Service has no ready endpoints. */
 import type { EndpointSlice, Pod, Service, StringMap } from '@flotilla/api';
 import { assessHealth } from './health.ts';
 import { allContainers } from './pod-spec.ts';
@@ -13,7 +13,9 @@ export interface Endpoint {
 export const labelTexts = (labels: StringMap = {}): readonly string[] =>
   Object.entries(labels).map((label) => label.join('='));
 
-/** One for each address and port. A Service without ports, which can only be headless, has one for each address. */
+/**
+ * Returns one entry per address and port of the Service. A headless Service without ports gets one entry per address.
+ */
 export function listServiceEndpoints(
   { metadata, spec }: Service,
   slices: readonly EndpointSlice[],
@@ -35,7 +37,10 @@ export function listServiceEndpoints(
   });
 }
 
-/** @param pods all pods of the Service's namespace. */
+/**
+ * Returns a message that explains why the Service has no ready endpoints.
+ * @param pods all pods in the Service's namespace
+ */
 export function whyNoEndpoints({ metadata, spec }: Service, pods: readonly Pod[]): string {
   const selector = labelTexts(spec.selector);
   if (selector.length === 0)

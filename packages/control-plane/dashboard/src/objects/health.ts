@@ -1,4 +1,7 @@
-/** How an object is doing: a word for it, and the reason where it is pending or blocked. */
+/**
+ * Assesses the health of an object for display: a short status text, and the reason if the object is pending, failing
+ * or blocked.
+ */
 import type { ContainerStatus, Job, KubeObject, Node, Pod } from '@flotilla/api';
 import { isReady } from '@flotilla/api/conditions';
 import { serviceProblem } from '@flotilla/api/urls';
@@ -6,7 +9,7 @@ import { isKind } from './kinds.ts';
 
 export interface Health {
   readonly tone: 'good' | 'waiting' | 'bad' | 'done';
-  /** Empty for an object that has no state. */
+  /** The short status text, such as `Running` or `2/3 ready`. Empty for an object that has no status. */
   readonly word: string;
   /** The reason, when the object needs attention. */
   readonly why?: string | undefined;
@@ -20,7 +23,7 @@ export interface Condition {
 }
 
 export function conditionsOf(object: KubeObject): readonly Condition[] {
-  // The status of a custom resource may have any shape.
+  // The value is checked before use, because the status of a custom resource can have any shape.
   const conditions = (object as { status?: { conditions?: unknown } }).status?.conditions;
   return Array.isArray(conditions) ? (conditions as Condition[]).filter(Boolean) : [];
 }
@@ -58,7 +61,10 @@ const phases = [
   { tone: 'bad', pattern: /^(Failed|Lost|Unhealthy)$/ },
 ] as const;
 
-/** The health of any other kind, by its main condition or its phase. */
+/**
+ * Assesses an object of a kind that has no special handling, from its Ready, Available or Established condition, or
+ * else from its phase.
+ */
 function conventionalHealth(object: KubeObject): Health {
   const main = conditionsOf(object).find(({ type = '' }) => ['Ready', 'Available', 'Established'].includes(type));
   if (main)
@@ -77,7 +83,7 @@ function whyItStays(object: KubeObject): string | undefined {
   return obstacles.map(({ message }) => message).join('. ') || undefined;
 }
 
-/** Reasons for waiting that are normal for every container. */
+/** The container waiting reasons that occur in every normal start and do not indicate a problem. */
 const usualWaits = new Set(['ContainerCreating', 'PodInitializing']);
 
 function podHealth(pod: Pod): Health {
@@ -88,7 +94,7 @@ function podHealth(pod: Pod): Health {
   if (unplaced && !pod.spec.nodeName) return { ...failing(unplaced), tone: 'waiting' };
   for (const { name, state, lastState } of [...initContainerStatuses, ...containerStatuses]) {
     const { waiting, terminated } = state ?? {};
-    // The kubelet's own message names only the pause.
+    // Show how the container exited, because the kubelet's CrashLoopBackOff message mentions only the backoff.
     if (waiting?.reason === 'CrashLoopBackOff' && lastState?.terminated)
       return failing({ ...waiting, message: `${howItEnded(name, lastState.terminated)}; waiting to restart` });
     if (waiting?.reason && !usualWaits.has(waiting.reason)) return failing(waiting);
@@ -103,7 +109,10 @@ function podHealth(pod: Pod): Health {
   };
 }
 
-/** False for a pod that is pending, has ended, or has a container that waits to be restarted. */
+/**
+ * Returns true if the pod is running. Returns false if it is pending or finished, or has a container that is waiting to
+ * be restarted.
+ */
 export function isPodRunning({ status }: Pod): boolean {
   const states = status?.containerStatuses?.map(({ state }) => state) ?? [];
   return status?.phase === 'Running' && states.some((one) => one?.running) && !states.some((one) => one?.waiting);

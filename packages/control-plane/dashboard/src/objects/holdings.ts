@@ -1,8 +1,8 @@
-/** The pods that nodes and workloads hold. */
+/** Groups pods by the nodes and workloads that they belong to. */
 import type { KubeObject, Pod } from '@flotilla/api';
 import type { StackService } from './addon-kinds.ts';
 
-/** The uid of the object's controller. */
+/** Returns the uid of the object's controlling owner, if it has one. */
 export function controllerUidOf({ metadata }: KubeObject): string | undefined {
   return metadata.ownerReferences?.find(({ controller }) => controller)?.uid;
 }
@@ -12,12 +12,15 @@ export function occupiesNode({ spec, status }: Pod): boolean {
   return Boolean(spec.nodeName) && status?.phase !== 'Succeeded' && status?.phase !== 'Failed';
 }
 
-/** Node name → the pods that occupy the node. */
+/** Groups the scheduled, unfinished pods by node name. */
 export function podsByNode(pods: readonly Pod[]): ReadonlyMap<string | undefined, readonly Pod[]> {
   return Map.groupBy(pods.filter(occupiesNode), ({ spec }) => spec.nodeName);
 }
 
-/** The uid of a workload → its pods. The pods of a ReplicaSet or a Job count for the Deployment or CronJob above it too. */
+/**
+ * Groups pods by the uid of their workload. The pods of a ReplicaSet or Job are also listed under the Deployment or
+ * CronJob that controls it.
+ */
 export function podsByWorkload(
   pods: readonly Pod[],
   workloads: readonly KubeObject[],
@@ -30,7 +33,7 @@ export function podsByWorkload(
   return held;
 }
 
-/** The workloads that no other one of the list controls. */
+/** Returns the workloads that are not controlled by another workload in the list. */
 export function topLevel(workloads: readonly KubeObject[]): readonly KubeObject[] {
   const uids = new Set(workloads.map(({ metadata }) => metadata.uid));
   return workloads.filter((workload) => !uids.has(controllerUidOf(workload)));

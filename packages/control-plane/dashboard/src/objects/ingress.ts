@@ -1,4 +1,4 @@
-/** The rules of an Ingress, and whether their backends can answer. */
+/** Lists the rules of an Ingress, and checks whether their backends can serve traffic. */
 import type { EndpointSlice, Ingress, IngressBackend, Service } from '@flotilla/api';
 import { listServiceEndpoints } from './endpoints.ts';
 import type { Health } from './health.ts';
@@ -15,7 +15,10 @@ export function listRules({ spec }: Ingress): readonly Rule[] {
   return spec.defaultBackend ? [...rules, { match: '(default)', backend: spec.defaultBackend.service }] : rules;
 }
 
-/** @param services those of the Ingress's namespace. */
+/**
+ * Checks that the Service and port of an Ingress rule exist, and that the Service has a ready endpoint.
+ * @param services the Services in the Ingress's namespace
+ */
 export function backendHealth(
   { backend }: Rule,
   services: readonly Service[],

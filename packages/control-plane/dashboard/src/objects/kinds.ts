@@ -1,6 +1,7 @@
 /**
- * Names for kinds and objects. A kind that the page has code for goes by its plain name, as does one of the core group. Any other
- * has its group appended, so that `Service.serving.knative.dev` is never taken for a `Service`.
+ * Defines how the dashboard names kinds and refers to objects. Kinds in the core group, and kinds that the dashboard
+ * has specific code for, use their plain name. Any other kind has its group appended, so that
+ * `Service.serving.knative.dev` is never mistaken for a `Service`.
  */
 import type * as api from '@flotilla/api';
 import type { ManagedCluster, StackService, VerticalPodAutoscaler } from './addon-kinds.ts';
@@ -45,11 +46,11 @@ const knownKinds = new Map<string, readonly (keyof Objects)[]>([
 export type ObjectOf<K extends string> = K extends keyof Objects ? Objects[K] : api.KubeObject;
 
 export interface Reference {
-  /** As `qualifiedKindName` returns it. */
+  /** The kind, in the form that `qualifiedKindName` returns. */
   readonly kind: string;
-  /** Ignored for a cluster-scoped kind. */
+  /** The object's namespace. It is ignored for a cluster-scoped kind. */
   readonly namespace?: string | undefined;
-  /** Absent: the whole collection. */
+  /** The object's name. If it is absent, the reference is to the whole collection. */
   readonly name?: string | undefined;
 }
 

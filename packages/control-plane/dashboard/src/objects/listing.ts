@@ -1,15 +1,15 @@
-/** How tables filter, sort and print their rows. */
+/** Filters, sorts and formats the rows of the dashboard's tables. */
 import type { Cell, KubeObject } from '@flotilla/api';
 import { assessHealth } from './health.ts';
 
 export interface SortableColumn<T> {
   readonly title: string;
-  /** Lets the user sort a list by this column. */
+  /** Returns the value by which a row is sorted. Only columns that have this function are sortable. */
   readonly sortKey?: ((object: T) => string | number) | undefined;
 }
 
 export interface Order {
-  /** The title of a column. */
+  /** The title of the column to sort by. */
   readonly title: string;
   readonly direction: 'ascending' | 'descending';
 }
@@ -30,18 +30,21 @@ export function sortRows<T>(
   return (order?.direction === 'descending' ? keyed.reverse() : keyed).map(({ row }) => row);
 }
 
-/** The text of an object that a filter searches by default. */
+/** Returns the text that a table filter searches by default: the object's kind, namespace, name and status. */
 export function searchableText(object: KubeObject): string {
   return [object.kind, object.metadata.namespace, object.metadata.name, assessHealth(object).word].join(' ');
 }
 
-/** Keeps the rows whose text contains every word of the filter, in any case. */
+/** Returns the rows whose text contains every word of the filter, ignoring case. */
 export function filterRows<T>(rows: readonly T[], filter: string, toText: (row: T) => string): readonly T[] {
   const words = filter.toLowerCase().split(' ');
   return rows.filter((row) => words.every((word) => toText(row).toLowerCase().includes(word)));
 }
 
-/** A cell of the server's table. One that kubectl would print as `<none>` stays empty. */
+/**
+ * Formats a cell of a Table from the API server. A cell that kubectl would print as `<none>` or `<unset>` becomes an
+ * empty string.
+ */
 export function cellText(cell: Cell | undefined): string {
   if (cell === null || cell === undefined || cell === '<none>' || cell === '<unset>') return '';
   return typeof cell === 'object' ? JSON.stringify(cell) : String(cell);
@@ -54,7 +57,10 @@ const units = [
   { suffix: 's', ms: 1_000 },
 ] as const;
 
-/** An age such as `90s` or `3h`, in the largest unit that fits twice, and the length of that unit. */
+/**
+ * Formats an age in the largest unit that gives a value of at least 2, such as `90s` or `3h`. Also returns the length
+ * of that unit in milliseconds.
+ */
 export function formatAge(ageMs: number): { readonly text: string; readonly unitMs: number } {
   const { suffix, ms } = units.find((unit) => ageMs >= 2 * unit.ms) ?? units[3];
   return { text: `${Math.floor(Math.max(0, ageMs) / ms)}${suffix}`, unitMs: ms };

@@ -1,33 +1,39 @@
-/** The containers whose logs make up the log of a workload, and the merging of their lines. */
+/** Finds the containers whose logs make up the combined log of a workload, and merges their lines. */
 import type { Pod } from '@flotilla/api';
 
-/** A container that has been started at least once. */
+/** A container that has a log, because it has been started at least once. */
 export interface LogSource {
-  /** Stays the same when the container restarts. */
+  /** A unique key for the container, which does not change when the container restarts. */
   readonly key: string;
   readonly pod: Pod;
   readonly container: string;
-  /** The pod's name, followed by the container's if the pod has several. */
+  /** The display name: the pod's name, followed by the container's name if the pod has several containers. */
   readonly label: string;
   readonly restartCount: number;
   readonly isRunning: boolean;
 }
 
 export interface LogLine {
-  /** With its line break. */
+  /** The text of the line, including its line break. */
   readonly text: string;
-  /** The label of its source, in the log of a workload. */
+  /** The label of the container that wrote the line. Set only in the combined log of a workload. */
   readonly source?: string;
 }
 
 export interface TimedLine extends LogLine {
-  /** Never less than that of the source's line before, so that sorting keeps their order. */
+  /**
+   * The line's timestamp in milliseconds, for sorting. It is never less than that of the same container's previous
+   * line, so sorting preserves each container's order.
+   */
   readonly timeMs: number;
-  /** As the kubelet has written it. */
+  /** The line's timestamp, exactly as the kubelet wrote it. */
   readonly time: string;
 }
 
-/** Running containers come first, then those of newer pods. */
+/**
+ * Returns the containers of the given pods that have a log. Running containers come first, and within each group the
+ * containers of newer pods.
+ */
 export function listLogSources(pods: readonly Pod[]): readonly LogSource[] {
   const sources = pods.flatMap((pod) => {
     const { initContainerStatuses = [], containerStatuses = [] } = pod.status ?? {};
@@ -49,7 +55,7 @@ export function listLogSources(pods: readonly Pod[]): readonly LogSource[] {
   );
 }
 
-/** Merges the lines of several sources by their times. */
+/** Merges the log lines of several containers in timestamp order. */
 export function mergeLines(logs: readonly (readonly TimedLine[])[]): readonly TimedLine[] {
   return logs.flat().sort((one, other) => one.timeMs - other.timeMs);
 }

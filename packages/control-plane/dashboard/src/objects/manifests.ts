@@ -1,17 +1,20 @@
-/** The objects in a text that the user wants to create: YAML documents or JSON, with Lists unpacked. */
+/**
+ * Parses the text on the Create page into individual manifests. The text can be YAML documents or JSON, and a List is
+ * split into its items.
+ */
 import { type Document, isMap, isSeq, parseAllDocuments, stringify } from 'yaml';
 
 export interface Manifest {
   readonly apiVersion: string;
   readonly kind: string;
-  /** The name, or else the `generateName`. Empty if it has neither. */
+  /** The object's name, or its `generateName` if it has no name. Empty if it has neither. */
   readonly name: string;
-  /** Whether the server chooses the name, so that each request creates another object. */
+  /** True if the API server generates the name, so that every create request makes a new object. */
   readonly generatesName: boolean;
   readonly namespace: string | undefined;
-  /** The object alone. */
+  /** The YAML text of this single object. */
   readonly yaml: string;
-  /** The group and kind that a CustomResourceDefinition defines, as `example.com/Widget`. */
+  /** For a CustomResourceDefinition, the group and kind that it defines, e.g. `example.com/Widget`. */
   readonly defines: string | undefined;
 }
 
@@ -19,15 +22,19 @@ export type ParsedManifests = { readonly manifests: readonly Manifest[] } | { re
 
 const apiVersionPattern = /^([a-z\d][a-z\d.-]*\/)?[a-z\d]+$/;
 
-/** Only the server interprets values, as it does for kubectl. Here they stay text, so `0644` and `yes` arrive as they were typed. */
+/**
+ * Splits YAML or JSON text into manifests, or returns a problem to show to the user. Scalars are kept as strings and
+ * only the API server interprets them, so values such as `0644` and `yes` are sent exactly as typed.
+ */
 export function parseManifests(text: string): ParsedManifests {
   const documents: readonly Document.Parsed[] = parseAllDocuments(text, { schema: 'failsafe' });
   const [error] = documents.flatMap(({ errors }) => errors);
-  // The lines after the first quote the text.
+  // Show only the first line of the parser's message, because the following lines just quote the input.
   if (error) return { problem: `This is not valid YAML: ${error.message.replace(/:\n[^]*/, '')}` };
   const manifests: Manifest[] = [];
   for (const { contents, range } of documents) {
-    // An empty document, or one with only comments, has a value that takes no space.
+    // Skip a document that is empty or has only comments. The parser gives such a document a value with a zero-length
+    // range.
     if (!contents || contents.range[0] === contents.range[1]) continue;
     const items = isMap(contents) && textAt(contents, 'kind')?.endsWith('List') && contents.get('items');
     for (const node of isSeq(items) ? items.items : [contents]) {
@@ -39,7 +46,11 @@ export function parseManifests(text: string): ParsedManifests {
   return { manifests };
 }
 
-/** Returns the end of a sentence if the node is not an object. @param source undefined for an item of a List. */
+/**
+ * Converts a YAML node to a manifest. If the node is not a valid object, returns the problem as the end of a sentence
+ * that begins with "Object N".
+ * @param source the text of the YAML document, or undefined for an item of a List
+ */
 function toManifest(node: unknown, source: string | undefined): Manifest | string {
   const [apiVersion, kind] = [textAt(node, 'apiVersion'), textAt(node, 'kind')];
   if (!apiVersion || !kind) return 'needs an apiVersion and a kind';
@@ -60,7 +71,7 @@ function toManifest(node: unknown, source: string | undefined): Manifest | strin
 
 function formatItem(node: unknown): string | undefined {
   try {
-    // The marker keeps the server from taking an item in flow style for JSON.
+    // The `---` marker prevents the API server from mistaking a flow-style item, which starts with `{`, for JSON.
     return `---\n${stringify(node, { schema: 'failsafe', lineWidth: 0 })}`;
   } catch (error) {
     if (error instanceof Error && error.message.startsWith('Unresolved alias')) return undefined;

@@ -1,4 +1,4 @@
-/** The pod spec of an object, and the objects that it refers to. */
+/** Finds the pod spec of a pod or workload, and the objects that the spec refers to. */
 import type { Container, KubeObject, PodSpec } from '@flotilla/api';
 import { type Reference, isKind } from './kinds.ts';
 
@@ -15,11 +15,14 @@ export function allContainers(spec: PodSpec | undefined): readonly Container[] {
 }
 
 export interface Dependency extends Reference {
-  /** For example "mounted at /data". */
+  /** Describes how the pod uses the object, for example "mounted at /data". */
   readonly how: string;
 }
 
-/** The claims, ConfigMaps, Secrets and ServiceAccount that a pod or workload uses. One that is used in two ways appears twice. */
+/**
+ * Returns the PersistentVolumeClaims, ConfigMaps, Secrets and ServiceAccount that a pod or workload uses. An object
+ * that is used in two ways is listed twice.
+ */
 export function findDependencies(object: KubeObject): readonly Dependency[] {
   const spec = podSpecOf(object);
   const containers = allContainers(spec);

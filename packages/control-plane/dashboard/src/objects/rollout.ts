@@ -1,4 +1,7 @@
-/** The rollout and the revisions of a workload, as in `kubectl rollout status` and `history`. */
+/**
+ * Computes the rollout status and the revision history of a workload, like `kubectl rollout status` and
+ * `kubectl rollout history`.
+ */
 import type {
   ControllerRevision,
   DaemonSet,
@@ -21,7 +24,7 @@ export interface Revision {
   readonly source: ReplicaSet | ControllerRevision;
 }
 
-/** Newest first. */
+/** Returns the workload's revisions from its ReplicaSets or ControllerRevisions, newest first. */
 export function listRevisions(
   { metadata }: RollingWorkload,
   sources: readonly Revision['source'][],

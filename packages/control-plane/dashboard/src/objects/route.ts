@@ -1,6 +1,7 @@
 /**
- * The current route. It is kept in the URL fragment, so links and the back button work: `#/pods?namespace=shop` is a
- * page, `#/Secret` the list of a kind, `#/Pod/shop/web-1/logs` a tab of an object.
+ * The dashboard's routing. The current route is stored in the URL fragment, so that links and the back button work. For
+ * example, `#/pods?namespace=shop` is a page, `#/Secret` is the list of a kind, and `#/Pod/shop/web-1/logs` is a tab of
+ * an object.
  */
 import { useEffect, useState } from 'preact/hooks';
 import type { Reference } from './kinds.ts';
@@ -9,11 +10,13 @@ export type Place = { readonly page: string } | { readonly object: Reference; re
 
 export interface Route {
   readonly place: Place;
-  /** The namespace that lists show; undefined: all. */
+  /** The namespace that lists are filtered by, or undefined for all namespaces. */
   readonly namespace: string | undefined;
 }
 
-/** Unlike `decodeURIComponent`, it accepts a mistyped address. */
+/**
+ * Decodes a URL path segment. Unlike `decodeURIComponent`, it does not throw on a malformed escape in a mistyped URL.
+ */
 const decoded = (segment: string): string => new URLSearchParams(`s=${segment}`).get('s') ?? '';
 
 function currentRoute(): Route {
@@ -23,7 +26,11 @@ function currentRoute(): Route {
   return { place, namespace: new URLSearchParams(query).get('namespace') || undefined };
 }
 
-/** @param namespace the namespace for lists, empty for all. Default: the one that is chosen now. */
+/**
+ * Returns the URL fragment that links to a page or an object.
+ * @param namespace the namespace that lists are filtered by, or an empty string for all. Default: the currently
+ *   selected namespace
+ */
 export function linkTo(place: Place, namespace = currentRoute().namespace): string {
   const segments =
     'page' in place ? [place.page] : [place.object.kind, place.object.namespace, place.object.name, place.tab];

@@ -1,6 +1,7 @@
 /**
- * Hides the values of Secrets, also of those inside other objects, such as the templates for child clusters. All annotations of such
- * an object are hidden too: kubectl and other tools keep a copy of what they applied there.
+ * Masks the values of Secrets, including Secrets that are embedded in other objects, such as the templates for child
+ * clusters. All annotations of such an object are masked too, because kubectl and other tools store a copy of the
+ * applied object in an annotation.
  */
 import type { ConfigMap, KubeObject, Secret } from '@flotilla/api';
 
@@ -17,7 +18,8 @@ function mapValues(fields: Fields, change: (value: unknown, key: string) => unkn
 
 function secretFieldsOf({ kind, feed }: Fields): readonly string[] {
   if (kind === 'Secret') return ['data', 'stringData'];
-  // Clusternet's Descriptions and overrides name their object in `feed`, and hold it as text.
+  // Clusternet's Descriptions and overrides identify their target object in `feed`, and contain its content as text in
+  // `raw` or `overrides`.
   return isObject(feed) && feed['kind'] === 'Secret' ? ['raw', 'overrides'] : [];
 }
 
@@ -47,7 +49,10 @@ function decoded(base64: string): string {
   return text.includes('\uFFFD') ? `(${bytes.length} bytes of binary data)` : text;
 }
 
-/** The keys and values of a ConfigMap or a Secret, as text. A masked value stays masked. */
+/**
+ * Returns the keys and values of a ConfigMap or Secret, with base64 values decoded to text. A masked value stays
+ * masked.
+ */
 export function dataEntries(object: ConfigMap | Secret): readonly (readonly [string, string])[] {
   const { data = {}, binaryData = {} } = object.kind === 'Secret' ? { binaryData: object.data } : (object as ConfigMap);
   return [...Object.entries(data), ...Object.entries(binaryData).map(([key, value]) => [key, decoded(value)] as const)];

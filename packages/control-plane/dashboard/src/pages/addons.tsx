@@ -1,4 +1,4 @@
-/** The pages of the add-ons `compose`, `capacity` and `multicluster`. */
+/** The dashboard pages for the `compose`, `capacity` and `multicluster` add-ons. */
 import type { VNode } from 'preact';
 import type { ManagedCluster, StackService, VerticalPodAutoscaler } from '../objects/addon-kinds.ts';
 import {
@@ -20,7 +20,7 @@ import { type Scope, useObjects } from '../server/use-objects.ts';
 import { useWorkloads } from '../server/use-workloads.ts';
 import { KindPage } from './kinds.tsx';
 
-/** A stack, or Compose project, is the namespace of its name. */
+/** Lists the services of each stack. A stack is a Compose project, and lives in a namespace with the same name. */
 export function StacksPage(scope: Scope): VNode {
   const [services, pods] = [useObjects('StackService', scope), useObjects('Pod', scope)];
   const columns: readonly Column<StackService>[] = [
@@ -70,7 +70,8 @@ export function RecommendationsPage(scope: Scope): VNode {
     const workload = workloads.find(
       (one) => one.kind === targetRef.kind && objectKeyOf(one) === `${metadata.namespace}/${targetRef.name}`,
     );
-    // The autoscaler changes the requests of pods, and leaves their template alone.
+    // Read the current requests from a pod if there is one, because the VerticalPodAutoscaler changes the requests of
+    // pods and not those in the workload's template.
     const containers = allContainers(workload && podSpecOf(held.get(workload.metadata.uid)?.[0] ?? workload));
     const text = (quantity: string | number | undefined): string =>
       quantity === undefined ? 'none' : amountText(parseAmount(quantity), resource);

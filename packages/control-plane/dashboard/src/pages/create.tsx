@@ -1,4 +1,4 @@
-/** Creates objects from YAML. The server checks the text by a dry run while it is typed. */
+/** The page that creates objects from YAML. While the user types, the API server validates the text with a dry run. */
 import type { VNode } from 'preact';
 import { useEffect, useMemo, useRef, useState } from 'preact/hooks';
 import { parseManifests } from '../objects/manifests.ts';
@@ -9,9 +9,11 @@ import { type Outcome, checkManifests, createManifests, outcomeHealth, summarize
 import { typingPauseMs } from '../server/drafts.ts';
 import type { Scope } from '../server/use-objects.ts';
 
-/** The text survives a look at another page. */
+/** The editor's text. It is kept outside the component, so that it survives navigating to another page and back. */
 let draft = '';
-/** The outcomes of the attempts to create the draft, since it was last empty. */
+/**
+ * The outcomes of earlier attempts to create the objects in the draft. The list is reset when the draft becomes empty.
+ */
 let earlier: readonly Outcome[] = [];
 addEventListener('beforeunload', (event) => draft.trim() !== '' && event.preventDefault());
 
@@ -31,7 +33,7 @@ const columns: readonly Column<Outcome>[] = [
   { title: 'Result', cell: (outcome) => <State {...outcomeHealth(outcome)} /> },
 ];
 
-/** The reason for a rejection must be visible without scrolling. */
+/** Sorts rejected objects first, so that the reason for a rejection is visible without scrolling. */
 function withRejectedFirst(outcomes: readonly Outcome[]): readonly Outcome[] {
   return outcomes.toSorted((one, other) => Number(other.state === 'rejected') - Number(one.state === 'rejected'));
 }
@@ -65,7 +67,7 @@ export function CreatePage({ namespace = 'default' }: Scope): VNode {
   const create = async (): Promise<void> => {
     cancelCheck.current?.();
     setIsCreating(true);
-    // Leaving the page does not stop a creation halfway.
+    // This signal is never aborted, so that leaving the page does not interrupt the creation halfway.
     const results = await createManifests(manifests, { namespace, earlier, signal: new AbortController().signal });
     earlier = draft.trim() === '' ? [] : [...earlier, ...results];
     if (summarizeOutcomes(results).tone === 'good' && draft === text) edit('');

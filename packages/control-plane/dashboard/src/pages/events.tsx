@@ -1,4 +1,4 @@
-/** Events, the newest first. */
+/** The page that lists Events, newest first. */
 import type { Event } from '@flotilla/api';
 import type { VNode } from 'preact';
 import { qualifiedKindName } from '../objects/kinds.ts';
@@ -38,10 +38,13 @@ const columns: readonly Column<Event>[] = [
 const searchableText = ({ involvedObject, type, reason, message }: Event): string =>
   [involvedObject?.kind, involvedObject?.name, type, reason, message].join(' ');
 
-/** Times of events have whole seconds; the revision of the store has the order. */
+/**
+ * Returns an Event's resourceVersion as a number. Events are sorted by it, because their timestamps have a resolution
+ * of only one second.
+ */
 const revisionOf = ({ metadata }: Event): number => Number(metadata.resourceVersion);
 
-/** With `fields` it shows the events of one object, and does not repeat its name. */
+/** Lists Events, newest first. If `fields` selects the Events of one object, the Object column is omitted. */
 export function EventsPage(scope: Scope): VNode {
   const reading = useObjects('Event', scope);
   const events = reading.value?.toSorted((one, other) => revisionOf(other) - revisionOf(one)) ?? [];

@@ -1,4 +1,7 @@
-/** Every kind that the server has, and the objects of one kind with the server's columns. */
+/**
+ * The page that lists all kinds which the API server serves, and the generic page that lists the objects of one kind
+ * with the server's table columns.
+ */
 import type { Cell, KubeObject } from '@flotilla/api';
 import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';

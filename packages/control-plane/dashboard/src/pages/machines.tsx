@@ -1,4 +1,4 @@
-/** The machines of the cluster and the members of its store, as in `flotilla status`. */
+/** The page that shows the cluster's machines and store members, like `flotilla status`. */
 import type { Node } from '@flotilla/api';
 import type { VNode } from 'preact';
 import { capacityText } from '../objects/amounts.ts';
@@ -29,7 +29,7 @@ const columns: readonly Column<Node>[] = [
 
 const expiryOf = ({ metadata }: Node): string | undefined => metadata.annotations?.['flotilla.dev/certificates-expire'];
 
-/** Only machines that ran `flotilla init` or `join` report these. */
+/** Additional columns for data that only machines set up with `flotilla init` or `flotilla join` report. */
 const reportColumns: readonly Column<Node>[] = [
   {
     title: 'Role',

@@ -1,4 +1,7 @@
-/** The first page: the cluster in four figures, what is wrong, usage, the store, the elections and the nodes. */
+/**
+ * The Overview page. It shows four health counts for the cluster, the objects that need attention, resource usage, the
+ * store members, the leader elections and the nodes.
+ */
 import type { KubeObject } from '@flotilla/api';
 import type { VNode } from 'preact';
 import { listServiceEndpoints } from '../objects/endpoints.ts';
@@ -31,7 +34,7 @@ export function OverviewPage({ namespace }: Scope): VNode {
     );
   const leaderless = (useElections().value?.elections ?? []).filter(lacksLeader).map(({ name }) => name);
   const isRead = readings.every(({ value }) => value);
-  // A Deployment repeats the trouble of its ReplicaSets.
+  // Skip ReplicaSets that have a controller, because their Deployment already reports the same problems.
   const own = workloads.filter((workload) => workload.kind !== 'ReplicaSet' || !controllerUidOf(workload));
   const all = [nodes, namespaces, own, services, claims.value, pods].flatMap(
     (objects): readonly KubeObject[] => objects ?? [],

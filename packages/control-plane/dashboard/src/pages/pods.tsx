@@ -1,4 +1,4 @@
-/** Lists of pods. */
+/** The Pods page, and the pod list that other pages embed. */
 import type { Pod } from '@flotilla/api';
 import type { VNode } from 'preact';
 import { type Column, List, ageColumn, nameColumn, stateColumn } from '../parts/list.tsx';

@@ -1,4 +1,7 @@
-/** The workloads, each with its pods. A workload that another one of the list controls is shown as a part of that one. */
+/**
+ * The Workloads page, which lists each workload with its pods. A workload that is controlled by another, such as a
+ * Deployment's ReplicaSet, is shown as part of its controller.
+ */
 import type { KubeObject } from '@flotilla/api';
 import type { VNode } from 'preact';
 import { podsByWorkload, topLevel } from '../objects/holdings.ts';

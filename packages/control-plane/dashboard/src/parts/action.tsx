@@ -1,4 +1,7 @@
-/** A button that changes the cluster, after a confirmation. The dialog stays open while the change runs, and if it fails. */
+/**
+ * A button that changes the cluster after the user confirms in a dialog. The dialog stays open while the change is
+ * running, and shows the error if it fails.
+ */
 import type { ComponentChildren, VNode } from 'preact';
 import { useLayoutEffect, useRef, useState } from 'preact/hooks';
 import { describeRequestError } from '../server/request.ts';
@@ -7,11 +10,14 @@ import { Notice } from './marks.tsx';
 
 interface Props {
   readonly verb: string;
-  /** Completes the question that begins with the verb. */
+  /** The text that follows the verb in the dialog's question, e.g. `Pod web` in "Delete Pod web?". */
   readonly subject: string;
   readonly isDestructive?: boolean;
   readonly whyDisabled?: string | undefined;
-  /** The consequences, and any form fields. Mounted only while the dialog is open. */
+  /**
+   * The body of the dialog: a description of the consequences, and any form fields. It is mounted only while the dialog
+   * is open.
+   */
   readonly children: ComponentChildren;
   run(context: Progress & { readonly form: FormData }): Promise<void>;
 }

@@ -1,4 +1,4 @@
-/** The boxes that pages are made of. */
+/** Basic layout components for pages: a titled card, a definition list, and inline code chips. */
 import type { ComponentChildren, VNode } from 'preact';
 
 export function Card({ title, children }: { readonly title: string; readonly children: ComponentChildren }): VNode {
@@ -10,7 +10,7 @@ export function Card({ title, children }: { readonly title: string; readonly chi
   );
 }
 
-/** A definition list, without the facts that are absent or empty. */
+/** Renders a definition list from titles and values. Entries whose value is missing or empty are omitted. */
 export function Facts({ of }: { readonly of: Readonly<Record<string, ComponentChildren>> }): VNode {
   const facts = Object.entries(of).filter(([, fact]) => (Array.isArray(fact) ? fact.length > 0 : fact || fact === 0));
   return (

@@ -1,4 +1,4 @@
-/** A chart of a value over time, with a caption. */
+/** A chart of a value over time, with a caption. The plotting library is loaded on first use. */
 import type { ComponentChildren, VNode } from 'preact';
 import { lazyComponent } from './lazy.tsx';
 import type { PlotProps } from './plot.tsx';

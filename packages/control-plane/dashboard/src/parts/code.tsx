@@ -1,4 +1,6 @@
-/** YAML in CodeMirror: to read, to edit, or as a diff. The colors are in `style.css`. */
+/**
+ * CodeMirror components that show YAML in a viewer, an editor or a diff. The syntax colors are defined in `style.css`.
+ */
 import { defaultKeymap, history, historyKeymap } from '@codemirror/commands';
 import { yaml } from '@codemirror/lang-yaml';
 import { foldGutter, syntaxHighlighting } from '@codemirror/language';
@@ -11,7 +13,10 @@ import type { VNode } from 'preact';
 import { useLayoutEffect, useRef } from 'preact/hooks';
 import { formatYaml } from '../server/drafts.ts';
 
-/** Beyond these limits a diff gets coarser, so that it can't freeze the page. */
+/**
+ * Limits on the work of the diff algorithm. Beyond them it returns a coarser diff, so that a large document cannot
+ * freeze the page.
+ */
 const diffConfig = { scanLimit: 20_000, timeout: 200 };
 
 function extensionsOf(label: string): Extension {
@@ -27,9 +32,9 @@ function extensionsOf(label: string): Extension {
 
 interface EditorProps {
   readonly text: string;
-  /** Fixed for the life of the editor. */
+  /** True if the text cannot be edited. Changes to this prop after the first render are ignored. */
   readonly isReadOnly: boolean;
-  /** Shown while the text is empty. */
+  /** Placeholder text that is shown while the editor is empty. */
   readonly hint?: string;
   onEdit(text: string): void;
 }
@@ -58,7 +63,7 @@ export function Editor({ text, isReadOnly, hint, onEdit }: EditorProps): VNode {
   useLayoutEffect(() => {
     const shown = view.current?.state.doc.toString() ?? text;
     if (shown === text) return;
-    // Replacing only what differs keeps the cursor and the folds.
+    // Replace only the parts that differ, so that the cursor position and the folded regions are preserved.
     const changes = diff(shown, text, diffConfig).map(({ fromA, toA, fromB, toB }) => ({
       from: fromA,
       to: toA,

@@ -1,4 +1,4 @@
-/** Every election: who leads it, and who has led it lately. */
+/** A table of all leader elections, with each election's current leader and its recent leader changes. */
 import type { ElectionStatus } from '@flotilla/api';
 import type { VNode } from 'preact';
 import { leaderHealth, useElections } from '../server/use-leaders.ts';

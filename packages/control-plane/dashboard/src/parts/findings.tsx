@@ -1,4 +1,4 @@
-/** The findings of `flotilla status`, as the API server makes them. */
+/** Shows the findings of `flotilla status`, which the API server computes. */
 import type { Finding, StatusReport } from '@flotilla/api';
 import type { VNode } from 'preact';
 import { getJson } from '../server/request.ts';
@@ -8,7 +8,7 @@ import { type Column, Table } from './list.tsx';
 import { Problems, State } from './marks.tsx';
 
 const reader: Reader<StatusReport> = {
-  // Each request makes every node probe its network.
+  // Poll infrequently, because each request makes every node probe its network.
   pauseMs: 15_000,
   read: async (path, { show, signal }) => show(await getJson<StatusReport>(path, signal)),
 };
@@ -23,7 +23,7 @@ const columns: readonly Column<Finding>[] = [
 
 export function Findings(): VNode {
   const reading = useRepeated('/flotilla/status', reader);
-  // An earlier answer says nothing about a cluster that has stopped answering.
+  // Hide the previous findings while requests fail, because they may no longer be true.
   const findings = reading.problem === undefined ? reading.value?.findings : undefined;
   return (
     <Card title="Findings">

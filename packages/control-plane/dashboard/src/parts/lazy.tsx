@@ -1,4 +1,4 @@
-/** Components whose libraries are large, and are loaded when they are first shown. */
+/** Lazy loading for components that depend on large libraries. Such a component is loaded when it is first rendered. */
 import type { FunctionComponent } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
 import { Notice } from './marks.tsx';

@@ -1,4 +1,7 @@
-/** A table of objects with a title and a filter. It draws one page of rows, so a long list costs little more than a short one. */
+/**
+ * A table of objects with a title, a filter and pagination. Only one page of rows is rendered, so a long list is nearly
+ * as cheap as a short one.
+ */
 import type { KubeObject } from '@flotilla/api';
 import type { ComponentChildren, VNode } from 'preact';
 import { useState } from 'preact/hooks';
@@ -9,7 +12,7 @@ import type { Reading } from '../server/use-repeated.ts';
 import { Age, Link, Name, Problems, State } from './marks.tsx';
 
 export interface Column<T> extends SortableColumn<T> {
-  /** Whether narrow screens leave the column out. */
+  /** True if the column is hidden on narrow screens. */
   readonly isDetail?: boolean;
   cell(object: T): ComponentChildren;
 }
@@ -19,7 +22,7 @@ export const nameColumn: Column<KubeObject> = {
   sortKey: ({ metadata }) => metadata.name,
   cell: (object) => <Name of={object} />,
 };
-/** The name alone, where kind and namespace go without saying. */
+/** A name column without the kind and namespace, for lists in which those are obvious. */
 export const linkColumn: Column<KubeObject> = { ...nameColumn, cell: (object) => <Link to={referenceTo(object)} /> };
 export const stateColumn: Column<KubeObject> = {
   title: 'State',
@@ -37,15 +40,15 @@ interface Props<T> {
   readonly title: string;
   readonly objects: readonly T[];
   readonly columns: readonly Column<T>[];
-  /** The readings that the objects come from. */
+  /** The data sources of the objects. The list uses them to show errors and to detect that it is still loading. */
   readonly readings: readonly Reading<unknown>[];
-  /** The sentence for a list without objects. */
+  /** The message to show if there are no objects. */
   readonly empty: string;
-  /** The text that the filter searches. Default: kind, namespace, name and state. */
+  /** Returns the text of an object that the filter searches. Default: its kind, namespace, name and state. */
   readonly textOf?: (object: T) => string;
-  /** Default: 50. */
+  /** The number of rows on each page of the table. Default: 50. */
   readonly rowsPerPage?: number;
-  /** Further controls, beside the filter. */
+  /** Additional controls, which are shown next to the filter field. */
   readonly children?: ComponentChildren;
 }
 

@@ -1,22 +1,28 @@
-/** The lines of a log, with a search. */
+/** A log viewer that shows the latest lines of a log and has a search field. */
 import type { ComponentChildren, VNode } from 'preact';
 import { useState } from 'preact/hooks';
 import type { LogLine } from '../objects/log-sources.ts';
 import { searchPattern, splitAtMatches } from '../server/use-log.ts';
 
 const maxDrawnLines = 1_000;
-/** In a log with sources, each line is drawn by itself. This bounds the marks of all of them. */
+/**
+ * Maximum number of highlighted search matches per line in a merged log. Such a log renders each line separately, so
+ * this limit bounds the total number of highlights.
+ */
 const maxMarksPerLine = 10;
-/** Hues that are a golden angle apart differ well, however many there are. */
+/**
+ * The hue difference between the colors of consecutive log sources, in degrees. The golden angle keeps any number of
+ * colors distinguishable.
+ */
 const hueStep = 137.5;
 
 interface Props {
   readonly lines: readonly LogLine[];
-  /** The controls before the search field. */
+  /** Controls that are shown before the search field. */
   readonly controls: ComponentChildren;
-  /** Problems, shown above the lines. */
+  /** Error notices that are shown above the log lines. */
   readonly notices: ComponentChildren;
-  /** Shown beside the number of lines. */
+  /** Content that is shown in the footer, next to the line count. */
   readonly footer: ComponentChildren;
 }
 

@@ -1,4 +1,7 @@
-/** The small marks that all pages use: a link to an object, a state, an age, a row of pods, what could not be read. */
+/**
+ * Small components that all pages use: links to objects, status badges, ages, rows of pod squares, meters and error
+ * notices.
+ */
 import type { KubeObject, Pod } from '@flotilla/api';
 import type { ComponentChildren, VNode } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
@@ -13,7 +16,7 @@ export function Link({ to }: { readonly to: Reference }): VNode {
   return <a href={linkTo({ object: to, tab: 'summary' })}>{to.name}</a>;
 }
 
-/** A link, with the object's kind and namespace below it. */
+/** A link to an object, with the object's kind and namespace below it. */
 export function Name({ of }: { readonly of: KubeObject }): VNode {
   return (
     <>
@@ -35,7 +38,7 @@ export function State({ tone, word, why }: Health): VNode {
   );
 }
 
-/** The time since a moment. It updates itself. */
+/** Shows the time that has elapsed since a timestamp, and re-renders as time passes. */
 export function Age({ since }: { readonly since: string | undefined }): VNode {
   const [, setNowMs] = useState(0);
   const { text, unitMs } = formatAge(Date.now() - Date.parse(since ?? ''));
@@ -49,7 +52,10 @@ export function Age({ since }: { readonly since: string | undefined }): VNode {
 const maxSquares = 40;
 const urgency = ['bad', 'waiting', 'good', 'done'];
 
-/** A square for each pod, those in trouble first. The keyboard skips them: the page of their holder lists the same pods. */
+/**
+ * Shows one colored square per pod, unhealthy pods first. The squares are not in the tab order, because the page of
+ * their workload or node lists the same pods.
+ */
 export function Squares({ pods = [] }: { readonly pods: readonly Pod[] | undefined }): VNode {
   const all = pods.map((pod) => ({ object: referenceTo(pod), ...assessHealth(pod) }));
   all.sort((one, other) => urgency.indexOf(one.tone) - urgency.indexOf(other.tone));
@@ -84,7 +90,7 @@ export function Notice({ tone, children }: Pick<Health, 'tone'> & { readonly chi
   );
 }
 
-/** An amount as a share of another. Without a whole, only the amount. */
+/** Shows an amount of a resource and a bar for its share of `whole`. If `whole` is 0, only the amount is shown. */
 export function Meter({
   part,
   whole,

@@ -1,4 +1,4 @@
-/** The members of the store: which one leads, how far each is behind, and how much is written. */
+/** Shows the store members, with each member's role and replication lag, and a chart of the write rate. */
 import type { StoreMember } from '@flotilla/api';
 import type { VNode } from 'preact';
 import type { Health } from '../objects/health.ts';

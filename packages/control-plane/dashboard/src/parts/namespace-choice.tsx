@@ -1,10 +1,13 @@
-/** The choice of a namespace. A user who may not list namespaces types the name. */
+/** The namespace selector. A user who is not allowed to list namespaces gets a text field instead of a drop-down. */
 import type { VNode } from 'preact';
 import { useObjects } from '../server/use-objects.ts';
 
 interface Props {
   readonly namespace: string | undefined;
-  /** @param namespace empty for all. */
+  /**
+   * Called when the user selects a namespace.
+   * @param namespace the selected namespace, or an empty string for all namespaces
+   */
   onChoice(namespace: string): void;
 }
 

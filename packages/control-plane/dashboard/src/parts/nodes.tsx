@@ -1,4 +1,6 @@
-/** The nodes, each with its pods and the share of its allocatable resources that they request. */
+/**
+ * A table of the nodes, with each node's pods and the share of its allocatable CPU and memory that those pods request.
+ */
 import type { Node } from '@flotilla/api';
 import type { VNode } from 'preact';
 import { parseAmount, sumPodRequests, resourceNames, resourceTitles } from '../objects/amounts.ts';

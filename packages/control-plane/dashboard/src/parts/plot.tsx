@@ -1,29 +1,29 @@
-/** Draws a chart with uPlot. Only `points` and `level` may change. */
+/** Draws a time series chart with uPlot. Only the props `points` and `level` may change after the first render. */
 import type { VNode } from 'preact';
 import { useLayoutEffect, useRef } from 'preact/hooks';
 import uPlot from 'uplot';
 
 export interface PlotProps {
-  /** Oldest first. */
+  /** The samples to plot, oldest first. */
   readonly points: readonly { readonly atMs: number; readonly value: number | undefined }[];
-  /** A value to compare with, drawn as a dashed line. */
+  /** A reference value, such as the resource request, which is drawn as a dashed line. */
   readonly level?: number | undefined;
-  /** The vertical axis reaches at least this value. */
+  /** The lowest allowed maximum of the vertical axis. */
   readonly minTop: number;
-  /** Whether its ticks are multiples of a power of two. */
+  /** True if the ticks of the vertical axis are spaced by powers of two, as is suitable for bytes. */
   readonly isBinary?: boolean;
   format(value: number): string;
 }
 
 const minWindowSeconds = 60;
-/** These colors can be read on dark and on light backgrounds. */
+/** The style of both axes. Its colors are readable on dark and on light backgrounds. */
 const axis = {
   stroke: '#7d8590',
   grid: { stroke: '#7d859024', width: 1 },
   ticks: { show: false },
   font: '11px system-ui',
 };
-/** Without it, the first sample would not be visible. */
+/** Draws a dot at the newest sample. Without it, a chart that has only one sample would look empty. */
 const newestPoint: uPlot.Series.Points = {
   show: false,
   size: 6,

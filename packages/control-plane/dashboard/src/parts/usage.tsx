@@ -1,4 +1,4 @@
-/** The usage of pods against their requests: as charts, and as columns of a table. */
+/** Shows the resource usage of pods compared with their requests, as charts and as table columns. */
 import type { Pod, ResourceList } from '@flotilla/api';
 import type { VNode } from 'preact';
 import { parseAmount, amountText, sumPodRequests, resourceNames, resourceTitles } from '../objects/amounts.ts';
@@ -13,12 +13,15 @@ const minTops = { cpu: 0.005, memory: 2 ** 20 } as const;
 
 interface Props {
   readonly pods: readonly Pod[];
-  /** The namespace of all the pods, if they have the same. */
+  /** The namespace of the pods, or undefined if they are in several namespaces. */
   readonly namespace: string | undefined;
   readonly allocatable?: ResourceList | undefined;
 }
 
-/** Draws no empty charts: nothing if none of the pods runs, and one line until they have been measured. */
+/**
+ * Shows CPU and memory charts for the pods. Until there are metrics, it shows a one-line notice instead, or nothing if
+ * none of the pods is running.
+ */
 export function Usage({ pods: all, namespace, allocatable }: Props): VNode | null {
   const reading = useUsage(namespace);
   const pods = all.filter(occupiesNode);

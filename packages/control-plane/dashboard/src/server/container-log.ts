@@ -1,6 +1,6 @@
 /**
- * Follows the tail of one container's log over restarts and lost connections, for the log of a workload. It uses a
- * websocket, because a browser keeps only six HTTP requests to a server open.
+ * Follows the tail of one container's log across restarts and lost connections, for the merged log of a workload. It
+ * uses a WebSocket, because browsers allow only six concurrent HTTP requests to a server.
  */
 import type { LogSource, TimedLine } from '../objects/log-sources.ts';
 import { pathTo } from './discovery.ts';
@@ -8,24 +8,27 @@ import { describeRequestError, openSocket, fetchFromServer } from './request.ts'
 import { removeTerminalEscapes } from './use-log.ts';
 
 export const linesPerContainer = 1_000;
-/** A longer line is cut, and says so. */
+/** Maximum length of a log line. A longer line is truncated and marked with `[cut]`. */
 const maxLineCharacters = 10_000;
 const maxCharacters = 500_000;
 const reconnectPauseMs = 3_000;
 const normalClosure = 1000;
 
 export class ContainerLog {
-  /** Why the log can't be read now. */
+  /** The reason why the log currently cannot be read, or undefined if there is no problem. */
   problem: string | undefined;
   readonly #onChange: () => void;
   #source: LogSource;
   #lines: TimedLine[] = [];
-  /** The last line, while its end has not arrived. */
+  /** The start of the last line, whose line break has not been received yet. */
   #unfinished = '';
-  /** True from a connection's start until its first line, which repeats lines of the connection before. */
+  /**
+   * True from the start of a connection until its first line arrives. A new connection resends the tail of the log, so
+   * that line's timestamp determines which stored lines are dropped as duplicates.
+   */
   #isReplay = false;
   #socket: WebSocket | undefined;
-  /** The restart count of the run whose log has been read to its end. */
+  /** The restart count of the terminated container instance whose log has been read completely. */
   #completedRun: number | undefined;
   #state: 'idle' | 'busy' | 'closed' = 'idle';
 
@@ -43,13 +46,13 @@ export class ContainerLog {
     return this.#lines;
   }
 
-  /** Takes the container's latest status, and connects if there may be more to read. */
+  /** Updates the container's status, and reconnects if there may be more of the log to read. */
   update(source: LogSource): void {
     this.#source = source;
     if (this.#state === 'idle' && this.#completedRun !== source.restartCount) this.#connect();
   }
 
-  /** Stops following. The lines stay. */
+  /** Stops following the log. The lines that were already received are kept. */
   close(): void {
     this.#state = 'closed';
     this.problem = undefined;
@@ -105,7 +108,7 @@ export class ContainerLog {
   }
 
   #addLine(line: string): void {
-    // The kubelet's own errors have no timestamp.
+    // The timestamp is optional, because error messages from the kubelet itself have none.
     const time = /^\d{4}-\S+(?= )/.exec(line)?.[0] ?? '';
     const timeMs = Date.parse(time);
     if (this.#isReplay && timeMs) this.#lines = this.#lines.filter((known) => known.timeMs < timeMs);
@@ -121,7 +124,10 @@ export class ContainerLog {
   }
 }
 
-/** A browser does not tell a page why a websocket was refused, so this asks again over HTTP. */
+/**
+ * Repeats a log request over plain HTTP and returns its error message. This is needed because browsers do not expose
+ * why a WebSocket was rejected.
+ */
 async function findProblem(path: string): Promise<string> {
   try {
     await fetchFromServer(`${path}&tailLines=0`);

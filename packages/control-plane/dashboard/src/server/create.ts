@@ -1,4 +1,4 @@
-/** Creates objects from manifests in their order, as `kubectl create -f` does, after a dry run of all of them. */
+/** Creates objects from manifests in order, like `kubectl create -f`, after validating all of them with a dry run. */
 import type { Health } from '../objects/health.ts';
 import { type Reference, referenceTo } from '../objects/kinds.ts';
 import type { Manifest } from '../objects/manifests.ts';
@@ -7,20 +7,23 @@ import { sendYaml } from './writes.ts';
 
 export interface Outcome {
   readonly manifest: Manifest;
-  /** `deferred`: the object needs an earlier one of the text, so the server can't check it yet. */
+  /**
+   * The result for this manifest. `deferred` means that the object depends on an earlier object in the same text, so
+   * the API server cannot validate it yet.
+   */
   readonly state: 'valid' | 'deferred' | 'exists' | 'rejected' | 'created' | 'skipped';
-  /** The server's rejection or warnings. */
+  /** An explanation of the result, such as the API server's error message or warnings. */
   readonly message?: string | undefined;
-  /** Undefined for a cluster-scoped kind, and for one that the server does not have. */
+  /** The namespace in which the object is created. Undefined if its kind is cluster-scoped or is not served. */
   readonly namespace?: string | undefined;
   readonly created?: Reference;
 }
 
 interface Target {
-  /** The namespace of the objects that name none. */
+  /** The default namespace, for objects that do not specify one. */
   readonly namespace: string;
   readonly signal: AbortSignal;
-  /** The outcomes of earlier attempts to create this text. Default: there were none. */
+  /** The outcomes of earlier attempts to create the objects in this text. Default: none. */
   readonly earlier?: readonly Outcome[];
 }
 
@@ -28,11 +31,14 @@ interface ResourceList {
   readonly resources?: readonly { readonly name: string; readonly kind: string; readonly namespaced: boolean }[];
 }
 
-/** A new CustomResourceDefinition is served after a moment. */
+/**
+ * Delay in milliseconds between attempts to create a custom resource. A new CustomResourceDefinition takes a moment to
+ * be served.
+ */
 const definitionPauseMs = 500;
 const maxDefinitionAttempts = 40;
 
-/** Changes nothing. Stops early if the signal aborts. */
+/** Validates each manifest with a server-side dry run, which changes nothing. Stops early if the signal is aborted. */
 export async function checkManifests(manifests: readonly Manifest[], target: Target): Promise<readonly Outcome[]> {
   const outcomes: Outcome[] = [];
   const generated = (target.earlier ?? []).filter(
@@ -48,7 +54,11 @@ export async function checkManifests(manifests: readonly Manifest[], target: Tar
   return outcomes;
 }
 
-/** Removes from the list the object that an earlier attempt has created from this manifest. The server could not tell that it exists. */
+/**
+ * Looks for an object that an earlier attempt created from this manifest with `generateName`, removes it from
+ * `generated`, and returns an `exists` outcome for it. The API server cannot detect such a duplicate, because it would
+ * generate a new name.
+ */
 function takeGenerated(generated: Outcome[], manifest: Manifest, target: Target): Outcome | undefined {
   const contentOf = ({ yaml }: Manifest): string => yaml.replace(/^---/, '').trim();
   const index = generated.findIndex(
@@ -60,7 +70,10 @@ function takeGenerated(generated: Outcome[], manifest: Manifest, target: Target)
   return found && { ...found, manifest, state: 'exists', message: 'An earlier attempt has created it from this text.' };
 }
 
-/** Creates nothing if the dry run rejects an object, and stops at the first failure. Objects that exist are left as they are. */
+/**
+ * Creates the objects in order, and stops at the first failure. Creates nothing if the dry run rejects any object.
+ * Objects that already exist are left unchanged.
+ */
 export async function createManifests(manifests: readonly Manifest[], target: Target): Promise<readonly Outcome[]> {
   const checked = await checkManifests(manifests, target);
   if (checked.some(isRejected)) return checked;
@@ -87,7 +100,8 @@ async function submit(manifest: Manifest, options: Target & { readonly dryRun: b
   const root = `${apiVersion.includes('/') ? '/apis' : '/api'}/${apiVersion}`;
   let namespace: string | undefined;
   try {
-    // The page's own discovery has only one version of each kind, and is some seconds old.
+    // Ask the API server for the resource, because the dashboard's cached discovery has only one version of each kind
+    // and can be several seconds old.
     const resource = (await listResources(root, signal)).find((one) => one.kind === kind && !one.name.includes('/'));
     if (!resource) return { manifest, state: 'rejected', message: describeUnknownKind(manifest) };
     namespace = resource.namespaced ? (manifest.namespace ?? options.namespace) : undefined;
@@ -97,7 +111,8 @@ async function submit(manifest: Manifest, options: Target & { readonly dryRun: b
     return dryRun ? { ...accepted, state: 'valid' } : { ...accepted, state: 'created', created: referenceTo(result) };
   } catch (error) {
     const message = describeRequestError(error);
-    // An object that is being deleted has the same code, and a message that begins with that fact.
+    // Match the whole message, because a conflict with a terminating object also has the code 409 but its message
+    // starts with "object is being deleted".
     if (error instanceof Rejection && error.code === 409 && /^\S+ "[^"]*" already exists$/.test(message))
       return { manifest, namespace, state: 'exists', message: 'It is left as it is.' };
     const isUncertain = !dryRun && manifest.generatesName && !(error instanceof Rejection && error.code < 500);
@@ -124,7 +139,10 @@ const lacksKind = ({ manifest, message }: Outcome): boolean => message === descr
 
 const isRejected = ({ state }: Outcome): boolean => state === 'rejected';
 
-/** True if the later object was rejected because the earlier one, such as its Namespace, does not exist yet. */
+/**
+ * Returns true if the later object was rejected only because the earlier object, such as its Namespace, does not exist
+ * yet.
+ */
 function isNeededBy({ manifest: earlier, state }: Outcome, later: Outcome): boolean {
   if (!isRejected(later) || (state !== 'valid' && state !== 'deferred')) return false;
   const { manifest, message = '' } = later;
@@ -144,7 +162,7 @@ const looks: Readonly<Record<Outcome['state'], Health>> = {
 
 export const outcomeHealth = ({ state, message }: Outcome): Health => ({ ...looks[state], why: message });
 
-/** One sentence about all outcomes of a check or a creation. */
+/** Returns a one-line summary of all outcomes of a dry run or a creation. */
 export function summarizeOutcomes(outcomes: readonly Outcome[]): Pick<Health, 'tone'> & { readonly text: string } {
   const count = (...states: readonly Outcome['state'][]): number =>
     outcomes.filter(({ state }) => states.includes(state)).length;

@@ -1,13 +1,16 @@
-/** The kinds that the server can list, and their paths. The frame calls `useDiscovery`, and draws the whole page again when they change. */
+/**
+ * API discovery for the dashboard: the kinds that the API server can list, and their URL paths. The root component
+ * calls `useDiscovery`, and re-renders the whole page when the kinds change.
+ */
 import type { GroupDiscovery, GroupDiscoveryList, KubeObject } from '@flotilla/api';
 import { type Reference, qualifiedKindName, referenceTo } from '../objects/kinds.ts';
 import { Rejection, getJson } from './request.ts';
 import { type Reader, type Reading, useRepeated } from './use-repeated.ts';
 
 export interface Resource {
-  /** As `qualifiedKindName` returns it. */
+  /** The kind, in the form that `qualifiedKindName` returns. */
   readonly kind: string;
-  /** The plural, for people: `ConfigMaps`. */
+  /** The plural name for display, e.g. `ConfigMaps`. */
   readonly title: string;
   readonly group: string;
   readonly apiVersion: string;
@@ -19,7 +22,10 @@ export interface Resource {
 }
 
 const accept = 'application/json;g=apidiscovery.k8s.io;v=v2;as=APIGroupDiscoveryList';
-/** Its objects are views of Manifests that carry the apiVersion of a real kind, so an action on one would hit the real object. */
+/**
+ * The `shadow` API group of the multicluster add-on, which the dashboard hides. Its objects are views of Manifests but
+ * have the apiVersion of a real kind, so an action on such a view would affect the real object.
+ */
 const shadowGroup = 'shadow';
 
 let served: ReadonlyMap<string, Resource> = new Map();
@@ -32,7 +38,8 @@ const discovery: Reader<readonly Resource[]> = {
       .flatMap(({ items }) => items)
       .flatMap(resourcesOf)
       .filter(({ group }) => group !== shadowGroup);
-    // Versions come in the order of preference, and the last entry of a key wins.
+    // Reverse the list so that each kind's preferred version wins. Discovery lists the preferred version first, and a
+    // Map keeps the last entry for a key.
     served = new Map(all.toReversed().map((resource) => [resource.kind, resource]));
     const sorted = [...served.values()].sort((one, other) => one.title.localeCompare(other.title));
     show(previous && JSON.stringify(previous) === JSON.stringify(sorted) ? previous : sorted);
@@ -42,7 +49,7 @@ const discovery: Reader<readonly Resource[]> = {
 function resourcesOf({ metadata: { name: group = '' }, versions }: GroupDiscovery): readonly Resource[] {
   return versions.flatMap(({ version, resources }) => {
     const apiVersion = group ? `${group}/${version}` : version;
-    // An aggregated server that is down has no resources.
+    // `resources` is missing for an aggregated API server that is down.
     const listable = (resources ?? []).filter(({ verbs }) => verbs?.includes('list'));
     return listable.map(
       ({ resource: plural, responseKind: { kind }, scope, verbs, shortNames = [], subresources = [] }) => ({
@@ -66,7 +73,10 @@ export const useDiscovery = (): Reading<readonly Resource[]> => useRepeated('/ap
 
 export const findServedResource = (kind: string): Resource | undefined => served.get(kind);
 
-/** @throws Rejection if the kind is not served. */
+/**
+ * Returns the API path of an object or a collection.
+ * @throws Rejection with code 404 if the kind is not served
+ */
 export function objectPath({ kind, namespace, name }: Reference): string {
   const resource = served.get(kind);
   if (!resource) throw new Rejection(404, `The server does not have the kind ${kind}.`);

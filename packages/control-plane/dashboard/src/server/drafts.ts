@@ -1,4 +1,7 @@
-/** Drafts of an object as YAML: how the server checks one, and when one may be sent although the object has changed. */
+/**
+ * Handles drafts, which are unsaved YAML edits of an object. It validates a draft with a dry run, and rebases it if
+ * only the object's status has changed in the meantime.
+ */
 import type { KubeObject } from '@flotilla/api';
 import { stringify } from 'yaml';
 import { qualifiedKindName } from '../objects/kinds.ts';
@@ -6,27 +9,33 @@ import { findServedResource } from './discovery.ts';
 import { describeRequestError } from './request.ts';
 import { replaceObject } from './writes.ts';
 
-/** A draft is checked once the user has not typed for this long. */
+/** Debounce delay in milliseconds. A draft is validated once the user has stopped typing for this long. */
 export const typingPauseMs = 400;
 
 export interface Draft {
   readonly text: string;
-  /** The object when the editing began. */
+  /** The version of the object from which the user started editing. */
   readonly base: KubeObject;
 }
 
 export interface Verdict {
   readonly tone: 'good' | 'waiting' | 'bad';
   readonly text: string;
-  /** The object that the server would store. */
+  /** The object as the API server would store it, if the dry run succeeded. */
   readonly result?: KubeObject;
 }
 
-/** Kubernetes reads YAML 1.1, in which a text such as `yes` needs quotes. Keys are sorted, as kubectl does, so a diff shows no moves. */
+/**
+ * Formats a value as YAML 1.1, which Kubernetes reads, so strings such as `yes` are quoted. Keys are sorted as in
+ * kubectl, so that a diff never shows reordered keys.
+ */
 export const formatYaml = (value: unknown): string =>
   stringify(value, { compat: 'yaml-1.1', lineWidth: 0, sortMapEntries: true });
 
-/** The part of an object that an update can change. */
+/**
+ * Returns the part of an object that an update can change, without server-managed metadata or a status that is a
+ * subresource.
+ */
 export function writablePart(object: KubeObject): unknown {
   const { managedFields: _fields, resourceVersion: _version, generation: _generation, ...metadata } = object.metadata;
   return {
@@ -36,7 +45,10 @@ export function writablePart(object: KubeObject): unknown {
   };
 }
 
-/** Moves the draft to the current resourceVersion if only the status has changed, as it does all the time. */
+/**
+ * Returns the draft's text with the current resourceVersion if only the object's status has changed, which happens
+ * constantly. After any other change the text is returned as it is, so that the update fails with a conflict.
+ */
 export function rebaseDraft({ text, base }: Draft, current: KubeObject): string {
   if (formatYaml(writablePart(base)) !== formatYaml(writablePart(current))) return text;
   const lineOf = ({ metadata }: KubeObject): string => `\n  resourceVersion: "${metadata.resourceVersion}"`;

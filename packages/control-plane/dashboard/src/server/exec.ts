@@ -1,11 +1,14 @@
-/** Joins a terminal to `exec` of a pod, by `v5.channel.k8s.io`: the first byte of a message names its channel. */
+/**
+ * Connects a terminal to a pod's `exec` subresource over the `v5.channel.k8s.io` WebSocket protocol, in which the first
+ * byte of each message is the channel number.
+ */
 import type { Status } from '@flotilla/api';
 import { openSocket } from './request.ts';
 
 const channels = { input: 0, status: 3, size: 4 } as const;
 const command = ['sh', '-c', 'export TERM=xterm-256color; command -v bash >/dev/null && exec bash; exec sh'];
 
-/** The part of xterm's terminal that a shell needs. */
+/** The subset of the xterm.js Terminal interface that `connectShell` uses. */
 interface ShellTerminal {
   readonly cols: number;
   readonly rows: number;
@@ -15,7 +18,10 @@ interface ShellTerminal {
   focus(): void;
 }
 
-/** Starts a shell in the container. When it ends, the terminal says why. Returns a function that disconnects without a word. */
+/**
+ * Starts a shell in the container and connects it to the terminal. When the shell ends, the reason is printed in the
+ * terminal. Returns a function that disconnects without printing anything.
+ */
 export function connectShell(
   terminal: ShellTerminal,
   { podPath, container }: Record<'podPath' | 'container', string>,
@@ -32,7 +38,8 @@ export function connectShell(
   terminal.onData((text) => send(channels.input, text));
   terminal.onResize(sendSize);
 
-  // A browser does not tell a page why a websocket was refused.
+  // This message is shown if the socket never opens. It names the likely causes, because browsers do not expose why a
+  // WebSocket was rejected.
   let exitMessage =
     'Could not open a shell: the container must be running, and you need permission to create pods/exec.';
   socket.onopen = () => {

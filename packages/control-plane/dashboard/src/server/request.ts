@@ -1,8 +1,11 @@
-/** Requests to the API server that served this page. The page holds no credential: a proxy or the browser adds it. */
+/**
+ * Sends requests to the API server that served the dashboard. The dashboard's code has no credentials; a proxy or the
+ * browser adds them.
+ */
 
-/** The server refused a request. The message is the server's own. */
+/** The error for a request that the API server rejected. Its message comes from the server. */
 export class Rejection extends Error {
-  /** The HTTP status. */
+  /** The HTTP status code of the response. */
   readonly code: number;
 
   constructor(code: number, message: string) {
@@ -11,10 +14,17 @@ export class Rejection extends Error {
   }
 }
 
-/** The page lies at `dashboard/` below the server's root, and a proxy may put a prefix before both. */
+/**
+ * Returns the URL for an API path. The URL is relative to the page, because the dashboard is served at `dashboard/`
+ * under the API server's root and a proxy may add a path prefix.
+ */
 export const serverUrl = (path: string): URL => new URL(`..${path}`, location.href);
 
-/** @throws Rejection; TypeError where the server can't be reached. */
+/**
+ * Sends a request to the API server and returns the successful response.
+ * @throws Rejection if the response has an error status
+ * @throws TypeError if the server is unreachable
+ */
 export async function fetchFromServer(path: string, options: RequestInit = {}): Promise<Response> {
   const response = await fetch(serverUrl(path), options);
   if (response.ok) return response;
@@ -31,7 +41,7 @@ export function openSocket(path: string, protocols: string[] = []): WebSocket {
   return new WebSocket(serverUrl(path).href.replace(/^http/, 'ws'), protocols);
 }
 
-/** A sentence for the user about a failed request. */
+/** Returns a message for the user that describes why a request failed. */
 export function describeRequestError(error: unknown): string {
   return error instanceof Rejection ? error.message : 'The API server is not responding.';
 }

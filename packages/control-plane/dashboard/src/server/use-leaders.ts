@@ -1,11 +1,13 @@
-/** The members of the store and the elections, from the two paths that only Flotilla's API server has. */
+/**
+ * Hooks that read the store members and the leader elections from two endpoints that only Flotilla's API server has.
+ */
 import type { ElectionReport, ElectionStatus, StoreMembers } from '@flotilla/api';
 import type { Health } from '../objects/health.ts';
 import { getJson } from './request.ts';
 import { type Reader, type Reading, useRepeated } from './use-repeated.ts';
 
 interface Store extends StoreMembers {
-  /** Writes per second, oldest first. */
+  /** Recent samples of the store's writes per second, oldest first. */
   readonly rates: readonly { readonly atMs: number; readonly value: number | undefined }[];
 }
 
@@ -18,7 +20,7 @@ const storeReader: Reader<Store> = {
     const atMs = Date.now();
     const rates = previous?.rates.filter((rate) => rate.atMs > atMs - historyMs) ?? [];
     const last = rates.at(-1);
-    // The revision is 0 while no member answers.
+    // No rate is computed from a previous revision of 0, which the server reports while no store member responds.
     const value =
       last && previous?.revision
         ? (1_000 * Math.max(0, store.revision - previous.revision)) / (atMs - last.atMs)
@@ -38,7 +40,10 @@ export function useElections(): Reading<ElectionReport> {
   return useRepeated('/flotilla/elections', electionsReader);
 }
 
-/** True if a holder has failed, or if one of the cluster's own components has no leader. */
+/**
+ * Returns true if the election's leader has failed, or if the election belongs to the store or a control plane
+ * component and has no leader.
+ */
 export function lacksLeader({ name, method, state }: ElectionStatus): boolean {
   return state === 'vacant' ? method === 'raft' || name.startsWith('kube-') : state !== 'leading';
 }

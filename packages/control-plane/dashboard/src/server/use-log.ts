@@ -1,8 +1,8 @@
-/** Follows the tail of a container's log, and searches it. */
+/** Follows the tail of a container's log, and provides functions for searching it. */
 import { fetchFromServer } from './request.ts';
 import { type Reader, type Reading, useRepeated } from './use-repeated.ts';
 
-/** The tail that is searched. Older output is dropped. */
+/** The number of most recent log lines that are requested. The search covers only this tail, not older output. */
 const tailLines = 20_000;
 const maxCharacters = 4_000_000;
 const gatherMs = 200;
@@ -30,17 +30,23 @@ const follower: Reader<readonly string[]> = {
   },
 };
 
-/** The last lines of a log, each with its line break. @param path that of the `log` subresource, with a query. */
+/**
+ * A hook that follows a container's log and returns its latest lines, each including its line break.
+ * @param path the path of the pod's `log` subresource, which must already have a query string
+ */
 export function useLog(path: string): Reading<readonly string[]> {
   return useRepeated(`${path}&follow=true&tailLines=${tailLines}`, follower);
 }
 
-/** Matches the text literally and in any case, as one capturing group. */
+/** Returns a case-insensitive regular expression that matches the search text literally, in one capturing group. */
 export function searchPattern(search: string): RegExp {
   return new RegExp(`(${search.replaceAll(/[$()*+.?[\\\]^{|}]/g, '\\$&')})`, 'i');
 }
 
-/** Cuts the text at the last matches of a `searchPattern`. The parts with an odd index are the matches. */
+/**
+ * Splits the text at the last `maxMarks` matches of a pattern from `searchPattern`. The parts at odd indexes are the
+ * matches.
+ */
 export function splitAtMatches(text: string, pattern: RegExp, maxMarks = 2_000): readonly string[] {
   const parts = text.split(pattern);
   const unmarked = parts.splice(0, Math.max(1, parts.length - 2 * maxMarks));

@@ -1,4 +1,7 @@
-/** Lists of objects that follow the cluster. Watches go over websockets, because a browser keeps only six HTTP requests to a server open. */
+/**
+ * Hooks that return live lists of objects. Watches use WebSockets, because browsers allow only six concurrent HTTP
+ * requests to a server.
+ */
 import type { KubeList, KubeObject, Table } from '@flotilla/api';
 import { type ObjectOf, type Reference, objectKeyOf } from '../objects/kinds.ts';
 import { objectPath, findServedResource } from './discovery.ts';
@@ -6,16 +9,19 @@ import { getJson, openSocket } from './request.ts';
 import { type Reader, type Reading, useRepeated } from './use-repeated.ts';
 
 export interface Scope {
-  /** Default: all namespaces. */
+  /** The namespace whose objects are listed. Default: all namespaces. */
   readonly namespace?: string | undefined;
-  /** A field selector: the value that each field must have. */
+  /** A field selector, as a map from each field path to its required value. */
   readonly fields?: Readonly<Record<string, string>>;
 }
 
-/** Changes within this time are drawn together. */
+/** Watch events within this many milliseconds are batched into one re-render. */
 const gatherMs = 200;
 
-/** The objects of a kind, sorted by namespace and name. A kind that is not served has none. */
+/**
+ * A hook that returns the objects of a kind, sorted by namespace and name, and keeps them up to date. The list is empty
+ * if the kind is not served.
+ */
 export function useObjects<K extends string>(
   kind: K,
   { namespace, fields = {} }: Scope = {},
@@ -27,7 +33,10 @@ export function useObjects<K extends string>(
   return resource ? (reading as Reading<readonly ObjectOf<K>[]>) : { value: [], problem: undefined };
 }
 
-/** The table that `kubectl get` prints for a collection or an object. It is polled, because its ages change without an event. */
+/**
+ * A hook that returns the Table that `kubectl get` prints for a collection or an object. It polls, because the ages in
+ * the table change without a watch event.
+ */
 export function useTable(reference: Reference): Reading<Table> {
   return useRepeated(
     findServedResource(reference.kind) && `${objectPath(reference)}?includeObject=Metadata`,
@@ -41,7 +50,7 @@ const tablePoller: Reader<Table> = {
     show(await getJson(path, signal, 'application/json;as=Table;g=meta.k8s.io;v=v1')),
 };
 
-/** The items of an aggregated server's list may lack their kind. */
+/** Returns the items of a list, and fills in their kind and apiVersion, which an aggregated API server may omit. */
 function itemsOf({ apiVersion, kind, items }: KubeList<KubeObject>): readonly KubeObject[] {
   return items.map((item) => (item.kind ? item : { ...item, apiVersion, kind: kind.replace(/List$/, '') }));
 }

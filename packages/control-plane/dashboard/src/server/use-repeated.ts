@@ -1,18 +1,24 @@
-/** Data that the page reads again and again, for as long as a component shows it. Components that show the same data share one reader. */
+/**
+ * A hook for data that the dashboard fetches repeatedly while a component shows it. Components that request the same
+ * path share one reader.
+ */
 import { useLayoutEffect, useState } from 'preact/hooks';
 import { Rejection, describeRequestError } from './request.ts';
 
 export interface Reading<T> {
-  /** The newest value; undefined before the first one. It stays while the server can't be reached. */
+  /**
+   * The latest value, or undefined until the first read succeeds. The value is kept while the API server is
+   * unreachable.
+   */
   readonly value: T | undefined;
-  /** Why the value is missing or old. */
+  /** The error message of the last read, if it failed. It explains why the value is missing or stale. */
   readonly problem: string | undefined;
 }
 
 export interface Reader<T> {
-  /** The time between the end of one `read` and the next. */
+  /** The delay between the end of one `read` and the start of the next, in milliseconds. */
   readonly pauseMs: number;
-  /** Calls `show` once or many times. */
+  /** Fetches the data at `path` and passes it to `show`. A streaming reader may call `show` many times. */
   read(
     path: string,
     context: { show(value: T): void; readonly signal: AbortSignal; readonly previous: T | undefined },
@@ -25,14 +31,24 @@ interface Source {
   readonly controller: AbortController;
 }
 
-/** Rights change seldom, and each rejection is a line of the audit log. */
+/**
+ * Retry delay after a 403 response, in milliseconds. It is long because permissions rarely change, and each rejected
+ * request adds a line to the audit log.
+ */
 const forbiddenPauseMs = 30_000;
-/** Long enough for the next page to take over a source. */
+/**
+ * How long a source keeps running after its last component unmounts, in milliseconds, so that the next page can reuse
+ * it.
+ */
 const lingerMs = 500;
 const unread = { value: undefined, problem: undefined };
 const sources = new Map<string, Source>();
 
-/** @param path undefined to read nothing. A path must always have the same reader. */
+/**
+ * A hook that reads a path repeatedly and returns the latest result. A given path must always be used with the same
+ * reader.
+ * @param path the API path, or undefined to read nothing
+ */
 export function useRepeated<T>(path: string | undefined, reader: Reader<T>): Reading<T> {
   const [, redraw] = useState<Reading<unknown>>();
   useLayoutEffect(() => {

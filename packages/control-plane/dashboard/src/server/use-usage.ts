@@ -1,4 +1,7 @@
-/** The recent usage of pods. `metrics.k8s.io` has no history, so the page collects one from the moment it is opened. */
+/**
+ * Collects the recent CPU and memory usage of pods. `metrics.k8s.io` keeps no history, so the dashboard builds one from
+ * the moment it is opened.
+ */
 import type { KubeList, Pod, PodMetrics } from '@flotilla/api';
 import { type ResourceName, parseAmount, sum } from '../objects/amounts.ts';
 import { objectKeyOf } from '../objects/kinds.ts';
@@ -27,13 +30,16 @@ const sampler: Reader<readonly UsageSample[]> = {
   },
 };
 
-/** Oldest first. While all namespaces are chosen, every page shares the history that the frame collects. */
+/**
+ * A hook that returns the collected usage samples, oldest first. While "All namespaces" is selected, every page shares
+ * the cluster-wide history that the root component collects.
+ */
 export function useUsage(namespace: string | undefined): Reading<readonly UsageSample[]> {
   const scope = useRoute().namespace && namespace ? `namespaces/${encodeURIComponent(namespace)}/` : '';
   return useRepeated(`/apis/metrics.k8s.io/v1beta1/${scope}pods`, sampler);
 }
 
-/** Undefined if none of the pods was measured. */
+/** Returns the pods' total usage of a resource in one sample, or undefined if the sample contains none of the pods. */
 export function usedBy(
   pods: readonly Pod[],
   resource: ResourceName,

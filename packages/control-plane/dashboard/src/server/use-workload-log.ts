@@ -1,11 +1,15 @@
-/** The merged log of several containers, which follows them as they come and go. */
+/** Merges the logs of several containers into one, and follows containers as they are added and removed. */
 import { useLayoutEffect, useMemo, useState } from 'preact/hooks';
 import { type LogSource, type TimedLine, mergeLines } from '../objects/log-sources.ts';
 import { ContainerLog } from './container-log.ts';
 
-/** Each container takes a websocket, and a browser allows about 200. */
+/**
+ * Maximum number of containers whose logs are followed at once. Each needs a WebSocket, and browsers allow about 200.
+ */
 export const maxContainers = 50;
-/** The lines of this many containers stay after their pods are gone, as in a rollout. */
+/**
+ * Maximum number of removed containers whose log lines are kept, for example after a rollout has replaced their pods.
+ */
 const maxDepartedContainers = 20;
 const gatherMs = 300;
 
@@ -15,8 +19,8 @@ interface WorkloadLog {
 }
 
 /**
- * Follows the first `maxContainers` of the sources.
- * @param selection names the choice of sources. When it changes, the lines of the earlier choice are dropped.
+ * A hook that follows the logs of the first `maxContainers` sources and returns their merged lines.
+ * @param selection identifies the user's choice of sources. When it changes, the lines collected so far are discarded.
  */
 export function useWorkloadLog(sources: readonly LogSource[], selection: string): WorkloadLog {
   const [, redraw] = useState<WorkloadLog>();

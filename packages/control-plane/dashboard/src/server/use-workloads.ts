@@ -1,4 +1,4 @@
-/** All workloads and pods of a namespace, which several pages show together. */
+/** Hooks that return all workloads and pods of a namespace, for the pages that show them together. */
 import type { KubeObject, Pod } from '@flotilla/api';
 import { podsByWorkload, podsOfStackService } from '../objects/holdings.ts';
 import { isKind } from '../objects/kinds.ts';
@@ -21,7 +21,7 @@ export function useWorkloads(namespace: string | undefined): Workloads {
   return { workloads: lists.flatMap(({ value = [] }) => value), pods: pods.value ?? [], readings: [pods, ...lists] };
 }
 
-/** Like `useWorkloads` for the workload's namespace, but with only its own pods. */
+/** Like `useWorkloads` for the workload's namespace, but `pods` contains only the pods of this workload. */
 export function usePodsOf(workload: KubeObject): Workloads {
   const { namespace, uid } = workload.metadata;
   const { workloads, pods: all, readings } = useWorkloads(namespace);

@@ -1,4 +1,7 @@
-/** The changes that the page can make. Each sends what the matching kubectl command does, and throws what `fetchFromServer` throws. */
+/**
+ * The write operations of the dashboard. Each sends the same requests as the corresponding kubectl command, and throws
+ * the same errors as `fetchFromServer`.
+ */
 import type { CronJob, KubeList, KubeObject, Node, Pod } from '@flotilla/api';
 import { isEvictedByDrain } from '../objects/consequences.ts';
 import { objectKeyOf } from '../objects/kinds.ts';
@@ -34,7 +37,7 @@ export function rollBack(workload: RollingWorkload, { template, source }: Revisi
   ]);
 }
 
-/** Never deletes a newer object of the same name. */
+/** Deletes an object. A uid precondition ensures that a newer object with the same name is never deleted. */
 export function deleteObject(object: KubeObject): Promise<void> {
   return send('DELETE', pathTo(object), {
     propagationPolicy: 'Background',
@@ -71,7 +74,10 @@ interface YamlAnswer {
 export const replaceObject = (object: KubeObject, draft: YamlRequest): Promise<YamlAnswer> =>
   sendYaml('PUT', pathTo(object), draft);
 
-/** Unknown and duplicate fields are rejected. */
+/**
+ * Creates or replaces an object from YAML text. Field validation is strict, so the API server rejects unknown and
+ * duplicate fields.
+ */
 export async function sendYaml(
   method: 'POST' | 'PUT',
   path: string,
@@ -93,13 +99,17 @@ export interface Progress {
   report(sentence: string): void;
 }
 
-/** Cordons the node and evicts its pods, until they are gone or the signal aborts. It waits for disruption budgets. */
+/**
+ * Cordons the node and evicts its pods, until they are gone or the signal is aborted. Evictions that a
+ * PodDisruptionBudget blocks are retried.
+ */
 export async function drainNode(node: Node, { signal, report }: Progress): Promise<void> {
   await patchSpec(node, { unschedulable: true });
   const path = `${objectPath({ kind: 'Pod' })}?fieldSelector=spec.nodeName=${node.metadata.name}`;
   const list = async (): Promise<readonly Pod[]> => (await getJson<KubeList<Pod>>(path, signal)).items;
   let left = (await list()).filter(isEvictedByDrain);
-  // A replacement that tolerates the cordon may come back to this node. Evicting those too would never end.
+  // Evict only the pods that were on the node at the start. Replacement pods that tolerate the cordon can be scheduled
+  // here again, and evicting those too would never end.
   const uids = new Set(left.map(({ metadata }) => metadata.uid));
   while (left.length > 0) {
     let obstacle = '';
@@ -113,7 +123,7 @@ export async function drainNode(node: Node, { signal, report }: Progress): Promi
   }
 }
 
-/** Returns the reason if the eviction must be tried again. */
+/** Evicts a pod. If the eviction is refused with 429 and must be retried, returns the server's reason. */
 async function evict(pod: Pod): Promise<string | undefined> {
   const { name, namespace, uid } = pod.metadata;
   const eviction = {

@@ -1,4 +1,4 @@
-/** The word, tone and reason that the page shows for an object, and for a rollout. */
+/** Tests the status text, color tone and reason that the dashboard shows for objects, containers and rollouts. */
 import type { ContainerStatus } from '@flotilla/api';
 import t from 'tap';
 import { conditionsOf, containerHealth, assessHealth, isPodRunning } from '../../dist/objects/health.js';
@@ -11,7 +11,7 @@ const is = (type: string, status: string, reason?: string, message?: string) => 
 const having = (...conditions: readonly object[]) => ({ status: { conditions } });
 
 function table(kind: string, cases: readonly (readonly [string, Fields, Shown])[]): void {
-  void t.test(`the health of a ${kind} follows from its status`, async (t) => {
+  void t.test(`assessHealth derives the tone, status text and reason of a ${kind} from its status`, async (t) => {
     for (const [title, fields, expected] of cases)
       t.strictSame(asJson(assessHealth(object(kind, fields))), shown(expected), title);
   });
@@ -163,12 +163,12 @@ table('Widget', [
   ...inPhases('done', 'NotReady', 'ReadyToGo', 'NotPending', 'PendingDelete', 'NotFailed', 'FailedOver'),
 ]);
 
-void t.test('conditions of an unexpected shape are ignored', async (t) => {
+void t.test('conditionsOf ignores a conditions field that is not an array, and null entries in it', async (t) => {
   t.strictSame(conditionsOf(object('Widget', { status: { conditions: 'fine' } })), []);
   t.strictSame(conditionsOf(object('Widget', { status: { conditions: [null, { type: 'A' }] } })), [{ type: 'A' }]);
 });
 
-void t.test('a container shows its state, and how its previous run ended', async (t) => {
+void t.test("containerHealth reports a container's state and how its previous instance exited", async (t) => {
   const restarted = { name: 'app', lastState: { terminated: { reason: 'Completed' } }, restartCount: 2 };
   const why = 'Container app exited with code 0 (Completed); restarts: 2';
   const cases: readonly (readonly [object | undefined, Shown])[] = [
@@ -188,46 +188,57 @@ void t.test('a container shows its state, and how its previous run ended', async
     t.strictSame(asJson(containerHealth(status as ContainerStatus)), shown(expected));
 });
 
-void t.test('a rollout is complete once the newest generation has all its replicas and no old ones', async (t) => {
-  const done = { observedGeneration: 2, replicas: 3, updatedReplicas: 3, availableReplicas: 3 };
-  const all = '3 of 3 replicas updated, 3 available';
-  const cases: readonly (readonly [string, Fields, Shown])[] = [
-    ['Deployment', { status: done }, ['good', 'Complete', all]],
-    ['Deployment', {}, ['waiting', 'In progress', '0 of 3 replicas updated, 0 available']],
-    ['Deployment', { status: { ...done, observedGeneration: 1 } }, ['waiting', 'In progress', all]],
-    ['Deployment', { status: { ...done, replicas: 4 } }, ['waiting', 'In progress', `${all}, 1 old`]],
-    ['Deployment', { status: done, spec: { replicas: 3, paused: true } }, ['done', 'Paused', all]],
-    ['Deployment', { status: { ...done, conditions: [is('Progressing', 'False')] } }, ['bad', 'Stalled', all]],
-    [
-      'StatefulSet',
-      { status: { ...done, availableReplicas: 2 }, spec: { replicas: 3, paused: true } },
-      ['waiting', 'In progress', '3 of 3 replicas updated, 2 available'],
-    ],
-    [
-      'DaemonSet',
-      {
-        status: { desiredNumberScheduled: 5, currentNumberScheduled: 4, updatedNumberScheduled: 1, numberAvailable: 2 },
-      },
-      ['waiting', 'In progress', '1 of 5 replicas updated, 2 available, 3 old'],
-    ],
-  ];
-  for (const [kind, fields, expected] of cases) {
-    const workload = object<RollingWorkload>(kind, { metadata: { generation: 2 }, spec: { replicas: 3 }, ...fields });
-    t.strictSame(assessRollout(workload), shown(expected));
-  }
-});
+void t.test(
+  'assessRollout reports Complete only when the latest generation has all its replicas available and no old ones remain',
+  async (t) => {
+    const done = { observedGeneration: 2, replicas: 3, updatedReplicas: 3, availableReplicas: 3 };
+    const all = '3 of 3 replicas updated, 3 available';
+    const cases: readonly (readonly [string, Fields, Shown])[] = [
+      ['Deployment', { status: done }, ['good', 'Complete', all]],
+      ['Deployment', {}, ['waiting', 'In progress', '0 of 3 replicas updated, 0 available']],
+      ['Deployment', { status: { ...done, observedGeneration: 1 } }, ['waiting', 'In progress', all]],
+      ['Deployment', { status: { ...done, replicas: 4 } }, ['waiting', 'In progress', `${all}, 1 old`]],
+      ['Deployment', { status: done, spec: { replicas: 3, paused: true } }, ['done', 'Paused', all]],
+      ['Deployment', { status: { ...done, conditions: [is('Progressing', 'False')] } }, ['bad', 'Stalled', all]],
+      [
+        'StatefulSet',
+        { status: { ...done, availableReplicas: 2 }, spec: { replicas: 3, paused: true } },
+        ['waiting', 'In progress', '3 of 3 replicas updated, 2 available'],
+      ],
+      [
+        'DaemonSet',
+        {
+          status: {
+            desiredNumberScheduled: 5,
+            currentNumberScheduled: 4,
+            updatedNumberScheduled: 1,
+            numberAvailable: 2,
+          },
+        },
+        ['waiting', 'In progress', '1 of 5 replicas updated, 2 available, 3 old'],
+      ],
+    ];
+    for (const [kind, fields, expected] of cases) {
+      const workload = object<RollingWorkload>(kind, { metadata: { generation: 2 }, spec: { replicas: 3 }, ...fields });
+      t.strictSame(assessRollout(workload), shown(expected));
+    }
+  },
+);
 
-void t.test('a pod is running if one of its containers runs and none waits', async (t) => {
-  const cases = [
-    ['Running', ['running'], true],
-    ['Running', ['running', 'terminated'], true],
-    ['Running', ['running', 'waiting'], false],
-    ['Running', ['terminated'], false],
-    ['Pending', [], false],
-    ['Failed', ['running'], false],
-  ] as const;
-  for (const [phase, states, expected] of cases) {
-    const containerStatuses = states.map((state) => ({ state: { [state]: {} } }));
-    t.equal(isPodRunning(pod('a', { status: { phase, containerStatuses } })), expected, `${phase}: ${states.join()}`);
-  }
-});
+void t.test(
+  'isPodRunning is true only for a Running pod that has a running container and no waiting container',
+  async (t) => {
+    const cases = [
+      ['Running', ['running'], true],
+      ['Running', ['running', 'terminated'], true],
+      ['Running', ['running', 'waiting'], false],
+      ['Running', ['terminated'], false],
+      ['Pending', [], false],
+      ['Failed', ['running'], false],
+    ] as const;
+    for (const [phase, states, expected] of cases) {
+      const containerStatuses = states.map((state) => ({ state: { [state]: {} } }));
+      t.equal(isPodRunning(pod('a', { status: { phase, containerStatuses } })), expected, `${phase}: ${states.join()}`);
+    }
+  },
+);

@@ -1,4 +1,7 @@
-/** The endpoints of a Service, why it has none, and the backends of an Ingress. */
+/**
+ * Tests how the dashboard lists a Service's endpoints, explains missing endpoints, and checks the backends of an
+ * Ingress.
+ */
 import type { EndpointSlice, Pod, Service } from '@flotilla/api';
 import t from 'tap';
 import { listServiceEndpoints, whyNoEndpoints } from '../../dist/objects/endpoints.js';
@@ -15,33 +18,36 @@ const slice = (fields: Fields = {}): EndpointSlice =>
     ...fields,
   });
 
-void t.test('a Service has an endpoint for each address and port of its own slices', async (t) => {
-  const endpoints = [
-    { addresses: ['10.0.0.1'], conditions: { ready: true }, targetRef: { kind: 'Pod', name: 'a' }, nodeName: 'n' },
-    { addresses: ['10.0.0.2'], conditions: { ready: false }, targetRef: { kind: 'Node', name: 'b' } },
-  ];
-  const slices = [
-    slice({ endpoints, ports: [{ port: 53 }, { port: 53, protocol: 'UDP' }] }),
-    slice({ addressType: 'IPv6', endpoints: [{ addresses: ['fd00::1'] }], ports: [{ port: 1 }, { port: 2 }] }),
-    slice({ endpoints: null }),
-    slice({ ports: null }),
-    slice({ metadata: { labels, namespace: 'blog' } }),
-    slice({ metadata: {} }),
-  ];
-  t.strictSame(asJson(listServiceEndpoints(service({ ports: [{ port: 80 }] }), slices)), [
-    { address: '10.0.0.1:53', isReady: true, pod: 'a', node: 'n' },
-    { address: '10.0.0.2:53', isReady: false },
-    { address: '[fd00::1]:1', isReady: true },
-    { address: '[fd00::1]:2', isReady: true },
-  ]);
-  t.strictSame(
-    asJson(listServiceEndpoints(service({}), [slice()])),
-    [{ address: '10.0.0.1', isReady: true }],
-    'without ports',
-  );
-});
+void t.test(
+  "listServiceEndpoints returns one entry per address and port, only from the Service's own EndpointSlices",
+  async (t) => {
+    const endpoints = [
+      { addresses: ['10.0.0.1'], conditions: { ready: true }, targetRef: { kind: 'Pod', name: 'a' }, nodeName: 'n' },
+      { addresses: ['10.0.0.2'], conditions: { ready: false }, targetRef: { kind: 'Node', name: 'b' } },
+    ];
+    const slices = [
+      slice({ endpoints, ports: [{ port: 53 }, { port: 53, protocol: 'UDP' }] }),
+      slice({ addressType: 'IPv6', endpoints: [{ addresses: ['fd00::1'] }], ports: [{ port: 1 }, { port: 2 }] }),
+      slice({ endpoints: null }),
+      slice({ ports: null }),
+      slice({ metadata: { labels, namespace: 'blog' } }),
+      slice({ metadata: {} }),
+    ];
+    t.strictSame(asJson(listServiceEndpoints(service({ ports: [{ port: 80 }] }), slices)), [
+      { address: '10.0.0.1:53', isReady: true, pod: 'a', node: 'n' },
+      { address: '10.0.0.2:53', isReady: false },
+      { address: '[fd00::1]:1', isReady: true },
+      { address: '[fd00::1]:2', isReady: true },
+    ]);
+    t.strictSame(
+      asJson(listServiceEndpoints(service({}), [slice()])),
+      [{ address: '10.0.0.1', isReady: true }],
+      'without ports',
+    );
+  },
+);
 
-void t.test('the page says why a Service has no endpoints', async (t) => {
+void t.test('whyNoEndpoints explains why a Service has no ready endpoints', async (t) => {
   const selector = { app: 'web', tier: 'front' };
   const selected = (name: string, status?: object): Pod =>
     pod(name, {
@@ -74,7 +80,7 @@ void t.test('the page says why a Service has no endpoints', async (t) => {
   for (const [spec, pods, expected] of cases) t.equal(whyNoEndpoints(service(spec), pods), expected);
 });
 
-void t.test('an Ingress has a rule for each path, and one for its default backend', async (t) => {
+void t.test('listRules returns one rule per Ingress path, plus one for the default backend', async (t) => {
   const backend = { service: { name: 'web' } };
   const rules = [
     { host: 'a.example', http: { paths: [{ path: '/api', backend }] } },
@@ -89,26 +95,29 @@ void t.test('an Ingress has a rule for each path, and one for its default backen
   t.strictSame(listRules(object('Ingress')), []);
 });
 
-void t.test('a backend is ready if its Service has the port and a ready endpoint', async (t) => {
-  const ports = [{ port: 81 }, { name: 'http', port: 80 }];
-  const services = [
-    service({ ports }),
-    service({ ports }, 'idle'),
-    service({ type: 'ExternalName' }, 'alias'),
-    service({}, 'headless'),
-  ];
-  const slices = [slice(), slice({ endpoints: [{ addresses: ['10.0.0.2'], conditions: { ready: false } }] })];
-  const cases = [
-    [{ name: 'web', port: { number: 80 } }, 'good', 'Ready'],
-    [{ name: 'web', port: { name: 'http' } }, 'good', 'Ready'],
-    [{ name: 'web', port: { number: 443 } }, 'bad', 'No such port'],
-    [{ name: 'web', port: { name: 'https' } }, 'bad', 'No such port'],
-    [{ name: 'web' }, 'bad', 'No such port'],
-    [{ name: 'headless' }, 'bad', 'No such port'],
-    [{ name: 'idle', port: { number: 80 } }, 'bad', 'No endpoints'],
-    [{ name: 'alias' }, 'done', 'ExternalName'],
-    [undefined, 'bad', 'No such Service'],
-  ] as const;
-  for (const [backend, tone, word] of cases)
-    t.strictSame(backendHealth({ match: '/', backend }, services, slices), { tone, word });
-});
+void t.test(
+  'backendHealth reports an Ingress backend as Ready only if its Service has the port and a ready endpoint',
+  async (t) => {
+    const ports = [{ port: 81 }, { name: 'http', port: 80 }];
+    const services = [
+      service({ ports }),
+      service({ ports }, 'idle'),
+      service({ type: 'ExternalName' }, 'alias'),
+      service({}, 'headless'),
+    ];
+    const slices = [slice(), slice({ endpoints: [{ addresses: ['10.0.0.2'], conditions: { ready: false } }] })];
+    const cases = [
+      [{ name: 'web', port: { number: 80 } }, 'good', 'Ready'],
+      [{ name: 'web', port: { name: 'http' } }, 'good', 'Ready'],
+      [{ name: 'web', port: { number: 443 } }, 'bad', 'No such port'],
+      [{ name: 'web', port: { name: 'https' } }, 'bad', 'No such port'],
+      [{ name: 'web' }, 'bad', 'No such port'],
+      [{ name: 'headless' }, 'bad', 'No such port'],
+      [{ name: 'idle', port: { number: 80 } }, 'bad', 'No endpoints'],
+      [{ name: 'alias' }, 'done', 'ExternalName'],
+      [undefined, 'bad', 'No such Service'],
+    ] as const;
+    for (const [backend, tone, word] of cases)
+      t.strictSame(backendHealth({ match: '/', backend }, services, slices), { tone, word });
+  },
+);

@@ -1,4 +1,4 @@
-/** How the page prints amounts, ages and cells, how it sorts and filters them, and what it hides. */
+/** Tests how the dashboard formats amounts, ages and table cells, sorts and filters rows, and masks Secret values. */
 import t from 'tap';
 import {
   parseAmount,
@@ -12,7 +12,7 @@ import { type Order, cellText, filterRows, formatAge, searchableText, sortRows }
 import { dataEntries, holdsSecret, withSecretsHidden } from '../../dist/objects/secrets.js';
 import { object, pod } from '../support/objects.ts';
 
-void t.test('a quantity is read in cores or bytes', async (t) => {
+void t.test('parseAmount converts a Kubernetes quantity to a number of cores or bytes', async (t) => {
   const cases = [
     [undefined, 0],
     [2, 2],
@@ -29,7 +29,7 @@ void t.test('a quantity is read in cores or bytes', async (t) => {
   for (const [quantity, amount] of cases) t.equal(parseAmount(quantity), amount, String(quantity));
 });
 
-void t.test('an amount is printed in a unit that suits it', async (t) => {
+void t.test('amountText formats CPU and memory amounts in a suitable unit', async (t) => {
   t.strictSame(
     [0, 0.00123, 0.0126, 0.25, 1, 2.456].map((cores) => amountText(cores, 'cpu')),
     ['0', '1.2m', '13m', '250m', '1', '2.46'],
@@ -47,23 +47,29 @@ void t.test('an amount is printed in a unit that suits it', async (t) => {
   );
 });
 
-void t.test('a pod requests what it says as a whole, or else what its containers and sidecars do', async (t) => {
-  const asks = (cpu: string) => ({ resources: { requests: { cpu } } });
-  const spec = {
-    containers: [asks('1'), asks('2'), {}, { resources: {} }],
-    initContainers: [asks('64'), { ...asks('4'), restartPolicy: 'Always' }],
-  };
-  t.equal(sumPodRequests([pod('a', { spec })], 'cpu'), 7);
-  t.equal(
-    sumPodRequests(
-      [pod('a', { spec: { ...spec, ...asks('16') } }), pod('b', { spec: { resources: {}, containers: [asks('1')] } })],
-      'cpu',
-    ),
-    17,
-  );
-});
+void t.test(
+  "sumPodRequests uses a pod's pod-level request if it has one, and otherwise sums its containers and sidecars",
+  async (t) => {
+    const asks = (cpu: string) => ({ resources: { requests: { cpu } } });
+    const spec = {
+      containers: [asks('1'), asks('2'), {}, { resources: {} }],
+      initContainers: [asks('64'), { ...asks('4'), restartPolicy: 'Always' }],
+    };
+    t.equal(sumPodRequests([pod('a', { spec })], 'cpu'), 7);
+    t.equal(
+      sumPodRequests(
+        [
+          pod('a', { spec: { ...spec, ...asks('16') } }),
+          pod('b', { spec: { resources: {}, containers: [asks('1')] } }),
+        ],
+        'cpu',
+      ),
+      17,
+    );
+  },
+);
 
-void t.test('an age is printed in the largest unit that fits twice', async (t) => {
+void t.test('formatAge uses the largest unit that gives a value of at least 2', async (t) => {
   const cases = [
     [-5, '0s', 1],
     [1.9, '1s', 1],
@@ -76,14 +82,17 @@ void t.test('an age is printed in the largest unit that fits twice', async (t) =
   for (const [seconds, text, unit] of cases) t.strictSame(formatAge(seconds * 1000), { text, unitMs: unit * 1000 });
 });
 
-void t.test('a cell without a value stays empty', async (t) => {
-  t.strictSame(
-    [null, undefined, '<none>', '<unset>', 0, false, 'x', ['a']].map((cell) => cellText(cell as never)),
-    ['', '', '', '', '0', 'false', 'x', '["a"]'],
-  );
-});
+void t.test(
+  'cellText returns an empty string for a missing or placeholder cell, and the text of any other value',
+  async (t) => {
+    t.strictSame(
+      [null, undefined, '<none>', '<unset>', 0, false, 'x', ['a']].map((cell) => cellText(cell as never)),
+      ['', '', '', '', '0', 'false', 'x', '["a"]'],
+    );
+  },
+);
 
-void t.test('rows are sorted by the chosen column, with numbers in names in their order', async (t) => {
+void t.test('sortRows sorts by the selected column, and orders numbers within names numerically', async (t) => {
   const rows = ['web-10', 'web-9', 'web-100'];
   const columns = [
     { title: 'Plain' },
@@ -97,22 +106,25 @@ void t.test('rows are sorted by the chosen column, with numbers in names in thei
   t.strictSame([by(), by({ title: 'Plain', direction: 'descending' })], [rows, rows]);
 });
 
-void t.test('a filter keeps the objects that have all its words in their kind, namespace, name or state', async (t) => {
-  const pods = [pod('web'), pod('db', { status: { phase: 'Succeeded' } })];
-  const found = (filter: string) => filterRows(pods, filter, searchableText).map(({ metadata }) => metadata.name);
-  t.strictSame(['', ' POD  shop', 'pending shop', 'db pending', 'bd', 'shopweb'].map(found), [
-    ['web', 'db'],
-    ['web', 'db'],
-    ['web'],
-    [],
-    [],
-    [],
-  ]);
-});
+void t.test(
+  'filterRows keeps the objects whose kind, namespace, name or state contain every word of the filter',
+  async (t) => {
+    const pods = [pod('web'), pod('db', { status: { phase: 'Succeeded' } })];
+    const found = (filter: string) => filterRows(pods, filter, searchableText).map(({ metadata }) => metadata.name);
+    t.strictSame(['', ' POD  shop', 'pending shop', 'db pending', 'bd', 'shopweb'].map(found), [
+      ['web', 'db'],
+      ['web', 'db'],
+      ['web'],
+      [],
+      [],
+      [],
+    ]);
+  },
+);
 
 const mask = '••••••••';
 
-void t.test("a Secret's values and annotations are masked, and its keys are not", async (t) => {
+void t.test("withSecretsHidden masks a Secret's values and annotation values, but not their keys", async (t) => {
   const secret = (value: string) =>
     object('Secret', {
       metadata: { annotations: { applied: value }, labels: { a: 'b' } },
@@ -124,7 +136,7 @@ void t.test("a Secret's values and annotations are masked, and its keys are not"
   t.equal(holdsSecret(object('Secret')), true);
 });
 
-void t.test('a Secret inside another object is masked too', async (t) => {
+void t.test('withSecretsHidden also masks a Secret that is embedded in another object', async (t) => {
   const template = (value: string) =>
     object('Manifest', {
       items: [
@@ -145,15 +157,18 @@ void t.test('a Secret inside another object is masked too', async (t) => {
   ]);
 });
 
-void t.test('data is shown as text, unless it is binary or masked', async (t) => {
-  t.strictSame(dataEntries(object<never>('Secret', { data: { text: 'aMOp', binary: '//4=', hidden: mask } })), [
-    ['text', 'hé'],
-    ['binary', '(2 bytes of binary data)'],
-    ['hidden', mask],
-  ]);
-  t.strictSame(dataEntries(object<never>('ConfigMap', { data: { a: 'aGk=' }, binaryData: { b: 'aGk=' } })), [
-    ['a', 'aGk='],
-    ['b', 'hi'],
-  ]);
-  t.strictSame(dataEntries(object<never>('Secret')), []);
-});
+void t.test(
+  'dataEntries decodes base64 values to text, shows only the size of binary data, and keeps masked values masked',
+  async (t) => {
+    t.strictSame(dataEntries(object<never>('Secret', { data: { text: 'aMOp', binary: '//4=', hidden: mask } })), [
+      ['text', 'hé'],
+      ['binary', '(2 bytes of binary data)'],
+      ['hidden', mask],
+    ]);
+    t.strictSame(dataEntries(object<never>('ConfigMap', { data: { a: 'aGk=' }, binaryData: { b: 'aGk=' } })), [
+      ['a', 'aGk='],
+      ['b', 'hi'],
+    ]);
+    t.strictSame(dataEntries(object<never>('Secret')), []);
+  },
+);

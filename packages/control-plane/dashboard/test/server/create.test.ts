@@ -1,4 +1,7 @@
-/** Creating objects from YAML: how a text is split, checked and sent. */
+/**
+ * Tests how the dashboard creates objects from YAML: splitting the text into manifests, validating them with a dry run,
+ * and sending them.
+ */
 import t, { type Test } from 'tap';
 import { type Manifest, parseManifests } from '../../dist/objects/manifests.js';
 import {
@@ -20,7 +23,7 @@ function parse(...documents: readonly string[]): readonly Manifest[] {
 }
 
 void t.test(
-  'a text is split into documents and the items of Lists, whose values stay as they were typed',
+  'parseManifests splits text into YAML documents and List items, and keeps their values exactly as typed',
   async (t) => {
     const secret = 'apiVersion: v1\nkind: Secret\nmetadata:\n  generateName: a-\n  namespace: shop\nmode: 0644\n';
     const list = 'kind: List\nitems:\n- apiVersion: v1\n  kind: Pod\n  values: [0644, yes, "no", 1e3]';
@@ -33,21 +36,27 @@ void t.test(
   },
 );
 
-void t.test('a text that is no list of objects is explained', async (t) => {
-  const cases = [
-    ['a: 1\n---\nb: 1\nb: 2', 'This is not valid YAML: Map keys must be unique at line 4, column 1'],
-    [`${yamlOf('Pod', 'a')}\n---\nkind: Pod`, 'Object 2 needs an apiVersion and a kind.'],
-    ['hello', 'Object 1 needs an apiVersion and a kind.'],
-    [yamlOf('Pod', 'a', '', '../v1'), 'Object 1 has the invalid apiVersion "../v1".'],
-    [
-      `kind: List\nitems: [${yamlOf('Pod', '&name a')}, ${yamlOf('Pod', '*name ')}]`,
-      'Object 2 refers to an anchor outside of itself.',
-    ],
-  ] as const;
-  for (const [text, problem] of cases) t.strictSame(parseManifests(text), { problem });
-});
+void t.test(
+  'parseManifests explains the problem with invalid YAML or with a document that is not a valid object',
+  async (t) => {
+    const cases = [
+      ['a: 1\n---\nb: 1\nb: 2', 'This is not valid YAML: Map keys must be unique at line 4, column 1'],
+      [`${yamlOf('Pod', 'a')}\n---\nkind: Pod`, 'Object 2 needs an apiVersion and a kind.'],
+      ['hello', 'Object 1 needs an apiVersion and a kind.'],
+      [yamlOf('Pod', 'a', '', '../v1'), 'Object 1 has the invalid apiVersion "../v1".'],
+      [
+        `kind: List\nitems: [${yamlOf('Pod', '&name a')}, ${yamlOf('Pod', '*name ')}]`,
+        'Object 2 refers to an anchor outside of itself.',
+      ],
+    ] as const;
+    for (const [text, problem] of cases) t.strictSame(parseManifests(text), { problem });
+  },
+);
 
-/** A server with Namespaces, ConfigMaps and definitions. It serves a defined kind from the second request on. */
+/**
+ * Starts a fake API server that serves Namespaces, ConfigMaps and CustomResourceDefinitions. After the `widgets`
+ * definition is created, its kind is served from the second discovery request on.
+ */
 function openServer(t: Test) {
   const stored: string[] = [];
   let requestsForKind = 0;
@@ -87,7 +96,7 @@ function openServer(t: Test) {
 
 const configMaps = (...names: readonly string[]): string[] => names.map((name) => yamlOf('ConfigMap', name));
 
-void t.test('nothing is created while the dry run rejects an object', async (t) => {
+void t.test('createManifests creates nothing if the dry run rejects any object', async (t) => {
   const { stored, run } = openServer(t);
   const documents = [...configMaps('odd', 'old', 'invalid', 'leaving'), yamlOf('Widget', 'a', '', 'example.com/v1')];
   t.strictSame(await run(createManifests, 'shop', ...documents), [
@@ -102,32 +111,35 @@ void t.test('nothing is created while the dry run rejects an object', async (t) 
   t.strictSame(stored, []);
 });
 
-void t.test('objects are created in order, after the Namespace and the definition that they need', async (t) => {
-  const { stored, run } = openServer(t);
-  const documents = [
-    yamlOf('Namespace', 'new'),
-    yamlOf('CustomResourceDefinition', 'widgets', ', spec: { group: example.com, names: { kind: Widget } }'),
-    ...configMaps('a'),
-    yamlOf('Widget', 'b, namespace: shop', '', 'example.com/v1'),
-  ];
-  t.match(await run(checkManifests, 'new', ...documents), [
-    'Valid',
-    'Valid',
-    'Not checked: It needs the Namespace new,',
-    'Not checked: It needs the CustomResourceDefinition widgets,',
-    'Ready to create 4 objects.',
-  ]);
-  t.strictSame(stored, []);
-  t.equal((await run(createManifests, 'new', ...documents)).at(-1), 'Created 4 objects.');
-  t.strictSame(stored, [
-    '/api/v1/namespaces/new',
-    '/api/v1/definitions/widgets',
-    '/api/v1/namespaces/new/configmaps/a',
-    '/apis/example.com/v1/namespaces/shop/widgets/b',
-  ]);
-});
+void t.test(
+  'createManifests creates objects in order, including those that need an earlier Namespace or CRD in the same text',
+  async (t) => {
+    const { stored, run } = openServer(t);
+    const documents = [
+      yamlOf('Namespace', 'new'),
+      yamlOf('CustomResourceDefinition', 'widgets', ', spec: { group: example.com, names: { kind: Widget } }'),
+      ...configMaps('a'),
+      yamlOf('Widget', 'b, namespace: shop', '', 'example.com/v1'),
+    ];
+    t.match(await run(checkManifests, 'new', ...documents), [
+      'Valid',
+      'Valid',
+      'Not checked: It needs the Namespace new,',
+      'Not checked: It needs the CustomResourceDefinition widgets,',
+      'Ready to create 4 objects.',
+    ]);
+    t.strictSame(stored, []);
+    t.equal((await run(createManifests, 'new', ...documents)).at(-1), 'Created 4 objects.');
+    t.strictSame(stored, [
+      '/api/v1/namespaces/new',
+      '/api/v1/definitions/widgets',
+      '/api/v1/namespaces/new/configmaps/a',
+      '/apis/example.com/v1/namespaces/shop/widgets/b',
+    ]);
+  },
+);
 
-void t.test('a creation stops at an object that could not be checked before, and fails', async (t) => {
+void t.test('createManifests stops at the first object that fails after its dry run had to be deferred', async (t) => {
   const { run } = openServer(t);
   t.strictSame(await run(createManifests, 'new', yamlOf('Namespace', 'new'), ...configMaps('invalid', 'a')), [
     'Created',
@@ -137,23 +149,26 @@ void t.test('a creation stops at an object that could not be checked before, and
   ]);
 });
 
-void t.test('an object with a generated name is not created again when the text is repeated', async (t) => {
-  const { stored, run } = openServer(t);
-  const generated = (prefix: string): string =>
-    `{ apiVersion: v1, kind: ConfigMap, metadata: { generateName: ${prefix} } }`;
-  t.match(await run(createManifests, 'shop', generated('a-'), generated('lost-')), [
-    'Created',
-    /^Rejected: .* may have been created nevertheless/,
-  ]);
-  t.strictSame(await run(createManifests, 'shop', generated('b-'), generated('a-'), generated('a-')), [
-    'Created',
-    'Already exists: An earlier attempt has created it from this text.',
-    'Created',
-    'Created 2 objects.',
-  ]);
-  await run(createManifests, 'blog', generated('a-'));
-  t.strictSame(
-    stored.map((path) => path.replace(/.*namespaces.(\w+).configmaps/, '$1')),
-    ['shop/a-', 'shop/b-', 'shop/a-', 'blog/a-'],
-  );
-});
+void t.test(
+  'createManifests does not create an object with generateName again when the same text is resubmitted',
+  async (t) => {
+    const { stored, run } = openServer(t);
+    const generated = (prefix: string): string =>
+      `{ apiVersion: v1, kind: ConfigMap, metadata: { generateName: ${prefix} } }`;
+    t.match(await run(createManifests, 'shop', generated('a-'), generated('lost-')), [
+      'Created',
+      /^Rejected: .* may have been created nevertheless/,
+    ]);
+    t.strictSame(await run(createManifests, 'shop', generated('b-'), generated('a-'), generated('a-')), [
+      'Created',
+      'Already exists: An earlier attempt has created it from this text.',
+      'Created',
+      'Created 2 objects.',
+    ]);
+    await run(createManifests, 'blog', generated('a-'));
+    t.strictSame(
+      stored.map((path) => path.replace(/.*namespaces.(\w+).configmaps/, '$1')),
+      ['shop/a-', 'shop/b-', 'shop/a-', 'blog/a-'],
+    );
+  },
+);

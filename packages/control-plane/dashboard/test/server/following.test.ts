@@ -1,4 +1,6 @@
-/** The data that follows the cluster: lists, tables, usage, the store, elections, logs and a shell. */
+/**
+ * Tests the dashboard's live data: object lists, tables, resource usage, store members, elections, logs and the shell.
+ */
 import type { ElectionStatus } from '@flotilla/api';
 import t from 'tap';
 import { connectShell } from '../../dist/server/exec.js';
@@ -12,7 +14,7 @@ import { names, object, pod } from '../support/objects.ts';
 
 await discoverKinds(t);
 
-void t.test('a list follows a watch from its revision, and is listed again when the watch fails', async (t) => {
+void t.test("useObjects watches from the list's resourceVersion, and lists again when the watch fails", async (t) => {
   const browser = openBrowser(t, () => ({
     kind: 'PodList',
     metadata: { resourceVersion: '7' },
@@ -53,26 +55,29 @@ void t.test('a list follows a watch from its revision, and is listed again when 
   );
 });
 
-void t.test('a kind that cannot be watched is polled, and its items get the kind of their list', async (t) => {
-  const apiVersion = 'example.com/v1';
-  const browser = openBrowser(t, () => ({
-    apiVersion,
-    kind: 'ListReadingList',
-    items: [{ metadata: {} }, { kind: 'Own' }],
-  }));
-  const list = await browser.mount(() => useObjects('Reading.example.com'));
-  await browser.advance(5_000);
-  t.strictSame(list.drawn.value, [{ metadata: {}, apiVersion, kind: 'ListReading' }, { kind: 'Own' }]);
-  t.strictSame([browser.requests.length, Socket.opened], [2, []]);
-});
+void t.test(
+  'useObjects polls a kind that cannot be watched, and fills in the kind of its items from the list',
+  async (t) => {
+    const apiVersion = 'example.com/v1';
+    const browser = openBrowser(t, () => ({
+      apiVersion,
+      kind: 'ListReadingList',
+      items: [{ metadata: {} }, { kind: 'Own' }],
+    }));
+    const list = await browser.mount(() => useObjects('Reading.example.com'));
+    await browser.advance(5_000);
+    t.strictSame(list.drawn.value, [{ metadata: {}, apiVersion, kind: 'ListReading' }, { kind: 'Own' }]);
+    t.strictSame([browser.requests.length, Socket.opened], [2, []]);
+  },
+);
 
-void t.test('a kind that is not served has no objects and no table', async (t) => {
+void t.test('useObjects and useTable send no request and return no data for a kind that is not served', async (t) => {
   const browser = openBrowser(t);
   const { drawn } = await browser.mount(() => [useObjects('Ingress'), useTable({ kind: 'Ingress' })]);
   t.strictSame([drawn.map(({ value }) => value), browser.paths()], [[[], undefined], []]);
 });
 
-void t.test("the server's table is polled", async (t) => {
+void t.test('useTable polls the API server for the Table of an object', async (t) => {
   const browser = openBrowser(t, () => ({ rows: [] }));
   const table = await browser.mount(() => useTable({ kind: 'Node', name: 'a' }));
   await browser.advance(2_000);
@@ -83,7 +88,7 @@ void t.test("the server's table is polled", async (t) => {
   });
 });
 
-void t.test('the workloads of a namespace are read together with its pods', async (t) => {
+void t.test('useWorkloads reads all workload kinds and the pods of a namespace', async (t) => {
   const browser = openBrowser(t, ({ path }) => ({
     items: [{ kind: 'Any', metadata: { name: /shop\/(\w+)/.exec(path)?.[1] } }],
   }));
@@ -100,12 +105,12 @@ void t.test('the workloads of a namespace are read together with its pods', asyn
   t.strictSame([object('Job'), pod('a')].map(hasPods), [true, false]);
 });
 
-void t.test('there are no workloads and no pods before the server has answered', async (t) => {
+void t.test('useWorkloads returns empty lists until the API server has responded', async (t) => {
   const { drawn } = await openBrowser(t, () => new Promise(() => undefined)).mount(() => useWorkloads('shop'));
   t.strictSame([drawn.workloads, drawn.pods], [[], []]);
 });
 
-void t.test('usage is summed over containers and pods, and kept for 15 minutes', async (t) => {
+void t.test("useUsage sums the usage of each pod's containers, and keeps the samples for 15 minutes", async (t) => {
   const containers = [{ usage: { cpu: '250m', memory: '1Ki' } }, { usage: { cpu: '1' } }, {}];
   const browser = openBrowser(t, () => ({ items: [pod('a', { containers }), pod('b', { containers })] }));
   const usage = await browser.mount(() => useUsage('shop'));
@@ -124,21 +129,27 @@ void t.test('usage is summed over containers and pods, and kept for 15 minutes',
   );
 });
 
-void t.test("the store's write rate follows from its revisions, and is kept for two minutes", async (t) => {
-  const revisions = [100, 130, 0, 140, 145];
-  const browser = openBrowser(t, ({ path }) => path === '/flotilla/members' && { revision: revisions.shift() ?? 145 });
-  const store = await browser.mount(useStore);
-  await browser.advance(4_000);
-  t.strictSame(
-    store.drawn.value?.rates.map(({ value }) => value),
-    [undefined, 30, 0, undefined, 5],
-  );
-  await browser.advance(120_000);
-  t.strictSame([store.drawn.value?.revision, store.drawn.value?.rates.length], [145, 120]);
-});
+void t.test(
+  "useStore computes the write rate from the store's revisions, and keeps the samples for two minutes",
+  async (t) => {
+    const revisions = [100, 130, 0, 140, 145];
+    const browser = openBrowser(
+      t,
+      ({ path }) => path === '/flotilla/members' && { revision: revisions.shift() ?? 145 },
+    );
+    const store = await browser.mount(useStore);
+    await browser.advance(4_000);
+    t.strictSame(
+      store.drawn.value?.rates.map(({ value }) => value),
+      [undefined, 30, 0, undefined, 5],
+    );
+    await browser.advance(120_000);
+    t.strictSame([store.drawn.value?.revision, store.drawn.value?.rates.length], [145, 120]);
+  },
+);
 
 void t.test(
-  "an election needs attention if its holder has failed, or if the cluster's own has no leader",
+  'lacksLeader flags an election whose leader has failed, or a store or control plane election that has no leader',
   async (t) => {
     const cases = [
       ['kube-scheduler', 'fenced', 'leading', false, { tone: 'good', word: 'a' }],
@@ -156,32 +167,35 @@ void t.test(
   },
 );
 
-void t.test('a log is shown in lines as it arrives, without terminal escapes, up to a limit', async (t) => {
-  const { readable, writable } = new TransformStream<Uint8Array, Uint8Array>();
-  const writer = writable.getWriter();
-  const browser = openBrowser(t, () => new Response(readable));
-  const log = await browser.mount(() => useLog('/log?container=app'));
-  t.strictSame(browser.paths(), ['/log?container=app&follow=true&tailLines=20000']);
-  await writer.write(Buffer.from('\x1b[1;31mred\x1b[0m\n\nunfin'));
-  await browser.advance(200);
-  t.strictSame(log.drawn.value, ['red\n', '\n', 'unfin']);
-  await writer.write(Buffer.from('ished\n'));
-  await browser.advance(200);
-  t.equal(log.drawn.value?.at(-1), 'unfinished\n');
-  await writer.write(Buffer.from('x'.repeat(3_999_998)));
-  await writer.close();
-  await browser.advance(0);
-  t.strictSame(
-    log.drawn.value?.map(({ length }) => length),
-    [2, 3_999_998],
-  );
-});
+void t.test(
+  'useLog returns log lines as they arrive, strips terminal escapes, and drops old output beyond its size limit',
+  async (t) => {
+    const { readable, writable } = new TransformStream<Uint8Array, Uint8Array>();
+    const writer = writable.getWriter();
+    const browser = openBrowser(t, () => new Response(readable));
+    const log = await browser.mount(() => useLog('/log?container=app'));
+    t.strictSame(browser.paths(), ['/log?container=app&follow=true&tailLines=20000']);
+    await writer.write(Buffer.from('\x1b[1;31mred\x1b[0m\n\nunfin'));
+    await browser.advance(200);
+    t.strictSame(log.drawn.value, ['red\n', '\n', 'unfin']);
+    await writer.write(Buffer.from('ished\n'));
+    await browser.advance(200);
+    t.equal(log.drawn.value?.at(-1), 'unfinished\n');
+    await writer.write(Buffer.from('x'.repeat(3_999_998)));
+    await writer.close();
+    await browser.advance(0);
+    t.strictSame(
+      log.drawn.value?.map(({ length }) => length),
+      [2, 3_999_998],
+    );
+  },
+);
 
-void t.test('an empty log has no lines', async (t) => {
+void t.test('useLog returns no lines for an empty log', async (t) => {
   t.strictSame((await openBrowser(t, () => new Response(null)).mount(() => useLog('/log?'))).drawn.value, []);
 });
 
-void t.test('a search is literal, ignores case, and marks the last 2,000 matches', async (t) => {
+void t.test('the log search matches literally, ignores case, and highlights only the last 2,000 matches', async (t) => {
   t.strictSame(splitAtMatches('A.[b] axb a.[B]!', searchPattern('a.[b]')), ['', 'A.[b]', ' axb ', 'a.[B]', '!']);
   const parts = splitAtMatches('-x'.repeat(2_002), searchPattern('x'));
   t.strictSame([parts.length, parts[0], parts[1]], [4_001, '-x-x-', 'x']);
@@ -213,26 +227,29 @@ function startShell() {
   };
 }
 
-void t.test('a shell gets the keys and the size of the terminal, which gets its output', async (t) => {
-  openBrowser(t);
-  const { screen, terminal, socket, receive, disconnect } = startShell();
-  t.match(
-    socket.url,
-    /\/pods\/web\/exec\?container=app&stdin=true&stdout=true&tty=true&command=sh&command=-c&command=.*exec\+sh$/,
-  );
-  t.strictSame([socket.protocols, socket.binaryType], [['v5.channel.k8s.io'], 'arraybuffer']);
-  screen.type('too early');
-  socket.accept();
-  screen.type('ls');
-  terminal.cols = 100;
-  screen.resize();
-  t.strictSame(socket.sent, ['\x04{"Width":80,"Height":24}', '\x00ls', '\x04{"Width":100,"Height":24}']);
-  receive('\x01bin');
-  disconnect();
-  t.strictSame([screen.text, screen.isFocused, socket.readyState], ['bin', true, 3]);
-});
+void t.test(
+  "connectShell sends keystrokes and the terminal size to the shell, and writes the shell's output to the terminal",
+  async (t) => {
+    openBrowser(t);
+    const { screen, terminal, socket, receive, disconnect } = startShell();
+    t.match(
+      socket.url,
+      /\/pods\/web\/exec\?container=app&stdin=true&stdout=true&tty=true&command=sh&command=-c&command=.*exec\+sh$/,
+    );
+    t.strictSame([socket.protocols, socket.binaryType], [['v5.channel.k8s.io'], 'arraybuffer']);
+    screen.type('too early');
+    socket.accept();
+    screen.type('ls');
+    terminal.cols = 100;
+    screen.resize();
+    t.strictSame(socket.sent, ['\x04{"Width":80,"Height":24}', '\x00ls', '\x04{"Width":100,"Height":24}']);
+    receive('\x01bin');
+    disconnect();
+    t.strictSame([screen.text, screen.isFocused, socket.readyState], ['bin', true, 3]);
+  },
+);
 
-void t.test('the terminal says why its shell has ended', async (t) => {
+void t.test('connectShell prints the reason in the terminal when the shell ends or cannot be opened', async (t) => {
   openBrowser(t);
   const cases = [
     [undefined, /^\r\nCould not open a shell: .* pods\/exec\.$/],

@@ -1,4 +1,4 @@
-/** How the page follows the address, discovers kinds, and reads from the server again and again. */
+/** Tests the dashboard's routing, API discovery, and repeated reads from the API server. */
 import t from 'tap';
 import { linkTo, useRoute } from '../../dist/objects/route.js';
 import { objectPath, findServedResource, useDiscovery } from '../../dist/server/discovery.js';
@@ -7,7 +7,7 @@ import { type Reader, useRepeated } from '../../dist/server/use-repeated.js';
 import { group, openBrowser, refusal, resource } from '../support/browser.ts';
 import { asJson } from '../support/objects.ts';
 
-void t.test('the route follows the fragment of the address', async (t) => {
+void t.test('useRoute parses the URL fragment and updates when it changes', async (t) => {
   const browser = openBrowser(t);
   const route = await browser.mount(useRoute);
   const cases = {
@@ -24,13 +24,13 @@ void t.test('the route follows the fragment of the address', async (t) => {
   }
 });
 
-void t.test('a link keeps the chosen namespace, unless it names another', async (t) => {
+void t.test('linkTo keeps the selected namespace unless it is given another one', async (t) => {
   await openBrowser(t).visit('#/pods?namespace=shop');
   t.equal(linkTo({ page: 'events' }), '#/events?namespace=shop');
   t.equal(linkTo({ object: { kind: 'Node', name: 'a/b' }, tab: 'yaml' }, ''), '#/Node//a%2Fb/yaml');
 });
 
-void t.test('discovery keeps the preferred version of each kind that can be listed', async (t) => {
+void t.test('useDiscovery returns the preferred version of each kind that can be listed', async (t) => {
   const core = [
     resource('pods', 'Pod', { shortNames: ['po'], subresources: [{ subresource: 'log' }] }),
     resource('bindings', 'Binding', { verbs: ['create'] }),
@@ -86,7 +86,7 @@ const reader: Reader<unknown> = {
   read: async (path, { show, signal }) => show(await getJson(path, signal)),
 };
 
-void t.test('the last value stays while the server fails, and the reason is shown beside it', async (t) => {
+void t.test('useRepeated keeps the last value while requests fail, and reports the error with it', async (t) => {
   let answer = (): unknown => 'first';
   const browser = openBrowser(t, () => answer());
   const reading = await browser.mount(() => useRepeated('/a', reader));
@@ -111,7 +111,7 @@ void t.test('the last value stays while the server fails, and the reason is show
   t.equal(reading.drawn, recovered, 'an unchanged value draws nothing');
 });
 
-void t.test('a forbidden request is repeated only every 30 seconds', async (t) => {
+void t.test('useRepeated retries a forbidden request only every 30 seconds', async (t) => {
   const browser = openBrowser(t, () => refusal(403, 'forbidden'));
   await browser.mount(() => useRepeated('/a', reader));
   await browser.advance(29_999);
@@ -120,27 +120,33 @@ void t.test('a forbidden request is repeated only every 30 seconds', async (t) =
   t.equal(browser.requests.length, 2);
 });
 
-void t.test('components share a reader, which stops soon after the last of them is gone', async (t) => {
-  const browser = openBrowser(t, () => 'value');
-  const use = () => browser.mount(() => useRepeated('/a', reader));
-  (await use()).unmount();
-  const second = await use();
-  t.strictSame([second.drawn.value, browser.paths()], ['value', ['/a']], 'the next page takes over');
-  await browser.advance(1_000);
-  t.equal(browser.requests.length, 2);
-  second.unmount();
-  await browser.advance(5_000);
-  t.strictSame([browser.requests.length, browser.requests[0]?.signal?.aborted], [2, true]);
-  await use();
-  t.equal(browser.requests.length, 3, 'a later page reads anew');
-});
+void t.test(
+  'useRepeated shares one reader between components, and stops it shortly after the last component unmounts',
+  async (t) => {
+    const browser = openBrowser(t, () => 'value');
+    const use = () => browser.mount(() => useRepeated('/a', reader));
+    (await use()).unmount();
+    const second = await use();
+    t.strictSame([second.drawn.value, browser.paths()], ['value', ['/a']], 'the next page takes over');
+    await browser.advance(1_000);
+    t.equal(browser.requests.length, 2);
+    second.unmount();
+    await browser.advance(5_000);
+    t.strictSame([browser.requests.length, browser.requests[0]?.signal?.aborted], [2, true]);
+    await use();
+    t.equal(browser.requests.length, 3, 'a later page reads anew');
+  },
+);
 
-void t.test('a component reads nothing without a path, and follows a change of its path', async (t) => {
-  const browser = openBrowser(t, ({ path }) => path);
-  const shown: { path?: string } = {};
-  const reading = await browser.mount(() => useRepeated(shown.path, reader));
-  t.strictSame([reading.drawn, browser.paths()], [{ value: undefined, problem: undefined }, []]);
-  shown.path = '/b';
-  await reading.redraw();
-  t.equal(reading.drawn.value, '/b');
-});
+void t.test(
+  'useRepeated reads nothing while its path is undefined, and starts reading when the path is set',
+  async (t) => {
+    const browser = openBrowser(t, ({ path }) => path);
+    const shown: { path?: string } = {};
+    const reading = await browser.mount(() => useRepeated(shown.path, reader));
+    t.strictSame([reading.drawn, browser.paths()], [{ value: undefined, problem: undefined }, []]);
+    shown.path = '/b';
+    await reading.redraw();
+    t.equal(reading.drawn.value, '/b');
+  },
+);

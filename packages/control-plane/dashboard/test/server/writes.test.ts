@@ -1,4 +1,4 @@
-/** The requests with which the page changes the cluster. */
+/** Tests the requests that the dashboard sends to change the cluster. */
 import type { CronJob, Deployment, Job, Node, Pod } from '@flotilla/api';
 import t from 'tap';
 import { overlapWarning } from '../../dist/objects/consequences.js';
@@ -28,7 +28,7 @@ const summarize = ({ method, path, headers, body }: Sent): readonly unknown[] =>
   JSON.parse(body ?? ''),
 ];
 
-void t.test('scale, roll back and delete send what kubectl sends', async (t) => {
+void t.test("the dashboard's scale, rollback and delete actions send the same requests as kubectl", async (t) => {
   const { requests } = openBrowser(t);
   const template = { metadata: { labels: { app: 'web' } }, spec: { containers: [] } };
   await scaleWorkload(web, 0);
@@ -56,7 +56,7 @@ void t.test('scale, roll back and delete send what kubectl sends', async (t) => 
   ]);
 });
 
-void t.test("a run by hand creates a Job from the CronJob's template, which the CronJob owns", async (t) => {
+void t.test("runNow creates a Job from the CronJob's template, with the CronJob as its owner", async (t) => {
   const { requests } = openBrowser(t);
   const jobTemplate = { metadata: { labels: { app: 'web' }, annotations: { team: 'a' } }, spec: { backoffLimit: 1 } };
   await runNow(object<CronJob>('CronJob', { metadata: { uid: 'u1' }, spec: { jobTemplate } }));
@@ -72,7 +72,7 @@ void t.test("a run by hand creates a Job from the CronJob's template, which the 
   ]);
 });
 
-void t.test('a run by hand warns of the unfinished Jobs of its CronJob', async (t) => {
+void t.test("overlapWarning names the CronJob's unfinished Jobs before a manual run", async (t) => {
   const job = (name: string, owner: string, type = 'Suspended') =>
     object<Job>('Job', {
       metadata: { name, ...controlledBy(owner) },
@@ -81,10 +81,13 @@ void t.test('a run by hand warns of the unfinished Jobs of its CronJob', async (
   const cronJob = object<CronJob>('CronJob', { metadata: { uid: 'u1' } });
   const others = [job('done', 'u1', 'Complete'), job('failed', 'u1', 'Failed'), job('foreign', 'u2')];
   t.equal(overlapWarning(cronJob, others), undefined);
-  t.match(overlapWarning(cronJob, [...others, job('a', 'u1'), job('b', 'u1')]), /^The new Job runs beside a, b: /);
+  t.match(
+    overlapWarning(cronJob, [...others, job('a', 'u1'), job('b', 'u1')]),
+    /^The new Job will overlap with a, b: /,
+  );
 });
 
-void t.test('a restart stamps the pod template with the time', async (t) => {
+void t.test('restartWorkload sets the restartedAt annotation on the pod template', async (t) => {
   const { requests } = openBrowser(t);
   await restartWorkload(web);
   const annotations = { 'kubectl.kubernetes.io/restartedAt': /^\d{4}-.*Z$/ };
@@ -93,97 +96,109 @@ void t.test('a restart stamps the pod template with the time', async (t) => {
   ]);
 });
 
-void t.test('a draft is checked by a strict dry run, and applied by a strict update', async (t) => {
-  const answers = [
-    Response.json(web),
-    Response.json(web, { headers: { warning: '299 - "old", 299 - "odd"' } }),
-    refusal(422, 'invalid'),
-  ];
-  const { requests, paths } = openBrowser(t, () => answers.shift() ?? web);
-  const check = () => checkDraft({ text: 'kind: X', base: web }, web);
-  t.strictSame(await check(), { tone: 'good', text: 'The server would accept this.', result: web });
-  t.strictSame(await check(), {
-    tone: 'waiting',
-    text: 'The server would accept this. Warnings: "old", "odd"',
-    result: web,
-  });
-  t.strictSame(await check(), { tone: 'bad', text: 'invalid' });
-  await replaceObject(web, { yaml: 'kind: X', dryRun: false });
-  const strict = `${path}${manager}&fieldValidation=Strict`;
-  t.strictSame(paths().slice(2), [`${strict}&dryRun=All`, strict]);
-  for (const sent of requests)
-    t.hasStrict(sent, { method: 'PUT', headers: { 'content-type': 'application/yaml' }, body: 'kind: X' });
-});
-
-void t.test("a draft moves past a change of the status, and never past somebody's edit", async (t) => {
-  const at = (kind: string, version: number, fields: object = {}) =>
-    object(kind, {
-      metadata: { resourceVersion: String(version), generation: version, managedFields: [version] },
-      ...fields,
+void t.test(
+  'a YAML draft is validated with a dry run and applied with an update, both with strict field validation',
+  async (t) => {
+    const answers = [
+      Response.json(web),
+      Response.json(web, { headers: { warning: '299 - "old", 299 - "odd"' } }),
+      refusal(422, 'invalid'),
+    ];
+    const { requests, paths } = openBrowser(t, () => answers.shift() ?? web);
+    const check = () => checkDraft({ text: 'kind: X', base: web }, web);
+    t.strictSame(await check(), { tone: 'good', text: 'The server would accept this.', result: web });
+    t.strictSame(await check(), {
+      tone: 'waiting',
+      text: 'The server would accept this. Warnings: "old", "odd"',
+      result: web,
     });
-  const draft = (version: number) => `metadata:\n  resourceVersion: "${version}"\n`;
-  const rebased = (kind: string, change: object) =>
-    rebaseDraft({ text: draft(1), base: at(kind, 1) }, at(kind, 2, change));
-  t.equal(rebased('Pod', { status: { phase: 'Running' } }), draft(2));
-  t.equal(rebased('Pod', { spec: { nodeName: 'a' } }), draft(1));
-  for (const kind of ['ConfigMap', 'Unknown'])
-    t.equal(rebased(kind, { status: {} }), draft(1), 'without the subresource, the status is written too');
-});
+    t.strictSame(await check(), { tone: 'bad', text: 'invalid' });
+    await replaceObject(web, { yaml: 'kind: X', dryRun: false });
+    const strict = `${path}${manager}&fieldValidation=Strict`;
+    t.strictSame(paths().slice(2), [`${strict}&dryRun=All`, strict]);
+    for (const sent of requests)
+      t.hasStrict(sent, { method: 'PUT', headers: { 'content-type': 'application/yaml' }, body: 'kind: X' });
+  },
+);
 
-void t.test('YAML has sorted keys, unfolded lines, and quotes where Kubernetes needs them', async (t) => {
-  const long = 'word '.repeat(30).trim();
-  t.equal(formatYaml({ b: 'yes', a: long }), `a: ${long}\nb: "yes"\n`);
-});
+void t.test(
+  "rebaseDraft updates a draft's resourceVersion after a status-only change, but not after any other change",
+  async (t) => {
+    const at = (kind: string, version: number, fields: object = {}) =>
+      object(kind, {
+        metadata: { resourceVersion: String(version), generation: version, managedFields: [version] },
+        ...fields,
+      });
+    const draft = (version: number) => `metadata:\n  resourceVersion: "${version}"\n`;
+    const rebased = (kind: string, change: object) =>
+      rebaseDraft({ text: draft(1), base: at(kind, 1) }, at(kind, 2, change));
+    t.equal(rebased('Pod', { status: { phase: 'Running' } }), draft(2));
+    t.equal(rebased('Pod', { spec: { nodeName: 'a' } }), draft(1));
+    for (const kind of ['ConfigMap', 'Unknown'])
+      t.equal(rebased(kind, { status: {} }), draft(1), 'without the subresource, the status is written too');
+  },
+);
+
+void t.test(
+  'formatYaml sorts keys, does not fold long lines, and quotes strings that YAML 1.1 would misread',
+  async (t) => {
+    const long = 'word '.repeat(30).trim();
+    t.equal(formatYaml({ b: 'yes', a: long }), `a: ${long}\nb: "yes"\n`);
+  },
+);
 
 const node = object<Node>('Node', { metadata: { name: 'n1' } });
 const evictions = (requests: readonly Sent[]) =>
   requests.flatMap(({ path }) => /pods\/(\w+)\/eviction/.exec(path)?.[1] ?? []);
 
-void t.test('a drain cordons the node, waits for disruption budgets, and ends when its pods are gone', async (t) => {
-  const staying = [
-    pod('daemon', { metadata: controlledBy('logs', 'DaemonSet') }),
-    pod('leaving', { metadata: { deletionTimestamp: 'now' } }),
-  ];
-  const lists: Pod[][] = [
-    [pod('guarded'), pod('gone'), pod('replaced'), pod('free'), ...staying],
-    [pod('guarded'), pod('newcomer')],
-    [pod('newcomer')],
-  ];
-  const refusals = [refusal(429, 'The budget needs 1 pod.'), refusal(404, 'not found'), refusal(409, 'other uid')];
-  const browser = openBrowser(t, ({ method }) =>
-    method === 'POST' ? (refusals.shift() ?? {}) : { items: method === 'GET' && lists.shift() },
-  );
-  const reports: string[] = [];
-  const drained = drainNode(node, {
-    signal: new AbortController().signal,
-    report: (sentence) => reports.push(sentence),
-  });
-  await browser.advance(2_000);
-  await drained;
-  const [cordon, list, eviction] = browser.requests as [Sent, Sent, Sent];
-  t.strictSame(summarize(cordon), [
-    'PATCH',
-    `/api/v1/nodes/n1${manager}`,
-    'application/merge-patch+json',
-    { spec: { unschedulable: true } },
-  ]);
-  t.equal(list.path, '/api/v1/pods?fieldSelector=spec.nodeName=n1');
-  t.strictSame(summarize(eviction), [
-    'POST',
-    `/api/v1/namespaces/shop/pods/guarded/eviction${manager}`,
-    'application/json',
-    {
-      apiVersion: 'policy/v1',
-      kind: 'Eviction',
-      metadata: { name: 'guarded', namespace: 'shop' },
-      deleteOptions: { preconditions: { uid: 'guarded' } },
-    },
-  ]);
-  t.strictSame(evictions(browser.requests), ['guarded', 'gone', 'replaced', 'free', 'guarded']);
-  t.strictSame(reports, ['Pods left: 5. shop/guarded: The budget needs 1 pod.', 'Pods left: 1. ']);
-});
+void t.test(
+  'drainNode cordons the node, retries evictions that a PodDisruptionBudget blocks, and returns when the pods are gone',
+  async (t) => {
+    const staying = [
+      pod('daemon', { metadata: controlledBy('logs', 'DaemonSet') }),
+      pod('leaving', { metadata: { deletionTimestamp: 'now' } }),
+    ];
+    const lists: Pod[][] = [
+      [pod('guarded'), pod('gone'), pod('replaced'), pod('free'), ...staying],
+      [pod('guarded'), pod('newcomer')],
+      [pod('newcomer')],
+    ];
+    const refusals = [refusal(429, 'The budget needs 1 pod.'), refusal(404, 'not found'), refusal(409, 'other uid')];
+    const browser = openBrowser(t, ({ method }) =>
+      method === 'POST' ? (refusals.shift() ?? {}) : { items: method === 'GET' && lists.shift() },
+    );
+    const reports: string[] = [];
+    const drained = drainNode(node, {
+      signal: new AbortController().signal,
+      report: (sentence) => reports.push(sentence),
+    });
+    await browser.advance(2_000);
+    await drained;
+    const [cordon, list, eviction] = browser.requests as [Sent, Sent, Sent];
+    t.strictSame(summarize(cordon), [
+      'PATCH',
+      `/api/v1/nodes/n1${manager}`,
+      'application/merge-patch+json',
+      { spec: { unschedulable: true } },
+    ]);
+    t.equal(list.path, '/api/v1/pods?fieldSelector=spec.nodeName=n1');
+    t.strictSame(summarize(eviction), [
+      'POST',
+      `/api/v1/namespaces/shop/pods/guarded/eviction${manager}`,
+      'application/json',
+      {
+        apiVersion: 'policy/v1',
+        kind: 'Eviction',
+        metadata: { name: 'guarded', namespace: 'shop' },
+        deleteOptions: { preconditions: { uid: 'guarded' } },
+      },
+    ]);
+    t.strictSame(evictions(browser.requests), ['guarded', 'gone', 'replaced', 'free', 'guarded']);
+    t.strictSame(reports, ['Pods left: 5. shop/guarded: The budget needs 1 pod.', 'Pods left: 1. ']);
+  },
+);
 
-void t.test('a drain stops evicting when its dialog closes or an eviction is forbidden', async (t) => {
+void t.test('drainNode stops evicting when its signal is aborted or an eviction is forbidden', async (t) => {
   const dialog = new AbortController();
   let evict = (): unknown => refusal(403, 'forbidden');
   const { requests } = openBrowser(t, ({ method }) => (method === 'POST' ? evict() : { items: [pod('a'), pod('b')] }));

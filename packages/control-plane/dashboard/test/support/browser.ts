@@ -1,15 +1,18 @@
-/** The parts of a browser that the page's logic uses: its address, requests, websockets, a clock that a test advances, and hooks. */
+/**
+ * A fake browser for testing the dashboard's logic. It provides the location, `fetch`, WebSockets, a manual clock, and
+ * a way to mount hooks.
+ */
 import { h, render } from 'preact';
 import { act } from 'preact/test-utils';
 import type { Test } from 'tap';
 import { useDiscovery } from '../../dist/server/discovery.js';
 
-/** The page is behind a proxy that puts a prefix before the server's paths. */
+/** The base URL of the API server. It has a path prefix, to simulate a dashboard that is served through a proxy. */
 const server = 'https://proxy.test/secret';
 
 export interface Sent {
   readonly method: string;
-  /** With the query, and without the proxy's prefix. */
+  /** The request path, including the query and excluding the proxy's prefix. */
   readonly path: string;
   readonly headers: Readonly<Record<string, string>> | undefined;
   readonly body: string | undefined;
@@ -62,7 +65,11 @@ async function settle(): Promise<void> {
   for (let turn = 0; turn < 4; turn++) await act(() => new Promise<void>((resolve) => setImmediate(resolve)));
 }
 
-/** @param answer gives a Response, or a value to send as JSON. It throws if the server can't be reached. */
+/**
+ * Installs the fake browser's globals until the test ends.
+ * @param answer handles each request by returning a Response, or a value to send as JSON. It throws to simulate an
+ *   unreachable server.
+ */
 export function openBrowser(t: Test, answer: (sent: Sent) => unknown = () => ({})) {
   const requests: Sent[] = [];
   const events = new EventTarget();
@@ -119,7 +126,7 @@ export function openBrowser(t: Test, answer: (sent: Sent) => unknown = () => ({}
       events.dispatchEvent(new Event('hashchange'));
       await settle();
     },
-    /** Mounts a component that calls the hook and draws nothing. `drawn` is what the hook has returned last. */
+    /** Mounts a component that calls the hook and renders nothing. `drawn` holds the hook's latest return value. */
     async mount<T>(useHook: () => T) {
       const parent = { childNodes: [] } as unknown as HTMLElement;
       const Probe = (): null => {
@@ -141,7 +148,7 @@ export function openBrowser(t: Test, answer: (sent: Sent) => unknown = () => ({}
   };
 }
 
-/** An entry of aggregated discovery. */
+/** Builds a resource entry of an aggregated discovery document. */
 export function resource(plural: string, kind: string, more: object = {}): object {
   return { resource: plural, responseKind: { kind }, scope: 'Namespaced', verbs: ['list', 'watch'], ...more };
 }
@@ -151,7 +158,10 @@ export const group = (name: string | undefined, resources: readonly object[]): o
   versions: [{ version: 'v1', resources }],
 });
 
-/** Lets the page discover a few kinds, which it remembers for the rest of the process. */
+/**
+ * Runs the dashboard's API discovery with a few kinds. The discovery module remembers them for the rest of the test
+ * process.
+ */
 export async function discoverKinds(t: Test): Promise<void> {
   const core = [
     resource('pods', 'Pod', { subresources: [{ subresource: 'status' }] }),
@@ -164,7 +174,7 @@ export async function discoverKinds(t: Test): Promise<void> {
     group('batch', ['Job', 'CronJob'].map(plural)),
     group('example.com', [resource('readings', 'Reading', { verbs: ['list'] })]),
   ];
-  await t.test('the page discovers the kinds', async (t) => {
+  await t.test('useDiscovery finds the kinds that the fake API server serves', async (t) => {
     const browser = openBrowser(t, ({ path }) => ({ items: path === '/api' ? [group(undefined, core)] : groups }));
     t.equal((await browser.mount(useDiscovery)).drawn.value?.length, 10);
   });

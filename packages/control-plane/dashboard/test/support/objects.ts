@@ -1,7 +1,7 @@
-/** Builds the objects that the tests feed to the page, with only the fields that a case is about. */
+/** Builds minimal Kubernetes objects for the dashboard's tests, with only the fields that a test case needs. */
 import type { KubeObject, Pod } from '@flotilla/api';
 
-// The page needs a browser of 2024. Node 20 lacks this function of such browsers.
+// Polyfill `Map.groupBy`. The dashboard requires a browser from 2024 or later, which has it, but Node 20 does not.
 Map.groupBy ??= <K, T>(items: Iterable<T>, toKey: (item: T, index: number) => K) => {
   const groups = new Map<K, T[]>();
   for (const [index, item] of [...items].entries())
@@ -24,13 +24,15 @@ export interface Fields {
   readonly [field: string]: unknown;
 }
 
-/** An object named `web` in the namespace `shop`, with an empty spec. */
+/**
+ * Builds an object of the given kind. By default it is named `web`, is in the namespace `shop`, and has an empty spec.
+ */
 export function object<T extends KubeObject = KubeObject>(kind: string, { metadata, ...fields }: Fields = {}): T {
   const apiVersion = apiVersions[kind] ?? 'v1';
   return { apiVersion, kind, metadata: { name: 'web', namespace: 'shop', ...metadata }, spec: {}, ...fields } as never;
 }
 
-/** A pod whose uid is its name. */
+/** Builds a pod whose uid is the same as its name. */
 export function pod(name: string, { metadata, spec, ...fields }: Fields = {}): Pod {
   return object('Pod', {
     metadata: { name, uid: name, ...metadata },
@@ -39,7 +41,10 @@ export function pod(name: string, { metadata, spec, ...fields }: Fields = {}): P
   });
 }
 
-/** The metadata of an object that has this controller, and another owner. */
+/**
+ * Returns metadata with two owner references: a controller reference with the given uid, and an unrelated
+ * non-controlling owner.
+ */
 export function controlledBy(uid: string, kind = 'ReplicaSet'): object {
   return {
     ownerReferences: [
@@ -51,5 +56,5 @@ export function controlledBy(uid: string, kind = 'ReplicaSet'): object {
 
 export const names = (objects: readonly KubeObject[] | undefined) => objects?.map(({ metadata }) => metadata.name);
 
-/** The value as it would be sent, without its undefined fields. */
+/** Returns the value after a JSON round trip, which removes its undefined fields. */
 export const asJson = (value: unknown): unknown => JSON.parse(JSON.stringify(value));

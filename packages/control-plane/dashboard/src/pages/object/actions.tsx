@@ -1,4 +1,7 @@
-/** The buttons of an object's page. Each says what will follow before it acts. */
+/**
+ * The action buttons on an object's page, such as Scale and Delete. Each opens a dialog that explains the consequences
+ * before it acts.
+ */
 import type { CronJob, KubeObject, Node, Scale } from '@flotilla/api';
 import type { VNode } from 'preact';
 import { deletionWarning, drainWarnings, findReplicaManager, overlapWarning } from '../../objects/consequences.ts';

@@ -1,4 +1,4 @@
-/** A selector for the containers of a pod. */
+/** A hook that provides a drop-down for choosing one of a pod's containers. */
 import type { Pod } from '@flotilla/api';
 import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';

@@ -1,4 +1,7 @@
-/** The summaries of claims, ConfigMaps and Secrets: what they hold, and who uses them. */
+/**
+ * The Summary tabs of PersistentVolumeClaims, ConfigMaps and Secrets, which show their content and the pods and
+ * workloads that use them.
+ */
 import type { ConfigMap, KubeObject, PersistentVolumeClaim, Secret } from '@flotilla/api';
 import type { VNode } from 'preact';
 import { assessHealth } from '../../objects/health.ts';
@@ -45,7 +48,10 @@ export function DataSummary({ object }: { readonly object: ConfigMap | Secret })
   );
 }
 
-/** Workloads are listed too, because one may have no pod right now. */
+/**
+ * Lists the pods and workloads that use the object. Workloads are included because a workload may currently have no
+ * pods.
+ */
 export function UsedBy({ object: { kind, metadata } }: { readonly object: KubeObject }): VNode {
   const { workloads, pods, readings } = useWorkloads(metadata.namespace);
   const usesOf = (user: KubeObject): string =>

@@ -1,4 +1,4 @@
-/** The tabs with the log of one container, and with the logs of all containers of a workload. */
+/** The Logs tabs: the log of one container for a pod, and the merged logs of all containers for a workload. */
 import type { KubeObject, Pod } from '@flotilla/api';
 import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';

@@ -1,4 +1,4 @@
-/** The summaries of Services and Ingresses: where they answer, and what is behind them. */
+/** The Summary tabs of Services and Ingresses, which show their addresses and their backends. */
 import type { Ingress, Service } from '@flotilla/api';
 import { ingressUrls, serviceUrls } from '@flotilla/api/urls';
 import type { VNode } from 'preact';
@@ -10,7 +10,10 @@ import { type Column, Table } from '../../parts/list.tsx';
 import { Link, Notice, Problems, State } from '../../parts/marks.tsx';
 import { useObjects } from '../../server/use-objects.ts';
 
-/** The URLs come from objects, so only HTTP is linked. A referrer would give away the secret in the page's address. */
+/**
+ * Renders URLs as links. The URLs come from untrusted objects, so only HTTP and HTTPS URLs are linked. The links send
+ * no referrer, because the dashboard's own URL contains a secret.
+ */
 function linksTo(urls: readonly string[]): VNode[] | undefined {
   if (urls.length === 0) return undefined;
   return urls.map((url) => (

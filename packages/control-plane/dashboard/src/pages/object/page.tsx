@@ -1,4 +1,7 @@
-/** The page of one object, with its tabs. Secret values are hidden here, so no tab gets them until the user asks. */
+/**
+ * The page of one object, with its tabs. Secret values are masked in this file, so that no tab receives them until the
+ * user reveals them.
+ */
 import type { KubeObject } from '@flotilla/api';
 import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';

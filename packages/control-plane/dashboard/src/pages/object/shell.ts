@@ -1,4 +1,4 @@
-/** A terminal on the page, with a shell in a container. */
+/** Opens an xterm.js terminal in the page and connects it to a shell in a container. */
 import { FitAddon } from '@xterm/addon-fit';
 import { Terminal } from '@xterm/xterm';
 import { connectShell } from '../../server/exec.ts';

@@ -1,4 +1,7 @@
-/** An object's first tab: the answers that its kind has, then what every object has. */
+/**
+ * The Summary tab of an object. It shows the sections that are specific to the object's kind, followed by the details
+ * and Events that every object has.
+ */
 import type { KubeObject } from '@flotilla/api';
 import type { VNode } from 'preact';
 import { labelTexts } from '../../objects/endpoints.ts';
@@ -55,7 +58,7 @@ export function Summary({ object }: { readonly object: KubeObject }): VNode {
   const events = (
     <EventsPage namespace={namespace} fields={{ 'involvedObject.kind': object.kind, 'involvedObject.name': name }} />
   );
-  // The events of a pod that is not running say why.
+  // For a pod that is not running, show the Events first, because they usually explain why.
   const areEventsFirst = isKind(object, 'Pod') && !isPodRunning(object);
   return (
     <>
@@ -67,7 +70,7 @@ export function Summary({ object }: { readonly object: KubeObject }): VNode {
   );
 }
 
-/** The server's columns, the metadata and the conditions. */
+/** The Details card, which shows the API server's table columns for the object, its metadata and its conditions. */
 function Details({ object }: { readonly object: KubeObject }): VNode {
   const { namespace, labels, annotations = {}, ownerReferences, creationTimestamp } = object.metadata;
   const table = useTable(referenceTo(object));

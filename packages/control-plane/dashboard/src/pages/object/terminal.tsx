@@ -1,4 +1,7 @@
-/** A shell in a container. The terminal's code is large, and is loaded when the tab is opened. */
+/**
+ * The Terminal tab, which runs a shell in a container. The terminal library is large, so it is loaded only when the tab
+ * is opened.
+ */
 import type { Pod } from '@flotilla/api';
 import type { VNode } from 'preact';
 import { useEffect, useRef } from 'preact/hooks';

@@ -1,4 +1,7 @@
-/** The summaries of pods and of the objects that have pods: what runs, how far the rollout is, and what ran before. */
+/**
+ * The Summary tabs of pods, workloads and nodes, which show containers, resource usage, rollout progress and the
+ * revision history.
+ */
 import type { Container, CronJob, KubeObject, Node, Pod, PodSpec } from '@flotilla/api';
 import type { VNode } from 'preact';
 import { labelTexts } from '../../objects/endpoints.ts';
@@ -44,7 +47,7 @@ export function WorkloadSummary({ workload }: { readonly workload: KubeObject })
   );
 }
 
-/** The runs of a CronJob, the newest first. */
+/** Lists the Jobs of a CronJob, newest first. */
 function Jobs({ cronJob, workloads, readings }: Omit<Workloads, 'pods'> & { readonly cronJob: CronJob }): VNode {
   const jobs = workloads
     .filter((job) => controllerUidOf(job) === cronJob.metadata.uid)

@@ -1,7 +1,7 @@
 /**
- * An object as YAML, to read and to change. The page judges nothing: the server checks each draft by a dry run, and the diff shows
- * its result, with defaults and admission. A draft keeps the resourceVersion at which it began, so it never overwrites a change that
- * the user has not seen.
+ * The YAML tab, for viewing and editing an object. The dashboard does no validation of its own: the API server checks
+ * each draft with a dry run, and the diff shows the result after defaulting and admission. A draft remembers the
+ * resourceVersion that it started from, so it never overwrites a change that the user has not seen.
  */
 import type { KubeObject } from '@flotilla/api';
 import type { VNode } from 'preact';
@@ -21,7 +21,10 @@ import {
 } from '../../server/drafts.ts';
 import { replaceObject } from '../../server/writes.ts';
 
-/** Keyed by uid. A draft survives a look at another tab or page. */
+/**
+ * The unsaved edits, by object uid. They are kept outside the component, so that they survive switching to another tab
+ * or page.
+ */
 const drafts = new Map<string | undefined, Draft>();
 addEventListener('beforeunload', (event) => drafts.size > 0 && event.preventDefault());
 
@@ -34,7 +37,7 @@ function whyReadOnly({ object, isHidden }: Props): string | undefined {
 
 interface Props {
   readonly object: KubeObject;
-  /** Whether the object has masks in place of its secret values. */
+  /** True if the object's secret values have been replaced with masks. */
   readonly isHidden: boolean;
 }
 
@@ -59,7 +62,7 @@ export function Yaml(props: Props): VNode {
   };
   useEffect(() => {
     if (!draft) return undefined;
-    // An answer about a draft that has changed since is dropped.
+    // Ignore the dry run's result if the draft has changed in the meantime.
     const show = (answer: Verdict): unknown => drafts.get(uid) === draft && setState({ verdict: answer });
     const timer = setTimeout(() => void checkDraft(draft, object).then(show), typingPauseMs);
     return () => clearTimeout(timer);
