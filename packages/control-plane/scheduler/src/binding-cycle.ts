@@ -1,6 +1,6 @@
 /**
- * The binding cycle: it takes a pod from its reservation to a binding in the store. It runs while other pods are
- * scheduled, and undoes the reservation if the binding fails.
+ * The scheduler's binding cycle, which takes a pod from its reservation on a node to a stored binding. It runs
+ * concurrently with the scheduling of other pods. The reservation is undone if the binding fails.
  */
 import { type Clock, sleep } from '@flotilla/base';
 import type { AnyPlugin, PermitAnswer, Placement } from './framework/plugin.ts';
@@ -13,7 +13,10 @@ export interface BindingInput {
   readonly profile: Profile;
   readonly clock: Clock;
   readonly signal: AbortSignal;
-  /** Called with 1 when the write of a binding begins, and with -1 when it has ended. */
+  /**
+   * Called with 1 when a binding request starts and with -1 when it finishes, so that the caller can count the requests
+   * in flight.
+   */
   readonly onWrite: (change: 1 | -1) => void;
 }
 
@@ -37,7 +40,10 @@ export class BindingCycles {
     };
   }
 
-  /** Claims the placement with every reserve plugin; on a rejection gives all claims back. @returns the reason, if refused. */
+  /**
+   * Runs all Reserve plugins for the placement. If a plugin rejects it, all reservations are undone.
+   * @returns the reason for the rejection, or undefined on success
+   */
   reserve(placement: Placement, stopwatch: Stopwatch | undefined): string | undefined {
     for (const plugin of this.#plugins.reserve) {
       stopwatch?.turnTo('Reserve');
@@ -57,7 +63,10 @@ export class BindingCycles {
     }
   }
 
-  /** Runs permit, preBind, bind and postBind. Throws the errors of the binding itself. */
+  /**
+   * Runs the Permit, PreBind, Bind and PostBind plugins for the placement. Errors from the plugins, such as a failed
+   * binding request, are thrown.
+   */
   async run(placement: Placement, stopwatch: Stopwatch | undefined): Promise<BindingResult> {
     const { signal, onWrite } = this.#input;
     for (const plugin of this.#plugins.permit) {

@@ -1,6 +1,6 @@
 /**
- * Turns the informers' events into the scheduler's state: the node table, the queue and the nominations. It also
- * reports each change as a cluster event, so that waiting pods are tried again.
+ * Maintains the scheduler's state (the node table, the scheduling queue and the nominations) from informer events. It
+ * also reports each relevant change to the queue as a cluster event, so that unschedulable pods are retried.
  */
 import {
   type KubeObject,
@@ -22,11 +22,14 @@ import type { SchedulingQueue } from './queue/scheduling-queue.ts';
 import { storageKinds } from './framework/scheduling-kinds.ts';
 
 export interface ClusterView {
-  /** Counts a pod on a node before the store shows it there. */
+  /** Assumes a pod: accounts for it on a node before its binding appears in the informer cache. */
   assume(pod: Pod, node: string): void;
-  /** Takes an assumption back, unless the store shows the pod on a node by now. */
+  /** Undoes `assume`, unless the informer cache now shows the pod as bound. */
   forget(pod: Pod): void;
-  /** Promises a pod a node; undefined takes the promise back. Pods that an earlier promise kept out are tried again. */
+  /**
+   * Sets a pod's nominated node, or clears it if `node` is undefined. Pods that were blocked by the previous nomination
+   * are retried.
+   */
   nominate(pod: Pod, node: string | undefined): void;
   /** Stops listening to the informers. */
   close(): void;
@@ -37,7 +40,9 @@ export interface ClusterViewOptions {
   readonly nodes: NodeTable;
   readonly queue: SchedulingQueue;
   readonly nominations: Nominations;
-  /** Only pods of these schedulers are queued; all pods count on their nodes. */
+  /**
+   * The scheduler names whose pods are queued. Bound pods are accounted on their nodes regardless of their scheduler.
+   */
   readonly schedulerNames: ReadonlySet<string>;
 }
 
@@ -45,7 +50,7 @@ const nodeOf = ({ spec }: Pod): string => spec.nodeName ?? '';
 const promiseTo = ({ status }: Pod): string | undefined =>
   status?.nominatedNodeName === '' ? undefined : status?.nominatedNodeName;
 
-/** Whether two versions of a placed pod have the same effect on the pods that wait. */
+/** Returns true if two versions of a bound pod have the same effect on the scheduling of other pods. */
 function countsAlike(a: Pod, b: Pod): boolean {
   return (
     a.metadata.uid === b.metadata.uid &&
@@ -63,7 +68,8 @@ export function createClusterView(options: ClusterViewOptions): ClusterView {
     const before = nominations.nodeOf(key);
     if (node === undefined) nominations.remove(key);
     else nominations.put(key, pod, node);
-    // A pod that now counts on its promised node has freed nothing there.
+    // Report freed capacity only if the pod has really left its previously nominated node. A pod that is now assumed or
+    // bound on that node still uses its resources.
     if (before === undefined || before === node || before === nodes.placeOf(key)) return;
     queue.notify({ type: 'podRemoved', pod, node: before });
   };
@@ -78,17 +84,18 @@ export function createClusterView(options: ClusterViewOptions): ClusterView {
     if (old && countedOn !== undefined && (hasChanged || countedOn !== node)) {
       queue.notify({ type: 'podRemoved', pod: old, node: countedOn });
     }
-    // The table counts an assumed pod already, so only the old version tells whether the binding is new.
+    // An assumed pod is already in the node table, so compare with the pod's previous version to detect a new binding.
     if (!old || hasChanged || nodeOf(old) !== node) queue.notify({ type: 'podPlaced', pod, node });
   };
   const putWaiting = (old: Pod | undefined, pod: Pod): void => {
     const [shown, known] = [promiseTo(pod), nominations.nodeOf(keyOf(pod))];
-    // A nomination made in this term is valid until the store shows it. After that, the pod's status decides.
+    // A nomination that this leader has made takes precedence until it appears in the pod's status. From then on,
+    // `status.nominatedNodeName` is authoritative.
     if (known === undefined || (old && known === promiseTo(old))) nominate(pod, shown);
     queue.put(pod);
   };
   const putPod = (old: Pod | undefined, pod: Pod): void => {
-    // A finished pod holds nothing on its node.
+    // A finished pod is removed, because it no longer uses any resources on its node.
     if (isFinished(pod)) removePod(old ?? pod);
     else if (nodeOf(pod) !== '') putPlaced(old, pod);
     else if (isTerminating(pod)) removePod(pod);
@@ -105,7 +112,7 @@ export function createClusterView(options: ClusterViewOptions): ClusterView {
   };
   const nodeChanged = ({ metadata }: Node, events: readonly ClusterEvent[]): void => {
     for (const event of events) queue.notify(event);
-    // The node may no longer suit the pods that were promised a place there.
+    // Retry the pods that are nominated for this node, because the changed node may no longer fit them.
     if (events.length > 0) for (const key of nominations.keysOn(metadata.name)) queue.reconsider(key);
   };
   const putNode = (old: Node | undefined, node: Node): void => {
@@ -118,7 +125,7 @@ export function createClusterView(options: ClusterViewOptions): ClusterView {
   };
 
   const stopListening = [
-    // Nodes come first, so that a placed pod's node is known when the pod's event arrives.
+    // Register the node handler first, so that a bound pod's node is already known when the pod's event arrives.
     informers.informer(nodeKind).onChange({
       added: (node) => putNode(undefined, node),
       updated: putNode,
@@ -140,7 +147,8 @@ export function createClusterView(options: ClusterViewOptions): ClusterView {
     nominate,
     forget(pod) {
       const current = informers.informer(podKind).get(keyOf(pod));
-      // A deleted pod has left the table already, and a new pod may count there under its name.
+      // Do nothing if the pod was deleted or is now bound. A deleted pod is already gone from the node table, where a
+      // new pod with the same name may have taken its place.
       if (!current || current.metadata.uid !== pod.metadata.uid || nodeOf(current) !== '') return;
       const node = nodes.placeOf(keyOf(pod));
       if (nodes.removePod(keyOf(pod))) queue.notify({ type: 'podRemoved', pod, node: node ?? '' });
@@ -161,7 +169,10 @@ function nodeEvents(old: Node | undefined, node: Node): ClusterEvent[] {
   return events;
 }
 
-/** Tells the queue of changes to Namespaces and storage objects. Returns the functions that stop this. */
+/**
+ * Notifies the scheduling queue of changes to Namespace labels and storage objects. Returns the functions that
+ * unregister these handlers.
+ */
 function notifyOfOtherKinds({ informers, queue }: ClusterViewOptions): readonly (() => void)[] {
   const storageChanged = (object: KubeObject): void => queue.notify({ type: 'storageChanged', object });
   return [

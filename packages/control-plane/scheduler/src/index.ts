@@ -1,4 +1,7 @@
-/** The scheduler: the framework, the standard's plugins, and the component. */
+/**
+ * The public API of the scheduler package: the plugin framework, Kubernetes' standard plugins, and the scheduler
+ * component.
+ */
 export { type ProfilePlan, composeProfile, planProfile } from './config/compose-profile.ts';
 export {
   type ProfileConfiguration,

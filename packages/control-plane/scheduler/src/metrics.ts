@@ -1,4 +1,4 @@
-/** The scheduler's metrics, under kube-scheduler's names. */
+/** Defines the scheduler's Prometheus metrics, which have the same names as kube-scheduler's. */
 import { type Pod, isFinished, parseQuantity, podResources } from '@flotilla/api';
 import { type Metric, type Metrics, exponentialBuckets, buildGauge } from '@flotilla/base/metrics';
 import type { Stopwatch } from './framework/stopwatch.ts';
@@ -7,23 +7,29 @@ import type { MoveCause, QueueSizes } from './queue/scheduling-queue.ts';
 export type AttemptResult = 'scheduled' | 'unschedulable' | 'error';
 
 export interface SchedulerMetrics {
-  /** Sets the function that gives the sizes of the queue when the metrics are read. */
+  /** Registers the function that returns the queue sizes when the metrics are scraped. */
   watchQueue(sizes: () => QueueSizes): void;
-  /** Records that a pod entered a part of the queue. */
+  /** Records that a pod entered one of the scheduling queues, such as active or backoff. */
   queued(place: keyof QueueSizes, cause: MoveCause): void;
   /** Records the time that it took to choose a node, or to find that none fits. */
   decided(seconds: number): void;
-  /** Whether the attempt that begins at this monotonic time is to be timed by extension point. */
+  /**
+   * Returns true if the attempt that starts at `nowMs` (monotonic clock) should be sampled for the latency of each
+   * extension point.
+   */
   takesSample(nowMs: number): boolean;
   attempted(result: AttemptResult, profile: string, seconds: number, stopwatch: Stopwatch | undefined): void;
-  /** Records that a pod got its node: the attempts and the time since it was queued. */
+  /** Records that a pod was bound, with the number of attempts and the seconds since the pod was queued. */
   placed(attempts: number, seconds: number): void;
   preempted(victims: number): void;
 }
 
 const attemptBuckets = exponentialBuckets({ start: 0.001, factor: 2, count: 15 });
 
-/** The values of the label `event`. kube-scheduler has a value for each kind of storage object. */
+/**
+ * Maps the cause of a queue move to the value of the `event` metric label. Unlike kube-scheduler, this uses one value
+ * for all kinds of storage object.
+ */
 const eventLabels: Readonly<Record<MoveCause, string>> = {
   podAdded: 'UnschedulablePodAdd',
   podChanged: 'UnschedulablePodUpdate',
@@ -43,14 +49,17 @@ const eventLabels: Readonly<Record<MoveCause, string>> = {
 };
 
 /**
- * One attempt in each interval of this length is timed by extension point: each attempt of a quiet cluster, and few of
- * a burst.
+ * The minimum interval between two attempts that are timed by extension point. In a quiet cluster every attempt is
+ * timed; during a burst only a few are.
  */
 const sampleEveryMs = 100;
 
 const statusLabels = { scheduled: 'Success', unschedulable: 'Unschedulable', error: 'Error' } as const;
 
-/** The point that ended an attempt has the attempt's status, and so has a postFilter that found no node. The others succeeded. */
+/**
+ * Returns the duration and the `status` label for each extension point of an attempt. The point that ended the attempt
+ * gets the attempt's status, as does a PostFilter that nominated no node. All other points get `Success`.
+ */
 function timesOf(stopwatch: Stopwatch, result: AttemptResult) {
   const spent = [...stopwatch.stop()];
   const [ending] = spent.findLast(([point]) => point !== 'PostFilter' && point !== 'Unreserve') ?? [];
@@ -166,7 +175,7 @@ function unitOf(resource: string): string {
   return /^(memory$|(ephemeral-)?storage$|hugepages-)/u.test(resource) ? 'bytes' : '';
 }
 
-/** The metrics of `/metrics/resources`. */
+/** Returns the request and limit gauges of all unfinished pods, which are served at `/metrics/resources`. */
 export function podResourceMetrics(pods: readonly Pod[]): readonly Metric[] {
   const active = pods.filter((pod) => !isFinished(pod));
   const samplesOf = (side: 'requests' | 'limits') =>

@@ -1,4 +1,4 @@
-/** The flags of `flotilla scheduler`. */
+/** Defines the command-line flags of `flotilla scheduler`. */
 import type { OptionTable } from '@flotilla/base';
 
 export const schedulerOptionTable = {

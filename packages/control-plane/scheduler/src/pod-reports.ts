@@ -1,8 +1,8 @@
 /**
- * The scheduler's reports about a pod: its conditions, the promised node, and events.
+ * Reports scheduling results for a pod by writing its PodScheduled condition, its nominated node and Events.
  *
- * Each new node changes the message of every waiting pod, so rejections come faster than they can be written. A pod has
- * at most one rejection that is being written, and one that waits; a newer rejection takes the place of the one that waits.
+ * Adding a node changes the message of every pending pod, so rejections can be produced faster than they can be
+ * written. Each pod therefore has at most one report in flight and one queued. A newer report replaces the queued one.
  */
 import { type Pod, pods, timestamp } from '@flotilla/api';
 import {
@@ -18,20 +18,27 @@ import { type Clock, type Logger, createBoundedMap } from '@flotilla/base';
 import { leanPod } from './nodes/lean-pod.ts';
 
 export interface PodReports {
-  /** Resolves when the writes that this call began have ended. Rejects when a write is fenced. */
+  /**
+   * Reports that a pod is unschedulable. The promise resolves when the writes that this call started have finished, and
+   * rejects if a write is fenced because leadership was lost.
+   */
   unschedulable(pod: Pod, report: UnschedulableReport): Promise<void>;
-  /** Drops the rejection that waits. @returns the write that is on its way, if any: it must not overtake the pod's binding */
+  /**
+   * Discards the pod's queued unschedulable report.
+   * @returns the status write that is in flight, if any. The caller must await it so that it cannot be applied after
+   *   the pod's binding.
+   */
   withdraw(pod: Pod): Promise<void> | undefined;
   scheduled(pod: Pod, node: string): void;
   failed(pod: Pod, reason: string): void;
 }
 
 export interface UnschedulableReport {
-  /** The message of the condition. It changes only when the causes change. */
+  /** The message for the PodScheduled condition. It changes only when the rejection reasons change. */
   readonly message: string;
-  /** Advice for the event. */
+  /** Advice on how to make the pod fit, which is appended to the Event's message. */
   readonly hint: string | undefined;
-  /** The node that was promised to the pod; null takes an earlier promise back, undefined leaves it unchanged. */
+  /** The new value of `status.nominatedNodeName`. Null clears the field, and undefined leaves it unchanged. */
   readonly promisedNode: string | null | undefined;
 }
 
@@ -45,12 +52,19 @@ export interface PodReportsOptions {
 }
 
 /**
- * The most rejections that are written at the same time. More would fill the API server's queues ahead of the bindings.
+ * The maximum number of concurrent status writes for unschedulable pods. More would fill the API server's queues and
+ * delay bindings.
  */
 const writesMax = 16;
-/** The most answers to writes that are kept. They are needed while the cache lags behind. */
+/**
+ * The maximum number of pods for which the response to the last status write is kept. The response is used until the
+ * informer cache catches up.
+ */
 const answersKept = 1024;
-/** A message names every resource that a node lacks, and a pod may ask for thousands. */
+/**
+ * The length at which a condition message is truncated. A message lists every insufficient resource, and a pod can
+ * request thousands.
+ */
 const messageMaxLength = 16_000;
 
 type Uid = string | undefined;
@@ -58,12 +72,12 @@ type Uid = string | undefined;
 export function createPodReports(options: PodReportsOptions): PodReports {
   const { recorder, signal } = options;
   const write = rejectionWriter(options);
-  /** The pod that has waited longest comes first. */
+  /** The queued reports by pod UID, oldest first. */
   const waiting = new Map<Uid, { readonly pod: Pod; readonly report: UnschedulableReport }>();
   const writing = new Map<Uid, Promise<void>>();
 
   const writeWaiting = async (): Promise<void> => {
-    // The loop also handles the rejections that come while it runs.
+    // Map iteration also visits the reports that are queued while this loop is running.
     for (const [uid, { pod, report }] of waiting) {
       if (writing.size >= writesMax || signal.aborted) return;
       if (writing.has(uid)) continue;
@@ -73,7 +87,8 @@ export function createPodReports(options: PodReportsOptions): PodReports {
       try {
         await written;
       } finally {
-        // The loop takes its next rejection in the same step. Other loops have skipped this pod, and rely on this loop.
+        // Concurrent loops skipped this pod while its write was in flight, so this loop must write any newer report for
+        // it. There is no await before the next iteration.
         writing.delete(uid);
       }
     }
@@ -101,11 +116,17 @@ export function createPodReports(options: PodReportsOptions): PodReports {
   };
 }
 
-/** Makes the function that writes one rejection: the event, and the status unless the status says the same already. */
+/**
+ * Creates the function that writes one unschedulable report. That function records an Event, and patches the pod's
+ * status unless it is already up to date.
+ */
 function rejectionWriter({ client, podCache, recorder, clock, logger, signal }: PodReportsOptions) {
   const answers = createBoundedMap<Uid, { readonly revision: number; readonly status: Pod['status'] }>(answersKept);
   const revisionOf = (pod: Pod): number => Number(pod.metadata.resourceVersion);
-  /** @returns undefined for a pod that is gone, or was given a node by somebody else */
+  /**
+   * Returns the latest known version of a pod, from the cache or from the last write response. Returns undefined if the
+   * pod was deleted or is already bound to a node.
+   */
   const newestOf = (pod: Pod): Pod | undefined => {
     const cached = podCache.get(keyOf(pod));
     if (!cached || cached.metadata.uid !== pod.metadata.uid || (cached.spec.nodeName ?? '') !== '') return undefined;

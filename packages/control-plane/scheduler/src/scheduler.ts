@@ -1,7 +1,7 @@
 /**
- * The loop of one leader's term: take a pod, find its node in one synchronous cycle, count it there at once ("assume"),
- * and bind it while the next cycles run. Everything that decisions rest on is rebuilt at the start of a term and
- * dropped at its end.
+ * The scheduler's main loop for one leadership term. It pops a pod from the queue, chooses a node in a synchronous
+ * cycle, and immediately accounts the pod to that node (the pod is "assumed"). The binding then runs in the background
+ * while the next cycles run. All scheduling state is rebuilt at the start of a term and discarded at its end.
  */
 import { type Pod, pods } from '@flotilla/api';
 import { type InformerFactory, isConflict, isLeaderFenced, isNotFound, keyOf } from '@flotilla/api-client';
@@ -33,13 +33,16 @@ export interface SchedulerOptions {
   readonly metrics?: SchedulerMetrics | undefined;
 }
 
-/** The most cycles that run before other work of the process gets a turn. */
+/** The maximum number of scheduling cycles that run before the loop yields to the event loop. */
 const cyclesPerTurn = 32;
-/** A turn ends earlier after this time: a search for victims is long, and the lease of the election must be renewed. */
+/**
+ * The time after which the loop yields to the event loop even if it ran fewer than `cyclesPerTurn` cycles. Preemption
+ * can be slow, and the leader election lease must still be renewed.
+ */
 const turnMaxMs = 10;
 /**
- * No pod leaves the queue while this many bindings wait to be written. That is enough to keep the API server busy. With
- * more, an urgent pod that arrives would wait behind all of them.
+ * The number of pending binding writes at which scheduling pauses. This many keep the API server busy, and more would
+ * only delay the binding of a high-priority pod that arrives later.
  */
 const writesMax = 400;
 
@@ -49,16 +52,19 @@ interface Scheduled {
   readonly binding: BindingCycles;
 }
 
-/** One try to give a pod a node. */
+/** One attempt to schedule a pod. */
 interface Attempt {
   readonly queued: QueuedPod;
   readonly scheduled: Scheduled;
   readonly startedMs: number;
-  /** Only a sample of the attempts has one. */
+  /** Times the extension points. It is undefined unless this attempt was sampled for metrics. */
   readonly stopwatch: Stopwatch | undefined;
 }
 
-/** Schedules until the signal is aborted. Rejects when a write is fenced (the term is over) and with bugs. */
+/**
+ * Schedules pods until the signal is aborted. The promise rejects if a write is fenced because leadership was lost, or
+ * if an unexpected error (a bug) occurs.
+ */
 export async function runScheduler(options: SchedulerOptions, signal: AbortSignal): Promise<void> {
   const term = new Term(options, signal);
   try {
@@ -77,7 +83,7 @@ class Term {
   readonly #view: ClusterView;
   readonly #signal: AbortSignal;
   readonly #background = new Set<Promise<void>>();
-  /** The number of bindings that wait to be written. */
+  /** The number of binding writes that are queued or in flight. */
   #writes = 0;
   #wake: () => void = () => undefined;
   #failure: { readonly error: unknown } | undefined;
@@ -141,7 +147,10 @@ class Term {
     });
   }
 
-  /** @returns whether more pods may be ready to schedule. */
+  /**
+   * Runs one batch of scheduling cycles.
+   * @returns whether more pods may be ready to schedule
+   */
   #scheduleSome(): boolean {
     const { clock } = this.#options;
     if (this.#writes >= writesMax) return false;
@@ -177,7 +186,10 @@ class Term {
     this.#giveUp(queued, placement, rejected);
   }
 
-  /** Lets the plugins make room for a pod that fits nowhere, and sends it back to the queue. */
+  /**
+   * Runs the postFilter plugins (such as preemption) for a pod that fits on no node, requeues the pod, and reports it
+   * as unschedulable.
+   */
   #tryPostFilter(attempt: Attempt, diagnosis: Diagnosis): void {
     const { queued, scheduled } = attempt;
     const { pod } = queued;
@@ -192,7 +204,8 @@ class Term {
     } else if (promisedNode !== undefined && result?.keepNomination !== true) {
       this.#view.nominate(pod, undefined);
     }
-    // The pod returns to the queue only now. Otherwise the end of its own nomination would wake it.
+    // Requeue the pod only after its nomination has been updated. Otherwise clearing its own nomination would emit an
+    // event that retries the pod.
     this.#queue.rejected(queued, diagnosis.rejectedBy);
     const nowNominated = this.#nominations.nodeOf(key);
     this.#inBackground(
@@ -251,7 +264,10 @@ class Term {
     metrics?.attempted(result, scheduled.profile.schedulerName, (clock.monotonicMs() - startedMs) / 1000, stopwatch);
   }
 
-  /** A pod that did not get its node waits out a back-off, unless it is gone or was placed by somebody else. */
+  /**
+   * Releases the node of a pod whose reservation or binding failed, and requeues the pod with backoff. The pod is not
+   * requeued if it was deleted or has been bound in the meantime.
+   */
   #giveUp(queued: QueuedPod, { pod }: Placement, reason: string): void {
     const { informers, reports } = this.#options;
     this.#view.forget(pod);
@@ -272,7 +288,10 @@ class Term {
   }
 }
 
-/** Asks the plugins in turn, until one nominates a node. @returns the last answer */
+/**
+ * Runs the postFilter plugins in order until one nominates a node.
+ * @returns the result of the last plugin that ran
+ */
 function runPostFilters({ scheduled, stopwatch }: Attempt, input: UnschedulablePod): PostFilterResult | undefined {
   let result: PostFilterResult | undefined;
   for (const { plugin } of scheduled.profile.plugins) {

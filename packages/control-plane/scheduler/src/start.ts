@@ -1,6 +1,7 @@
 /**
- * A scheduler process: fills its caches and keeps them warm, campaigns, and schedules while it leads. Any number may run; one of
- * each election leads. A scheduler without an election always leads, and its writes carry no fence.
+ * Starts a scheduler replica. It syncs its informer caches, takes part in leader election, and schedules pods while it
+ * is the leader. Any number of replicas may run, and each election has one leader. If leader election is disabled, the
+ * scheduler is always active and its writes are not fenced.
  */
 import { setMaxListeners } from 'node:events';
 import { type KubeObject, type Pod, namespaces, pods } from '@flotilla/api';
@@ -35,15 +36,21 @@ import { createPodReports } from './pod-reports.ts';
 import { runScheduler } from './scheduler.ts';
 
 export interface StartSchedulerOptions {
-  /** The caller closes the client, after the scheduler. */
+  /** The API client. The caller must close it after closing the scheduler. */
   readonly client: ApiClient;
-  /** The identity in leader election; unique per process. */
+  /** This replica's identity in leader election. It must be unique for each process. */
   readonly identity: string;
-  /** Seconds after a leader's death until another may take over. Default: the configuration's value, or 15. */
+  /**
+   * Seconds after the leader dies until another replica may take over. Default: the configuration's lease duration, or
+   * 15.
+   */
   readonly leaseTtlSeconds?: number | undefined;
-  /** Lets a sole replica hold a long lease, and a restarted one take over at once: see `LeaderElectorOptions`. */
+  /**
+   * Describes whether other replicas run. A sole replica can hold a long lease and take over immediately after a
+   * restart. See `LeaderElectorOptions`.
+   */
   readonly replication?: Replication | undefined;
-  /** Default: one profile, `default-scheduler`, with the default plugins. */
+  /** The scheduler configuration. Default: one profile, `default-scheduler`, with the default plugins. */
   readonly configuration?: SchedulerConfiguration | undefined;
   readonly metrics?: SchedulerMetrics | undefined;
   readonly clock?: Clock;
@@ -53,14 +60,22 @@ export interface StartSchedulerOptions {
 
 export interface RunningScheduler extends Running {
   readonly isLeader: boolean;
-  /** All pods of the cluster, as far as scheduling reads them. Also available on a standby. */
+  /**
+   * Returns all pods in the cluster, reduced to the fields that scheduling reads. This also works on a standby replica.
+   */
   pods(): readonly Pod[];
 }
 
-/** The events of a busy watch arrive together: a message costs more than the events in it. */
+/**
+ * Asks the API server to omit managedFields and to batch watch events for up to 25 ms. On a busy watch, the overhead
+ * per message exceeds the cost of the events.
+ */
 const readHints = { omitManagedFields: true, coalesceMs: 25 };
 
-/** @throws OperatingError `INVALID_OPTIONS` or `INVALID_PROFILE` for an invalid configuration */
+/**
+ * Starts a scheduler replica.
+ * @throws OperatingError `INVALID_OPTIONS` or `INVALID_PROFILE` if the configuration is invalid
+ */
 export async function startScheduler(options: StartSchedulerOptions): Promise<RunningScheduler> {
   const {
     client,
@@ -82,7 +97,8 @@ export async function startScheduler(options: StartSchedulerOptions): Promise<Ru
     informers.informer(kind, { transform: (object: KubeObject) => share(withoutManagedFields(object)) });
   }
   const dependencies = { plans, configuration, metrics: options.metrics, informers, clock, randomness, logger };
-  // Some faults of a profile show only in its plugins. A standby must not find them at the moment when it is needed.
+  // Build each profile once at startup, because some configuration errors appear only when the plugins are created.
+  // Otherwise a standby replica would fail only when it becomes the leader.
   for (const plan of plans) composeProfile(plan, pluginContext(client, dependencies));
 
   const group = createTaskGroup();
@@ -90,7 +106,7 @@ export async function startScheduler(options: StartSchedulerOptions): Promise<Ru
   const running = { pods: () => podCache.list(), stopped: group.stopped, close: () => group.close() };
   const { election } = configuration;
   if (election === undefined) {
-    // A term listens to its signal in many places.
+    // Lift the listener limit, because the scheduler adds many abort listeners to this signal.
     setMaxListeners(0, group.signal);
     group.run('scheduling', (signal) => lead({ client, fence: undefined, electedRevision: 0, signal }, dependencies));
     return { ...running, isLeader: true };
@@ -107,7 +123,8 @@ export async function startScheduler(options: StartSchedulerOptions): Promise<Ru
     onStartedLeading: (term) => lead(term, dependencies),
   });
   group.run('leader election', async (signal) => {
-    // Campaign only with full caches: a leader that is still listing would block a scheduler that is ready.
+    // Join the election only after the caches have synced. A leader that is still listing would block a replica that is
+    // ready to schedule.
     await informers.waitForSync(signal);
     await elector.run(signal);
   });

@@ -1,4 +1,7 @@
-/** The advice for a pod that fits nowhere, and the answers of the nodes. */
+/**
+ * Tests `explainPod`, which reports each node's result for a pod, and `nearestMiss`, which gives advice for an
+ * unschedulable pod.
+ */
 import type { KubeObject, Pod } from '@flotilla/api';
 import { seededRandomness } from '@flotilla/base';
 import { explainPod, nearestMiss, collectNominations, buildSnapshot, buildNodeTable } from '@flotilla/scheduler';
@@ -20,7 +23,7 @@ import { node, pod } from './support/objects.ts';
 
 const quarter = pod('new', { cpu: '1', memory: '2Gi' });
 
-t.test('an explanation counts the pods that were promised a node', (t) => {
+t.test('explainPod takes into account the requests of pods that are nominated to a node', (t) => {
   const urgent = { ...pod('urgent', { cpu: '4', priority: 10 }), status: { nominatedNodeName: 'a' } };
   const snapshot = buildSnapshot([node('a'), urgent]);
   const explain = (one: Pod) =>
@@ -112,11 +115,11 @@ const misses: readonly (readonly [cluster: readonly KubeObject[], pod: Pod, advi
     }),
     'Node a comes closest: it needs the label constructor.',
   ],
-  // No node is closer than another to a claim that does not exist.
+  // There is no advice when the PVC does not exist, because no change to any node would help.
   [[north], pod('new', { volumes: [claimed('missing')] }), undefined],
 ];
 
-t.test('the nearest miss names a node, and the change with which that node would do', (t) => {
+t.test('nearestMiss names the node that came closest to fitting a pod and the change that would make it fit', (t) => {
   for (const [cluster, coming, advice] of misses) {
     const nodes = buildNodeTable(buildSnapshot(cluster));
     const result = cyclesOver(nodes, { profile: standardProfile(cluster), randomness: seededRandomness(1) }).run(

@@ -1,3 +1,4 @@
+/** Tests the scheduler's Prometheus metrics, including the sampled latency of each extension point. */
 import { nodes, pods } from '@flotilla/api';
 import { formatExposition } from '@flotilla/base/metrics';
 import { podResourceMetrics } from '@flotilla/scheduler/metrics';
@@ -17,14 +18,17 @@ const stable = [
   'scheduling_attempt_duration_seconds',
 ];
 
-/** `Filter Success` → the count or the sum. */
+/**
+ * Parses the count or sum of the extension point latency metric into a record with keys such as `Filter Success`
+ * (extension point and status).
+ */
 function byPoint(metrics: string, figure: 'count' | 'sum'): Record<string, number> {
   const line = `point_duration_seconds_${figure}{extension_point="(\\w+)",status="(\\w+)",profile="default-scheduler"} (.+)`;
   const found = [...metrics.matchAll(new RegExp(line, 'g'))];
   return Object.fromEntries(found.map(([, point, status, value]) => [`${point} ${status}`, Number(value)]));
 }
 
-t.test('every stable metric of kube-scheduler is there', async (t) => {
+t.test('the scheduler exports every stable metric of kube-scheduler', async (t) => {
   const seen = await (await cluster(t)).metrics();
   t.same(
     stable.filter((name) => !seen.includes(`# TYPE scheduler_${name} `)),
@@ -32,33 +36,36 @@ t.test('every stable metric of kube-scheduler is there', async (t) => {
   );
 });
 
-t.test('an attempt is timed at each extension point that it passes', async (t) => {
-  const { client, run, hold, metrics } = await cluster(t);
-  await client.resource(nodes).create(node('a'));
-  await run(500);
-  const release = hold(({ ref }) => ref.subresource === 'binding');
-  await client.resource(pods).create(pod('small'));
-  await run(1000);
-  release();
-  await run(200);
-  const { 'Bind Success': bindSeconds = 0, ...others } = byPoint(await metrics(), 'sum');
-  t.ok(bindSeconds >= 0.9 && bindSeconds <= 1.1, `${bindSeconds} s for the binding`);
-  t.strictSame(
-    others,
-    Object.fromEntries(
-      ['PreFilter', 'Filter', 'PreScore', 'Score', 'Reserve', 'PreBind'].map((point) => [`${point} Success`, 0]),
-    ),
-  );
-  await client.resource(pods).create(pod('large', { cpu: '9' }));
-  await run(200);
-  t.has(byPoint(await metrics(), 'count'), {
-    'PreFilter Success': 2,
-    'Filter Unschedulable': 1,
-    'PostFilter Unschedulable': 1,
-  });
-});
+t.test(
+  'the scheduler records the latency of each extension point that a scheduling attempt passes through',
+  async (t) => {
+    const { client, run, hold, metrics } = await cluster(t);
+    await client.resource(nodes).create(node('a'));
+    await run(500);
+    const release = hold(({ ref }) => ref.subresource === 'binding');
+    await client.resource(pods).create(pod('small'));
+    await run(1000);
+    release();
+    await run(200);
+    const { 'Bind Success': bindSeconds = 0, ...others } = byPoint(await metrics(), 'sum');
+    t.ok(bindSeconds >= 0.9 && bindSeconds <= 1.1, `${bindSeconds} s for the binding`);
+    t.strictSame(
+      others,
+      Object.fromEntries(
+        ['PreFilter', 'Filter', 'PreScore', 'Score', 'Reserve', 'PreBind'].map((point) => [`${point} Success`, 0]),
+      ),
+    );
+    await client.resource(pods).create(pod('large', { cpu: '9' }));
+    await run(200);
+    t.has(byPoint(await metrics(), 'count'), {
+      'PreFilter Success': 2,
+      'Filter Unschedulable': 1,
+      'PostFilter Unschedulable': 1,
+    });
+  },
+);
 
-t.test('of a burst of attempts, one is timed', async (t) => {
+t.test('the scheduler samples only one attempt in a burst for the extension point latency metric', async (t) => {
   const { client, run, metrics } = await cluster(t);
   await client.resource(nodes).create(node('a'));
   await run(500);
@@ -68,7 +75,7 @@ t.test('of a burst of attempts, one is timed', async (t) => {
   t.equal(byPoint(await metrics(), 'count')['Bind Success'], 1);
 });
 
-t.test('the requests of the pods that have not ended are told in cores and bytes', async (t) => {
+t.test('podResourceMetrics reports the requests of unfinished pods in cores and bytes', async (t) => {
   const placed = pod('placed', { cpu: '250m', memory: '1Ki', nodeName: 'a', priority: 3 });
   const ended = { ...pod('ended', { cpu: '1', nodeName: 'a' }), status: { phase: 'Succeeded' } };
   const page = formatExposition(podResourceMetrics([placed, ended, pod('modest', { cpu: '0' })]));

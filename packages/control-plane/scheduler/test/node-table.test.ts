@@ -1,25 +1,29 @@
+/** Tests `NodeTable`, the scheduler's in-memory record of nodes and of the resources that their pods request. */
 import fc from 'fast-check';
 import t from 'tap';
 import { parseLabelSelector } from '@flotilla/api';
 import { NodeTable } from '@flotilla/scheduler';
 import { node, pod } from './support/objects.ts';
 
-t.test('a pod counts once, moves with its node and leaves nothing behind', (t) => {
-  const table = new NodeTable();
-  table.putNode(node('a'));
-  table.putNode(node('b'));
-  table.putPod('default/p', pod('p', { cpu: '1' }), 'a');
-  table.putPod('default/p', pod('p', { cpu: '2' }), 'b');
-  t.equal(table.placeOf('default/p'), 'b');
-  const cpu = table.resource('cpu');
-  t.same([cpu?.requested[0], cpu?.requested[1]], [0, 2000]);
-  t.equal(table.removePod('default/p'), true);
-  t.equal(table.removePod('default/p'), false);
-  t.same([cpu?.requested[0], cpu?.requested[1]], [0, 0]);
-  t.end();
-});
+t.test(
+  'NodeTable counts a pod on only one node, moves its requests with it, and releases them when the pod is removed',
+  (t) => {
+    const table = new NodeTable();
+    table.putNode(node('a'));
+    table.putNode(node('b'));
+    table.putPod('default/p', pod('p', { cpu: '1' }), 'a');
+    table.putPod('default/p', pod('p', { cpu: '2' }), 'b');
+    t.equal(table.placeOf('default/p'), 'b');
+    const cpu = table.resource('cpu');
+    t.same([cpu?.requested[0], cpu?.requested[1]], [0, 2000]);
+    t.equal(table.removePod('default/p'), true);
+    t.equal(table.removePod('default/p'), false);
+    t.same([cpu?.requested[0], cpu?.requested[1]], [0, 0]);
+    t.end();
+  },
+);
 
-t.test('a pod may be seen before its node, and its node may go first', (t) => {
+t.test('NodeTable handles a pod that is added before its node, and a node that is removed before its pod', (t) => {
   const table = new NodeTable();
   table.putPod('default/p', pod('p', { cpu: '1' }), 'late');
   t.equal(table.nodeCount, 0);
@@ -36,18 +40,21 @@ t.test('a pod may be seen before its node, and its node may go first', (t) => {
   t.end();
 });
 
-t.test('a request that is too large for exact sums leaves the sum of the other pods as it was', (t) => {
-  const table = new NodeTable();
-  table.putNode(node('a'));
-  table.putPod('default/before', pod('before', { cpu: '1' }), 'a');
-  table.putPod('default/huge', pod('huge', { cpu: '9e18' }), 'a');
-  table.putPod('default/after', pod('after', { cpu: '2' }), 'a');
-  table.removePod('default/huge');
-  t.same([table.resource('cpu')?.requested[0], table.resource('cpu')?.scoring[0]], [3000, 3000]);
-  t.end();
-});
+t.test(
+  'NodeTable restores the exact sum of requests after removing a pod whose huge request caused a loss of precision',
+  (t) => {
+    const table = new NodeTable();
+    table.putNode(node('a'));
+    table.putPod('default/before', pod('before', { cpu: '1' }), 'a');
+    table.putPod('default/huge', pod('huge', { cpu: '9e18' }), 'a');
+    table.putPod('default/after', pod('after', { cpu: '2' }), 'a');
+    table.removePod('default/huge');
+    t.same([table.resource('cpu')?.requested[0], table.resource('cpu')?.scoring[0]], [3000, 3000]);
+    t.end();
+  },
+);
 
-t.test('a resource has a column only once a node offers it', (t) => {
+t.test('NodeTable creates a column for a resource only when a node offers that resource', (t) => {
   const table = new NodeTable();
   table.putNode(node('a'));
   table.putPod('default/p', pod('p', { overhead: { 'example.com/gpu': '1' } }), 'a');
@@ -59,7 +66,7 @@ t.test('a resource has a column only once a node offers it', (t) => {
   t.end();
 });
 
-t.test('the table does not keep the domains of every label that a pod ever named', (t) => {
+t.test('NodeTable limits the number of topology labels whose domains it caches', (t) => {
   const table = new NodeTable();
   const first = table.domains('first');
   for (let i = 0; i < 1000; i++) table.domains(`label-${i}`);
@@ -78,7 +85,7 @@ interface Counted {
   readonly places: Map<string, { readonly node: string; readonly cpu: number }>;
 }
 
-/** Makes one change in the table and in the plain model beside it. */
+/** Applies one change to both the node table and the simple model that the table is compared with. */
 function apply(change: Change, { table, nodes, places }: Counted): void {
   switch (change.op) {
     case 'putNode':
@@ -100,7 +107,7 @@ function apply(change: Change, { table, nodes, places }: Counted): void {
   }
 }
 
-t.test('after any sequence of changes the columns equal a recount', (t) => {
+t.test("NodeTable's pod counts and CPU sums match a simple model after any sequence of changes", (t) => {
   const change: fc.Arbitrary<Change> = fc.oneof(
     fc.record({ op: fc.constant('putNode' as const), node: fc.nat(99) }),
     fc.record({ op: fc.constant('removeNode' as const), node: fc.nat(99) }),
@@ -128,13 +135,16 @@ t.test('after any sequence of changes the columns equal a recount', (t) => {
   t.end();
 });
 
-t.test('a new selection looks only at pods with its label', async (t) => {
-  const table = new NodeTable();
-  const other = Proxy.revocable(pod('other', { labels: { app: 'db' } }), {});
-  table.putPod('default/other', other.proxy, 'a');
-  table.putPod('default/web', pod('web', { labels: { app: 'web' } }), 'b');
-  other.revoke();
-  const selector = parseLabelSelector('app=web');
-  const { rows, pods } = table.countsOf({ key: 'web', namespaces: undefined, selector, countsTerminating: true });
-  t.strictSame({ rows, pods }, { rows: [1], pods: [1] });
-});
+t.test(
+  "NodeTable.countsOf scans only the pods that have the selector's label when it sees a new selector",
+  async (t) => {
+    const table = new NodeTable();
+    const other = Proxy.revocable(pod('other', { labels: { app: 'db' } }), {});
+    table.putPod('default/other', other.proxy, 'a');
+    table.putPod('default/web', pod('web', { labels: { app: 'web' } }), 'b');
+    other.revoke();
+    const selector = parseLabelSelector('app=web');
+    const { rows, pods } = table.countsOf({ key: 'web', namespaces: undefined, selector, countsTerminating: true });
+    t.strictSame({ rows, pods }, { rows: [1], pods: [1] });
+  },
+);

@@ -1,4 +1,6 @@
-/** InterPodAffinity and PodTopologySpread: the plugins that judge a node by the pods of its domains. */
+/**
+ * Tests InterPodAffinity and PodTopologySpread, the plugins that evaluate a node by the pods in its topology domains.
+ */
 import { db, dbInZone, requiring, spreading, twoNodes, zone } from './support/examples.ts';
 import { node, pod } from './support/objects.ts';
 import { testRows } from './support/plugin-rows.ts';
@@ -13,20 +15,36 @@ const oldInNorth = [...twoNodes, pod('old', { nodeName: 'a', labels: { ...db, re
 testRows([
   ...(
     [
-      ['affinity opens the zone of the partner', requiring('podAffinity'), { a: true, a2: true, b: false }],
-      ['anti-affinity closes it', requiring('podAntiAffinity'), { a: false, a2: false, b: true }],
       [
-        'a term means the namespace of its pod',
+        'required affinity allows only the nodes in the zone of a matching pod',
+        requiring('podAffinity'),
+        { a: true, a2: true, b: false },
+      ],
+      [
+        'required anti-affinity rejects the nodes in the zone of a matching pod',
+        requiring('podAntiAffinity'),
+        { a: false, a2: false, b: true },
+      ],
+      [
+        'a term without namespaces matches only pods in the namespace of its own pod',
         { ...requiring('podAntiAffinity'), namespace: 'other' },
         { a: true, a2: true, b: true },
       ],
       [
-        'a term may name other namespaces',
+        'a term matches pods in the other namespaces that it lists',
         { ...requiring('podAntiAffinity', { ...dbInZone, namespaces: ['default'] }), namespace: 'other' },
         { a: false, a2: false, b: true },
       ],
-      ['a preference scores the zone of the partner', preferring('podAffinity'), { a: 100, a2: 100, b: 0 }],
-      ['a dislike scores the other zones', preferring('podAntiAffinity'), { a: 0, a2: 0, b: 100 }],
+      [
+        'preferred affinity gives the highest score to the zone of a matching pod',
+        preferring('podAffinity'),
+        { a: 100, a2: 100, b: 0 },
+      ],
+      [
+        'preferred anti-affinity gives the highest score to zones without a matching pod',
+        preferring('podAntiAffinity'),
+        { a: 0, a2: 0, b: 100 },
+      ],
     ] as const
   ).map(([rule, draft, answers]) => ({
     rule,
@@ -36,21 +54,21 @@ testRows([
     answers,
   })),
   {
-    rule: 'the anti-affinity of a placed pod keeps others out',
+    rule: 'the anti-affinity of a running pod keeps matching pods out of its zone',
     plugin: 'InterPodAffinity',
     cluster: [...threeNodes, pod('loner', { nodeName: 'a', ...requiring('podAntiAffinity') })],
     pod: pod('new', { labels: db }),
     answers: { a: false, a2: false, b: true },
   },
   {
-    rule: 'the first pod of a group may go to any node with the label',
+    rule: 'the first pod that matches its own required affinity fits on any node with the topology label',
     plugin: 'InterPodAffinity',
     cluster: [...twoNodes, node('nowhere')],
     pod: pod('new', { labels: db, ...requiring('podAffinity') }),
     answers: { a: true, b: true, nowhere: false },
   },
   {
-    rule: 'the preferences of placed pods count for a pod that has preferences too, even when they are to be ignored',
+    rule: 'ignorePreferredTermsOfExistingPods has no effect on a pod that has preferred terms of its own',
     plugin: 'InterPodAffinity',
     args: { ignorePreferredTermsOfExistingPods: true },
     cluster: [...twoNodes, pod('fan', { nodeName: 'a', ...preferring('podAffinity') })],
@@ -59,9 +77,9 @@ testRows([
   },
   ...(
     [
-      ['pods of all revisions count', [], '2', false],
-      ['with matchLabelKeys other revisions do not count', ['revision'], '2', true],
-      ['with matchLabelKeys the own revision counts', ['revision'], '1', false],
+      ['without matchLabelKeys, pods of every revision count toward the skew', [], '2', false],
+      ['with matchLabelKeys, pods of another revision do not count toward the skew', ['revision'], '2', true],
+      ['with matchLabelKeys, pods of the same revision count toward the skew', ['revision'], '1', false],
     ] as const
   ).map(([rule, keys, revision, isOpen]) => ({
     rule,
@@ -71,7 +89,7 @@ testRows([
     answers: { a: isOpen, b: true },
   })),
   {
-    rule: 'an empty selector counts no pod',
+    rule: 'a constraint with an empty label selector counts no pods',
     plugin: 'PodTopologySpread',
     cluster: oldInNorth,
     pod: pod('new', spreading({ labelSelector: {} })),
@@ -79,9 +97,21 @@ testRows([
   },
   ...(
     [
-      ['the fuller zone is closed', {}, { a: false, a2: false, b: true }],
-      ['a larger maxSkew opens it', { maxSkew: 2 }, { a: true, a2: true, b: true }],
-      ['ScheduleAnyway scores it less', { whenUnsatisfiable: 'ScheduleAnyway' }, { a: 0, a2: 0, b: 100 }],
+      [
+        'DoNotSchedule rejects the nodes of a zone in which the pod would exceed maxSkew',
+        {},
+        { a: false, a2: false, b: true },
+      ],
+      [
+        'a larger maxSkew allows the zone that already has more matching pods',
+        { maxSkew: 2 },
+        { a: true, a2: true, b: true },
+      ],
+      [
+        'ScheduleAnyway gives a lower score to the zone that has more matching pods',
+        { whenUnsatisfiable: 'ScheduleAnyway' },
+        { a: 0, a2: 0, b: 100 },
+      ],
     ] as const
   ).map(([rule, fields, answers]) => ({
     rule,
@@ -91,7 +121,10 @@ testRows([
     answers,
   })),
   ...[2, 3].map((minDomains) => ({
-    rule: minDomains === 2 ? 'even zones stay open' : 'a zone that minDomains misses counts as empty',
+    rule:
+      minDomains === 2
+        ? 'zones with equal pod counts are allowed when there are at least minDomains zones'
+        : 'the minimum pod count is taken as 0 when there are fewer zones than minDomains',
     plugin: 'PodTopologySpread',
     cluster: [...oldInNorth, pod('other', { nodeName: 'b', labels: db })],
     pod: pod('new', { labels: db, ...spreading({ minDomains }) }),

@@ -1,4 +1,7 @@
-/** The plugins that judge a node by its name, labels, taints, ports and images, and the plugins of the queue. */
+/**
+ * Tests the plugins that evaluate a node by its name, labels, taints, host ports and images, and the plugins that gate
+ * and sort the queue.
+ */
 import type { Node } from '@flotilla/api';
 import { seededRandomness } from '@flotilla/base';
 import { buildSnapshot, buildNodeTable } from '@flotilla/scheduler';
@@ -21,9 +24,9 @@ const requiringSize = (operator: string, values: readonly string[]) => ({
 testRows([
   ...(
     [
-      ['a cordoned node takes no pod', [], false],
+      ['a cordoned node rejects a pod without tolerations', [], false],
       [
-        'a cordoned node takes a pod that tolerates its taint',
+        'a cordoned node accepts a pod that tolerates the unschedulable taint',
         [{ key: 'node.kubernetes.io/unschedulable', operator: 'Exists' }],
         true,
       ],
@@ -38,22 +41,22 @@ testRows([
   ...(
     [
       [
-        'NoSchedule and NoExecute keep a pod out, PreferNoSchedule scores less',
+        'untolerated NoSchedule and NoExecute taints reject a pod, and PreferNoSchedule lowers the score',
         { key: 'other', operator: 'Exists' },
         { no: false, out: false, rather: 0, plain: 100 },
       ],
       [
-        'a toleration with the value opens all effects',
+        'a toleration with a matching key and value and no effect tolerates all effects',
         { key: 'own', value: 'x' },
         { no: 100, out: 100, rather: 100, plain: 100 },
       ],
       [
-        'a toleration with another value opens nothing',
+        'a toleration with a different value does not tolerate the taint',
         { key: 'own', value: 'y' },
         { no: false, out: false, rather: 0, plain: 100 },
       ],
       [
-        'a toleration with an effect opens only that',
+        'a toleration with an effect tolerates only taints with that effect',
         { operator: 'Exists', effect: 'NoExecute' },
         { no: false, out: 100, rather: 0, plain: 100 },
       ],
@@ -80,14 +83,14 @@ testRows([
       ['Lt', ['16'], { small: true, large: false, plain: false }],
     ] as const
   ).map(([operator, values, answers]) => ({
-    rule: `a required term with ${operator}`,
+    rule: `a required term with the operator ${operator} allows only matching nodes`,
     plugin: 'NodeAffinity',
     cluster: sizedNodes,
     pod: pod('new', { affinity: { nodeAffinity: requiringSize(operator, values) } }),
     answers,
   })),
   {
-    rule: 'the weights of the preferences that a node meets add up',
+    rule: 'the score of a node is based on the summed weights of the preferred terms that it matches',
     plugin: 'NodeAffinity',
     cluster: sizedNodes,
     pod: pod('new', {
@@ -103,7 +106,7 @@ testRows([
     answers: { small: 25, large: 100, plain: 0 },
   },
   {
-    rule: 'the added affinity of a profile holds beside the pod’s own',
+    rule: 'a node must match both the profile’s addedAffinity and the pod’s own affinity',
     plugin: 'NodeAffinity',
     args: { addedAffinity: requiringSize('Exists', []) },
     cluster: sizedNodes,
@@ -112,12 +115,32 @@ testRows([
   },
   ...(
     [
-      ['a port is taken on all addresses', {}, {}, false],
-      ['a port on one address is taken there', { hostIP: '10.0.0.1' }, { hostIP: '10.0.0.1' }, false],
-      ['a port on one address is free on another', { hostIP: '10.0.0.1' }, { hostIP: '10.0.0.2' }, true],
-      ['a port on all addresses is taken on each', { hostIP: '0.0.0.0' }, { hostIP: '10.0.0.2' }, false],
-      ['a port on one address is not free for all', { hostIP: '10.0.0.1' }, {}, false],
-      ['a port is free for another protocol', {}, { protocol: 'UDP' }, true],
+      ['two pods that use the same host port without a hostIP conflict', {}, {}, false],
+      [
+        'two pods that use the same host port on the same hostIP conflict',
+        { hostIP: '10.0.0.1' },
+        { hostIP: '10.0.0.1' },
+        false,
+      ],
+      [
+        'two pods can use the same host port on different hostIPs',
+        { hostIP: '10.0.0.1' },
+        { hostIP: '10.0.0.2' },
+        true,
+      ],
+      [
+        'a host port in use on 0.0.0.0 conflicts with the same port on a specific hostIP',
+        { hostIP: '0.0.0.0' },
+        { hostIP: '10.0.0.2' },
+        false,
+      ],
+      [
+        'a host port in use on a specific hostIP conflicts with the same port on all addresses',
+        { hostIP: '10.0.0.1' },
+        {},
+        false,
+      ],
+      ['two pods can use the same host port with different protocols', {}, { protocol: 'UDP' }, true],
     ] as const
   ).map(([rule, taken, wanted, isFree]) => ({
     rule,
@@ -127,14 +150,14 @@ testRows([
     answers: { a: isFree, b: true },
   })),
   {
-    rule: 'an image of 1,000 MiB on half of the nodes counts as 500, between 23 and 1,000',
+    rule: 'a 1,000 MiB image that half of the nodes have is scored as 500 MiB on a scale from 23 to 1,000 MiB',
     plugin: 'ImageLocality',
     cluster: [withStatus(node('a'), { images: [{ names: ['node:latest'], sizeBytes: 1_000 * 2 ** 20 }] }), node('b')],
     pod: pod('new'),
     answers: { a: 48, b: 0 },
   },
   {
-    rule: 'the image of a volume counts, and does not raise the upper bound',
+    rule: 'the image of an image volume counts toward the score, but does not raise the size needed for the top score',
     plugin: 'ImageLocality',
     cluster: [withStatus(node('a'), { images: [{ names: ['model:1'], sizeBytes: 1_000 * 2 ** 20 }] }), node('b')],
     pod: pod('new', { volumes: [{ name: 'model', image: { reference: 'model:1' } }] }),
@@ -142,18 +165,21 @@ testRows([
   },
 ]);
 
-t.test('a plain pod has a signature with every plugin that makes one, so the answers of the nodes are kept', (t) => {
-  const nodes = buildNodeTable(buildSnapshot(twoNodes));
-  const unsigned = standardProfile([]).plugins.filter(
-    ({ plugin }) => plugin.signature && plugin.signature(quarter, nodes) === undefined,
-  );
-  t.same(unsigned, []);
-  t.end();
-});
+t.test(
+  'every scheduler plugin that implements signature returns one for an ordinary pod, so node results can be cached',
+  (t) => {
+    const nodes = buildNodeTable(buildSnapshot(twoNodes));
+    const unsigned = standardProfile([]).plugins.filter(
+      ({ plugin }) => plugin.signature && plugin.signature(quarter, nodes) === undefined,
+    );
+    t.same(unsigned, []);
+    t.end();
+  },
+);
 
-t.test('ImageLocality: the only node with an image keeps its lead when that node changes', (t) => {
+t.test('ImageLocality: the only node that has the image is still preferred after that node is updated', (t) => {
   const images = [{ names: ['node:latest'], sizeBytes: 1_000 * 2 ** 20 }];
-  // Without the image, the larger node is better.
+  // Node `b` has more CPU, so it would be chosen if the image on node `a` were not scored.
   const nodes = buildNodeTable(buildSnapshot([withStatus(node('a'), { images }), node('b', { cpu: '8' })]));
   const cycles = cyclesOver(nodes, { profile: standardProfile([]), randomness: seededRandomness(1) });
   t.match(cycles.run(quarter), { node: 'a' });
@@ -165,8 +191,12 @@ t.test('ImageLocality: the only node with an image keeps its lead when that node
 const pluginNamed = (name: string) => standardProfile([]).plugins.find(({ plugin }) => plugin.name === name)?.plugin;
 
 for (const [rule, nodeName, outcome] of [
-  ['a pod gets the node that it names', 'b', { node: 'b' }],
-  ['a pod gets no other node', 'gone', { diagnosis: { message: /2 node\(s\) didn't match the requested node name/ } }],
+  ['a pod with spec.nodeName is scheduled to that node', 'b', { node: 'b' }],
+  [
+    'a pod whose spec.nodeName does not exist is rejected by all nodes',
+    'gone',
+    { diagnosis: { message: /2 node\(s\) didn't match the requested node name/ } },
+  ],
 ] as const) {
   t.test(`NodeName: ${rule}`, (t) => {
     const cycles = cyclesOver(buildNodeTable(buildSnapshot(twoNodes)), {
@@ -179,8 +209,12 @@ for (const [rule, nodeName, outcome] of [
 }
 
 for (const [rule, gates, reasons] of [
-  ['a pod without gates enters the queue', [], undefined],
-  ['a pod with gates is told all of them', ['one', 'two'], ['waiting for scheduling gates: [one two]']],
+  ['a pod without scheduling gates enters the queue', [], undefined],
+  [
+    'a pod with scheduling gates is held back with a reason that lists all of its gates',
+    ['one', 'two'],
+    ['waiting for scheduling gates: [one two]'],
+  ],
 ] as const) {
   t.test(`SchedulingGates: ${rule}`, (t) => {
     const gated = pod('new', { schedulingGates: gates.map((name) => ({ name })) });
@@ -192,9 +226,9 @@ for (const [rule, gates, reasons] of [
 const queued = (queuedMs: number, draft = {}) => ({ pod: pod('new', draft), queuedMs, attempts: 0 });
 
 for (const [rule, first, second] of [
-  ['the higher priority goes first', queued(2, { priority: 2 }), queued(1, { priority: 1 })],
-  ['no priority counts as 0', queued(2), queued(1, { priority: -1 })],
-  ['among equals the earlier pod goes first', queued(1), queued(2)],
+  ['the pod with the higher priority is scheduled first', queued(2, { priority: 2 }), queued(1, { priority: 1 })],
+  ['a pod without a priority is sorted as priority 0', queued(2), queued(1, { priority: -1 })],
+  ['of two pods with equal priority, the one that was queued earlier is scheduled first', queued(1), queued(2)],
 ] as const) {
   t.test(`PrioritySort: ${rule}`, (t) => {
     const sorter = pluginNamed('PrioritySort');

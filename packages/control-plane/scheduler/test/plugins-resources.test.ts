@@ -1,4 +1,7 @@
-/** NodeResourcesFit and NodeResourcesBalancedAllocation. Scores are worked out by Kubernetes' formulas. */
+/**
+ * Tests NodeResourcesFit and NodeResourcesBalancedAllocation. The expected scores are calculated with Kubernetes'
+ * formulas.
+ */
 import type { Node, Pod } from '@flotilla/api';
 import { buildSnapshot, buildNodeTable } from '@flotilla/scheduler';
 import t from 'tap';
@@ -24,21 +27,21 @@ const oneGpuTaken = [twoGpus('a'), twoGpus('b'), node('none'), withGpus(pod('the
 
 testRows([
   {
-    rule: 'LeastAllocated likes empty nodes',
+    rule: 'LeastAllocated gives a higher score to the node with fewer requested resources',
     plugin: 'NodeResourcesFit',
     cluster: halfTaken,
     pod: quarter,
     answers: { a: 25, b: 75 },
   },
   {
-    rule: 'extended resources are counted',
+    rule: 'a node without enough of a requested extended resource is rejected',
     plugin: 'NodeResourcesFit',
     cluster: oneGpuTaken,
     pod: withGpus(pod('new'), '2'),
     answers: { a: false, b: true, none: false },
   },
   ...[{ ignoredResources: ['example.com/gpu'] }, { ignoredResourceGroups: ['example.com'] }].map((args) => ({
-    rule: `${Object.keys(args).join()} are not`,
+    rule: `${Object.keys(args).join()} exempts an extended resource from the filter`,
     plugin: 'NodeResourcesFit',
     args,
     cluster: oneGpuTaken,
@@ -46,7 +49,7 @@ testRows([
     answers: { a: true, b: true, none: true },
   })),
   {
-    rule: 'MostAllocated likes full nodes',
+    rule: 'MostAllocated gives a higher score to the node with more requested resources',
     plugin: 'NodeResourcesFit',
     args: { scoringStrategy: { type: 'MostAllocated' } },
     cluster: halfTaken,
@@ -54,7 +57,7 @@ testRows([
     answers: { a: 75, b: 25 },
   },
   {
-    rule: 'RequestedToCapacityRatio follows its shape',
+    rule: 'RequestedToCapacityRatio scores utilization according to the configured shape',
     plugin: 'NodeResourcesFit',
     args: { scoringStrategy: { type: 'RequestedToCapacityRatio', requestedToCapacityRatio: { shape } } },
     cluster: halfTaken,
@@ -62,7 +65,7 @@ testRows([
     answers: { a: 80, b: 50 },
   },
   {
-    rule: 'only extended resources can be ignored',
+    rule: 'ignoredResources applies only to extended resources, not to cpu',
     plugin: 'NodeResourcesFit',
     args: { ignoredResources: ['cpu'] },
     cluster: halfTaken,
@@ -70,7 +73,7 @@ testRows([
     answers: { a: false, b: true },
   },
   {
-    rule: 'ephemeral storage counts for a pod that asks for none',
+    rule: 'ephemeral storage is scored even for a pod that does not request it',
     plugin: 'NodeResourcesFit',
     args: { scoringStrategy: { resources: [{ name: 'ephemeral-storage' }] } },
     cluster: [withStatus(node('a'), { allocatable: { pods: '1', 'ephemeral-storage': '1Gi' } })],
@@ -78,42 +81,42 @@ testRows([
     answers: { a: 100 },
   },
   {
-    rule: 'overhead comes on top',
+    rule: 'the pod overhead is added to the requests of the containers',
     plugin: 'NodeResourcesFit',
     cluster: halfTaken,
     pod: pod('new', { cpu: '2', overhead: { cpu: '1m' } }),
     answers: { a: false, b: true },
   },
   {
-    rule: 'an init container does not',
+    rule: 'the requests of a regular init container are not added to those of the containers',
     plugin: 'NodeResourcesFit',
     cluster: halfTaken,
     pod: pod('new', { cpu: '2', initContainers: [firstContainer] }),
     answers: { a: true, b: true },
   },
   {
-    rule: 'a sidecar does',
+    rule: 'the requests of a sidecar are added to those of the containers',
     plugin: 'NodeResourcesFit',
     cluster: halfTaken,
     pod: pod('new', { cpu: '2', initContainers: [{ ...firstContainer, restartPolicy: 'Always' }] }),
     answers: { a: false, b: true },
   },
   {
-    rule: 'a pod that leaves the balance as it is scores 75, however uneven the node is',
+    rule: 'a node scores 75 if the pod does not change its balance, however unbalanced the node is',
     plugin: 'NodeResourcesBalancedAllocation',
     cluster: [...twoNodes, pod('there', { nodeName: 'a', cpu: '2' })],
     pod: quarter,
     answers: { a: 75, b: 75 },
   },
   {
-    rule: 'a pod that evens a node out scores best there',
+    rule: 'the node whose CPU and memory usage the pod evens out gets the higher score',
     plugin: 'NodeResourcesBalancedAllocation',
     cluster: [...twoNodes, pod('there', { nodeName: 'a', cpu: '2' })],
     pod: pod('new', { memory: '4Gi' }),
     answers: { a: 87, b: 62 },
   },
   {
-    rule: 'a device that the pod does not ask for has no part in the balance',
+    rule: 'an extended resource that the pod does not request does not affect the score',
     plugin: 'NodeResourcesBalancedAllocation',
     args: { resources: [{ name: 'cpu' }, { name: 'example.com/gpu' }] },
     cluster: [twoGpus('a')],
@@ -122,15 +125,18 @@ testRows([
   },
 ]);
 
-t.test('NodeResourcesFit: the end of a victim wakes no pod for room that was promised to another', (t) => {
-  const table = buildNodeTable(buildSnapshot([node('a', { cpu: '4' })]));
-  const fit = standardProfile([]).plugins.find(({ plugin }) => plugin.name === 'NodeResourcesFit')?.plugin;
-  const preemptor = pod('preemptor', { cpu: '3', priority: 10 });
-  const event = { type: 'podRemoved', pod: pod('victim'), node: 'a', nominated: [preemptor] } as const;
-  const wakes = (waiting: Pod): boolean | undefined => fit?.events?.podRemoved?.(waiting, event, table);
-  t.equal(wakes(preemptor), true);
-  t.equal(wakes(pod('equal', { cpu: '3', priority: 10 })), false);
-  t.equal(wakes(pod('small', { cpu: '1', priority: 10 })), true);
-  t.equal(wakes(pod('higher', { cpu: '3', priority: 11 })), true);
-  t.end();
-});
+t.test(
+  'NodeResourcesFit: removing a preemption victim does not requeue a pod that needs the capacity reserved for a nominated pod',
+  (t) => {
+    const table = buildNodeTable(buildSnapshot([node('a', { cpu: '4' })]));
+    const fit = standardProfile([]).plugins.find(({ plugin }) => plugin.name === 'NodeResourcesFit')?.plugin;
+    const preemptor = pod('preemptor', { cpu: '3', priority: 10 });
+    const event = { type: 'podRemoved', pod: pod('victim'), node: 'a', nominated: [preemptor] } as const;
+    const wakes = (waiting: Pod): boolean | undefined => fit?.events?.podRemoved?.(waiting, event, table);
+    t.equal(wakes(preemptor), true);
+    t.equal(wakes(pod('equal', { cpu: '3', priority: 10 })), false);
+    t.equal(wakes(pod('small', { cpu: '1', priority: 10 })), true);
+    t.equal(wakes(pod('higher', { cpu: '3', priority: 11 })), true);
+    t.end();
+  },
+);

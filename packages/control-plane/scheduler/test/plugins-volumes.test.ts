@@ -1,4 +1,4 @@
-/** VolumeBinding, VolumeZone, VolumeRestrictions and NodeVolumeLimits. */
+/** Tests the volume plugins: VolumeBinding, VolumeZone, VolumeRestrictions and NodeVolumeLimits. */
 import type { Volume } from '@flotilla/api';
 import { seededRandomness } from '@flotilla/base';
 import {
@@ -26,42 +26,44 @@ const relabeled = [
 
 testRows([
   {
-    rule: 'a volume keeps its pod in its zone',
+    rule: 'a pod is restricted to the zones in the label of its PersistentVolume',
     plugin: 'VolumeZone',
     cluster: [...twoNodes, node('nowhere'), ...storage('data', { labels: { [zone]: 'north__west' } })],
     pod: pod('new', { volumes: [claimed('data')] }),
     answers: { a: true, b: false, nowhere: true },
   },
   {
-    rule: 'a volume with the old label goes by the new label of a node only where the old one is missing',
+    rule: 'a volume’s deprecated zone label is matched against a node’s current label only if the node lacks the deprecated one',
     plugin: 'VolumeZone',
     cluster: [...relabeled, ...storage('data', { labels: { [oldZone]: 'north' } })],
     pod: pod('new', { volumes: [claimed('data')] }),
     answers: { new: true, old: true, moved: false },
   },
   {
-    rule: 'a volume with the new label never goes by the old label of a node',
+    rule: 'a volume’s current zone label is never matched against a node’s deprecated zone label',
     plugin: 'VolumeZone',
     cluster: [...relabeled, ...storage('data', { labels: { [zone]: 'north' } })],
     pod: pod('new', { volumes: [claimed('data')] }),
     answers: { new: true, old: false, moved: true },
   },
   {
-    rule: 'the node affinity of a bound volume holds',
+    rule: 'a pod is restricted to the nodes that match the node affinity of its bound PersistentVolume',
     plugin: 'VolumeBinding',
     cluster: [...twoNodes, ...storage('data', { spec: { nodeAffinity: inSouth } })],
     pod: pod('new', { volumes: [claimed('data')] }),
     answers: { a: false, b: true },
   },
   ...[true, false].map((readOnly) => ({
-    rule: readOnly ? 'readers share a disk' : 'a writer shares no disk',
+    rule: readOnly
+      ? 'pods on one node can share a disk that both mount read-only'
+      : 'a pod that mounts a disk read-write cannot share it with another pod on the node',
     plugin: 'VolumeRestrictions',
     cluster: [...twoNodes, pod('there', { nodeName: 'a', volumes: [disk(true)] })],
     pod: pod('new', { volumes: [disk(readOnly)] }),
     answers: { a: readOnly, b: true },
   })),
   {
-    rule: 'a claim for one pod is taken on every node',
+    rule: 'all nodes reject a pod whose ReadWriteOncePod PVC is in use by another pod',
     plugin: 'VolumeRestrictions',
     cluster: [
       ...twoNodes,
@@ -72,14 +74,14 @@ testRows([
     answers: { a: false, b: false },
   },
   {
-    rule: 'a node takes no more volumes than its driver says',
+    rule: 'a node rejects a pod that would exceed the volume limit of the CSI driver',
     plugin: 'NodeVolumeLimits',
     cluster: oneAttached,
     pod: pod('new', { volumes: [claimed('new')] }),
     answers: { a: false, b: true },
   },
   {
-    rule: 'a shared volume counts once',
+    rule: 'a volume that several pods share counts only once toward the limit',
     plugin: 'NodeVolumeLimits',
     cluster: oneAttached,
     pod: pod('new', { volumes: [claimed('old')] }),
@@ -104,32 +106,40 @@ const waitingClaim = [
 ];
 
 for (const [state, objects] of Object.entries({ bound: storage('new'), waiting: waitingClaim })) {
-  t.test(`a ${state} claim is not read once for each node, when no node is near its limit of volumes`, async (t) => {
-    const names = Array.from({ length: 100 }, (_none, i) => `n${i}`);
-    const snapshot = buildSnapshot([...names.flatMap((name) => [node(name), takesOneVolume(name)]), ...objects]);
-    const context = createReadOnlyContext(snapshot);
-    let readings = 0;
-    const cache: typeof context.cache = (kind) => {
-      if (kind.plural.startsWith('persistentvolume')) readings++;
-      return context.cache(kind);
-    };
-    const profile = composeProfile(await planProfile(defaultProfileConfiguration, '.'), { ...context, cache });
-    const explained = explainPod(pod('new', { volumes: [claimed('new')] }), buildNodeTable(snapshot), profile);
-    t.equal(explained.filter(({ outcome }) => outcome === 'fits').length, 100);
-    t.ok(readings < 20, `${readings} readings`);
-  });
+  t.test(
+    `the volume plugins do not look up a ${state} PVC once per node when no node is near its volume limit`,
+    async (t) => {
+      const names = Array.from({ length: 100 }, (_none, i) => `n${i}`);
+      const snapshot = buildSnapshot([...names.flatMap((name) => [node(name), takesOneVolume(name)]), ...objects]);
+      const context = createReadOnlyContext(snapshot);
+      let readings = 0;
+      const cache: typeof context.cache = (kind) => {
+        if (kind.plural.startsWith('persistentvolume')) readings++;
+        return context.cache(kind);
+      };
+      const profile = composeProfile(await planProfile(defaultProfileConfiguration, '.'), { ...context, cache });
+      const explained = explainPod(pod('new', { volumes: [claimed('new')] }), buildNodeTable(snapshot), profile);
+      t.equal(explained.filter(({ outcome }) => outcome === 'fits').length, 100);
+      t.ok(readings < 20, `${readings} readings`);
+    },
+  );
 }
 
-t.test('VolumeRestrictions: a ReadWriteOncePod claim is free once its pod has left, and no pod is scanned', (t) => {
-  const holder = pod('holder', { nodeName: 'a', volumes: [claimed('data')] });
-  const cluster = [node('a'), ...storage('data', { accessModes: ['ReadWriteOncePod'] }), holder];
-  const table = buildNodeTable(buildSnapshot(cluster));
-  const scans = t.capture(table, 'placed', () => []);
-  const cycles = cyclesOver(table, { profile: standardProfile(cluster), randomness: seededRandomness(1) });
-  const coming = pod('new', { volumes: [claimed('data')] });
-  t.match(cycles.run(coming), { diagnosis: { message: /ReadWriteOncePod access mode already in-use by another pod/ } });
-  table.removePod('default/holder');
-  t.equal(cycles.run(coming).outcome, 'fits');
-  t.same(scans(), []);
-  t.end();
-});
+t.test(
+  'VolumeRestrictions: a ReadWriteOncePod PVC becomes usable when its pod is removed, without a scan of all pods',
+  (t) => {
+    const holder = pod('holder', { nodeName: 'a', volumes: [claimed('data')] });
+    const cluster = [node('a'), ...storage('data', { accessModes: ['ReadWriteOncePod'] }), holder];
+    const table = buildNodeTable(buildSnapshot(cluster));
+    const scans = t.capture(table, 'placed', () => []);
+    const cycles = cyclesOver(table, { profile: standardProfile(cluster), randomness: seededRandomness(1) });
+    const coming = pod('new', { volumes: [claimed('data')] });
+    t.match(cycles.run(coming), {
+      diagnosis: { message: /ReadWriteOncePod access mode already in-use by another pod/ },
+    });
+    table.removePod('default/holder');
+    t.equal(cycles.run(coming).outcome, 'fits');
+    t.same(scans(), []);
+    t.end();
+  },
+);

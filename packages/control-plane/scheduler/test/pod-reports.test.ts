@@ -1,4 +1,7 @@
-/** The writes of refusals, when they come faster than the API server takes them. */
+/**
+ * Tests how the scheduler writes the status of unschedulable pods when rejections occur faster than the API server
+ * accepts the writes.
+ */
 import { setImmediate as turn } from 'node:timers/promises';
 import { nodes, pods } from '@flotilla/api';
 import { silentLogger, systemClock } from '@flotilla/base';
@@ -7,7 +10,10 @@ import { type PodReportsOptions, createPodReports } from '../dist/pod-reports.js
 import { cluster } from './support/cluster.ts';
 import { node, pod } from './support/objects.ts';
 
-/** A small node, and so many pods that wait. All patches are held back. Each further node has a taint and wakes every pod. */
+/**
+ * Starts a cluster with one small node and `count` pods that do not fit on it, and blocks all pod patches until
+ * `release` is called. `addClosedNode` adds a tainted node, which makes the scheduler retry and reject every pod again.
+ */
 async function crowded(t: Test, count: number) {
   const fixture = await cluster(t);
   const { client, run, hold } = fixture;
@@ -23,60 +29,66 @@ async function crowded(t: Test, count: number) {
   return { ...fixture, patched, release, addClosedNode };
 }
 
-t.test('of the refusals that come during a write, only the newest is written', async (t) => {
-  const { run, place, release, addClosedNode, hold } = await crowded(t, 1);
-  for (const name of ['a', 'b', 'c']) await addClosedNode(name);
-  release();
-  let further = 0;
-  hold(({ verb, ref }) => verb === 'patch' && ref.resource === 'pods' && further++ < 0);
-  await run(200);
-  t.match(await place('p0'), /^0\/4 nodes are available/);
-  t.equal(further, 1);
-});
-
-t.test('few refusals are on their way at one time, and all pods get theirs', async (t) => {
-  const { client, run, patched, release, addClosedNode } = await crowded(t, 40);
-  await addClosedNode('a');
-  t.equal(patched.length, 16);
-  release();
-  await run(200);
-  const { items } = await client.resource(pods).list();
-  t.equal(items.filter(({ status }) => status?.conditions?.[0]?.message?.startsWith('0/2 nodes')).length, 40);
-});
-
 t.test(
-  'a binding does not wait for a refusal that is not yet on its way, and that refusal is never written',
+  'when a pod is rejected several times during a status write, the scheduler writes only the newest rejection afterwards',
   async (t) => {
-    const { client, run, release } = await crowded(t, 40);
-    const scheduled = async (): Promise<number> =>
-      (await client.resource(pods).list()).items.filter(({ status }) => status?.conditions?.[0]?.status === 'True')
-        .length;
-    await client.resource(nodes).create(node('large', { cpu: '80' }));
-    await run(500);
-    t.equal(await scheduled(), 40 - 16);
+    const { run, place, release, addClosedNode, hold } = await crowded(t, 1);
+    for (const name of ['a', 'b', 'c']) await addClosedNode(name);
     release();
+    let further = 0;
+    hold(({ verb, ref }) => verb === 'patch' && ref.resource === 'pods' && further++ < 0);
     await run(200);
-    t.equal(await scheduled(), 40);
+    t.match(await place('p0'), /^0\/4 nodes are available/);
+    t.equal(further, 1);
   },
 );
 
-t.test('a newer refusal keeps the promise of a node that the replaced refusal had', async (t) => {
-  const { client, run, release, hold, pod: get } = await crowded(t, 0);
+t.test(
+  'the scheduler runs at most 16 status writes for unschedulable pods at a time, and eventually updates every pod',
+  async (t) => {
+    const { client, run, patched, release, addClosedNode } = await crowded(t, 40);
+    await addClosedNode('a');
+    t.equal(patched.length, 16);
+    release();
+    await run(200);
+    const { items } = await client.resource(pods).list();
+    t.equal(items.filter(({ status }) => status?.conditions?.[0]?.message?.startsWith('0/2 nodes')).length, 40);
+  },
+);
+
+t.test('binding a pod discards its queued unschedulable report instead of waiting for it to be written', async (t) => {
+  const { client, run, release } = await crowded(t, 40);
+  const scheduled = async (): Promise<number> =>
+    (await client.resource(pods).list()).items.filter(({ status }) => status?.conditions?.[0]?.status === 'True')
+      .length;
+  await client.resource(nodes).create(node('large', { cpu: '80' }));
+  await run(500);
+  t.equal(await scheduled(), 40 - 16);
   release();
-  const releaseOthers = hold(({ verb, ref }) => verb === 'patch' && ref.name?.startsWith('other') === true);
-  for (let i = 0; i < 16; i++) await client.resource(pods).create(pod(`other${i}`, { cpu: '9' }));
-  await client.resource(pods).create(pod('victim', { cpu: '1', nodeName: 'small' }));
   await run(200);
-  await client.resource(pods).create(pod('urgent', { cpu: '1', priority: 10 }));
-  await run(200);
-  await client.resource(nodes).create(node('closed', { unschedulable: true }));
-  await run(200);
-  releaseOthers();
-  await run(200);
-  t.match((await get('urgent')).status, { nominatedNodeName: 'small', conditions: [{ message: /^0\/2 nodes/ }] });
+  t.equal(await scheduled(), 40);
 });
 
-/** Reports whose writes end only when the test says so. */
+t.test(
+  'an unschedulable report that replaces a queued one keeps the nominatedNodeName of the replaced report',
+  async (t) => {
+    const { client, run, release, hold, pod: get } = await crowded(t, 0);
+    release();
+    const releaseOthers = hold(({ verb, ref }) => verb === 'patch' && ref.name?.startsWith('other') === true);
+    for (let i = 0; i < 16; i++) await client.resource(pods).create(pod(`other${i}`, { cpu: '9' }));
+    await client.resource(pods).create(pod('victim', { cpu: '1', nodeName: 'small' }));
+    await run(200);
+    await client.resource(pods).create(pod('urgent', { cpu: '1', priority: 10 }));
+    await run(200);
+    await client.resource(nodes).create(node('closed', { unschedulable: true }));
+    await run(200);
+    releaseOthers();
+    await run(200);
+    t.match((await get('urgent')).status, { nominatedNodeName: 'small', conditions: [{ message: /^0\/2 nodes/ }] });
+  },
+);
+
+/** Creates a `PodReports` whose status writes stay pending until the test calls the pod's function in `ends`. */
 function heldReports() {
   const ends = new Map<string, () => void>();
   const patched: string[] = [];
@@ -103,39 +115,46 @@ async function afterMicrotasks(count: number, act: () => void): Promise<void> {
   act();
 }
 
-t.test('a refusal that others have skipped is written, whenever two writes end and a new refusal comes', async (t) => {
-  for (let endsAt = 0; endsAt < 4; endsAt++) {
-    for (let comesAt = 0; comesAt < 10; comesAt++) {
-      const { patched, reject, ends } = heldReports();
-      for (let i = 0; i < 16; i++) reject(`p${i}`);
-      reject('p0');
-      for (let i = 1; i < 19; i++) reject(`q${i}`);
-      // Each write but that of `p0` ends. Its successor skips `p0`, whose first write is still on its way.
-      for (let i = 1; i < 16; i++) ends.get(`p${i}`)?.();
-      await turn();
-      ends.get('q1')?.();
-      void afterMicrotasks(endsAt, () => ends.get('p0')?.());
-      void afterMicrotasks(comesAt, () => reject('late'));
-      for (let round = 0; round < 5; round++) {
+t.test(
+  'a queued unschedulable report that other write loops skipped is always written, whatever the timing of concurrent writes',
+  async (t) => {
+    for (let endsAt = 0; endsAt < 4; endsAt++) {
+      for (let comesAt = 0; comesAt < 10; comesAt++) {
+        const { patched, reject, ends } = heldReports();
+        for (let i = 0; i < 16; i++) reject(`p${i}`);
+        reject('p0');
+        for (let i = 1; i < 19; i++) reject(`q${i}`);
+        // Finish every write except that of `p0`. Each write loop then skips the second report for `p0`, because the
+        // first is still in flight.
+        for (let i = 1; i < 16; i++) ends.get(`p${i}`)?.();
         await turn();
-        for (const end of ends.values()) end();
+        ends.get('q1')?.();
+        void afterMicrotasks(endsAt, () => ends.get('p0')?.());
+        void afterMicrotasks(comesAt, () => reject('late'));
+        for (let round = 0; round < 5; round++) {
+          await turn();
+          for (const end of ends.values()) end();
+        }
+        t.equal(patched.filter((name) => name === 'p0').length, 2, `${endsAt}, ${comesAt}`);
       }
-      t.equal(patched.filter((name) => name === 'p0').length, 2, `${endsAt}, ${comesAt}`);
     }
-  }
-});
+  },
+);
 
-t.test('a refusal names the generation of the pod that it is about', async (t) => {
-  const { client, run, pod: read } = await cluster(t);
-  const observed = async (): Promise<number | undefined> => {
-    await run(2000);
-    return (await read('p')).status?.conditions?.[0]?.observedGeneration;
-  };
-  await client.resource(nodes).create(node('closed', { taints: [{ key: 'closed', effect: 'NoSchedule' }] }));
-  const { metadata } = await client.resource(pods).create(pod('p'));
-  t.equal(await observed(), 1);
-  const body = { spec: { tolerations: [{ key: 'other', operator: 'Exists' }] } };
-  await client.resource(pods).patch(metadata, { type: 'application/merge-patch+json', body });
-  await client.resource(nodes).create(node('closed-too', { taints: [{ key: 'closed', effect: 'NoSchedule' }] }));
-  t.equal(await observed(), 2);
-});
+t.test(
+  "the PodScheduled condition of an unschedulable pod records the pod's generation in observedGeneration",
+  async (t) => {
+    const { client, run, pod: read } = await cluster(t);
+    const observed = async (): Promise<number | undefined> => {
+      await run(2000);
+      return (await read('p')).status?.conditions?.[0]?.observedGeneration;
+    };
+    await client.resource(nodes).create(node('closed', { taints: [{ key: 'closed', effect: 'NoSchedule' }] }));
+    const { metadata } = await client.resource(pods).create(pod('p'));
+    t.equal(await observed(), 1);
+    const body = { spec: { tolerations: [{ key: 'other', operator: 'Exists' }] } };
+    await client.resource(pods).patch(metadata, { type: 'application/merge-patch+json', body });
+    await client.resource(nodes).create(node('closed-too', { taints: [{ key: 'closed', effect: 'NoSchedule' }] }));
+    t.equal(await observed(), 2);
+  },
+);

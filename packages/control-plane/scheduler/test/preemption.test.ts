@@ -1,4 +1,6 @@
-/** Preemption: the order of the victims, and what happens when something comes between their choice and the binding. */
+/**
+ * Tests preemption: how victims are chosen, and what happens if the cluster changes before the preempting pod is bound.
+ */
 import { type Pod, nodes, podDisruptionBudgets, pods } from '@flotilla/api';
 import type { ApiClient } from '@flotilla/api-client';
 import t, { type Test } from 'tap';
@@ -13,7 +15,10 @@ async function endingPods(client: ApiClient): Promise<readonly string[]> {
   return items.filter(({ metadata }) => metadata.deletionTimestamp).map(({ metadata }) => metadata.name);
 }
 
-/** Two nodes with one large pod each. The pod `urgent` prefers the victim on `a`, whose priority is lower. */
+/**
+ * Starts a cluster with two nodes that each run one large pod. `preempt` creates the pod `urgent`, which should evict
+ * the pod on node `a` because that one has the lower priority.
+ */
 async function twoFullNodes(t: Test) {
   const fixture = await cluster(t);
   const { client, run, pod: get } = fixture;
@@ -34,21 +39,28 @@ async function twoFullNodes(t: Test) {
 const holder = (name: string, nodeName: string, cpu: string, priority: number): Pod =>
   pod(name, { nodeName, cpu, priority, labels: { name } });
 
-/** Each node has 4 cpu. A budget forbids the end of the pod `guarded`. The pod that comes needs 2 cpu. */
+/**
+ * The test cases for victim selection. Each node has 4 CPUs, a PodDisruptionBudget protects the pod `guarded`, and the
+ * preempting pod requests 2 CPUs.
+ */
 const orders: readonly (readonly [rule: string, holders: readonly Pod[], victims: readonly string[]])[] = [
-  ['a budget counts before a priority', [holder('guarded', 'a', '4', 1), holder('high', 'b', '4', 5)], ['high']],
   [
-    'a budget counts before a priority on one node',
+    'evicts a higher-priority pod on another node rather than violate a PodDisruptionBudget',
+    [holder('guarded', 'a', '4', 1), holder('high', 'b', '4', 5)],
+    ['high'],
+  ],
+  [
+    'evicts a higher-priority pod on the same node rather than violate a PodDisruptionBudget',
     [holder('guarded', 'a', '2', 1), holder('high', 'a', '2', 5)],
     ['high'],
   ],
   [
-    'a budget is broken when nothing else helps',
+    'violates a PodDisruptionBudget when there is no other victim',
     [holder('guarded', 'a', '4', 1), holder('equal', 'b', '4', 10)],
     ['guarded'],
   ],
   [
-    'the highest priority counts before the number',
+    'evicts two lower-priority pods rather than one higher-priority pod',
     [
       holder('high', 'a', '4', 5),
       holder('stays', 'b', '2', 10),
@@ -58,7 +70,7 @@ const orders: readonly (readonly [rule: string, holders: readonly Pod[], victims
     ['low-1', 'low-2'],
   ],
   [
-    'the sum of the priorities counts next',
+    'chooses the node with the lower sum of victim priorities when the highest victim priorities are equal',
     [
       holder('a-0', 'a', '2', 10),
       holder('a-1', 'a', '1', 5),
@@ -70,7 +82,7 @@ const orders: readonly (readonly [rule: string, holders: readonly Pod[], victims
     ['b-1', 'b-2'],
   ],
   [
-    'a priority below 0 does not make more victims look better',
+    'does not prefer a node with more victims just because one of them has a negative priority',
     [
       holder('a-0', 'a', '2', 10),
       holder('a-1', 'a', '1', 5),
@@ -82,7 +94,7 @@ const orders: readonly (readonly [rule: string, holders: readonly Pod[], victims
 ];
 
 for (const [rule, holders, victims] of orders) {
-  t.test(`in the choice of victims ${rule}`, async (t) => {
+  t.test(`preemption ${rule}`, async (t) => {
     const { client, run } = await cluster(t);
     await client.resource(podDisruptionBudgets).create({
       apiVersion: 'policy/v1',
@@ -99,20 +111,23 @@ for (const [rule, holders, victims] of orders) {
   });
 }
 
-t.test('a pod that is tried again while its victim is being evicted takes no second victim', async (t) => {
-  const { client, run, hold, preempt, nominated, ending } = await twoFullNodes(t);
-  const release = hold(({ verb, ref }) => verb === 'delete' && ref.name === 'on-a');
-  await preempt();
-  await client.resource(pods).create(pod('on-c', { nodeName: 'c', cpu: '3' }));
-  await client.resource(nodes).create(node('c'));
-  await client.resource(pods).patch(named('urgent'), merge({ metadata: { labels: { try: 'again' } } }));
-  await run(200);
-  release();
-  await run(200);
-  t.same([await nominated(), await ending()], ['a', ['on-a']]);
-});
+t.test(
+  "a preempting pod that is retried while its victim's eviction is in flight does not preempt a second pod",
+  async (t) => {
+    const { client, run, hold, preempt, nominated, ending } = await twoFullNodes(t);
+    const release = hold(({ verb, ref }) => verb === 'delete' && ref.name === 'on-a');
+    await preempt();
+    await client.resource(pods).create(pod('on-c', { nodeName: 'c', cpu: '3' }));
+    await client.resource(nodes).create(node('c'));
+    await client.resource(pods).patch(named('urgent'), merge({ metadata: { labels: { try: 'again' } } }));
+    await run(200);
+    release();
+    await run(200);
+    t.same([await nominated(), await ending()], ['a', ['on-a']]);
+  },
+);
 
-t.test('a pod whose eviction failed preempts again after its back-off', async (t) => {
+t.test('a preempting pod retries preemption after its backoff if evicting the victim failed', async (t) => {
   const { run, hold, preempt, ending } = await twoFullNodes(t);
   const release = hold(({ verb }) => verb === 'delete');
   await preempt();
@@ -122,7 +137,7 @@ t.test('a pod whose eviction failed preempts again after its back-off', async (t
 });
 
 for (const fate of ['deleted', 'cordoned']) {
-  t.test(`a pod whose promised node is ${fate} makes room on another`, async (t) => {
+  t.test(`a preempting pod whose nominated node is ${fate} preempts on another node`, async (t) => {
     const { client, run, preempt, nominated } = await twoFullNodes(t);
     await preempt();
     t.equal(await nominated(), 'a');
@@ -134,8 +149,8 @@ for (const fate of ['deleted', 'cordoned']) {
 }
 
 for (const isStuck of [false, true]) {
-  const beside = isStuck ? ', beside a pod whose deletion never ends' : '';
-  t.test(`a pod whose promised room was taken makes room on another node${beside}`, async (t) => {
+  const beside = isStuck ? ', even if a pod there is stuck terminating' : '';
+  t.test(`a pod preempts elsewhere when another pod takes the capacity on its nominated node${beside}`, async (t) => {
     const { client, run, preempt, nominated } = await twoFullNodes(t);
     await client.resource(pods).create(pod('bystander', { nodeName: 'a' }));
     if (isStuck) await client.resource(pods).delete(named('bystander'));

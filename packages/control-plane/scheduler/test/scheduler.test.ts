@@ -1,3 +1,7 @@
+/**
+ * Tests the whole scheduler against an in-memory API server: binding, preemption, volumes, custom plugins and leader
+ * election.
+ */
 import { execFileSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
@@ -28,61 +32,67 @@ const started = (one: Pod, second: number): Pod => ({
   status: { phase: 'Running', startTime: `2026-01-01T00:00:0${second}Z` },
 });
 
-t.test('pods get nodes, and one that fits nowhere says why and what comes closest', async (t) => {
-  const { client, run, place, metrics } = await cluster(t);
-  await client.resource(nodes).create(node('a', { cpu: '2' }));
-  await client.resource(nodes).create(node('b', { cpu: '1' }));
-  await client.resource(pods).create(pod('small', { cpu: '500m' }));
-  await client.resource(pods).create(pod('large', { cpu: '2500m' }));
-  await run(2000);
-  t.equal(await place('small'), 'a');
-  t.equal(
-    await place('large'),
-    '0/2 nodes are available: 2 Insufficient cpu. ' +
-      'preemption: 0/2 nodes are available: 2 Preemption is not helpful for scheduling.',
-  );
-  const told = (await client.resource(events).list()).items.filter(
-    ({ involvedObject }) => involvedObject.name === 'large',
-  );
-  t.match(told[0]?.message, /Node a comes closest: it is short by 1 cpu\.$/);
-  const seen = await metrics();
-  t.match(seen, /^scheduler_pending_pods\{queue="unschedulable"\} 1$/m);
-  t.match(seen, /^scheduler_schedule_attempts_total\{result="scheduled",profile="default-scheduler"\} 1$/m);
-  await client.resource(nodes).create(node('c', { cpu: '4' }));
-  await run(2000);
-  t.equal(await place('large'), 'c', 'a new node is reason enough to try again');
-  const incoming = (await metrics())
-    .split('\n')
-    .filter((line) => line.startsWith('scheduler_queue_incoming_pods_total'));
-  t.same(
-    incoming.map((line) => line.slice(line.indexOf('{'))),
-    [
-      '{queue="active",event="UnschedulablePodAdd"} 2',
-      '{queue="unschedulable",event="ScheduleAttemptFailure"} 1',
-      '{queue="active",event="NodeAdd"} 1',
-    ],
-  );
-});
+t.test(
+  'the scheduler binds a pod that fits, and reports the reasons and the closest node for a pod that fits nowhere',
+  async (t) => {
+    const { client, run, place, metrics } = await cluster(t);
+    await client.resource(nodes).create(node('a', { cpu: '2' }));
+    await client.resource(nodes).create(node('b', { cpu: '1' }));
+    await client.resource(pods).create(pod('small', { cpu: '500m' }));
+    await client.resource(pods).create(pod('large', { cpu: '2500m' }));
+    await run(2000);
+    t.equal(await place('small'), 'a');
+    t.equal(
+      await place('large'),
+      '0/2 nodes are available: 2 Insufficient cpu. ' +
+        'preemption: 0/2 nodes are available: 2 Preemption is not helpful for scheduling.',
+    );
+    const told = (await client.resource(events).list()).items.filter(
+      ({ involvedObject }) => involvedObject.name === 'large',
+    );
+    t.match(told[0]?.message, /Node a comes closest: it is short by 1 cpu\.$/);
+    const seen = await metrics();
+    t.match(seen, /^scheduler_pending_pods\{queue="unschedulable"\} 1$/m);
+    t.match(seen, /^scheduler_schedule_attempts_total\{result="scheduled",profile="default-scheduler"\} 1$/m);
+    await client.resource(nodes).create(node('c', { cpu: '4' }));
+    await run(2000);
+    t.equal(await place('large'), 'c', 'a new node is reason enough to try again');
+    const incoming = (await metrics())
+      .split('\n')
+      .filter((line) => line.startsWith('scheduler_queue_incoming_pods_total'));
+    t.same(
+      incoming.map((line) => line.slice(line.indexOf('{'))),
+      [
+        '{queue="active",event="UnschedulablePodAdd"} 2',
+        '{queue="unschedulable",event="ScheduleAttemptFailure"} 1',
+        '{queue="active",event="NodeAdd"} 1',
+      ],
+    );
+  },
+);
 
-t.test('a pod with scheduling gates says so, and gets a node once the last gate is gone', async (t) => {
-  const { client, run, pod: get, metrics } = await cluster(t);
-  const setGates = async (schedulingGates: readonly { name: string }[]): Promise<void> => {
-    const patch = { type: 'application/merge-patch+json', body: { spec: { schedulingGates } } } as const;
-    await client.resource(pods).patch({ namespace: 'default', name: 'held' }, patch);
-    await run(300);
-  };
-  await client.resource(nodes).create(node('a'));
-  await client.resource(pods).create(pod('held', { schedulingGates: [{ name: 'one' }, { name: 'two' }] }));
-  await setGates([{ name: 'two' }]);
-  const { spec, status } = await get('held');
-  t.equal(spec.nodeName, undefined);
-  t.has(status?.conditions, [{ type: 'PodScheduled', status: 'False', reason: 'SchedulingGated' }]);
-  t.match(await metrics(), /^scheduler_pending_pods\{queue="gated"\} 1$/m);
-  await setGates([]);
-  t.has(await get('held'), { spec: { nodeName: 'a' }, status: { conditions: [{ status: 'True' }] } });
-});
+t.test(
+  'a pod with scheduling gates reports SchedulingGated and is scheduled once its last gate is removed',
+  async (t) => {
+    const { client, run, pod: get, metrics } = await cluster(t);
+    const setGates = async (schedulingGates: readonly { name: string }[]): Promise<void> => {
+      const patch = { type: 'application/merge-patch+json', body: { spec: { schedulingGates } } } as const;
+      await client.resource(pods).patch({ namespace: 'default', name: 'held' }, patch);
+      await run(300);
+    };
+    await client.resource(nodes).create(node('a'));
+    await client.resource(pods).create(pod('held', { schedulingGates: [{ name: 'one' }, { name: 'two' }] }));
+    await setGates([{ name: 'two' }]);
+    const { spec, status } = await get('held');
+    t.equal(spec.nodeName, undefined);
+    t.has(status?.conditions, [{ type: 'PodScheduled', status: 'False', reason: 'SchedulingGated' }]);
+    t.match(await metrics(), /^scheduler_pending_pods\{queue="gated"\} 1$/m);
+    await setGates([]);
+    t.has(await get('held'), { spec: { nodeName: 'a' }, status: { conditions: [{ status: 'True' }] } });
+  },
+);
 
-t.test('a pod of higher priority takes the place where it does the least harm', async (t) => {
+t.test('the scheduler preempts the least disruptive victim for a higher-priority pod', async (t) => {
   const { client, run, place, pod: get, metrics } = await cluster(t);
   const put = async (one: Pod, nodeName: string, second: number): Promise<void> => {
     const made = await client.resource(pods).create({ ...one, spec: { ...one.spec, nodeName } });
@@ -121,7 +131,7 @@ t.test('a pod of higher priority takes the place where it does the least harm', 
 });
 
 for (const [where, other] of Object.entries({ 'on one node': 'a', 'on two nodes': 'b' })) {
-  t.test(`of two pods ${where}, the one that has not started is the victim`, async (t) => {
+  t.test(`of two equal-priority pods ${where}, preemption evicts the one that has not started`, async (t) => {
     const { client, run } = await cluster(t);
     for (const name of new Set(['a', other])) {
       await client.resource(nodes).create(node(name, { cpu: other === 'a' ? '2' : '1' }));
@@ -139,64 +149,69 @@ for (const [where, other] of Object.entries({ 'on one node': 'a', 'on two nodes'
   });
 }
 
-t.test('a claim that waits for its first consumer gets a volume that the chosen node reaches', async (t) => {
-  const { client, run, place } = await cluster(t);
-  for (const name of ['a', 'b']) await client.resource(nodes).create(node(name));
-  await client.resource(storageClasses).create({
-    apiVersion: 'storage.k8s.io/v1',
-    kind: 'StorageClass',
-    metadata: { name: 'local' },
-    provisioner: 'kubernetes.io/no-provisioner',
-    volumeBindingMode: 'WaitForFirstConsumer',
-  });
-  const volume = await client.resource(persistentVolumes).create({
-    apiVersion: 'v1',
-    kind: 'PersistentVolume',
-    metadata: { name: 'disk' },
-    spec: {
-      capacity: { storage: '5Gi' },
-      accessModes: ['ReadWriteOnce'],
-      storageClassName: 'local',
-      local: { path: '/disk' },
-      nodeAffinity: {
-        required: {
-          nodeSelectorTerms: [{ matchExpressions: [{ key: 'kubernetes.io/hostname', operator: 'In', values: ['b'] }] }],
+t.test(
+  'the scheduler binds a WaitForFirstConsumer PVC to a volume and then binds the pod to a node that can access it',
+  async (t) => {
+    const { client, run, place } = await cluster(t);
+    for (const name of ['a', 'b']) await client.resource(nodes).create(node(name));
+    await client.resource(storageClasses).create({
+      apiVersion: 'storage.k8s.io/v1',
+      kind: 'StorageClass',
+      metadata: { name: 'local' },
+      provisioner: 'kubernetes.io/no-provisioner',
+      volumeBindingMode: 'WaitForFirstConsumer',
+    });
+    const volume = await client.resource(persistentVolumes).create({
+      apiVersion: 'v1',
+      kind: 'PersistentVolume',
+      metadata: { name: 'disk' },
+      spec: {
+        capacity: { storage: '5Gi' },
+        accessModes: ['ReadWriteOnce'],
+        storageClassName: 'local',
+        local: { path: '/disk' },
+        nodeAffinity: {
+          required: {
+            nodeSelectorTerms: [
+              { matchExpressions: [{ key: 'kubernetes.io/hostname', operator: 'In', values: ['b'] }] },
+            ],
+          },
         },
       },
-    },
-  });
-  await client.resource(persistentVolumes).updateStatus({ ...volume, status: { phase: 'Available' } });
-  const claim = (name: string): PersistentVolumeClaim => ({
-    apiVersion: 'v1',
-    kind: 'PersistentVolumeClaim',
-    metadata: { name, namespace: 'default' },
-    spec: { accessModes: ['ReadWriteOnce'], storageClassName: 'local', resources: { requests: { storage: '1Gi' } } },
-  });
-  const using = (name: string): Pod =>
-    pod(name, { volumes: [{ name: 'v', persistentVolumeClaim: { claimName: name } }] });
-  await client.resource(persistentVolumeClaims).create(claim('data'));
-  await client.resource(pods).create(using('data'));
-  await client.resource(pods).create(using('lost'));
-  await run(1000);
-  t.match(await place('lost'), /persistentvolumeclaim "lost" not found/);
-  const { claimRef } = (await client.resource(persistentVolumes).get({ name: 'disk' })).spec;
-  t.match(claimRef, { name: 'data', resourceVersion: /^\d+$/ });
-  t.equal(await place('data'), '', 'the pod waits until the claim is bound');
-  const current = await client.resource(persistentVolumeClaims).get({ namespace: 'default', name: 'data' });
-  const annotations = { 'pv.kubernetes.io/bind-completed': 'yes' };
-  await client.resource(persistentVolumeClaims).update({
-    ...current,
-    metadata: { ...current.metadata, annotations },
-    spec: { ...current.spec, volumeName: 'disk' },
-  });
-  await run(1000);
-  t.equal(await place('data'), 'b');
-});
+    });
+    await client.resource(persistentVolumes).updateStatus({ ...volume, status: { phase: 'Available' } });
+    const claim = (name: string): PersistentVolumeClaim => ({
+      apiVersion: 'v1',
+      kind: 'PersistentVolumeClaim',
+      metadata: { name, namespace: 'default' },
+      spec: { accessModes: ['ReadWriteOnce'], storageClassName: 'local', resources: { requests: { storage: '1Gi' } } },
+    });
+    const using = (name: string): Pod =>
+      pod(name, { volumes: [{ name: 'v', persistentVolumeClaim: { claimName: name } }] });
+    await client.resource(persistentVolumeClaims).create(claim('data'));
+    await client.resource(pods).create(using('data'));
+    await client.resource(pods).create(using('lost'));
+    await run(1000);
+    t.match(await place('lost'), /persistentvolumeclaim "lost" not found/);
+    const { claimRef } = (await client.resource(persistentVolumes).get({ name: 'disk' })).spec;
+    t.match(claimRef, { name: 'data', resourceVersion: /^\d+$/ });
+    t.equal(await place('data'), '', 'the pod waits until the claim is bound');
+    const current = await client.resource(persistentVolumeClaims).get({ namespace: 'default', name: 'data' });
+    const annotations = { 'pv.kubernetes.io/bind-completed': 'yes' };
+    await client.resource(persistentVolumeClaims).update({
+      ...current,
+      metadata: { ...current.metadata, annotations },
+      spec: { ...current.spec, volumeName: 'disk' },
+    });
+    await run(1000);
+    t.equal(await place('data'), 'b');
+  },
+);
 
-// From dist-test/ of the package to the examples of the repository.
+// The path is relative to the package's dist-test/ directory, from which the compiled test runs.
 const examples = join(dirname(fileURLToPath(import.meta.url)), '../../../../examples/scheduler-plugin');
 
-t.test('a plugin of one’s own is a module that the configuration names', async (t) => {
+t.test('the scheduler loads a custom plugin from the module that its configuration names', async (t) => {
   // The example is in TypeScript, so it is compiled next to a copy of its configuration.
   const directory = t.testdir({
     'package.json': '{ "type": "module" }',
@@ -221,10 +236,10 @@ t.test('a plugin of one’s own is a module that the configuration names', async
 });
 
 for (const [how, leaderElection, elections] of [
-  ['in an election of its own', { resourceName: 'second' }, ['kube-scheduler', 'second']],
+  ['with its own leader election', { resourceName: 'second' }, ['kube-scheduler', 'second']],
   ['without an election', { leaderElect: false }, ['kube-scheduler']],
 ] as const) {
-  t.test(`a second scheduler works beside the first, ${how}`, async (t) => {
+  t.test(`a second scheduler with another schedulerName runs alongside the first, ${how}`, async (t) => {
     const { client, start, run, place } = await cluster(t);
     await run(500);
     await start(await configured(t, { leaderElection, profiles: [{ schedulerName: 'second' }] }));
@@ -238,51 +253,57 @@ for (const [how, leaderElection, elections] of [
   });
 }
 
-t.test('a pod that is being resized counts with what it may hold', async (t) => {
-  const infeasible = [{ type: 'PodResizePending', status: 'True', reason: 'Infeasible' }];
-  const cases = [
-    { rule: 'a pod that shrinks still has its old size', asks: '1', has: '4', conditions: [], fits: false },
-    { rule: 'a pod that grows has its new size at once', asks: '4', has: '1', conditions: [], fits: false },
-    { rule: 'a size that the node refused does not count', asks: '9', has: '1', conditions: infeasible, fits: true },
-  ];
-  for (const { rule, asks, has, conditions, fits } of cases) {
-    const { client, run, place, pod: get } = await cluster(t);
-    const show = async (cpu: string): Promise<void> => {
-      const container = { name: 'main', image: 'node', imageID: '', ready: true, restartCount: 0 };
-      const containerStatuses = [{ ...container, resources: { requests: { cpu } }, allocatedResources: { cpu } }];
-      await client
-        .resource(pods)
-        .updateStatus({ ...(await get('resized')), status: { conditions, containerStatuses } });
-    };
+t.test(
+  'the scheduler counts a pod that is being resized with the larger of its old and new requests, unless the resize is infeasible',
+  async (t) => {
+    const infeasible = [{ type: 'PodResizePending', status: 'True', reason: 'Infeasible' }];
+    const cases = [
+      { rule: 'a pod that shrinks still has its old size', asks: '1', has: '4', conditions: [], fits: false },
+      { rule: 'a pod that grows has its new size at once', asks: '4', has: '1', conditions: [], fits: false },
+      { rule: 'a size that the node refused does not count', asks: '9', has: '1', conditions: infeasible, fits: true },
+    ];
+    for (const { rule, asks, has, conditions, fits } of cases) {
+      const { client, run, place, pod: get } = await cluster(t);
+      const show = async (cpu: string): Promise<void> => {
+        const container = { name: 'main', image: 'node', imageID: '', ready: true, restartCount: 0 };
+        const containerStatuses = [{ ...container, resources: { requests: { cpu } }, allocatedResources: { cpu } }];
+        await client
+          .resource(pods)
+          .updateStatus({ ...(await get('resized')), status: { conditions, containerStatuses } });
+      };
+      await client.resource(nodes).create(node('a'));
+      await client.resource(pods).create(pod('resized', { cpu: asks, nodeName: 'a' }));
+      await show(has);
+      await client.resource(pods).create(pod('new', { cpu: '1' }));
+      await run(500);
+      t.match(await place('new'), fits ? /^a$/ : /Insufficient cpu/, rule);
+      if (asks !== '1') continue;
+      await show(asks);
+      await run(500);
+      t.equal(await place('new'), 'a', 'the room is free once the pod has shrunk');
+    }
+  },
+);
+
+t.test(
+  'a delayed status write for an earlier rejection does not overwrite the PodScheduled condition of a bound pod',
+  async (t) => {
+    const { client, run, hold, pod: get } = await cluster(t);
+    const release = hold(({ verb }) => verb === 'patch');
+    await client.resource(pods).create(pod('late'));
+    await run(500);
     await client.resource(nodes).create(node('a'));
-    await client.resource(pods).create(pod('resized', { cpu: asks, nodeName: 'a' }));
-    await show(has);
-    await client.resource(pods).create(pod('new', { cpu: '1' }));
-    await run(500);
-    t.match(await place('new'), fits ? /^a$/ : /Insufficient cpu/, rule);
-    if (asks !== '1') continue;
-    await show(asks);
-    await run(500);
-    t.equal(await place('new'), 'a', 'the room is free once the pod has shrunk');
-  }
-});
+    await run(200);
+    release();
+    await run(200);
+    t.match(await get('late'), {
+      spec: { nodeName: 'a' },
+      status: { conditions: [{ type: 'PodScheduled', status: 'True' }] },
+    });
+  },
+);
 
-t.test('a slow report of a refusal does not undo the condition of the binding', async (t) => {
-  const { client, run, hold, pod: get } = await cluster(t);
-  const release = hold(({ verb }) => verb === 'patch');
-  await client.resource(pods).create(pod('late'));
-  await run(500);
-  await client.resource(nodes).create(node('a'));
-  await run(200);
-  release();
-  await run(200);
-  t.match(await get('late'), {
-    spec: { nodeName: 'a' },
-    status: { conditions: [{ type: 'PodScheduled', status: 'True' }] },
-  });
-});
-
-t.test('a slow report of a refusal does not reach a new pod with the same name', async (t) => {
+t.test('a delayed status write for an unschedulable pod is not applied to a new pod with the same name', async (t) => {
   const { client, run, hold, place } = await cluster(t);
   const release = hold(({ verb }) => verb === 'patch');
   await client.resource(pods).create(pod('twice'));
@@ -294,7 +315,7 @@ t.test('a slow report of a refusal does not reach a new pod with the same name',
   t.equal(await place('twice'), '');
 });
 
-t.test('a scheduler that is still listing leaves the lead to one that is ready', async (t) => {
+t.test('a scheduler whose caches are still syncing does not take leadership ahead of one that is ready', async (t) => {
   const { client, start, stop, run, hold, place } = await cluster(t);
   await stop();
   await client.resource(nodes).create(node('a'));
@@ -310,7 +331,7 @@ t.test('a scheduler that is still listing leaves the lead to one that is ready',
   release();
 });
 
-t.test('slow cycles give the other work of the process a turn between them', async (t) => {
+t.test('the scheduler yields to the event loop between slow scheduling cycles', async (t) => {
   const client = createMemoryServer().client();
   await client.resource(nodes).create(node('a'));
   for (let i = 0; i < 10; i++) await client.resource(pods).create(pod(`p${i}`));

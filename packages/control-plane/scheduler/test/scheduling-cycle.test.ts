@@ -1,3 +1,7 @@
+/**
+ * Tests the synchronous scheduling cycle with the standard plugins: which node it chooses, and the message when no node
+ * fits.
+ */
 import { type Node, type Pod, type Service } from '@flotilla/api';
 import { seededRandomness } from '@flotilla/base';
 import fc from 'fast-check';
@@ -25,12 +29,12 @@ function schedule(one: Pod, cluster: Cluster, table = tableOf(cluster)): string 
   return result.outcome === 'fits' ? result.node : result.diagnosis.message;
 }
 
-t.test('a cluster without nodes says so', (t) => {
+t.test('the scheduling cycle reports that no nodes are available in a cluster without nodes', (t) => {
   t.equal(schedule(pod('p'), { nodes: [] }), 'no nodes available to schedule pods');
   t.end();
 });
 
-t.test('every cause that kept nodes out is counted in the message', (t) => {
+t.test('the message for an unschedulable pod gives the number of nodes for each rejection reason', (t) => {
   const nodes = [
     node('small', { cpu: '1' }),
     node('small-too', { cpu: '1' }),
@@ -46,45 +50,48 @@ t.test('every cause that kept nodes out is counted in the message', (t) => {
   t.end();
 });
 
-t.test('NodeResourcesFit counts what is on a node already', (t) => {
+t.test('NodeResourcesFit takes into account the requests of the pods that are already on a node', (t) => {
   const nodes = [node('a', { cpu: '2' }), node('b', { cpu: '2' })];
   t.equal(schedule(pod('p', { cpu: '1500m' }), { nodes, placed: [[pod('q', { cpu: '1' }), 'a']] }), 'b');
   t.end();
 });
 
-t.test('NodeResourcesFit takes the larger of the containers together and the largest init container', (t) => {
-  const resources = (cpu: string) => ({ resources: { requests: { cpu } } });
-  const withInit = (cpu: string): Pod => {
-    const one = pod('p', { cpu: '1', initContainers: [{ name: 'init', image: 'node', ...resources(cpu) }] });
-    return one;
-  };
-  t.equal(schedule(withInit('1500m'), { nodes: [node('a', { cpu: '2' })] }), 'a');
-  t.match(schedule(withInit('3'), { nodes: [node('a', { cpu: '2' })] }), /Insufficient cpu/);
-  t.end();
-});
+t.test(
+  "NodeResourcesFit uses the sum of the containers' requests or the largest init container's request, whichever is larger",
+  (t) => {
+    const resources = (cpu: string) => ({ resources: { requests: { cpu } } });
+    const withInit = (cpu: string): Pod => {
+      const one = pod('p', { cpu: '1', initContainers: [{ name: 'init', image: 'node', ...resources(cpu) }] });
+      return one;
+    };
+    t.equal(schedule(withInit('1500m'), { nodes: [node('a', { cpu: '2' })] }), 'a');
+    t.match(schedule(withInit('3'), { nodes: [node('a', { cpu: '2' })] }), /Insufficient cpu/);
+    t.end();
+  },
+);
 
-t.test('a sidecar counts beside the containers', (t) => {
+t.test('NodeResourcesFit adds the requests of a sidecar to those of the regular containers', (t) => {
   const sidecar = { name: 's', image: 'node', restartPolicy: 'Always', resources: { requests: { cpu: '1500m' } } };
   const one = pod('p', { cpu: '1', initContainers: [sidecar] });
   t.match(schedule(one, { nodes: [node('a', { cpu: '2' })] }), /Insufficient cpu/);
   t.end();
 });
 
-t.test('what a pod asks for as a whole counts instead of what its containers do', (t) => {
+t.test("NodeResourcesFit uses pod-level requests instead of the containers' requests", (t) => {
   const one = pod('p', { cpu: '1', resources: { requests: { cpu: '3' } } });
   t.match(schedule(one, { nodes: [node('a', { cpu: '2' })] }), /Insufficient cpu/);
   t.equal(schedule(one, { nodes: [node('a', { cpu: '3' })] }), 'a');
   t.end();
 });
 
-t.test('NodeName keeps a pod to the node it names', (t) => {
+t.test('NodeName restricts a pod to the node in its spec.nodeName', (t) => {
   const nodes = [node('a'), node('b')];
   t.equal(schedule(pod('p', { nodeName: 'b' }), { nodes }), 'b');
   t.match(schedule(pod('p', { nodeName: 'c' }), { nodes }), /2 node\(s\) didn't match the requested node name/);
   t.end();
 });
 
-t.test('tolerations open tainted and cordoned nodes', (t) => {
+t.test('a pod with matching tolerations can be scheduled to a tainted and cordoned node', (t) => {
   const nodes = [node('a', { taints: [{ key: 'k', value: 'v', effect: 'NoExecute' }], unschedulable: true })];
   const cordon = { key: 'node.kubernetes.io/unschedulable', operator: 'Exists' };
   const tolerating = (...tolerations: NonNullable<PodDraft['tolerations']>): string =>
@@ -96,13 +103,13 @@ t.test('tolerations open tainted and cordoned nodes', (t) => {
   t.end();
 });
 
-t.test('a node with fewer untolerated PreferNoSchedule taints is better', (t) => {
+t.test('the scheduler prefers the node with fewer untolerated PreferNoSchedule taints', (t) => {
   const nodes = [node('a', { taints: [{ key: 'k', effect: 'PreferNoSchedule' }] }), node('b')];
   t.equal(schedule(pod('p'), { nodes }), 'b');
   t.end();
 });
 
-t.test('nodeSelector and required affinity must both hold; alternatives are terms', (t) => {
+t.test("a node must match a pod's nodeSelector and at least one term of its required node affinity", (t) => {
   const nodes = [node('a', { labels: { disk: 'ssd', zone: '1' } }), node('b', { labels: { disk: 'ssd', zone: '2' } })];
   const affinity = (...zones: string[]) => ({
     nodeAffinity: {
@@ -121,7 +128,7 @@ t.test('nodeSelector and required affinity must both hold; alternatives are term
   t.end();
 });
 
-t.test('an affinity that names its node is placed there without a scan', (t) => {
+t.test('a pod whose node affinity selects a node by name is evaluated only against that node', (t) => {
   const byName = (...values: string[]) => ({
     nodeAffinity: {
       requiredDuringSchedulingIgnoredDuringExecution: {
@@ -140,7 +147,7 @@ t.test('an affinity that names its node is placed there without a scan', (t) => 
   t.end();
 });
 
-t.test('the nodes that a preFilter leaves out are refused by its plugin, also in a search for victims', (t) => {
+t.test('nodes that a preFilter excludes are reported as rejected by that plugin, including during preemption', (t) => {
   const table = tableOf({ nodes: [node('a', { cpu: '1' }), node('b')] });
   const onlyFirst: Plugin = {
     name: 'OnlyFirst',
@@ -155,16 +162,19 @@ t.test('the nodes that a preFilter leaves out are refused by its plugin, also in
   t.end();
 });
 
-t.test('a cause that lies in the pod alone is told without a count of nodes', (t) => {
-  const volumes = [{ name: 'data', persistentVolumeClaim: { claimName: 'data' } }];
-  t.equal(
-    schedule(pod('p', { volumes }), { nodes: [node('a'), node('b')] }),
-    '0/2 nodes are available: persistentvolumeclaim "data" not found.',
-  );
-  t.end();
-});
+t.test(
+  'a rejection caused by the pod itself, such as a missing PVC, is reported without a node count per reason',
+  (t) => {
+    const volumes = [{ name: 'data', persistentVolumeClaim: { claimName: 'data' } }];
+    t.equal(
+      schedule(pod('p', { volumes }), { nodes: [node('a'), node('b')] }),
+      '0/2 nodes are available: persistentvolumeclaim "data" not found.',
+    );
+    t.end();
+  },
+);
 
-t.test('preferred affinity decides between nodes that both fit', (t) => {
+t.test('preferred node affinity decides between two feasible nodes', (t) => {
   const nodes = [node('a'), node('b', { labels: { fast: 'yes' } })];
   const preference = { matchExpressions: [{ key: 'fast', operator: 'Exists' }] };
   const affinity = {
@@ -174,13 +184,13 @@ t.test('preferred affinity decides between nodes that both fit', (t) => {
   t.end();
 });
 
-t.test('the emptier node is better', (t) => {
+t.test('the scheduler prefers the node with fewer requested resources by default', (t) => {
   const nodes = [node('a'), node('b')];
   t.equal(schedule(pod('p', { cpu: '1' }), { nodes, placed: [[pod('q', { cpu: '1', memory: '1Gi' }), 'a']] }), 'b');
   t.end();
 });
 
-t.test('pods of one service are spread over the nodes by default', (t) => {
+t.test('the scheduler spreads the pods of a Service across nodes by default', (t) => {
   const web = { app: 'web' };
   const service = { apiVersion: 'v1', kind: 'Service', metadata: { name: 'web', namespace: 'default' } };
   const cluster: Cluster = {
@@ -200,28 +210,31 @@ t.test('pods of one service are spread over the nodes by default', (t) => {
   t.end();
 });
 
-t.test('DoNotSchedule refuses the node that would be too uneven, and one without the label', (t) => {
-  const web = { app: 'web' };
-  const topologySpreadConstraints = [
-    {
-      topologyKey: 'zone',
-      maxSkew: 1,
-      whenUnsatisfiable: 'DoNotSchedule',
-      labelSelector: { matchLabels: web },
-    },
-  ];
-  const nodes = [node('a', { labels: { zone: '1' } }), node('b', { labels: { zone: '2' }, cpu: '1' }), node('c')];
-  const one = pod('p', { labels: web, cpu: '2', topologySpreadConstraints });
-  t.equal(schedule(one, { nodes }), 'a');
-  t.equal(
-    schedule(one, { nodes, placed: [[pod('q', { labels: web }), 'a']] }),
-    "0/3 nodes are available: 1 Insufficient cpu, 1 node(s) didn't match pod topology spread constraints, " +
-      "1 node(s) didn't match pod topology spread constraints (missing required label).",
-  );
-  t.end();
-});
+t.test(
+  'a DoNotSchedule spread constraint rejects a node that would exceed maxSkew and a node without the topology label',
+  (t) => {
+    const web = { app: 'web' };
+    const topologySpreadConstraints = [
+      {
+        topologyKey: 'zone',
+        maxSkew: 1,
+        whenUnsatisfiable: 'DoNotSchedule',
+        labelSelector: { matchLabels: web },
+      },
+    ];
+    const nodes = [node('a', { labels: { zone: '1' } }), node('b', { labels: { zone: '2' }, cpu: '1' }), node('c')];
+    const one = pod('p', { labels: web, cpu: '2', topologySpreadConstraints });
+    t.equal(schedule(one, { nodes }), 'a');
+    t.equal(
+      schedule(one, { nodes, placed: [[pod('q', { labels: web }), 'a']] }),
+      "0/3 nodes are available: 1 Insufficient cpu, 1 node(s) didn't match pod topology spread constraints, " +
+        "1 node(s) didn't match pod topology spread constraints (missing required label).",
+    );
+    t.end();
+  },
+);
 
-t.test('pods placed one after the other never ask for more than a node has', (t) => {
+t.test('the scheduler never overcommits a node, and rejects a pod only if it fits on no node', (t) => {
   const amounts = fc.record({ cpu: fc.integer({ min: 0, max: 3000 }), memory: fc.integer({ min: 0, max: 4096 }) });
   fc.assert(
     fc.property(
@@ -260,7 +273,10 @@ t.test('pods placed one after the other never ask for more than a node has', (t)
   t.end();
 });
 
-/** The standard's plugins and one without a signature, which lets pods only on some nodes. */
+/**
+ * Returns a function that schedules a pod with the standard plugins plus an uncached filter plugin, which passes only
+ * the nodes that `isOpen` accepts.
+ */
 function withGatekeeper(table: NodeTable, isOpen: (name: string) => boolean): () => string {
   const closed = { reasons: ['closed'], resolvable: false };
   const gatekeeper: Plugin = {
@@ -275,52 +291,58 @@ function withGatekeeper(table: NodeTable, isOpen: (name: string) => boolean): ()
   };
 }
 
-/** Every tenth node is larger than the others, and so is a best one. */
+/** A hundred nodes. Every tenth node has more CPU than the rest, so those ten tie for the highest score. */
 const hundredNodes = Array.from({ length: 100 }, (_none, i) => node(`n${i}`, { cpu: i % 10 === 3 ? '64' : '2' }));
 
-t.test('a decision asks no further node once a best one passes, and each of those is chosen at times', (t) => {
-  let asked = 0;
-  const choose = withGatekeeper(tableOf({ nodes: hundredNodes }), (name) => {
-    asked++;
-    return name !== 'n13';
-  });
-  const chosen = new Set(Array.from({ length: 200 }, choose));
-  t.strictSame([...chosen].sort(), ['n23', 'n3', 'n33', 'n43', 'n53', 'n63', 'n73', 'n83', 'n93']);
-  t.ok(asked < 300, `${asked} questions`);
-  t.end();
-});
+t.test(
+  'the scheduling cycle stops filtering once a top-scoring node passes, and picks randomly among the top-scoring nodes',
+  (t) => {
+    let asked = 0;
+    const choose = withGatekeeper(tableOf({ nodes: hundredNodes }), (name) => {
+      asked++;
+      return name !== 'n13';
+    });
+    const chosen = new Set(Array.from({ length: 200 }, choose));
+    t.strictSame([...chosen].sort(), ['n23', 'n3', 'n33', 'n43', 'n53', 'n63', 'n73', 'n83', 'n93']);
+    t.ok(asked < 300, `${asked} questions`);
+    t.end();
+  },
+);
 
-t.test('a decision goes on to the other nodes when all best ones are refused', (t) => {
+t.test('the scheduling cycle falls back to lower-scoring nodes when a filter rejects all top-scoring nodes', (t) => {
   const table = tableOf({ nodes: hundredNodes, placed: [[pod('there', { cpu: '1' }), 'n7']] });
   t.equal(withGatekeeper(table, (name) => name === 'n7' || name === 'n98')(), 'n98');
   t.equal(withGatekeeper(table, () => false)(), '0/100 nodes are available: 100 closed.');
   t.end();
 });
 
-t.test('spreading scores no node when a best node is in the emptiest zone, and all nodes when none is', (t) => {
-  const labels = { app: 'web' };
-  const topologySpreadConstraints = [
-    { topologyKey: 'zone', maxSkew: 1, whenUnsatisfiable: 'ScheduleAnyway', labelSelector: { matchLabels: labels } },
-  ];
-  const decide = (cpuInSouth: string): { readonly node: string | undefined; readonly scored: number } => {
-    let scored = 0;
-    const plugins = standardProfile([]).plugins.map(({ plugin, weight }) => {
-      const score: AnyPlugin['score'] = (...args) => (scored++, plugin.score?.(...args) ?? 0);
-      return { weight, plugin: plugin.name === 'PodTopologySpread' ? { ...plugin, score } : plugin };
-    });
-    const [north, south] = [{ labels: { zone: 'north' } }, { labels: { zone: 'south' }, cpu: cpuInSouth }];
-    const nodes = [node('taken', north), node('north', north), node('south', south)];
-    const table = tableOf({ nodes, placed: [[pod('there', { labels, cpu: '1' }), 'taken']] });
-    const cycles = cyclesOver(table, { profile: createProfile('counted', plugins), randomness: seededRandomness(1) });
-    const result = cycles.run(pod('p', { labels, cpu: '1', topologySpreadConstraints }));
-    return { node: result.outcome === 'fits' ? result.node : undefined, scored };
-  };
-  t.strictSame(decide('8'), { node: 'south', scored: 0 });
-  t.strictSame(decide('2'), { node: 'south', scored: 3 });
-  t.end();
-});
+t.test(
+  'PodTopologySpread skips scoring if a top-scoring node is in the zone with the fewest pods, and otherwise scores all nodes',
+  (t) => {
+    const labels = { app: 'web' };
+    const topologySpreadConstraints = [
+      { topologyKey: 'zone', maxSkew: 1, whenUnsatisfiable: 'ScheduleAnyway', labelSelector: { matchLabels: labels } },
+    ];
+    const decide = (cpuInSouth: string): { readonly node: string | undefined; readonly scored: number } => {
+      let scored = 0;
+      const plugins = standardProfile([]).plugins.map(({ plugin, weight }) => {
+        const score: AnyPlugin['score'] = (...args) => (scored++, plugin.score?.(...args) ?? 0);
+        return { weight, plugin: plugin.name === 'PodTopologySpread' ? { ...plugin, score } : plugin };
+      });
+      const [north, south] = [{ labels: { zone: 'north' } }, { labels: { zone: 'south' }, cpu: cpuInSouth }];
+      const nodes = [node('taken', north), node('north', north), node('south', south)];
+      const table = tableOf({ nodes, placed: [[pod('there', { labels, cpu: '1' }), 'taken']] });
+      const cycles = cyclesOver(table, { profile: createProfile('counted', plugins), randomness: seededRandomness(1) });
+      const result = cycles.run(pod('p', { labels, cpu: '1', topologySpreadConstraints }));
+      return { node: result.outcome === 'fits' ? result.node : undefined, scored };
+    };
+    t.strictSame(decide('8'), { node: 'south', scored: 0 });
+    t.strictSame(decide('2'), { node: 'south', scored: 3 });
+    t.end();
+  },
+);
 
-t.test('a profile needs one queue sorter and a binder, and names no plugin twice', (t) => {
+t.test('createProfile rejects duplicate plugins, a weight of 0, and a missing queueSort or bind plugin', (t) => {
   t.throws(() => createProfile('mine', [{ plugin: { name: 'A' } }, { plugin: { name: 'A' }, weight: 0 }]), {
     message:
       'profile mine: plugin A is listed twice; the weight of A must be above 0; ' +

@@ -1,3 +1,4 @@
+/** Tests the scheduling queue: ordering, backoff, scheduling gates, and which cluster events requeue a rejected pod. */
 import fc from 'fast-check';
 import t from 'tap';
 import { NodeTable, type Plugin, createProfile, createSchedulingQueue } from '@flotilla/scheduler';
@@ -28,40 +29,46 @@ function drain(queue: ReturnType<typeof createSchedulingQueue>): string[] {
   return names;
 }
 
-t.test('pods come in the order of the profile, whatever the order in which they arrive', (t) => {
-  fc.assert(
-    fc.property(fc.array(fc.nat(5), { maxLength: 50 }), (priorities) => {
-      const { queue, clock, names } = fixture();
-      priorities.forEach((priority, i) => {
-        queue.put(pod(`p${i}`, { priority }));
-        clock.advance(1);
-      });
-      const expected = priorities
-        .map((priority, i) => ({ priority, i }))
-        .sort((a, b) => b.priority - a.priority || a.i - b.i)
-        .map(({ i }) => `p${i}`);
-      return names().join() === expected.join();
-    }),
-  );
-  t.end();
-});
+t.test(
+  'the scheduling queue pops pods in the order of the queueSort plugin, regardless of their arrival order',
+  (t) => {
+    fc.assert(
+      fc.property(fc.array(fc.nat(5), { maxLength: 50 }), (priorities) => {
+        const { queue, clock, names } = fixture();
+        priorities.forEach((priority, i) => {
+          queue.put(pod(`p${i}`, { priority }));
+          clock.advance(1);
+        });
+        const expected = priorities
+          .map((priority, i) => ({ priority, i }))
+          .sort((a, b) => b.priority - a.priority || a.i - b.i)
+          .map(({ i }) => `p${i}`);
+        return names().join() === expected.join();
+      }),
+    );
+    t.end();
+  },
+);
 
-t.test('a rejected pod comes back only for an event that helps a plugin which rejected it', (t) => {
-  const { queue, clock, names } = fixture();
-  queue.put(pod('p'));
-  const queued = queue.pop();
-  if (!queued) throw new Error('the queue is empty');
-  queue.rejected(queued, new Set(['Picky']));
-  clock.advance(60_000);
-  queue.notify({ type: 'nodeTaintsChanged', node: node('good') });
-  queue.notify({ type: 'nodeAdded', node: node('bad') });
-  t.same(queue.sizes, { active: 0, backoff: 0, unschedulable: 1, gated: 0 });
-  queue.notify({ type: 'nodeAdded', node: node('good') });
-  t.same(names(), ['p'], 'its back-off was long over');
-  t.end();
-});
+t.test(
+  'the scheduling queue requeues a rejected pod only for an event that is relevant to a plugin that rejected it',
+  (t) => {
+    const { queue, clock, names } = fixture();
+    queue.put(pod('p'));
+    const queued = queue.pop();
+    if (!queued) throw new Error('the queue is empty');
+    queue.rejected(queued, new Set(['Picky']));
+    clock.advance(60_000);
+    queue.notify({ type: 'nodeTaintsChanged', node: node('good') });
+    queue.notify({ type: 'nodeAdded', node: node('bad') });
+    t.same(queue.sizes, { active: 0, backoff: 0, unschedulable: 1, gated: 0 });
+    queue.notify({ type: 'nodeAdded', node: node('good') });
+    t.same(names(), ['p'], 'its back-off was long over');
+    t.end();
+  },
+);
 
-t.test('any event helps a pod that a plugin without events has rejected', (t) => {
+t.test('the scheduling queue requeues a pod on any event if the plugin that rejected it declares no events', (t) => {
   const { queue, names } = fixture();
   queue.rejected({ pod: pod('p'), queuedMs: 0, attempts: 1 }, new Set(['Sorter']));
   t.same(names(), []);
@@ -70,7 +77,7 @@ t.test('any event helps a pod that a plugin without events has rejected', (t) =>
   t.end();
 });
 
-t.test('the back-off of a pod doubles with each attempt, from 1 s to 10 s', (t) => {
+t.test("the scheduling queue doubles a pod's backoff with each attempt, from 1 s up to 10 s", (t) => {
   const { queue, clock } = fixture();
   queue.put(pod('p'));
   const waits: number[] = [];
@@ -86,7 +93,7 @@ t.test('the back-off of a pod doubles with each attempt, from 1 s to 10 s', (t) 
   t.end();
 });
 
-t.test('an unschedulable pod is tried again after five minutes even if nothing happened', (t) => {
+t.test('the scheduling queue retries an unschedulable pod after five minutes even without a cluster event', (t) => {
   const { queue, clock, names } = fixture();
   queue.put(pod('p'));
   const queued = queue.pop();
@@ -98,19 +105,22 @@ t.test('an unschedulable pod is tried again after five minutes even if nothing h
   t.end();
 });
 
-t.test('a change of status does not wake a rejected pod, a change of spec does', (t) => {
-  const { queue, names } = fixture();
-  queue.put(pod('p'));
-  const queued = queue.pop();
-  if (queued) queue.rejected(queued, new Set(['Picky']));
-  queue.put({ ...pod('p'), status: { phase: 'Pending' } });
-  t.same(names(), []);
-  queue.put(pod('p', { priority: 7 }));
-  t.same(names(), ['p']);
-  t.end();
-});
+t.test(
+  'the scheduling queue retries a rejected pod when its spec changes, but not when only its status changes',
+  (t) => {
+    const { queue, names } = fixture();
+    queue.put(pod('p'));
+    const queued = queue.pop();
+    if (queued) queue.rejected(queued, new Set(['Picky']));
+    queue.put({ ...pod('p'), status: { phase: 'Pending' } });
+    t.same(names(), []);
+    queue.put(pod('p', { priority: 7 }));
+    t.same(names(), ['p']);
+    t.end();
+  },
+);
 
-t.test('a gated pod waits outside until its gates are gone', (t) => {
+t.test('the scheduling queue holds back a gated pod until its scheduling gates are removed', (t) => {
   const { queue, names } = fixture();
   queue.put(pod('p', { schedulingGates: [{ name: 'g' }] }));
   t.same(queue.sizes, { active: 0, backoff: 0, unschedulable: 0, gated: 1 });
@@ -119,7 +129,7 @@ t.test('a gated pod waits outside until its gates are gone', (t) => {
   t.end();
 });
 
-t.test('a removed pod is in no place any more', (t) => {
+t.test('removing a pod from the scheduling queue deletes it from every sub-queue', (t) => {
   const { queue, clock, names } = fixture();
   for (const name of ['active', 'backoff', 'unschedulable']) queue.put(pod(name));
   for (const queued of [queue.pop(), queue.pop(), queue.pop()]) {

@@ -1,4 +1,7 @@
-/** The questions of `flotilla simulate`: whom a change evicts, how few nodes suffice, and which failures are survived. */
+/**
+ * Tests the analyses of `flotilla simulate`: which pods a change preempts, how few nodes the workload needs, and which
+ * node and zone failures it survives.
+ */
 import { fileURLToPath } from 'node:url';
 import type { KubeObject, Pod } from '@flotilla/api';
 import { seededRandomness } from '@flotilla/base';
@@ -19,7 +22,7 @@ function owned(name: string, draft: PodDraft, kind = 'ReplicaSet'): Pod {
 interface Asked {
   readonly coming?: readonly Pod[];
   readonly questions?: readonly Question[];
-  /** The name of a shipped configuration. */
+  /** The name of a scheduler configuration in `cluster-configs/schedulers`. */
   readonly config?: string;
   readonly signal?: AbortSignal;
 }
@@ -42,7 +45,10 @@ async function simulated(objects: readonly KubeObject[], asked: Asked): Promise<
 const compacted = async (objects: readonly KubeObject[], config?: string) =>
   (await simulated(objects, { questions: ['compaction'], ...(config && { config }) })).compaction;
 
-/** Failure → the pods that it strands. */
+/**
+ * Simulates every node and zone failure. Returns the pods that are left without a node, keyed by the name of the failed
+ * node or zone.
+ */
 async function stranded(objects: readonly KubeObject[]): Promise<Record<string, readonly string[]>> {
   const { failures = [] } = await simulated(objects, { questions: ['failures'] });
   return Object.fromEntries(
@@ -50,124 +56,154 @@ async function stranded(objects: readonly KubeObject[]): Promise<Record<string, 
   );
 }
 
-t.test('a change evicts the lowest priority, and its victims move, wait or are gone', async (t) => {
-  const { evictions } = await simulated(
-    [
-      node('a'),
-      node('b', { cpu: '1' }),
-      owned('moves', { nodeName: 'a', cpu: '1', priority: 2 }),
-      owned('waits', { nodeName: 'a', cpu: '1', priority: 1 }),
-      pod('bare', { nodeName: 'a', cpu: '1' }),
-      owned('stays', { nodeName: 'a', cpu: '1', priority: 3 }),
-    ],
-    { coming: [pod('urgent', { cpu: '3', priority: 10 })] },
-  );
-  t.equal(evictions.length, 3);
-  t.match(evictions, [
-    { pod: 'default/moves', node: 'a', by: 'default/urgent', afterwards: { outcome: 'fits', node: 'b' } },
-    { pod: 'default/waits', afterwards: { outcome: 'waits' } },
-    { pod: 'default/bare', afterwards: { outcome: 'gone' } },
-  ]);
-});
-
-t.test('in a cell only a system-critical pod preempts production, so nothing cascades', async (t) => {
-  const cluster = [
-    node('a'),
-    node('b', { cpu: '3' }),
-    owned('production', { nodeName: 'a', cpu: '3', priority: 9000 }),
-    owned('batch', { nodeName: 'b', cpu: '3', priority: 5000 }),
-  ];
-  const victims = async (priority: number, config: string) =>
-    (await simulated(cluster, { coming: [pod('new', { cpu: '4', priority })], config })).evictions.map(
-      ({ pod }) => pod,
+t.test(
+  'simulate preempts the lowest-priority pods and reports whether each victim is rescheduled, pending or not recreated',
+  async (t) => {
+    const { evictions } = await simulated(
+      [
+        node('a'),
+        node('b', { cpu: '1' }),
+        owned('moves', { nodeName: 'a', cpu: '1', priority: 2 }),
+        owned('waits', { nodeName: 'a', cpu: '1', priority: 1 }),
+        pod('bare', { nodeName: 'a', cpu: '1' }),
+        owned('stays', { nodeName: 'a', cpu: '1', priority: 3 }),
+      ],
+      { coming: [pod('urgent', { cpu: '3', priority: 10 })] },
     );
-  t.strictSame(await victims(9500, 'packing'), ['default/production', 'default/batch']);
-  t.strictSame(await victims(9500, 'cell'), []);
-  t.strictSame(await victims(2_000_000_000, 'cell'), ['default/production', 'default/batch']);
-});
+    t.equal(evictions.length, 3);
+    t.match(evictions, [
+      { pod: 'default/moves', node: 'a', by: 'default/urgent', afterwards: { outcome: 'fits', node: 'b' } },
+      { pod: 'default/waits', afterwards: { outcome: 'waits' } },
+      { pod: 'default/bare', afterwards: { outcome: 'gone' } },
+    ]);
+  },
+);
 
-t.test('packing needs about what the requests add up to, and spreading needs far more', async (t) => {
-  const work = several(44, (i) => pod(`p${i}`, i < 4 ? { cpu: '4', memory: '8Gi' } : { cpu: '1', memory: '2Gi' }));
-  const cluster = [...several(50, (i) => node(`n${i}`)), ...work];
-  t.match(await compacted(cluster, 'packing'), {
-    nodes: 14,
-    sumOfRequests: 14,
-    usableNodes: 50,
-    trials: { length: 11 },
-  });
-  t.ok(((await compacted(cluster))?.nodes ?? 0) > 14 / 0.6);
-});
+t.test(
+  'with the cell scheduler configuration, only a system-critical pod can preempt a production pod, so preemption does not cascade',
+  async (t) => {
+    const cluster = [
+      node('a'),
+      node('b', { cpu: '3' }),
+      owned('production', { nodeName: 'a', cpu: '3', priority: 9000 }),
+      owned('batch', { nodeName: 'b', cpu: '3', priority: 5000 }),
+    ];
+    const victims = async (priority: number, config: string) =>
+      (await simulated(cluster, { coming: [pod('new', { cpu: '4', priority })], config })).evictions.map(
+        ({ pod }) => pod,
+      );
+    t.strictSame(await victims(9500, 'packing'), ['default/production', 'default/batch']);
+    t.strictSame(await victims(9500, 'cell'), []);
+    t.strictSame(await victims(2_000_000_000, 'cell'), ['default/production', 'default/batch']);
+  },
+);
 
-t.test('a cell that is too small is cloned, with its daemons', async (t) => {
-  const cluster = [node('n'), owned('agent', { nodeName: 'n', cpu: '2' }, 'DaemonSet')];
-  const result = await compacted([...cluster, ...several(6, (i) => pod(`p${i}`, { cpu: '1' }))]);
-  t.match(result, { nodes: 3, sumOfRequests: 3, usage: [{ node: 'n', pods: 3 }, { node: 'n+1' }, { node: 'n+2' }] });
-});
+t.test(
+  'cell compaction needs only the nodes that cover the total requests with bin packing, and far more with default spreading',
+  async (t) => {
+    const work = several(44, (i) => pod(`p${i}`, i < 4 ? { cpu: '4', memory: '8Gi' } : { cpu: '1', memory: '2Gi' }));
+    const cluster = [...several(50, (i) => node(`n${i}`)), ...work];
+    t.match(await compacted(cluster, 'packing'), {
+      nodes: 14,
+      sumOfRequests: 14,
+      usableNodes: 50,
+      trials: { length: 11 },
+    });
+    t.ok(((await compacted(cluster))?.nodes ?? 0) > 14 / 0.6);
+  },
+);
 
-t.test('compaction keeps a node that a pod needs, and leaves out what can never fit', async (t) => {
-  const result = await compacted([
-    ...several(20, (i) => node(`n${i}`)),
-    node('cordoned', { unschedulable: true }),
-    pod('pinned', { nodeSelector: { [hostname]: 'n7' } }),
-    pod('free'),
-    pod('huge', { cpu: '5' }),
-  ]);
-  t.match(result, { nodes: 1, usableNodes: 20, unschedulable: ['default/huge'], usage: [{ node: 'n7' }] });
-});
+t.test(
+  'cell compaction clones nodes, including their DaemonSet pods, when the cluster is too small for the workload',
+  async (t) => {
+    const cluster = [node('n'), owned('agent', { nodeName: 'n', cpu: '2' }, 'DaemonSet')];
+    const result = await compacted([...cluster, ...several(6, (i) => pod(`p${i}`, { cpu: '1' }))]);
+    t.match(result, { nodes: 3, sumOfRequests: 3, usage: [{ node: 'n', pods: 3 }, { node: 'n+1' }, { node: 'n+2' }] });
+  },
+);
 
-t.test('compaction neither crowds out a pod that needs one node, nor counts it among the 0.2 %', async (t) => {
-  const nodes = several(4, (i) => node(`n${i}`, { pods: '1000' }));
-  const pinned = several(2, (i) => pod(`db${i}`, { cpu: '4', nodeSelector: { [hostname]: `n${i}` } }));
-  const urgent = several(8, (i) => pod(`p${i}`, { cpu: '1', priority: 1 }));
-  t.match(await compacted([...nodes, ...pinned, ...urgent], 'packing'), { nodes: 4, pending: { length: 0 } });
-  t.match(await compacted([...nodes, ...pinned, ...several(500, (i) => pod(`p${i}`))]), { nodes: 2 });
-});
+t.test(
+  'cell compaction keeps a node that a pod is pinned to, and excludes unusable nodes and pods that can never fit',
+  async (t) => {
+    const result = await compacted([
+      ...several(20, (i) => node(`n${i}`)),
+      node('cordoned', { unschedulable: true }),
+      pod('pinned', { nodeSelector: { [hostname]: 'n7' } }),
+      pod('free'),
+      pod('huge', { cpu: '5' }),
+    ]);
+    t.match(result, { nodes: 1, usableNodes: 20, unschedulable: ['default/huge'], usage: [{ node: 'n7' }] });
+  },
+);
 
-t.test('compaction honors affinity in any order, and ends when no number of nodes would do', async (t) => {
-  const to = (app: string, topologyKey: string) => ({
-    requiredDuringSchedulingIgnoredDuringExecution: [{ topologyKey, labelSelector: { matchLabels: { app } } }],
-  });
-  const nodes = several(4, (i) => node(`n${i}`, { labels: { [zone]: 'only' } }));
-  const apart = (key: string) =>
-    several(3, (i) => pod(`db${i}`, { labels: { app: 'db' }, affinity: { podAntiAffinity: to('db', key) } }));
-  const cache = pod('cache', { priority: 1, affinity: { podAffinity: to('db', hostname) } });
-  t.match(await compacted([...nodes, cache, ...apart(hostname)]), { nodes: 3, pending: { length: 0 } });
-  t.match(await compacted([...nodes, ...apart(zone)]), { nodes: 1, pending: { length: 2 } });
-});
+t.test(
+  'cell compaction always places a pod that fits on only one node, and never leaves it among the tolerated 0.2 % of pending pods',
+  async (t) => {
+    const nodes = several(4, (i) => node(`n${i}`, { pods: '1000' }));
+    const pinned = several(2, (i) => pod(`db${i}`, { cpu: '4', nodeSelector: { [hostname]: `n${i}` } }));
+    const urgent = several(8, (i) => pod(`p${i}`, { cpu: '1', priority: 1 }));
+    t.match(await compacted([...nodes, ...pinned, ...urgent], 'packing'), { nodes: 4, pending: { length: 0 } });
+    t.match(await compacted([...nodes, ...pinned, ...several(500, (i) => pod(`p${i}`))]), { nodes: 2 });
+  },
+);
 
-t.test('work may survive the loss of any node, and not that of a zone', async (t) => {
-  const names = ['a1', 'a2', 'b1'];
-  const cluster = names.flatMap((name) => [
-    node(name, { labels: { [zone]: name.slice(0, 1) } }),
-    owned(`on-${name}`, { nodeName: name, cpu: '2' }),
-    owned(`agent-${name}`, { nodeName: name }, 'DaemonSet'),
-  ]);
-  t.strictSame(await stranded(cluster), { a: ['on-a2'], b: [], a1: [], a2: [], b1: [] });
-});
+t.test(
+  'cell compaction satisfies pod affinity regardless of pod order, and terminates when no number of nodes would be enough',
+  async (t) => {
+    const to = (app: string, topologyKey: string) => ({
+      requiredDuringSchedulingIgnoredDuringExecution: [{ topologyKey, labelSelector: { matchLabels: { app } } }],
+    });
+    const nodes = several(4, (i) => node(`n${i}`, { labels: { [zone]: 'only' } }));
+    const apart = (key: string) =>
+      several(3, (i) => pod(`db${i}`, { labels: { app: 'db' }, affinity: { podAntiAffinity: to('db', key) } }));
+    const cache = pod('cache', { priority: 1, affinity: { podAffinity: to('db', hostname) } });
+    t.match(await compacted([...nodes, cache, ...apart(hostname)]), { nodes: 3, pending: { length: 0 } });
+    t.match(await compacted([...nodes, ...apart(zone)]), { nodes: 1, pending: { length: 2 } });
+  },
+);
 
-t.test('a failure strands the victims of the pods that move, and pods without a controller', async (t) => {
-  const cluster = [
-    ...['a', 'b', 'c'].map((name) => node(name)),
-    owned('high', { nodeName: 'a', cpu: '4', priority: 2 }),
-    owned('low', { nodeName: 'b', cpu: '4' }),
-    pod('bare', { nodeName: 'c', cpu: '4', priority: 3 }),
-  ];
-  t.strictSame(await stranded(cluster), { a: ['low'], b: ['low'], c: ['bare'] });
-});
+t.test(
+  'the failure simulation finds a workload that survives the loss of any one node but not the loss of a zone',
+  async (t) => {
+    const names = ['a1', 'a2', 'b1'];
+    const cluster = names.flatMap((name) => [
+      node(name, { labels: { [zone]: name.slice(0, 1) } }),
+      owned(`on-${name}`, { nodeName: name, cpu: '2' }),
+      owned(`agent-${name}`, { nodeName: name }, 'DaemonSet'),
+    ]);
+    t.strictSame(await stranded(cluster), { a: ['on-a2'], b: [], a1: [], a2: [], b1: [] });
+  },
+);
 
-t.test('a lost zone still counts for a spread constraint, which then keeps its pods pending', async (t) => {
-  const labels = { app: 'web' };
-  const topologySpreadConstraints = [
-    { topologyKey: zone, maxSkew: 1, whenUnsatisfiable: 'DoNotSchedule', labelSelector: { matchLabels: labels } },
-  ];
-  const cluster = ['a', 'b'].flatMap((name) => [
-    node(`${name}1`, { labels: { [zone]: name } }),
-    owned(`web-${name}`, { nodeName: `${name}1`, labels, topologySpreadConstraints }),
-  ]);
-  t.match(await stranded(cluster), { a: ['web-a'], b: ['web-b'] });
-});
+t.test(
+  'the failure simulation reports as stranded the pods without a controller and the pods that rescheduled pods preempt',
+  async (t) => {
+    const cluster = [
+      ...['a', 'b', 'c'].map((name) => node(name)),
+      owned('high', { nodeName: 'a', cpu: '4', priority: 2 }),
+      owned('low', { nodeName: 'b', cpu: '4' }),
+      pod('bare', { nodeName: 'c', cpu: '4', priority: 3 }),
+    ];
+    t.strictSame(await stranded(cluster), { a: ['low'], b: ['low'], c: ['bare'] });
+  },
+);
 
-t.test('a simulation can be interrupted', async (t) => {
+t.test(
+  'in the failure simulation, a failed zone still counts for a spread constraint, so the pods from that zone stay pending',
+  async (t) => {
+    const labels = { app: 'web' };
+    const topologySpreadConstraints = [
+      { topologyKey: zone, maxSkew: 1, whenUnsatisfiable: 'DoNotSchedule', labelSelector: { matchLabels: labels } },
+    ];
+    const cluster = ['a', 'b'].flatMap((name) => [
+      node(`${name}1`, { labels: { [zone]: name } }),
+      owned(`web-${name}`, { nodeName: `${name}1`, labels, topologySpreadConstraints }),
+    ]);
+    t.match(await stranded(cluster), { a: ['web-a'], b: ['web-b'] });
+  },
+);
+
+t.test('simulate rejects when its signal is aborted, for both the compaction and the failure analysis', async (t) => {
   for (const question of ['compaction', 'failures'] as const) {
     await t.rejects(simulated([node('a')], { questions: [question], signal: AbortSignal.abort() }), /aborted/);
   }

@@ -1,4 +1,4 @@
-/** Claims that wait for their first consumer, when something comes between the choice of the volume and the pod's binding. */
+/** Tests `WaitForFirstConsumer` PVCs when the cluster changes after a volume is chosen but before the pod is bound. */
 import {
   type PersistentVolume,
   csiDrivers,
@@ -16,7 +16,10 @@ const data = { namespace: 'default', name: 'data' };
 const hostname = 'kubernetes.io/hostname';
 const noProvisioner = 'kubernetes.io/no-provisioner';
 
-/** Two nodes, and the claim `data` of a class with this provisioner. */
+/**
+ * Starts a cluster with two nodes and an unbound PVC named `data`, whose StorageClass uses `WaitForFirstConsumer` and
+ * the given provisioner.
+ */
 async function waitingClaim(t: Test, provisioner: string) {
   const fixture = await cluster(t);
   const { client, run } = fixture;
@@ -37,7 +40,7 @@ async function waitingClaim(t: Test, provisioner: string) {
   });
   return {
     ...fixture,
-    /** Makes a volume that has the name of the only node that reaches it. */
+    /** Creates an available PersistentVolume called `name`, which only the node of the same name can access. */
     async offer(name: string, spec: Partial<PersistentVolume['spec']> = {}): Promise<void> {
       const nodeSelectorTerms = [{ matchExpressions: [{ key: hostname, operator: 'In', values: [name] }] }];
       const source = { local: { path: '/disk' }, nodeAffinity: { required: { nodeSelectorTerms } } };
@@ -49,7 +52,7 @@ async function waitingClaim(t: Test, provisioner: string) {
       });
       await client.resource(persistentVolumes).updateStatus({ ...made, status: { phase: 'Available' } });
     },
-    /** Makes a pod with the claim, for one node or for any. */
+    /** Creates a pod that uses the PVC. If `on` is given, the pod is restricted to that node. */
     async use(name: string, on?: string): Promise<void> {
       const volumes = [{ name: 'v', persistentVolumeClaim: { claimName: 'data' } }];
       await client
@@ -57,7 +60,7 @@ async function waitingClaim(t: Test, provisioner: string) {
         .create(pod(name, { volumes, nodeSelector: on === undefined ? {} : { [hostname]: on } }));
       await run(500);
     },
-    /** Does the work of the volume controller. */
+    /** Binds the PVC to a volume, as the volume controller would. */
     async bindTo(volumeName: string): Promise<void> {
       const body = { metadata: { annotations: { 'pv.kubernetes.io/bind-completed': 'yes' } }, spec: { volumeName } };
       await client.resource(persistentVolumeClaims).patch(data, { type: 'application/merge-patch+json', body });
@@ -66,7 +69,7 @@ async function waitingClaim(t: Test, provisioner: string) {
   };
 }
 
-t.test('a scheduler stops although a pod waits for its volume', async (t) => {
+t.test('the scheduler can shut down while a pod is waiting for its volume to be bound', async (t) => {
   const { offer, use, stop, place } = await waitingClaim(t, noProvisioner);
   await offer('a');
   await use('user');
@@ -75,34 +78,43 @@ t.test('a scheduler stops although a pod waits for its volume', async (t) => {
 });
 
 for (const provisioner of [noProvisioner, 'example.com/disks']) {
-  t.test(`the second pod of a claim keeps to the choice for the first, with ${provisioner}`, async (t) => {
-    const { hold, offer, use, place, run } = await waitingClaim(t, provisioner);
-    if (provisioner === noProvisioner) for (const name of ['a', 'b']) await offer(name);
-    await run(100);
-    const release = hold(({ ref }) => ref.resource.startsWith('persistentvolume'));
-    await use('first', 'a');
-    await use('second', 'b');
-    release();
-    t.match(await place('second'), /1 node\(s\) didn't find available persistent volumes/);
-  });
+  t.test(
+    `a second pod that uses the same PVC must follow the volume choice made for the first pod, with ${provisioner}`,
+    async (t) => {
+      const { hold, offer, use, place, run } = await waitingClaim(t, provisioner);
+      if (provisioner === noProvisioner) for (const name of ['a', 'b']) await offer(name);
+      await run(100);
+      const release = hold(({ ref }) => ref.resource.startsWith('persistentvolume'));
+      await use('first', 'a');
+      await use('second', 'b');
+      release();
+      t.match(await place('second'), /1 node\(s\) didn't find available persistent volumes/);
+    },
+  );
 }
 
-t.test('a claim for which a volume is reserved takes no other volume', async (t) => {
-  const { offer, use, place } = await waitingClaim(t, noProvisioner);
-  await offer('a', { claimRef: data });
-  await offer('b');
-  await use('user', 'b');
-  t.match(await place('user'), /1 node\(s\) didn't find available persistent volumes/);
-});
+t.test(
+  'the scheduler chooses no other volume for a PVC that a PersistentVolume already reserves with claimRef',
+  async (t) => {
+    const { offer, use, place } = await waitingClaim(t, noProvisioner);
+    await offer('a', { claimRef: data });
+    await offer('b');
+    await use('user', 'b');
+    t.match(await place('user'), /1 node\(s\) didn't find available persistent volumes/);
+  },
+);
 
-t.test('a pod follows its claim to a volume that the chosen node does not reach', async (t) => {
-  const { offer, use, bindTo, place } = await waitingClaim(t, noProvisioner);
-  await offer('a');
-  await use('user');
-  await offer('b');
-  await bindTo('b');
-  t.equal(await place('user'), 'b');
-});
+t.test(
+  'a pod is rescheduled when its PVC is bound to a volume that the originally chosen node cannot access',
+  async (t) => {
+    const { offer, use, bindTo, place } = await waitingClaim(t, noProvisioner);
+    await offer('a');
+    await use('user');
+    await offer('b');
+    await bindTo('b');
+    t.equal(await place('user'), 'b');
+  },
+);
 
 t.test('a pod is not bound to a node that was deleted while the pod waited for its volume', async (t) => {
   const { client, offer, use, bindTo, place } = await waitingClaim(t, noProvisioner);
@@ -113,16 +125,19 @@ t.test('a pod is not bound to a node that was deleted while the pod waited for i
   t.match(await place('user'), /didn't match PersistentVolume's node affinity/);
 });
 
-t.test('a pod is tried again when its driver is no longer held to a capacity', async (t) => {
-  const { client, run, use, place } = await waitingClaim(t, 'disks');
-  const metadata = { name: 'disks' };
-  await client
-    .resource(csiDrivers)
-    .create({ apiVersion: 'storage.k8s.io/v1', kind: 'CSIDriver', metadata, spec: { storageCapacity: true } });
-  await use('user', 'a');
-  t.match(await place('user'), /did not have enough free storage/);
-  await client.resource(csiDrivers).delete(metadata);
-  await run(200);
-  const { annotations } = (await client.resource(persistentVolumeClaims).get(data)).metadata;
-  t.equal(annotations?.['volume.kubernetes.io/selected-node'], 'a');
-});
+t.test(
+  'a pod that lacks storage capacity is retried when the CSIDriver that enables capacity tracking is deleted',
+  async (t) => {
+    const { client, run, use, place } = await waitingClaim(t, 'disks');
+    const metadata = { name: 'disks' };
+    await client
+      .resource(csiDrivers)
+      .create({ apiVersion: 'storage.k8s.io/v1', kind: 'CSIDriver', metadata, spec: { storageCapacity: true } });
+    await use('user', 'a');
+    t.match(await place('user'), /did not have enough free storage/);
+    await client.resource(csiDrivers).delete(metadata);
+    await run(200);
+    const { annotations } = (await client.resource(persistentVolumeClaims).get(data)).metadata;
+    t.equal(annotations?.['volume.kubernetes.io/selected-node'], 'a');
+  },
+);

@@ -1,4 +1,7 @@
-/** Changes after which a rejected pod is tried again at once, and not after five minutes. A row for each change. */
+/**
+ * Tests the cluster changes that make the scheduler retry a rejected pod immediately instead of after five minutes.
+ * Each row of the table covers one change.
+ */
 import { type Node, type Pod, type PodAffinityTerm, namespaces, nodes, pods } from '@flotilla/api';
 import type { ApiClient } from '@flotilla/api-client';
 import t from 'tap';
@@ -8,11 +11,11 @@ import { type PodDraft, node, pod } from './support/objects.ts';
 interface Row {
   readonly change: string;
   readonly nodes: readonly Node[];
-  /** Made in this order, before the pod that waits. */
+  /** The other pods, which are created in this order before the pending pod. */
   readonly pods?: readonly Pod[];
   readonly waiting: PodDraft;
   happen(client: ApiClient): Promise<unknown>;
-  /** The node that the waiting pod then has, or is promised. */
+  /** The node that the pending pod is expected to be bound or nominated to after the change. */
   readonly gets: string;
 }
 
@@ -36,21 +39,21 @@ const inZone = (name: string, cpu = '4'): Node => node(name, { cpu, labels: { zo
 
 const rows: readonly Row[] = [
   {
-    change: 'the first node comes',
+    change: 'the first node is added',
     nodes: [],
     waiting: {},
     happen: (client) => client.resource(nodes).create(a),
     gets: 'a',
   },
   {
-    change: 'this scheduler places the partner',
+    change: 'a pod that matches its affinity is scheduled',
     nodes: [a],
     waiting: near(),
     happen: create(pod('other', { labels: db })),
     gets: 'a',
   },
   {
-    change: 'this scheduler evens out the spread',
+    change: 'scheduling another pod reduces the skew of its spread constraint',
     nodes: [a, small],
     pods: [pod('first', { labels: db, nodeName: 'a' })],
     waiting: { ...spread, cpu: '2' },
@@ -58,7 +61,7 @@ const rows: readonly Row[] = [
     gets: 'a',
   },
   {
-    change: 'the deletion of a counted pod begins',
+    change: 'a pod that its spread constraint counts starts terminating',
     nodes: [a, small],
     pods: [pod('first', { labels: db, nodeName: 'a' })],
     waiting: { ...spread, cpu: '2' },
@@ -66,7 +69,7 @@ const rows: readonly Row[] = [
     gets: 'a',
   },
   {
-    change: 'a placed pod gets the label of the partner',
+    change: 'a running pod gains the label that its affinity requires',
     nodes: [a],
     pods: [pod('other', { nodeName: 'a' })],
     waiting: near(),
@@ -74,7 +77,7 @@ const rows: readonly Row[] = [
     gets: 'a',
   },
   {
-    change: 'a placed pod loses the label that repels',
+    change: 'a running pod loses the label that its anti-affinity matches',
     nodes: [a],
     pods: [pod('other', { nodeName: 'a', labels: db })],
     waiting: away(),
@@ -82,7 +85,7 @@ const rows: readonly Row[] = [
     gets: 'a',
   },
   {
-    change: 'a placed pod becomes smaller',
+    change: 'a running pod is resized to smaller requests',
     nodes: [a],
     pods: [pod('other', { nodeName: 'a', cpu: '4' })],
     waiting: { cpu: '1' },
@@ -95,7 +98,7 @@ const rows: readonly Row[] = [
     gets: 'a',
   },
   {
-    change: 'the last pod of its group ends',
+    change: 'the last other pod of its affinity group is deleted',
     nodes: [a, small],
     pods: [pod('other', { nodeName: 'b', labels: db })],
     waiting: { ...near(), labels: db, cpu: '2' },
@@ -103,7 +106,7 @@ const rows: readonly Row[] = [
     gets: 'a',
   },
   {
-    change: 'the node of a pod that repels leaves the zone',
+    change: 'the node of a pod that matches its anti-affinity is deleted',
     nodes: [inZone('a'), inZone('b')],
     pods: [pod('other', { nodeName: 'b', labels: db })],
     waiting: away({ ...term, topologyKey: 'zone' }),
@@ -111,7 +114,7 @@ const rows: readonly Row[] = [
     gets: 'a',
   },
   {
-    change: 'the namespace of the partner gets its label',
+    change: 'a namespace gains the label that its affinity term selects',
     nodes: [a],
     pods: [pod('other', { nodeName: 'a', labels: db })],
     waiting: near({ ...term, namespaceSelector: { matchLabels: { team: 'x' } } }),
@@ -120,7 +123,7 @@ const rows: readonly Row[] = [
     gets: 'a',
   },
   {
-    change: 'the pod that was promised the room is deleted',
+    change: 'the nominated pod that blocked it is deleted',
     nodes: [a],
     pods: [pod('victim', { nodeName: 'a', cpu: '2' }), pod('urgent', { cpu: '4', priority: 10 })],
     waiting: { cpu: '1' },
@@ -128,16 +131,16 @@ const rows: readonly Row[] = [
     gets: 'a',
   },
   {
-    change: 'the pod that was promised the room goes elsewhere',
+    change: 'the nominated pod that blocked it is scheduled to another node',
     nodes: [a],
     pods: [pod('victim', { nodeName: 'a', cpu: '2' }), pod('urgent', { cpu: '4', priority: 10 })],
-    // The new node has no room for the pod that waits.
+    // The pending pod requests more memory than the new node has, so only the nominated pod can move there.
     waiting: { cpu: '1', memory: '2Gi' },
     happen: (client) => client.resource(nodes).create(node('c', { memory: '1Gi' })),
     gets: 'a',
   },
   {
-    change: 'the end of an important pod makes preemption possible',
+    change: 'deleting a higher-priority pod makes preemption possible',
     nodes: [a],
     pods: [pod('important', { nodeName: 'a', cpu: '2', priority: 20 }), pod('victim', { nodeName: 'a', cpu: '2' })],
     waiting: { cpu: '3', priority: 10 },
@@ -145,7 +148,7 @@ const rows: readonly Row[] = [
     gets: 'a',
   },
   {
-    change: 'a node grows so that preemption is possible',
+    change: 'a node gains enough allocatable CPU to make preemption possible',
     nodes: [small],
     pods: [pod('victim', { nodeName: 'b', cpu: '1' })],
     waiting: { cpu: '2', priority: 10 },
@@ -158,7 +161,7 @@ const rows: readonly Row[] = [
 ];
 
 for (const row of rows) {
-  t.test(`a pod is tried again when ${row.change}`, async (t) => {
+  t.test(`the scheduler retries a pending pod when ${row.change}`, async (t) => {
     const { client, run, pod: get } = await cluster(t);
     const nodeOfWaiting = async (): Promise<string | undefined> => {
       const { spec, status } = await get('waiting');

@@ -1,4 +1,7 @@
-/** The argument `addedAffinity` of NodeAffinity: a node affinity as in the spec of a pod, which every pod of a profile gets. */
+/**
+ * The schema for the `addedAffinity` argument of the NodeAffinity plugin. It is a node affinity, in the same format as
+ * in a pod spec, that applies to every pod of a profile.
+ */
 import type { NodeAffinity } from '@flotilla/api';
 import { type Schema, integer, list, oneOf, optional, record, text } from '@flotilla/base/schema';
 

@@ -1,6 +1,7 @@
 /**
- * Builds a profile of the configuration from plugins. `multiPoint` enables a plugin at all its extension points, and
- * starts from Kubernetes' default list. The other points then remove or add plugins, as in Kubernetes.
+ * Builds a scheduling profile from its configuration. `multiPoint` enables a plugin at all of its extension points, and
+ * starts from Kubernetes' default plugin list. As in Kubernetes, the settings for individual extension points then
+ * disable or enable plugins there.
  */
 import { resolve } from 'node:path';
 import { pathToFileURL } from 'node:url';
@@ -13,7 +14,10 @@ import { pluginTable } from './plugin-table.ts';
 
 type MakePlugin = (context: PluginContext) => AnyPlugin;
 
-/** A plugin of a profile that is not created yet: how to create it, and for which extension points. */
+/**
+ * A plugin of a profile that has not been instantiated yet: its factory, its score weight, and the extension points at
+ * which it is disabled.
+ */
 interface PlannedPlugin {
   readonly make: MakePlugin;
   readonly weight: number;
@@ -25,11 +29,12 @@ export interface ProfilePlan {
   readonly plugins: readonly PlannedPlugin[];
 }
 
-/** Extension points that only prepare for another point. */
+/** Maps each preparatory extension point to the extension point for which it computes state. */
 const preparedBy: Partial<Record<ExtensionPoint, ExtensionPoint>> = { preFilter: 'filter', preScore: 'score' };
 
 /**
- * Reads the arguments of all plugins and loads those that are files.
+ * Resolves the plugins of a profile. It validates the arguments of every plugin, and imports the custom plugins that
+ * are given as file paths.
  * @throws OperatingError `INVALID_OPTIONS`, listing every problem
  */
 export async function planProfile(profile: ProfileConfiguration, directory: string): Promise<ProfilePlan> {
@@ -46,14 +51,18 @@ export async function planProfile(profile: ProfileConfiguration, directory: stri
     const isOff = (point: ExtensionPoint): boolean => {
       if (sets[point].enabled.some((one) => one.name === name)) return false;
       if (isDisabled(sets[point], name)) return true;
-      // A plugin that is named only as a filter or for its score needs the state of the point before.
+      // A plugin that is enabled only for `filter` or `score` also runs at `preFilter` or `preScore`, because it needs
+      // the state that is computed there.
       const prepared = preparedBy[point];
       return !ofAllPoints && (prepared === undefined || isOff(prepared));
     };
     const without = extensionPoints.filter(isOff);
     for (const [first, then] of Object.entries(preparedBy)) {
       if (!without.includes(first as ExtensionPoint) || without.includes(then)) continue;
-      problems.push({ path: ['plugins', first], message: `requires ${then} of ${name}: disable both` });
+      problems.push({
+        path: ['plugins', first],
+        message: `of ${name} is disabled, but its ${then} needs it: disable both`,
+      });
     }
     const weight = [...sets.score.enabled, ...everywhere].find((one) => one.name === name)?.weight ?? 1;
     const args = pluginConfig.find((one) => one.name === name)?.args;
@@ -77,8 +86,8 @@ const isDisabled = ({ disabled }: PluginSet, name: string): boolean =>
   disabled.some((one) => one.name === name || one.name === '*');
 
 /**
- * Applies a set's `disabled` and `enabled` to the list. A plugin that is named again keeps its place and gets the new
- * weight.
+ * Applies a plugin set's `disabled` and `enabled` lists to the default plugins. A default plugin that is also in
+ * `enabled` keeps its position and gets the new weight.
  */
 function merged(
   standard: readonly { readonly name: string; readonly weight: number | undefined }[],
@@ -121,7 +130,10 @@ async function makerOf(
   return undefined;
 }
 
-/** Creates the plugins for one leader's term. @throws OperatingError `INVALID_PROFILE` */
+/**
+ * Instantiates a profile's plugins for one leadership term.
+ * @throws OperatingError `INVALID_PROFILE` if the plugins do not form a valid profile
+ */
 export function composeProfile({ schedulerName, plugins }: ProfilePlan, context: PluginContext): Profile {
   return createProfile(
     schedulerName,

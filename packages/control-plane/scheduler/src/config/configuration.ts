@@ -1,7 +1,7 @@
 /**
- * The file of `--config`: Kubernetes' KubeSchedulerConfiguration. A field that would change decisions, but is not
- * supported, must have the value that changes nothing. Any other value is an error whose message says what to do.
- * Fields that only tune kube-scheduler's process are checked and have no effect.
+ * Reads the scheduler's `--config` file, which is a Kubernetes KubeSchedulerConfiguration. An unsupported field that
+ * would affect scheduling decisions must have its neutral value; any other value is an error whose message says what to
+ * do. Fields that only tune the kube-scheduler process are validated and then ignored.
  */
 import { readFile } from 'node:fs/promises';
 import { dirname } from 'node:path';
@@ -19,7 +19,7 @@ import {
 } from '@flotilla/base/schema';
 import { parse } from 'yaml';
 
-/** A plugin of an extension point, with the weight of its scores there. */
+/** A plugin that is enabled at an extension point, with its optional score weight. */
 export interface EnabledPlugin {
   readonly name: string;
   readonly weight: number | undefined;
@@ -27,7 +27,7 @@ export interface EnabledPlugin {
 
 export interface PluginSet {
   readonly enabled: readonly EnabledPlugin[];
-  /** `*` stands for all. */
+  /** The plugins to disable. The name `*` disables all default plugins. */
   readonly disabled: readonly { readonly name: string }[];
 }
 
@@ -57,13 +57,13 @@ export interface SchedulerConfiguration {
   readonly profiles: readonly ProfileConfiguration[];
   readonly podInitialBackoffSeconds: number;
   readonly podMaxBackoffSeconds: number;
-  /** Seconds; if undefined, the flag decides. */
+  /** The duration of the leader election lease, in seconds. If undefined, the command-line flag applies. */
   readonly leaseDurationSeconds: number | undefined;
-  /** The name of the election, and of its Lease in kube-system; undefined to schedule without an election. */
+  /** The name of the leader election and of its Lease in kube-system. Undefined if leader election is disabled. */
   readonly election: string | undefined;
-  /** The file of `clientConnection.kubeconfig`; the flag overrides it. */
+  /** The path from `clientConnection.kubeconfig`. The `--kubeconfig` flag overrides it. */
   readonly kubeconfig: string | undefined;
-  /** Plugin file paths are relative to this directory. */
+  /** The directory of the configuration file. The paths of custom plugins are resolved relative to it. */
   readonly directory: string;
 }
 
@@ -138,7 +138,7 @@ const schema = record({
   podMaxBackoffSeconds: optional(integer({ min: 1, max: 86_400 }), 10),
   percentageOfNodesToScore: everyNode,
   extenders: noExtenders,
-  // Cycles run one after the other, and need no more than one thread.
+  // `parallelism` is accepted but ignored, because scheduling cycles run one at a time on a single thread.
   parallelism: optional(integer({ min: 1, max: 1_000_000 }), 16),
   enableProfiling: optional(boolean, true),
   enableContentionProfiling: optional(boolean, true),
@@ -148,7 +148,8 @@ const schema = record({
       kubeconfig: optional(anyText, ''),
       acceptContentTypes: optional(anyText, ''),
       contentType: optional(anyText, ''),
-      // The API server's fair queues set the pace, not the client.
+      // `qps` and `burst` are accepted but ignored. The client has no rate limit, and relies on the API server's fair
+      // queuing.
       qps: optional(anyNumber, undefined),
       burst: optional(anyNumber, undefined),
     }),
@@ -168,7 +169,10 @@ const schema = record({
   ),
 });
 
-/** @throws OperatingError `INVALID_OPTIONS`, listing every problem */
+/**
+ * Reads and validates a KubeSchedulerConfiguration file.
+ * @throws OperatingError `INVALID_OPTIONS`, listing every problem
+ */
 export async function readConfiguration(path: string): Promise<SchedulerConfiguration> {
   const problems: Problem[] = [];
   let document: unknown;
@@ -179,7 +183,7 @@ export async function readConfiguration(path: string): Promise<SchedulerConfigur
   }
   const read = schema(document, [], (at, message) => problems.push({ path: at, message }));
   if (new Set(read.profiles.map(({ schedulerName }) => schedulerName)).size < read.profiles.length) {
-    problems.push({ path: ['profiles'], message: 'must each have a schedulerName' });
+    problems.push({ path: ['profiles'], message: 'must each have a unique schedulerName' });
   }
   if (read.podMaxBackoffSeconds < read.podInitialBackoffSeconds) {
     problems.push({ path: ['podMaxBackoffSeconds'], message: 'must not be less than podInitialBackoffSeconds' });

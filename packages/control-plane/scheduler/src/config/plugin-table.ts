@@ -1,6 +1,6 @@
 /**
- * The plugins of kube-scheduler: their names, arguments and constructors, in the order of kube-scheduler. The order decides which
- * reason is reported when several plugins refuse a node.
+ * The table of the built-in scheduler plugins, with their names, argument schemas and constructors. The order is the
+ * same as in kube-scheduler, and determines which reason is reported when several plugins reject a node.
  */
 import { userPriorityMax } from '@flotilla/api';
 import {
@@ -43,13 +43,17 @@ import { volumeRestrictions } from '../plugins/volume-restrictions/volume-restri
 import { volumeZone } from '../plugins/volume-zone/volume-zone.ts';
 import { addedAffinity } from './added-affinity.ts';
 
-/** Makes a plugin once its arguments are read; problems with them are reported, with their path. */
+/**
+ * Validates a plugin's arguments and returns a function that creates the plugin. Invalid arguments are passed to
+ * `report`, with their path.
+ */
 export type PluginFactory = (args: unknown, path: Path, report: Report) => (context: PluginContext) => AnyPlugin;
 
 const apiVersion = optional(text(/^kubescheduler\.config\.k8s\.io\/v1$/, 'kubescheduler.config.k8s.io/v1'), '');
 
 /**
- * A plugin whose arguments are a mapping with these fields, beside its own apiVersion and kind.
+ * Returns the factory for a plugin whose arguments are an object with the given fields, plus an optional `apiVersion`
+ * and `kind`.
  * @param check reports fields that contradict each other
  */
 function withArgs<A extends object>(
@@ -122,7 +126,7 @@ const spreadDefaults = optional(
 export interface TableEntry {
   readonly name: string;
   readonly factory: PluginFactory;
-  /** The weight of the plugin's scores. */
+  /** The default weight of the plugin's scores. */
   readonly weight?: number;
 }
 

@@ -1,4 +1,7 @@
-/** Every node's answer to one pod: the rejections, or the scores plugin by plugin. */
+/**
+ * Explains how every node is evaluated for one pod: why the node rejects the pod, or which score each plugin gives the
+ * node.
+ */
 import type { Pod } from '@flotilla/api';
 import { keyOf } from '@flotilla/api-client';
 import { systemRandomness } from '@flotilla/base';
@@ -13,7 +16,7 @@ import type { NodeTable } from '../nodes/node-table.ts';
 export interface PluginScore {
   readonly plugin: string;
   readonly weight: number;
-  /** 0 to 100. */
+  /** The plugin's normalized score for the node, from 0 to 100, before the weight is applied. */
   readonly score: number;
 }
 
@@ -26,7 +29,10 @@ export type NodeExplanation =
       readonly total: number;
     };
 
-/** Feasible nodes come first, best first. A pod that is already bound is evaluated as if it were new. */
+/**
+ * Runs the profile's filters and scorers for a pod and returns the result for every node. Feasible nodes come first,
+ * sorted by descending score. A pod that is already bound is removed from `nodes` and evaluated as if it were new.
+ */
 export function explainPod(
   pod: Pod,
   nodes: NodeTable,

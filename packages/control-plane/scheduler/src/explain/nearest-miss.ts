@@ -1,6 +1,6 @@
 /**
- * Finds the node that came closest to taking a pod, and the change that would make the pod fit. The result is the last
- * sentence of a rejection.
+ * Finds the node that came closest to accepting an unschedulable pod, and the change that would make the pod fit. This
+ * advice becomes the last sentence of the message that explains why the pod is pending.
  */
 import {
   type Node,
@@ -22,10 +22,16 @@ interface Rejected {
   readonly rejections: Diagnosis['rejections'];
 }
 
-/** A node that a later filter refuses has passed the earlier ones, so the later filters come first. */
+/**
+ * The functions that produce advice, in the order in which they are tried. Advice about later filters comes first,
+ * because a node that a later filter rejects has already passed the earlier filters and so is closer to fitting.
+ */
 const advisers = [withRemedy, unlabeled, leastShort, fullOfPods, portTaken, cordoned, tainted, unselected];
 
-/** @returns undefined if no single change would make the pod fit */
+/**
+ * Returns a sentence that names the node that came closest to fitting the pod, and what would have to change.
+ * @returns undefined if no single change would make the pod fit
+ */
 export function nearestMiss(pod: Pod, nodes: NodeTable, { rejections }: Diagnosis): string | undefined {
   for (const adviser of advisers) {
     const advice = adviser({ pod, nodes, rejections });
@@ -43,7 +49,10 @@ function rowsRejectedBy(rejections: Diagnosis['rejections'], plugin: string): re
   return rows;
 }
 
-/** Volumes, pod affinity, skew and custom plugins: their rejections name the change themselves. */
+/**
+ * Returns the advice from the first rejection that carries a `remedy`. The plugins for volumes, pod affinity and
+ * topology spread set that field, and custom plugins can too.
+ */
 function withRemedy({ nodes, rejections }: Rejected): string | undefined {
   const row = rejections.findIndex((rejection) => rejection?.rejection.remedy !== undefined);
   const remedy = rejections[row]?.rejection.remedy;
@@ -63,12 +72,16 @@ function unlabeled({ pod, nodes, rejections }: Rejected): string | undefined {
   return missing.length === 0 ? undefined : closest(nodes, row, `it needs the label ${missing.join(' and ')}`);
 }
 
-/** Finds the node whose worst shortage of a resource is smallest. */
+/**
+ * Returns advice about the node that lacks the fewest resources. Each node is rated by its largest shortfall, as a
+ * fraction of its allocatable amount.
+ */
 function leastShort({ nodes, rejections }: Rejected): string | undefined {
   let best: { readonly row: number; readonly part: number; readonly shortfalls: readonly Shortfall[] } | undefined;
   for (let row = 0; row < rejections.length; row++) {
     const rejection = rejections[row]?.rejection;
-    // A node that is full of pods has another problem too.
+    // Skip a node that has more rejection reasons than resource shortfalls: it has also reached its pod limit, so more
+    // resources would not help.
     if (!rejection?.shortfalls || rejection.shortfalls.length < rejection.reasons.length) continue;
     const { shortfalls } = rejection;
     let part = 0;
@@ -96,7 +109,8 @@ function portTaken({ pod, nodes, rejections }: Rejected): string | undefined {
   for (const place of nodes.podsOn(row)) {
     const port = clashingHostPort(pod.spec, place.pod.spec);
     if (port === undefined) continue;
-    // The reader of the pod's events may have no right to know the pods of other namespaces.
+    // Name the conflicting pod only if it is in the same namespace. The user who reads this pod's Events may not be
+    // authorized to see pods in other namespaces.
     const holder =
       place.pod.metadata.namespace === pod.metadata.namespace
         ? `pod ${place.pod.metadata.name}`
@@ -106,7 +120,10 @@ function portTaken({ pod, nodes, rejections }: Rejected): string | undefined {
   return undefined;
 }
 
-/** The first node that the plugin refuses although the pod selects it. */
+/**
+ * Returns the row of the first node that `plugin` rejected and that matches the pod's node selector and required node
+ * affinity.
+ */
 function firstSelected({ pod, nodes, rejections }: Rejected, plugin: string): number | undefined {
   const selects = requiredNodeMatcher(pod.spec);
   return rowsRejectedBy(rejections, plugin).find((row) => selects?.(nodes.node(row)) !== false);
@@ -131,9 +148,11 @@ function tainted(rejected: Rejected): string | undefined {
   return `Node ${nodes.nameOf(row)} would accept a pod that tolerates ${missing.join(' and ')}.`;
 }
 
-/** The node that misses the fewest of the pod's requirements of labels. */
+/**
+ * Returns advice about the node that fails the fewest label requirements of the pod's node selector and node affinity.
+ */
 function unselected({ pod, nodes, rejections }: Rejected): string | undefined {
-  // No label helps a pod that names its nodes.
+  // If the pod's node affinity selects nodes by name, changing a node's labels cannot help.
   if (namedNodes(pod.spec)) return undefined;
   const { selected, terms } = labelNeedsOf(pod);
   let best:
@@ -157,7 +176,10 @@ interface LabelNeed {
   readonly isMet: (node: Node) => boolean;
 }
 
-/** The requirements of the pod's node selector, and those of each term of its node affinity. One term is enough. */
+/**
+ * Returns the label requirements of the pod's node selector (`selected`) and of each term of its required node affinity
+ * (`terms`). A node must satisfy the selector and at least one term.
+ */
 function labelNeedsOf({ spec }: Pod): {
   readonly selected: readonly LabelNeed[];
   readonly terms: readonly (readonly LabelNeed[])[];
@@ -182,7 +204,10 @@ export const taintText = ({ key, value = '', effect }: Taint): string =>
 
 const binaryUnits = ['', 'Ki', 'Mi', 'Gi', 'Ti'] as const;
 
-/** `500m cpu`, `1.5Gi memory`, `2 example.com/gpu`. */
+/**
+ * Formats the missing amount of a resource for a message, for example `500m cpu`, `1.5Gi memory` or
+ * `2 example.com/gpu`.
+ */
 export function amountText({ resource, missing }: Shortfall): string {
   if (resource === 'cpu') return `${missing % 1000 === 0 ? missing / 1000 : `${Math.ceil(missing)}m`} cpu`;
   if (resource !== 'memory' && !resource.endsWith('storage')) return `${missing} ${resource}`;

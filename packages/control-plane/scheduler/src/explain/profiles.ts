@@ -1,4 +1,4 @@
-/** The profiles of a scheduler that answers questions about a snapshot. */
+/** Builds the scheduler profiles that are used to explain or simulate scheduling on a cluster snapshot. */
 import type { Pod } from '@flotilla/api';
 import { keyOf } from '@flotilla/api-client';
 import { OperatingError, seededRandomness } from '@flotilla/base';
@@ -7,14 +7,22 @@ import { defaultConfiguration, readConfiguration } from '../config/configuration
 import type { Profile } from '../framework/profile.ts';
 import { type ClusterSnapshot, createReadOnlyContext } from './snapshot.ts';
 
-/** @param file a KubeSchedulerConfiguration; undefined for Kubernetes' defaults. @throws OperatingError `INVALID_OPTIONS` */
+/**
+ * Loads the profiles of a scheduler configuration, with plugins that read from `snapshot` and cannot write to the
+ * cluster.
+ * @param file the path of a KubeSchedulerConfiguration, or undefined for Kubernetes' defaults
+ * @throws OperatingError `INVALID_OPTIONS` if the configuration is invalid
+ */
 export async function loadProfiles(snapshot: ClusterSnapshot, file?: string): Promise<readonly Profile[]> {
   const { profiles, directory } = file === undefined ? defaultConfiguration : await readConfiguration(file);
   const plans = await Promise.all(profiles.map((profile) => planProfile(profile, directory)));
   return plans.map((plan) => composeProfile(plan, createReadOnlyContext(snapshot, seededRandomness(1))));
 }
 
-/** The one of `profiles` that schedules the pod. @throws OperatingError `INVALID_OPTIONS` */
+/**
+ * Returns the profile whose name matches the pod's `schedulerName`.
+ * @throws OperatingError `INVALID_OPTIONS` if no profile matches
+ */
 export function profileFor<T extends Pick<Profile, 'schedulerName'>>(pod: Pod, profiles: readonly T[]): T {
   const { schedulerName = 'default-scheduler' } = pod.spec;
   const found = profiles.find((profile) => profile.schedulerName === schedulerName);

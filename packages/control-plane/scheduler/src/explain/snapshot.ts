@@ -1,6 +1,7 @@
 /**
- * A cluster as it was at one moment, for questions to the scheduler that need no scheduler to run: read from an API server, or
- * made of any list of objects, such as `kubectl get nodes,pods -A -o yaml` writes it.
+ * A snapshot holds a cluster's objects at one point in time, so that scheduling can be explained or simulated without a
+ * running scheduler. It is read from an API server or built from a list of objects, such as the output of
+ * `kubectl get nodes,pods -A -o yaml`.
  */
 import { setMaxListeners } from 'node:events';
 import {
@@ -23,11 +24,11 @@ import { schedulingKinds } from '../framework/scheduling-kinds.ts';
 import { NodeTable } from '../nodes/node-table.ts';
 
 export interface ClusterSnapshot {
-  /** The objects of a kind by plural; only kinds that scheduling reads. */
+  /** One cache for each kind that scheduling reads, keyed by the plural resource name. */
   readonly caches: ReadonlyMap<string, Indexer<KubeObject>>;
 }
 
-/** Objects of other kinds are ignored. */
+/** Builds a snapshot from a list of objects. Objects of kinds that scheduling does not read are ignored. */
 export function buildSnapshot(objects: Iterable<KubeObject>): ClusterSnapshot {
   const caches = new Map(schedulingKinds.map(({ plural }) => [plural, createIndexer<KubeObject>({})]));
   for (const object of objects) {
@@ -38,19 +39,23 @@ export function buildSnapshot(objects: Iterable<KubeObject>): ClusterSnapshot {
   return { caches };
 }
 
-/** @throws ApiError when the caller may not list one of the kinds */
+/**
+ * Builds a snapshot by listing every kind that scheduling reads from the API server.
+ * @throws ApiError if the caller is not allowed to list one of the kinds
+ */
 export async function readSnapshot(client: ApiClient, signal?: AbortSignal): Promise<ClusterSnapshot> {
-  // Every kind is listed at the same time.
+  // All kinds are listed concurrently and each request adds an abort listener, so lift the limit on the number of
+  // listeners.
   if (signal) setMaxListeners(0, signal);
   const list = async (kind: Kind): Promise<readonly KubeObject[]> =>
     (await client.resource(kind).list({ ...(signal && { signal }) })).items;
   return buildSnapshot((await Promise.all(schedulingKinds.map(list))).flat());
 }
 
-/** All nodes, with the pods accounted to them. */
+/** Builds a node table from the snapshot's nodes and the unfinished pods that are bound to them. */
 export function buildNodeTable({ caches }: ClusterSnapshot): NodeTable {
   const table = new NodeTable();
-  // Each cache holds only objects of its own kind.
+  // The type casts are safe because each cache holds only objects of its own kind.
   for (const node of caches.get(nodeKind.plural)?.list() ?? []) table.putNode(node as Node);
   for (const pod of (caches.get(podKind.plural)?.list() ?? []) as readonly Pod[]) {
     const node = pod.spec.nodeName ?? '';
@@ -59,7 +64,7 @@ export function buildNodeTable({ caches }: ClusterSnapshot): NodeTable {
   return table;
 }
 
-/** The nominated nodes of pending pods. */
+/** Collects the `status.nominatedNodeName` of every pending pod in the snapshot. */
 export function collectNominations({ caches }: ClusterSnapshot): Nominations {
   const nominations = new Nominations();
   for (const pod of (caches.get(podKind.plural)?.list() ?? []) as readonly Pod[]) {
@@ -76,7 +81,10 @@ const client = new Proxy({} as ApiClient, {
   },
 });
 
-/** A context whose plugins can decide, but not act. */
+/**
+ * Creates a plugin context that reads from the snapshot and has no side effects: any use of its API client throws, and
+ * Events are discarded.
+ */
 export function createReadOnlyContext(
   { caches }: ClusterSnapshot,
   randomness: Randomness = systemRandomness,

@@ -1,6 +1,7 @@
 /**
- * Changes in a cluster that may make an unschedulable pod schedulable. A plugin that can reject a pod names the events
- * that could change its answer; a rejected pod waits until one of its rejecting plugins' events comes.
+ * Defines the cluster events that may make an unschedulable pod schedulable. Each plugin that can reject a pod lists
+ * the events that could change its decision. A rejected pod waits in the queue until such an event occurs for one of
+ * the plugins that rejected it.
  */
 import type { KubeObject, Node, Pod } from '@flotilla/api';
 import type { NodeTable } from '../nodes/node-table.ts';
@@ -18,11 +19,11 @@ export type ClusterEvent =
   | NodeEvent<'nodeAllocatableChanged'>
   | NodeEvent<'nodeSchedulableChanged'>
   /**
-   * The store shows a pod on a node. A placed pod whose labels or requests change, or whose deletion begins, produces
-   * two events: its old version is removed, and its new version is placed.
+   * The scheduler has observed that a pod is bound to a node. When a bound pod's labels or requests change, or its
+   * deletion begins, two events are emitted: `podRemoved` for the old version and `podPlaced` for the new version.
    */
   | { readonly type: 'podPlaced'; readonly pod: Pod; readonly node: string }
-  /** A pod is no longer accounted to its assigned or nominated node. */
+  /** A pod no longer counts against the node that it was assigned or nominated to. */
   | {
       readonly type: 'podRemoved';
       readonly pod: Pod;
@@ -37,8 +38,8 @@ export type ClusterEvent =
 export type ClusterEventType = ClusterEvent['type'];
 
 /**
- * Decides whether an event could make a pod schedulable. A false positive costs a cycle; a false negative costs up to
- * five minutes. The table already includes the event.
+ * Decides whether an event could make a rejected pod schedulable. A false positive wastes one scheduling cycle; a false
+ * negative delays the pod by up to five minutes. The node table already reflects the event when the hint is called.
  */
 export type QueueingHint<T extends ClusterEventType> = (
   pod: Pod,
@@ -46,14 +47,17 @@ export type QueueingHint<T extends ClusterEventType> = (
   nodes: NodeTable,
 ) => boolean;
 
-/** A hint for any event about a node. */
+/** A queueing hint that can be used for any type of node event. */
 export type NodeHint = (pod: Pod, event: { readonly node: Node }, nodes: NodeTable) => boolean;
 
 export type EventsOfInterest = { readonly [T in ClusterEventType]?: QueueingHint<T> };
 
 const always = (): boolean => true;
 
-/** The events of a plugin that does not name its own. */
+/**
+ * The default for a plugin that does not declare `events`: every cluster event requeues the pods that the plugin
+ * rejected.
+ */
 export const everyEvent: Required<EventsOfInterest> = {
   nodeAdded: always,
   nodeRemoved: always,

@@ -1,4 +1,4 @@
-/** The rejections of all nodes in one sentence, in Kubernetes' words. */
+/** Summarizes why each node rejected a pod, in one message with the same wording as kube-scheduler's. */
 import type { NodeTable } from '../nodes/node-table.ts';
 import type { Diagnosis, PluginRejection } from './rejection.ts';
 
@@ -16,7 +16,10 @@ export function diagnoseRejections(
   return { message: countedReasons(nodes.nodeCount, rejections), rejectedBy, rejections };
 }
 
-/** The diagnosis of a pod that a preFilter refused. The cause lies in the pod, so the message counts no nodes for it. */
+/**
+ * Builds the diagnosis for a pod that a preFilter plugin rejected for all nodes. The cause is in the pod itself, so the
+ * message lists the reasons without a node count in front of each.
+ */
 export function diagnosisOfAll(nodes: NodeTable, rejection: PluginRejection): Diagnosis {
   const diagnosis = diagnoseRejections(nodes, () => rejection);
   const { nodeCount } = nodes;
@@ -26,7 +29,10 @@ export function diagnosisOfAll(nodes: NodeTable, rejection: PluginRejection): Di
 const sentenceOf = (nodeCount: number, causes: readonly string[]): string =>
   `0/${nodeCount} nodes are available: ${causes.join(', ')}.`;
 
-/** `0/5 nodes are available: 2 Insufficient cpu, 3 node(s) were unschedulable.` */
+/**
+ * Builds the message that counts the nodes for each rejection reason, for example `0/5 nodes are available: 2
+ * Insufficient cpu, 3 node(s) were unschedulable.`
+ */
 export function countedReasons(nodeCount: number, rejections: Iterable<PluginRejection | undefined>): string {
   if (nodeCount === 0) return 'no nodes available to schedule pods';
   const counts = new Map<string, number>();

@@ -1,13 +1,16 @@
-/** The nodes that fit one pod, with their total scores. The memory is kept between cycles; its content is valid until the next `begin`. */
+/**
+ * Holds the feasible nodes for one pod and their total scores. The arrays are reused across scheduling cycles, so their
+ * content is valid only until the next call to `begin`.
+ */
 import type { Randomness } from '@flotilla/base';
 import type { ReadyScorer } from './scorers.ts';
 
 export class FeasibleNodes {
-  /** The three arrays have the same order: the rows that fit, ascending, */
+  /** The node table rows of the feasible nodes, in ascending order. */
   #rows = new Int32Array(0);
-  /** their total scores, */
+  /** The total score of each feasible node, in the same order as `#rows`. */
   #totals = new Float64Array(0);
-  /** and the scores of one plugin. */
+  /** Scratch space for the scores from one plugin, in the same order as `#rows`. */
   #scores = new Float64Array(0);
   #count = 0;
 
@@ -15,7 +18,10 @@ export class FeasibleNodes {
     return this.#rows.subarray(0, this.#count);
   }
 
-  /** Empties the contest. @param rowsEnd the most rows that may enter */
+  /**
+   * Clears the list of feasible nodes for a new scheduling cycle, and grows the arrays if needed.
+   * @param rowsEnd the maximum number of rows that will be added
+   */
   begin(rowsEnd: number): void {
     this.#count = 0;
     if (this.#rows.length >= rowsEnd) return;
@@ -30,7 +36,10 @@ export class FeasibleNodes {
     this.#totals[at] = total;
   }
 
-  /** Adds one plugin's scores to the totals. @param write puts the raw score of each row at the row's index */
+  /**
+   * Normalizes and weights one plugin's scores, and adds them to the totals.
+   * @param write a callback that stores the raw score of `rows[i]` in `scores[i]`
+   */
   add({ plugin, weight }: ReadyScorer, write: (rows: Int32Array, scores: Float64Array) => void): void {
     const scores = this.#scores.subarray(0, this.#count);
     const totals = this.#totals;
@@ -39,10 +48,13 @@ export class FeasibleNodes {
     for (let i = 0; i < scores.length; i++) totals[i] = (totals[i] ?? 0) + weight * (scores[i] ?? 0);
   }
 
-  /** Takes the row with the highest total out of the contest; among equals each has the same chance. */
+  /**
+   * Returns the row with the highest total score and excludes it from later calls. Ties are broken uniformly at random.
+   * Returns undefined if no row is left.
+   */
   takeBest(randomness: Randomness): number | undefined {
     const totals = this.#totals.subarray(0, this.#count);
-    // The scores of the last plugin are in the totals by now, so their array is free.
+    // Reuse the `#scores` array for the indexes of the tied rows. Its content has already been added to the totals.
     const leaders = this.#scores;
     let highest = -Number.MAX_VALUE;
     let equals = 0;
@@ -61,6 +73,6 @@ export class FeasibleNodes {
   }
 }
 
-/** A whole number from 0 to below `count`. */
+/** Returns a random integer from 0 to `count - 1`. */
 export const drawBelow = (count: number, randomness: Randomness): number =>
   count === 1 ? 0 : Math.floor(randomness.next() * count);

@@ -1,23 +1,26 @@
-/** The filters of a profile, prepared for one pod, and the function that runs them on one node. */
+/**
+ * Prepares a profile's filter plugins for one pod by running their preFilter step, and runs the prepared filters on a
+ * node.
+ */
 import type { Pod } from '@flotilla/api';
 import type { NodeTable } from '../nodes/node-table.ts';
 import type { AnyPlugin, Plugin } from './plugin.ts';
 import type { PluginRejection, Rejection } from './rejection.ts';
 
-/** A filter with the state that its preFilter made for the pod. */
+/** A filter plugin together with the state that its preFilter computed for the pod. */
 export interface ReadyFilter {
   readonly plugin: AnyPlugin;
   readonly state: unknown;
 }
 
 export type PreparedFilters =
-  /** `rows`: the only nodes that may fit; undefined for all. */
+  /** The filters must be run on each node. If `rows` is set, only those nodes can be feasible. */
   | {
       readonly outcome: 'ask';
       readonly filters: readonly ReadyFilter[];
       readonly rows: ReadonlySet<number> | undefined;
     }
-  /** No node can take the pod. */
+  /** A preFilter rejected the pod for all nodes. */
   | { readonly outcome: 'rejected'; readonly rejection: PluginRejection };
 
 export function prepareFilters(pod: Pod, nodes: NodeTable, plugins: readonly AnyPlugin[]): PreparedFilters {
@@ -37,14 +40,20 @@ export function prepareFilters(pod: Pod, nodes: NodeTable, plugins: readonly Any
   return { outcome: 'ask', filters, rows };
 }
 
-/** A node that a preFilter did not name is refused in the name of that plugin, before any other filter is asked. */
+/**
+ * Returns a filter that rejects every node outside the `rows` that a plugin's preFilter returned. The rejection is
+ * attributed to that plugin. This filter runs before all other filters.
+ */
 function rejectingOthers({ name }: AnyPlugin, rows: ReadonlySet<number>): ReadyFilter {
   const rejection: Rejection = { reasons: [`node(s) didn't satisfy plugin(s) [${name}]`], resolvable: false };
   const plugin: Plugin = { name, filter: (_pod, _nodes, row) => (rows.has(row) ? undefined : rejection) };
   return { plugin, state: undefined };
 }
 
-/** @returns the first rejection, in the order of the profile; undefined when the node can take the pod */
+/**
+ * Runs the prepared filters on one node, in the order of the profile.
+ * @returns the first rejection, or undefined if the pod fits on the node
+ */
 export function runFilters(
   filters: readonly ReadyFilter[],
   pod: Pod,

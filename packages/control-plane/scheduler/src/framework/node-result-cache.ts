@@ -1,10 +1,11 @@
 /**
- * The answers that each node gives to pods of one signature: whether it can take them, and how good it is. They come
- * from the plugins that judge a node by itself, and are kept until the node changes. So a further replica of a
- * Deployment checks only the nodes that changed since the last replica.
+ * Caches each node's filter result and scores for all pods with the same signature (pods that look identical to the
+ * plugins). Only plugins that evaluate a node independently of other nodes are cached, and a result stays valid until
+ * its node changes. Scheduling another replica of a Deployment therefore re-evaluates only the nodes that changed since
+ * the previous replica.
  *
- * Invariant after `refresh`: a row's rejection and scores are those that the plugins would give now. The scores of a row
- * that does not fit mean nothing.
+ * Invariant: after `refresh`, each row's rejection and scores equal what the plugins would return now. The scores of a
+ * row that was rejected are meaningless.
  */
 import type { Pod } from '@flotilla/api';
 import type { NodeTable } from '../nodes/node-table.ts';
@@ -13,19 +14,19 @@ import { Ranking } from './ranking.ts';
 import type { PluginRejection } from './rejection.ts';
 import type { ReadyScorer } from './scorers.ts';
 
-/** The raw scores of a plugin that normalizes over all nodes that fit. */
+/** The cached raw scores of a plugin whose scores must be normalized across all feasible nodes. */
 export interface RawScores extends ReadyScorer {
   readonly byRow: Float64Array;
 }
 
 interface Column extends RawScores {
   byRow: Float64Array;
-  /** How many rows have a score other than 0. */
+  /** The number of rows whose score is not 0. */
   nonZero: number;
 }
 
 export interface NodeResultCacheInput {
-  /** Any pod of the signature. */
+  /** A representative pod. All pods with the same signature get the same results. */
   readonly pod: Pod;
   readonly nodes: NodeTable;
   readonly filters: readonly ReadyFilter[];
@@ -36,12 +37,12 @@ export class NodeResultCache {
   readonly #pod: Pod;
   readonly #nodes: NodeTable;
   readonly #filters: readonly ReadyFilter[];
-  /** Scorers whose scores need no normalizing. */
+  /** The scoring plugins whose scores do not need normalizing. */
   readonly #plain: readonly ReadyScorer[];
   readonly #raw: readonly Column[];
   readonly #rejections: (PluginRejection | undefined)[] = [];
   #ranking = new Ranking(0);
-  /** The position in the table's changes up to which the answers are current. */
+  /** The position in the node table's change log up to which the cached results are current. */
   #seen = -Infinity;
 
   constructor({ pod, nodes, filters, scorers }: NodeResultCacheInput) {
@@ -54,12 +55,18 @@ export class NodeResultCache {
       .map((scorer) => ({ ...scorer, byRow: new Float64Array(this.#ranking.capacity), nonZero: 0 }));
   }
 
-  /** The weighted sums of the scores that need no normalizing; -Infinity where the pod does not fit. */
+  /**
+   * Ranks the nodes by the weighted sum of the scores that do not need normalizing. A node on which the pod does not
+   * fit has the score -Infinity.
+   */
   get ranking(): Ranking {
     return this.#ranking;
   }
 
-  /** The scores that are not in the ranking. A plugin that gives 0 to every node changes no choice, and is left out. */
+  /**
+   * The raw scores that still need normalizing and so are not part of `ranking`. A plugin that scores every node 0 is
+   * omitted, because it cannot affect which node is chosen.
+   */
   get raw(): readonly RawScores[] {
     return this.#raw.filter(({ nonZero }) => nonZero > 0);
   }
@@ -68,7 +75,7 @@ export class NodeResultCache {
     return this.#rejections[row];
   }
 
-  /** Updates the answers for the rows that changed since the last call. */
+  /** Recomputes the cached results for the rows that changed since the last call. */
   refresh(): void {
     const { changes, rowsEnd } = this.#nodes;
     if (rowsEnd > this.#ranking.capacity) this.#beginAnew(rowsEnd);

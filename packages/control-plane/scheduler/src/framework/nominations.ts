@@ -1,6 +1,6 @@
 /**
- * Pods that were promised a node on which room is being made. They hold nothing there yet, but a pod of lower priority must not
- * take the place in the meantime.
+ * Tracks nominated pods: pending pods for which preemption is freeing capacity on a node. A nominated pod uses no
+ * resources on that node yet, but pods of lower priority must not take the freed capacity in the meantime.
  */
 import { type Pod } from '@flotilla/api';
 import type { NodeTable, Place } from '../nodes/node-table.ts';
@@ -8,7 +8,10 @@ import { computePodRequests } from '../nodes/pod-requests.ts';
 
 export const priorityOf = ({ spec }: Pod): number => spec?.priority ?? 0;
 
-/** Whether `pod` must leave room for the nominated pod `promised`. */
+/**
+ * Returns true if `pod` must leave capacity for `nominated`, which is the case when `nominated` is a different pod of
+ * equal or higher priority.
+ */
 export const goesBefore = (nominated: Pod, pod: Pod): boolean =>
   nominated.metadata.uid !== pod.metadata.uid && priorityOf(nominated) >= priorityOf(pod);
 
@@ -22,7 +25,10 @@ export class Nominations {
   readonly #byKey = new Map<string, Nomination>();
   readonly #byNode = new Map<string, Set<Nomination>>();
 
-  /** @param key the pod's `namespace/name` */
+  /**
+   * Records that a pod is nominated to a node, replacing any earlier nomination of the pod.
+   * @param key the pod's `namespace/name`
+   */
   put(key: string, pod: Pod, node: string): void {
     this.remove(key);
     const nomination = { key, pod, node };
@@ -40,12 +46,12 @@ export class Nominations {
     if (there?.size === 0) this.#byNode.delete(nomination.node);
   }
 
-  /** A pod's nominated node. */
+  /** Returns the name of the node that a pod is nominated to, if any. */
   nodeOf(key: string): string | undefined {
     return this.#byKey.get(key)?.node;
   }
 
-  /** The keys of the pods nominated to a node. */
+  /** Returns the keys of the pods that are nominated to a node. */
   keysOn(node: string): readonly string[] {
     return [...(this.#byNode.get(node) ?? [])].map(({ key }) => key);
   }
@@ -54,7 +60,10 @@ export class Nominations {
     return [...(this.#byNode.get(node) ?? [])].map(({ pod }) => pod);
   }
 
-  /** The placements that nominated pods would take on a row. Only pods that rank ahead of `pod` count. */
+  /**
+   * Returns the placements of the pods that are nominated to the node in `row` and whose priority is at least that of
+   * `pod`. `pod` itself is excluded.
+   */
   placesBefore(pod: Pod, nodes: NodeTable, row: number): readonly Place[] {
     if (this.#byNode.size === 0) return [];
     const places: Place[] = [];

@@ -1,7 +1,7 @@
-/** The two usual ways to bring raw scores to 0 … 100, in whole numbers. */
+/** Provides the two common ways to normalize a plugin's raw scores to integers from 0 to 100. */
 import { maxNodeScore } from './plugin.ts';
 
-/** Scores that are NaN are left out. */
+/** Returns the lowest and the highest score. NaN scores are ignored. */
 export function findScoreBounds(scores: Float64Array): { readonly lowest: number; readonly highest: number } {
   let lowest = Infinity;
   let highest = -Infinity;
@@ -13,14 +13,20 @@ export function findScoreBounds(scores: Float64Array): { readonly lowest: number
   return { lowest, highest };
 }
 
-/** The highest raw score becomes 100, the others in proportion; all stay 0 when the highest is 0. */
+/**
+ * Scales the scores in place so that the highest becomes 100 and the rest keep their proportion to it. If the highest
+ * score is 0, nothing changes.
+ */
 export function normalizeProportional(scores: Float64Array): void {
   const { highest } = findScoreBounds(scores);
   if (highest <= 0) return;
   for (let i = 0; i < scores.length; i++) scores[i] = Math.trunc((maxNodeScore * (scores[i] ?? 0)) / highest);
 }
 
-/** Zero becomes 100 and the highest raw score 0: for scores that count a node's disadvantages. */
+/**
+ * Scales and inverts the scores in place: 0 becomes 100 and the highest raw score becomes 0. Use it when a higher raw
+ * score means a worse node.
+ */
 export function normalizeInverted(scores: Float64Array): void {
   normalizeProportional(scores);
   for (let i = 0; i < scores.length; i++) scores[i] = maxNodeScore - (scores[i] ?? 0);

@@ -1,15 +1,16 @@
 /**
- * The extension points, in the order in which a pod passes them. A plugin implements those that it needs:
+ * Defines the interface of scheduler plugins. A plugin implements only the extension points that it needs. A pod passes
+ * through them in this order:
  *
  *   preEnqueue → queueSort → preFilter → filter → postFilter (nothing fits) → preScore → score → normalizeScore
  *   → reserve → permit → preBind → bind → postBind
  *
- * Up to `reserve` everything is synchronous and sees one unchanging node table: a scheduling cycle never awaits. From `permit`
- * on a pod's binding cycle runs beside other pods' scheduling.
+ * Everything up to `reserve` is the scheduling cycle, which is synchronous, so the node table does not change during
+ * it. The binding cycle starts at `permit` and runs concurrently with the scheduling of other pods.
  *
- * A plugin with a `signature` judges each node by itself, from that node and its pods alone. Its answers for a node are kept
- * until the node changes, and serve all pods with the same signature. A plugin without one is asked anew in every cycle, about
- * as many nodes as it takes to find a best one.
+ * A plugin that implements `signature` evaluates each node using only that node and the pods on it. Its results for a
+ * node are cached until the node changes, and are reused for all pods with the same signature. A plugin without
+ * `signature` is called again in every cycle, for as many nodes as are needed to find a best node.
  */
 import type { KubeObject, Pod, StringMap } from '@flotilla/api';
 import type { ApiClient, EventRecorder, Indexer, ReadonlyIndexer, ResourceType } from '@flotilla/api-client';
@@ -18,19 +19,25 @@ import type { NodeTable } from '../nodes/node-table.ts';
 import type { EventsOfInterest } from './cluster-event.ts';
 import type { Diagnosis, PluginRejection, Rejection } from './rejection.ts';
 
-/** A pod as the queue holds it. */
+/** A pod's entry in the scheduling queue. */
 export interface QueuedPod {
   readonly pod: Pod;
-  /** The time when it was first queued, monotonic milliseconds. */
+  /** The time at which the pod was first queued, in milliseconds on the monotonic clock. */
   readonly queuedMs: number;
   /** Number of scheduling attempts. */
   readonly attempts: number;
 }
 
-/** The result of preFilter: nothing to check, the state for `filter`, or that no node is feasible. */
+/**
+ * The result of preFilter: skip this plugin's `filter`, run `filter` with the given state, or reject the pod for all
+ * nodes.
+ */
 export type PreFilterResult<S> =
   | { readonly outcome: 'skip' }
-  /** `rows`: the only nodes that may fit, if the plugin knows them already. */
+  /**
+   * Run `filter` with `state`. If the plugin already knows that only certain nodes can be feasible, it lists them in
+   * `rows`.
+   */
   | { readonly outcome: 'filter'; readonly state: S; readonly rows?: readonly number[] }
   | { readonly outcome: 'reject'; readonly rejection: Rejection };
 
@@ -41,14 +48,20 @@ export interface UnschedulablePod {
   readonly pod: Pod;
   readonly nodes: NodeTable;
   readonly diagnosis: Diagnosis;
-  /** The node that an earlier postFilter nominated for the pod. */
+  /** The node that postFilter nominated for the pod in an earlier attempt, if any. */
   readonly promisedNode: string | undefined;
-  /** Runs all filters on one node, against the current table. @returns the rejection, undefined when the pod fits */
+  /**
+   * Runs all filters on one node, using the current state of the node table.
+   * @returns the rejection, or undefined if the pod fits
+   */
   check(row: number): PluginRejection | undefined;
 }
 
 export type PostFilterResult =
-  /** The pod is nominated to a node. `freeCapacity` evicts the `victims` while other pods are scheduled. */
+  /**
+   * The plugin nominates the pod to `node`. `freeCapacity` evicts the `victims`, and runs concurrently with the
+   * scheduling of other pods.
+   */
   | {
       readonly outcome: 'nominate';
       readonly node: string;
@@ -56,15 +69,15 @@ export type PostFilterResult =
       freeCapacity(signal: AbortSignal): Promise<void>;
     }
   /**
-   * The plugin can't help now. `message` is added to the pod's condition. `keepNomination` is true when an earlier
-   * nomination stays valid.
+   * The plugin cannot make the pod schedulable at the moment. `message` is appended to the pod's PodScheduled
+   * condition. `keepNomination` is true if the pod's earlier nomination remains valid.
    */
   | { readonly outcome: 'helpless'; readonly message: string; readonly keepNomination: boolean };
 
 export type PermitAnswer = { readonly outcome: 'allow' } | { readonly outcome: 'deny'; readonly reason: string };
 export type PermitResult =
   | PermitAnswer
-  /** The pod keeps its reservation until the plugin decides, for at most `timeoutMs`. */
+  /** The pod keeps its reservation and waits for `answer`, for at most `timeoutMs`. */
   | { readonly outcome: 'wait'; readonly timeoutMs: number; readonly answer: Promise<PermitAnswer> };
 
 /** A pod and the node that was chosen for it. */
@@ -73,49 +86,75 @@ export interface Placement {
   readonly node: string;
 }
 
-/** @typeParam F state of preFilter and filter. @typeParam S state of preScore and score. */
+/**
+ * A scheduler plugin.
+ * @typeParam F the state that preFilter passes to filter
+ * @typeParam S the state that preScore passes to score
+ */
 export interface Plugin<F = undefined, S = undefined> {
-  /** The plugin's name in Kubernetes, as configurations and messages use it. */
+  /**
+   * The plugin's name as it appears in scheduler configurations and messages. Built-in plugins use Kubernetes' names.
+   */
   readonly name: string;
-  /** The events that may undo this plugin's rejections. Default: all events. */
+  /** The cluster events that may make a pod schedulable after this plugin rejected it. Default: all events. */
   readonly events?: EventsOfInterest;
 
   /**
-   * A string that covers everything `filter` and `score` read from the pod. Undefined for a pod whose results are not
-   * worth caching, because preFilter narrows it to a few nodes.
+   * Returns a cache key that covers everything that `filter` and `score` read from the pod. Returns undefined if the
+   * pod's results are not worth caching because preFilter already limits the pod to a few nodes.
    */
   signature?(pod: Pod, nodes: NodeTable): string | undefined;
-  /** Keeps a pod out of the queue until the pod itself is updated. */
+  /** Returns a rejection to keep a pod out of the active queue until the pod itself is updated. */
   preEnqueue?(pod: Pod): Rejection | undefined;
-  /** Negative when `a` goes first. A profile has exactly one. */
+  /**
+   * Orders the queue: returns a negative number if `a` should be scheduled before `b`. Exactly one plugin in a profile
+   * implements it.
+   */
   queueSort?(a: QueuedPod, b: QueuedPod): number;
   preFilter?(pod: Pod, nodes: NodeTable): PreFilterResult<F>;
-  /** Whether the pod fits on one node. Must read the table it is given: preemption passes a modified one. */
+  /**
+   * Checks whether the pod fits on one node, and returns a rejection if it does not. The check must use the `nodes`
+   * argument, because preemption passes a temporarily modified table.
+   */
   filter?(pod: Pod, nodes: NodeTable, row: number, state: F): Rejection | undefined;
-  /** Runs when no node is feasible; may free capacity on one. */
+  /** Runs when no node is feasible. It may free capacity on a node, for example by preemption. */
   postFilter?(unschedulable: UnschedulablePod): PostFilterResult;
-  /** @param fitting returns the feasible nodes; none for a plugin with a signature, which must not depend on them */
+  /**
+   * Computes the state for `score`, or skips scoring for this pod.
+   * @param fitting returns the rows of the feasible nodes. It returns no rows to a plugin that implements `signature`,
+   *   because cached scores must not depend on which nodes are feasible.
+   */
   preScore?(pod: Pod, nodes: NodeTable, fitting: () => Int32Array): PreScoreResult<S>;
-  /** Scores one node with an integer; higher is better. 0 to 100, unless normalizeScore maps it to that range. */
+  /**
+   * Returns an integer score for one node; higher is better. The score must be from 0 to 100, unless `normalizeScore`
+   * maps it to that range.
+   */
   score?(pod: Pod, nodes: NodeTable, row: number, state: S): number;
-  /** True only if no feasible node gets a higher normalized score than this one. A cycle may then skip scoring. */
+  /**
+   * Returns true only if this plugin gives no feasible node a higher normalized score than the node in `row`. The
+   * scheduling cycle can then choose that node without scoring the rest.
+   */
   isUnbeaten?(row: number, state: S): boolean;
-  /** Normalizes the scores of all feasible nodes to 0 to 100, in place. Equal scores stay equal. */
+  /** Normalizes the scores of all feasible nodes in place to the range 0 to 100. Equal scores must stay equal. */
   normalizeScore?(scores: Float64Array): void;
-  /** Reserves resources in the scheduler's memory. A rejection undoes all reserves so far. */
+  /**
+   * Reserves resources for the pod in the scheduler's memory. Returning a rejection undoes the reservations that all
+   * plugins have made for the pod.
+   */
   reserve?(placement: Placement): Rejection | undefined;
   /** Undoes `reserve`. Idempotent; may be called without an earlier `reserve`. */
   unreserve?(placement: Placement): void;
   permit?(placement: Placement): PermitResult;
   preBind?(placement: Placement, signal: AbortSignal): Promise<void>;
-  /** Writes the binding. The profile's first plugin that implements it is used. */
+  /** Binds the pod to the node. Only the first plugin in the profile that implements `bind` is called. */
   bind?(placement: Placement, signal: AbortSignal): Promise<void>;
   /** Informs the plugin that the pod was bound. */
   postBind?(placement: Placement): void;
 }
 
-/** A plugin with any types of state. */
-// A profile holds plugins of many states; only `any` is assignable both ways.
+/** A plugin with arbitrary filter and score state types. */
+// A profile mixes plugins with different state types. State is both returned and passed in, so only `any` fits all of
+// them.
 // oxlint-disable-next-line typescript/no-explicit-any
 export type AnyPlugin = Plugin<any, any>;
 
@@ -129,9 +168,9 @@ export interface Namespaces {
 
 /** A plugin's access to the cluster beyond the node table: caches to read, and a client to write. */
 export interface PluginContext {
-  /** The client's writes carry the leader's fence. */
+  /** The API client. Its writes are fenced: they fail if this scheduler is no longer the leader. */
   readonly client: ApiClient;
-  /** The cache of a kind that the scheduler watches. */
+  /** Returns the informer cache for a kind that the scheduler watches. */
   cache<T extends KubeObject>(type: ResourceType<T>): ReadonlyIndexer<T> & Pick<Indexer<T>, 'addIndexers'>;
   readonly namespaces: Namespaces;
   readonly recorder: EventRecorder;

@@ -1,10 +1,13 @@
-/** A profile: the plugins that schedule the pods of one `schedulerName`, in order, and the weights of their scores. */
+/**
+ * A profile is the ordered list of plugins, with their score weights, that schedules the pods with a given
+ * `schedulerName`.
+ */
 import { OperatingError } from '@flotilla/base';
 import type { AnyPlugin } from './plugin.ts';
 
 export interface WeightedPlugin {
   readonly plugin: AnyPlugin;
-  /** The weight of its score. Default: 1. */
+  /** The factor by which the plugin's score is multiplied. Default: 1. */
   readonly weight?: number;
 }
 
@@ -13,7 +16,11 @@ export interface Profile {
   readonly plugins: readonly Required<WeightedPlugin>[];
 }
 
-/** @throws OperatingError code `INVALID_PROFILE` */
+/**
+ * Validates a list of plugins and creates a profile from it.
+ * @throws OperatingError `INVALID_PROFILE` if a plugin is listed twice, a weight is not positive, no plugin implements
+ *   `bind`, or not exactly one implements `queueSort`
+ */
 export function createProfile(schedulerName: string, plugins: readonly WeightedPlugin[]): Profile {
   const problems: string[] = [];
   const names = new Set<string>();

@@ -1,39 +1,45 @@
 /**
- * A score for each row, and the rows with the highest one, found without a look at all rows. The scores are the leaves of a binary
- * tree. Each place of the tree holds the highest score below it, and how many rows have that score:
+ * Stores a score for each row of the node table, and finds the rows with the highest score (the leaders) without
+ * scanning all rows. The scores are the leaves of a binary tree. Each position in the tree holds the highest score in
+ * its subtree and the number of rows with that score:
  *
  *                  9 ×2
  *         9 ×1              9 ×1
  *     7 ×1    9 ×1      9 ×1    3 ×1        rows 0 to 3; the leaders are rows 1 and 2
  *
- * The root is place 1; the places below place p are 2p and 2p + 1.
+ * The tree is stored in arrays. The root is at position 1, and the children of position p are at 2p and 2p + 1.
  */
 const root = 1;
 
 export class Ranking {
-  /** A power of two. Row r is place `capacity + r`. */
+  /** The number of leaves, which is a power of two. Row r is stored at position `capacity + r`. */
   readonly capacity: number;
   readonly #highest: Float64Array;
   readonly #equals: Int32Array;
 
-  /** All rows begin with the score -Infinity, which takes a row out of the ranking. */
+  /**
+   * Creates a ranking for `rows` rows. Every row starts with the score -Infinity, which excludes it from the ranking.
+   */
   constructor(rows: number) {
     this.capacity = 2 ** Math.ceil(Math.log2(Math.max(1, rows)));
     this.#highest = new Float64Array(2 * this.capacity).fill(-Infinity);
     this.#equals = new Int32Array(2 * this.capacity);
   }
 
-  /** Row → its score. */
+  /** The score of each row, indexed by row. */
   get scores(): Float64Array {
     return this.#highest.subarray(this.capacity);
   }
 
-  /** How many rows have the highest score. */
+  /** The number of rows that are tied for the highest score. */
   get leaders(): number {
     return this.#equals[root] ?? 0;
   }
 
-  /** One of the rows with the highest score. @param index from 0 to below `leaders`, in the order of rows */
+  /**
+   * Returns one of the rows that are tied for the highest score.
+   * @param index which of the tied rows to return, from 0 to `leaders - 1`, in row order
+   */
   leader(index: number): number {
     let place = root;
     let rest = index;
@@ -56,7 +62,7 @@ export class Ranking {
     }
   }
 
-  /** How many rows below a place have the score. No row there may have a higher one. */
+  /** Returns the number of rows with `score` in the subtree at `place`. The subtree must not contain a higher score. */
   #having(place: number, score: number): number {
     return this.#highest[place] === score ? (this.#equals[place] ?? 0) : 0;
   }

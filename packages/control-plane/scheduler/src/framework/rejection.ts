@@ -1,16 +1,17 @@
 /**
- * Why a pod can't go somewhere. Being unschedulable is an outcome of a cycle, never an error: an exception of a plugin is a bug.
+ * Defines the types that describe why a pod cannot be placed on a node. An unschedulable pod is a normal outcome of a
+ * scheduling cycle, not an error. An exception thrown by a plugin is a bug.
  */
 
 export interface Rejection {
   /**
-   * The texts after "0/3 nodes are available: 3 …", one for each cause. The texts are constant, so that causes can be
-   * counted; a node with two causes counts under both.
+   * One text for each cause of the rejection, as it appears after the node count in "0/3 nodes are available: 3 …". The
+   * texts must be constant so that nodes can be counted by cause. A node with two causes is counted under both.
    */
   readonly reasons: readonly string[];
   /**
-   * Whether evicting pods could change the result. If not, as for a node with the wrong name, preemption skips the
-   * node.
+   * True if evicting pods from the node could make the pod fit. If false (for example, when the node has the wrong
+   * name), preemption skips the node.
    */
   readonly resolvable: boolean;
   /** The missing amounts, if the cause is insufficient resources; used to explain a pending pod. */
@@ -24,7 +25,7 @@ export interface Rejection {
 
 export interface Shortfall {
   readonly resource: string;
-  /** The missing amount: cpu in thousandths, everything else in whole units. */
+  /** The missing amount, in millicores for CPU and in whole units for all other resources. */
   readonly missing: number;
 }
 
@@ -35,12 +36,15 @@ export interface PluginRejection {
   readonly rejection: Rejection;
 }
 
-/** The rejections of one cycle. */
+/** Explains why a scheduling cycle found no feasible node. */
 export interface Diagnosis {
-  /** `0/N nodes are available: …` */
+  /** The summary for the user, in the form `0/N nodes are available: …`. */
   readonly message: string;
-  /** The plugins whose events may requeue the pod. */
+  /**
+   * The names of the plugins that rejected the pod. Only cluster events that these plugins registered for requeue the
+   * pod.
+   */
   readonly rejectedBy: ReadonlySet<string>;
-  /** Row → rejection; undefined for rows that are not candidates. */
+  /** The rejection of each node, indexed by row. The entry is undefined for a row without a Node object. */
   readonly rejections: readonly (PluginRejection | undefined)[];
 }

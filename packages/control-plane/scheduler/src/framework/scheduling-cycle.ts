@@ -1,7 +1,7 @@
 /**
- * Scheduling cycles choose the node for a pod. A cycle is synchronous and reads one node table: the same pods, table
- * and random draws give the same nodes. The chosen node is a best one of all nodes. For most nodes, the cycle reads
- * only the cached answers in `NodeResultCache`.
+ * Implements the scheduling cycle, which chooses a node for a pod. A cycle is synchronous and deterministic: the same
+ * pods, node table and random numbers give the same result. The chosen node always has the highest score of all
+ * feasible nodes, but for most nodes the cycle only reads cached results from `NodeResultCache`.
  */
 import type { Pod } from '@flotilla/api';
 import { keyOf } from '@flotilla/api-client';
@@ -33,18 +33,24 @@ export interface CyclesInput {
 
 type AskedFilters = Extract<PreparedFilters, { readonly outcome: 'ask' }>;
 
-/** The filters of one cycle. */
+/** The pod and the filter state of one scheduling cycle. */
 interface Question {
   readonly pod: Pod;
-  /** The kept answers of the plugins that judge a node by itself; undefined when `prepared` holds those too. */
+  /**
+   * The cached results of the plugins that implement `signature`. Undefined if the pod's results are not cached, in
+   * which case `prepared` includes those plugins too.
+   */
   readonly answers: NodeResultCache | undefined;
   readonly prepared: PreparedFilters;
   readonly stopwatch: Stopwatch | undefined;
 }
 
-/** The most signatures whose answers are cached. */
+/** The maximum number of pod signatures for which node results are cached. */
 const keptSignatures = 64;
-/** The most top-ranked nodes that are tried one by one, before the cycle falls back to all nodes. */
+/**
+ * The maximum number of top-ranked nodes that are tried at random before the cycle falls back to scoring all feasible
+ * nodes.
+ */
 const drawsMax = 16;
 const noRows = new Int32Array(0);
 
@@ -53,7 +59,7 @@ export class SchedulingCycles {
   readonly #plugins: readonly AnyPlugin[];
   readonly #byThemselves: readonly Required<WeightedPlugin>[];
   readonly #others: readonly Required<WeightedPlugin>[];
-  /** The filters among the other plugins, whose results are not cached. */
+  /** The filter plugins that do not implement `signature`, so their results are not cached. */
   readonly #otherFilters: readonly AnyPlugin[];
   readonly #answers = createBoundedMap<string, NodeResultCache>(keptSignatures);
   readonly #feasibleNodes = new FeasibleNodes();
@@ -76,7 +82,7 @@ export class SchedulingCycles {
   #answer(question: Question): CycleResult {
     const { nodes, nominations } = this.#input;
     const { pod, answers, prepared, stopwatch } = question;
-    /** Nodes that would be feasible but for other pods' nominations. */
+    /** The rejections of nodes that are infeasible only because other pods are nominated to them, keyed by row. */
     const nominated = new Map<number, PluginRejection>();
     const isFree = (row: number): boolean => {
       const places = nominations.placesBefore(pod, nodes, row);
@@ -107,7 +113,8 @@ export class SchedulingCycles {
     const own = prepareFilters(pod, nodes, pluginsOf(this.#byThemselves));
     const check = (row: number): PluginRejection | undefined => {
       const rejection = askPrepared(own, pod, nodes, row);
-      // The state of the other plugins is about the whole table, so it is made anew.
+      // The uncached plugins compute their preFilter state from the whole node table, which may have changed, so
+      // prepare them again for each check.
       return rejection ?? askPrepared(prepareFilters(pod, nodes, this.#otherFilters), pod, nodes, row);
     };
     return (row) => {
@@ -119,7 +126,7 @@ export class SchedulingCycles {
         places.forEach(trial.remove);
         return rejection;
       });
-      // The nominated pods may never arrive, so the pod must also fit without them.
+      // The nominated pods may never be bound to the node, so the pod must also fit without them.
       return beside ?? check(row);
     };
   }
@@ -151,7 +158,10 @@ export class SchedulingCycles {
     return made;
   }
 
-  /** A node with the highest total score among those that fit and are free. */
+  /**
+   * Returns the row of the highest-scoring node that passes the filters and `isFree` (the check against nominated
+   * pods), or undefined if there is no such node.
+   */
   #best(question: Question, isFree: (row: number) => boolean): number | undefined {
     const { nodes, profile, randomness } = this.#input;
     const { pod, answers, prepared, stopwatch } = question;
@@ -163,7 +173,8 @@ export class SchedulingCycles {
     const scorers = prepareScorers(pod, nodes, answers ? this.#others : profile.plugins, rows);
     stopwatch?.turnTo('Score');
     const raw = answers?.raw ?? [];
-    // A leader of the kept ranking is a best node, if it passes the other filters and no other score prefers another node.
+    // Fast path: a top node of the cached ranking is a best node overall if it also passes the uncached filters and no
+    // uncached scorer prefers another node.
     if (answers && raw.length === 0 && scorers.every(({ plugin }) => plugin.isUnbeaten)) {
       const isUnbeaten = (row: number): boolean =>
         scorers.every(({ plugin, state }) => plugin.isUnbeaten?.(row, state));
@@ -184,8 +195,8 @@ export class SchedulingCycles {
   }
 
   /**
-   * Draws top-ranked nodes at random until one is accepted, so each accepted node has the same chance. Undefined when
-   * the draws found none.
+   * Picks top-ranked nodes at random until `willDo` accepts one, and returns its row. Every acceptable node is equally
+   * likely. Returns undefined if none was accepted within a limited number of picks.
    */
   #leader(ranking: Ranking, willDo: (row: number) => boolean): number | undefined {
     const { leaders } = ranking;
@@ -196,7 +207,10 @@ export class SchedulingCycles {
     return undefined;
   }
 
-  /** Starts scoring with the feasible nodes and their cached scores. @returns their rows */
+  /**
+   * Fills `#feasibleNodes` with the nodes that pass the filters. Each node's total starts at its cached score.
+   * @returns the rows of the feasible nodes
+   */
   #enterFitting({ pod, answers, stopwatch }: Question, { filters, rows }: AskedFilters): Int32Array {
     const interrupted = stopwatch?.turnTo('Filter');
     const { nodes } = this.#input;
@@ -222,7 +236,10 @@ function askPrepared(prepared: PreparedFilters, pod: Pod, nodes: NodeTable, row:
   return prepared.outcome === 'rejected' ? prepared.rejection : runFilters(prepared.filters, pod, nodes, row);
 }
 
-/** @param row a candidate */
+/**
+ * Returns true if the pod passes both the cached and the uncached filters on a node.
+ * @param row a row that has a Node object
+ */
 function fits({ pod, answers, prepared }: Question, nodes: NodeTable, row: number): boolean {
   if (prepared.outcome === 'rejected' || answers?.rejection(row)) return false;
   return passes(prepared.filters, pod, nodes, row);

@@ -1,4 +1,4 @@
-/** The kinds that scheduling reads. */
+/** Lists the API kinds that the scheduler reads. */
 import {
   type Kind,
   csiDrivers,
@@ -17,7 +17,7 @@ import {
   storageClasses,
 } from '@flotilla/api';
 
-/** Kinds whose changes may free a pod that waits for its volumes. */
+/** The storage kinds. A change to one of their objects may unblock a pod that is waiting for its volumes. */
 export const storageKinds: readonly Kind[] = [
   persistentVolumeClaims,
   persistentVolumes,

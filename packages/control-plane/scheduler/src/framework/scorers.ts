@@ -1,10 +1,10 @@
-/** The scoring plugins of a profile, made ready for one pod. */
+/** Prepares a profile's scoring plugins for one pod, and runs them on the feasible nodes. */
 import type { Pod } from '@flotilla/api';
 import type { NodeTable } from '../nodes/node-table.ts';
 import type { AnyPlugin, PreScoreResult } from './plugin.ts';
 import type { WeightedPlugin } from './profile.ts';
 
-/** A scoring plugin with the state that its preScore made for the pod. */
+/** A scoring plugin together with the state that its preScore computed for the pod. */
 export interface ReadyScorer {
   readonly plugin: AnyPlugin;
   readonly weight: number;
@@ -13,7 +13,10 @@ export interface ReadyScorer {
 
 const withoutState: PreScoreResult<unknown> = { outcome: 'score', state: undefined };
 
-/** @param fitting gives the nodes that fit */
+/**
+ * Runs preScore for each scoring plugin, and returns the plugins that did not skip the pod.
+ * @param fitting returns the rows of the feasible nodes
+ */
 export function prepareScorers(
   pod: Pod,
   nodes: NodeTable,
@@ -29,7 +32,7 @@ export function prepareScorers(
   return scorers;
 }
 
-/** Puts the raw score of each row at the row's index. */
+/** Runs one scoring plugin on `rows`, and stores the raw score of `rows[i]` in `scores[i]`. */
 export function writeScores(
   { plugin, state }: ReadyScorer,
   { pod, nodes }: { readonly pod: Pod; readonly nodes: NodeTable },

@@ -1,7 +1,10 @@
-/** Measures the time that one attempt spends at each extension point. Few attempts get a stopwatch, so the others pay nothing. */
+/**
+ * Measures the time that one scheduling attempt spends at each extension point. Only a sample of attempts is measured,
+ * so most attempts have no timing overhead.
+ */
 import type { Clock } from '@flotilla/base';
 
-/** The names are the values of kube-scheduler's label `extension_point`. */
+/** The extension points that are timed, named as in kube-scheduler's `extension_point` metric label. */
 type TimedPoint =
   | 'PreFilter'
   | 'Filter'
@@ -16,7 +19,7 @@ type TimedPoint =
   | 'PostBind';
 
 export class Stopwatch {
-  /** Whether a postFilter has found a node on which to make room. */
+  /** True if a postFilter plugin nominated a node during this attempt. */
   hasNominated = false;
   readonly #clock: Clock;
   readonly #spentMs = new Map<TimedPoint, number>();
@@ -27,13 +30,19 @@ export class Stopwatch {
     this.#clock = clock;
   }
 
-  /** Ends the attempt. @returns the milliseconds at each point, in the order of the points' last turns */
+  /**
+   * Stops timing the attempt.
+   * @returns the milliseconds spent at each extension point, ordered by when the point was last active
+   */
   stop(): ReadonlyMap<TimedPoint, number> {
     this.turnTo(undefined);
     return this.#spentMs;
   }
 
-  /** From now on the time counts for this point; with undefined for none. @returns the point for which the time counted so far */
+  /**
+   * Starts attributing time to `point`, or pauses timing if `point` is undefined.
+   * @returns the extension point that was being timed until now
+   */
   turnTo(point: TimedPoint | undefined): TimedPoint | undefined {
     const [before, nowMs] = [this.#running, this.#clock.monotonicMs()];
     if (before !== undefined) {

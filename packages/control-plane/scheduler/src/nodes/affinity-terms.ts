@@ -1,6 +1,7 @@
 /**
- * The affinity terms of placed pods. These terms also apply to pods that come later. Equal terms share one entry with a
- * count for each row, so a thousand replicas with one rule cost a new pod one comparison.
+ * Indexes the pod affinity and anti-affinity terms of the pods that are already placed, because those terms also affect
+ * pods that are scheduled later. Identical terms share one entry with a pod count for each node, so a new pod is
+ * compared only once with a rule that a thousand replicas have.
  */
 import type { Pod, PodAffinityTerm } from '@flotilla/api';
 import type { PlacedPod } from './pod-counts.ts';
@@ -9,18 +10,20 @@ import { type PodsByRow, RowCounts } from './row-counts.ts';
 import { SelectorIndex } from './selector-index.ts';
 
 /**
- * The effect of a term on a pod that it selects.
- * - `forbids`: required anti-affinity. The pod must stay out of the term's domains.
- * - `requires`: required affinity. It was a condition for the term's owner, and still attracts other pods.
- * - `prefers`: changes the score of the term's domains by `weight`.
+ * The effect that a placed pod's term has on a new pod that the term selects.
+ * - `forbids`: required anti-affinity. The new pod must stay out of the placed pod's topology domain.
+ * - `requires`: required affinity. It is not binding for the new pod, but raises the score of the domain.
+ * - `prefers`: preferred affinity or anti-affinity. It changes the score of the domain by `weight`.
  */
 export type TermRole = 'forbids' | 'requires' | 'prefers';
 
 export interface BroughtTerm extends PodTerm {
   readonly role: TermRole;
-  /** For `prefers`: above 0 draws pods near, below 0 keeps them away. Otherwise 0. */
+  /**
+   * The weight of a `prefers` term: positive for affinity and negative for anti-affinity. It is 0 for the other roles.
+   */
   readonly weight: number;
-  /** Row → how many pods with this term are there. */
+  /** The number of pods with this term on each node, indexed by row. */
   readonly byRow: PodsByRow;
 }
 
@@ -52,7 +55,7 @@ export class AffinityTerms {
   readonly #entries = new Map<string, Entry>();
   readonly #index = new SelectorIndex<Entry>();
 
-  /** Counts a pod that was placed, or removed. */
+  /** Updates the index with the terms of a pod that was placed (`amount` is 1) or removed (`amount` is -1). */
   count({ pod, row }: PlacedPod, amount: 1 | -1): void {
     if (!pod.spec?.affinity?.podAffinity && !pod.spec?.affinity?.podAntiAffinity) return;
     for (const { role, weight, term } of termsOf(pod)) {
@@ -65,7 +68,9 @@ export class AffinityTerms {
     }
   }
 
-  /** Calls back with the terms that may select this pod. */
+  /**
+   * Calls `visit` for each indexed term that might select `pod`. The caller must still check whether the term matches.
+   */
   candidates(pod: Pod, visit: (term: BroughtTerm) => void): void {
     this.#index.candidates(pod, visit);
   }

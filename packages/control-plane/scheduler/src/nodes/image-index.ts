@@ -1,8 +1,8 @@
-/** The images on the nodes: which node has one, and how large it is. */
+/** Indexes which nodes have each container image, and the size of the image on each node. */
 import type { ContainerImage } from '@flotilla/api';
 
 export class ImageIndex {
-  /** Image name → row → bytes. */
+  /** Maps an image name to the rows of the nodes that have the image, and each row to the image's size in bytes. */
   readonly #nodes = new Map<string, Map<number, number>>();
   readonly #ofRow = new Map<number, readonly string[]>();
 
@@ -25,7 +25,10 @@ export class ImageIndex {
     this.#ofRow.set(row, names);
   }
 
-  /** Row → bytes, for the nodes that have the image; undefined when none has. */
+  /**
+   * Returns a map from node row to image size in bytes for the nodes that have the image, or undefined if no node has
+   * it.
+   */
   nodesWith(name: string): ReadonlyMap<number, number> | undefined {
     return this.#nodes.get(name);
   }

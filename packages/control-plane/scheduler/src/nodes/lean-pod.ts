@@ -1,6 +1,7 @@
 /**
- * The part of a pod that scheduling reads. A cluster has a hundred thousand pods and a few hundred templates: the specs of one
- * template's pods become one object, and the rest of each pod is dropped. docs/guides/write-a-scheduler-plugin.md lists what is kept.
+ * Reduces a pod to the fields that scheduling reads, to save memory. A large cluster has a hundred thousand pods but
+ * only a few hundred pod templates, so pods from the same template share one spec object.
+ * docs/guides/write-a-scheduler-plugin.md lists the fields that are kept.
  */
 import { type Container, type ContainerStatus, type Pod, type PodSpec, type Volume, deepEqual } from '@flotilla/api';
 import { isInfeasibleResize } from './pod-requests.ts';
@@ -17,7 +18,10 @@ const leanContainer = ({ name, image, resources, ports, restartPolicy }: Contain
   ...(restartPolicy !== undefined && { restartPolicy }),
 });
 
-/** The kinds of volumes that plugins read. The names of other volumes differ from pod to pod. */
+/**
+ * The volume types that scheduler plugins read. Other volumes are dropped, because their names can differ between the
+ * pods of one template, which would prevent sharing the spec.
+ */
 const volumeKinds = [
   'persistentVolumeClaim',
   'ephemeral',
@@ -66,7 +70,10 @@ function shared(spec: PodSpec): PodSpec {
   return spec;
 }
 
-/** The statuses of the containers that hold other requests than their spec names. */
+/**
+ * Returns the statuses of the containers that are being resized in place, meaning that their actual or allocated
+ * requests differ from the spec.
+ */
 function beingResized(
   statuses: readonly ContainerStatus[] = [],
   containers: readonly Container[] = [],
@@ -84,7 +91,7 @@ export function leanPod({ apiVersion, kind, metadata, spec, status }: Pod): Pod 
   const { name, namespace, uid, resourceVersion, labels, annotations, deletionTimestamp, ownerReferences } = metadata;
   const { phase, startTime, nominatedNodeName, conditions } = status ?? {};
   const isWaiting = (spec.nodeName ?? '') === '';
-  // Once a pod has its node, scheduling no longer reads its condition `PodScheduled`.
+  // Keep only the conditions that scheduling reads. `PodScheduled` is read only until the pod is bound.
   const read =
     conditions?.filter((one) =>
       isWaiting ? one.type === 'PodScheduled' : isInfeasibleResize(one) || saysPreempted(one),
@@ -106,7 +113,8 @@ export function leanPod({ apiVersion, kind, metadata, spec, status }: Pod): Pod 
       ...(deletionTimestamp !== undefined && { deletionTimestamp }),
       ...(ownerReferences && { ownerReferences }),
     },
-    // The name stands first. With a field after a leading spread, V8 gives each object a hidden class of its own.
+    // `nodeName` must come before the spread. If a field follows a leading spread, V8 creates a separate hidden class
+    // for every object.
     spec: spec.nodeName === undefined ? template : { nodeName: spec.nodeName, ...template },
     status: {
       ...(phase !== undefined && { phase }),
@@ -119,7 +127,10 @@ export function leanPod({ apiVersion, kind, metadata, spec, status }: Pod): Pod 
   };
 }
 
-/** Memoizes a function of a pod's spec. Pending pods of one template share their spec, and so the result. */
+/**
+ * Memoizes a function of a pod's spec. Pending pods from the same template share one spec object, so the function runs
+ * once for all of them.
+ */
 export function oncePerSpec<T>(compute: (spec: PodSpec) => T): (pod: Pod) => T {
   const known = new WeakMap<PodSpec, T>();
   return ({ spec }) => {

@@ -1,12 +1,16 @@
 /**
- * All nodes, in columns: a filter or a score is a loop over numbers. A row is a node; a column is an array that is
- * indexed by row. The table counts what the pods on a node ask for, those included that were only assumed to be there.
+ * The node table stores all nodes in columnar form, so that filtering and scoring are loops over arrays of numbers.
+ * Each node is a row, and each column is an array indexed by row. The table also sums the resource requests of the pods
+ * on each node, including assumed pods whose binding is not yet confirmed.
  *
- * A row can exist before its Node object does (a pod may be seen first) and outlive it; such a row is no candidate.
+ * A row can exist before its Node object is seen (a pod may be seen first) and after the Node is deleted. Only a row
+ * that has a Node object is a candidate for scheduling.
  *
- * Invariants: `requested` of a resource that a row offers is the sum over `podsOn(row)`; a pod is counted at most once;
- * `rows()` gives exactly the rows whose Node object is known; `changes` records every change that can affect a row or a
- * filter's answer about it.
+ * Invariants:
+ * - For each resource that a row offers, `requested` is the sum over `podsOn(row)`.
+ * - A pod is counted at most once.
+ * - `rows()` yields exactly the rows that have a Node object.
+ * - `changes` records every change that can affect a row or a filter's result for that row.
  */
 import { type Node, type Pod, type Taint, deepEqual } from '@flotilla/api';
 import { assert, createBoundedMap } from '@flotilla/base';
@@ -19,7 +23,7 @@ import { RowChanges } from './row-changes.ts';
 import type { PodsByRow } from './row-counts.ts';
 import { TopologyDomains } from './topology-domains.ts';
 
-/** A pod that counts on a node. */
+/** A pod that is accounted to a node, with the node's row and the pod's resource requests. */
 export interface Place {
   readonly key: string;
   readonly pod: Pod;
@@ -27,7 +31,10 @@ export interface Place {
   readonly requests: PodRequests;
 }
 
-/** Changes a table temporarily. The caller undoes each change with the opposite change. */
+/**
+ * Temporarily adds pods to or removes pods from the node table. The caller must undo each `add` with `remove`, and vice
+ * versa.
+ */
 export interface Trial {
   add(place: Place): void;
   remove(place: Place): void;
@@ -35,7 +42,7 @@ export interface Trial {
 
 interface Row {
   readonly name: string;
-  /** Undefined while no Node object is known. */
+  /** The Node object, or undefined if it has not been seen yet or was deleted. */
   node: Node | undefined;
   readonly places: Set<Place>;
   podCapacity: number;
@@ -48,10 +55,16 @@ interface NodeMask {
 
 const noTaints: readonly Taint[] = [];
 const keptMasks = 64;
-/** A cluster has few topology labels, but a pod may name any number. */
+/**
+ * The maximum number of topology labels whose domains are cached. A cluster normally uses only a few, but pods can
+ * refer to arbitrarily many.
+ */
 const keptTopologyLabels = 256;
 
-/** Whether all fields that scheduling reads are equal in both versions of a node, as they are after a heartbeat. */
+/**
+ * Returns true if two versions of a Node are equal in all fields that scheduling reads, as is the case after a
+ * heartbeat.
+ */
 function schedulesAlike(a: Node, b: Node): boolean {
   return (
     a.spec?.unschedulable === b.spec?.unschedulable &&
@@ -62,11 +75,14 @@ function schedulesAlike(a: Node, b: Node): boolean {
   );
 }
 
-/** All nodes and the pods on them. A node is a row. The members that are marked as internal are not for custom plugins. */
+/**
+ * Holds all nodes and the pods on them. Each node is identified by a row number. Custom plugins must not use the
+ * members that are marked as internal.
+ */
 export class NodeTable {
   /** @internal */
   readonly changes = new RowChanges();
-  /** The affinity terms of the pods that are placed. @internal */
+  /** The affinity and anti-affinity terms of the placed pods. @internal */
   readonly terms = new AffinityTerms();
   /** @internal */
   readonly images = new ImageIndex();
@@ -82,20 +98,20 @@ export class NodeTable {
   readonly #masks = createBoundedMap<string, NodeMask>(keptMasks);
   #nodeCount = 0;
   #nodesVersion = 0;
-  /** Trials may be nested. */
+  /** The number of `tryOut` calls in progress. It is a counter because the calls can be nested. */
   #trials = 0;
 
-  /** How many nodes are candidates. */
+  /** The number of rows that have a Node object and so are candidates for scheduling. */
   get nodeCount(): number {
     return this.#nodeCount;
   }
 
-  /** Rows are numbered from 0 to below `rowsEnd`; some are not candidates. */
+  /** The exclusive upper bound of row numbers, which start at 0. Some rows in this range may have no Node object. */
   get rowsEnd(): number {
     return this.#rows.length;
   }
 
-  /** Counts the Node changes that are relevant to scheduling. */
+  /** A counter that increases with every Node change that is relevant to scheduling. */
   get nodesVersion(): number {
     return this.#nodesVersion;
   }
@@ -104,12 +120,12 @@ export class NodeTable {
     return this.#rows[row]?.node !== undefined;
   }
 
-  /** The rows of all candidates. */
+  /** Yields every row that has a Node object. */
   *rows(): Generator<number> {
     for (let row = 0; row < this.#rows.length; row++) if (this.isCandidate(row)) yield row;
   }
 
-  /** The row of a candidate by name. */
+  /** Returns the row of the node with this name, or undefined if the table has no such Node object. */
   rowOf(name: string): number | undefined {
     const row = this.#rowOf.get(name);
     return row === undefined || !this.isCandidate(row) ? undefined : row;
@@ -119,7 +135,7 @@ export class NodeTable {
     return this.#row(row).name;
   }
 
-  /** The Node object of a candidate's row. */
+  /** Returns the Node object in a row. The row must have one (see `isCandidate`). */
   node(row: number): Node {
     const { node, name } = this.#row(row);
     assert(node !== undefined, `node ${name} is no candidate`);
@@ -130,7 +146,7 @@ export class NodeTable {
     return this.node(row).spec?.taints ?? noTaints;
   }
 
-  /** The column of a resource; undefined when no node has offered it. */
+  /** Returns the column for a resource, or undefined if no node has ever offered the resource. */
   resource(name: string): ResourceColumn | undefined {
     return this.#resources.get(name);
   }
@@ -143,31 +159,38 @@ export class NodeTable {
     return this.#rows[row]?.podCapacity ?? 0;
   }
 
-  /** Every pod that is accounted to a node. */
+  /** Returns all pods that are accounted to any node. */
   placed(): Iterable<Place> {
     return this.#places.values();
   }
 
-  /** The pods accounted to a row. */
+  /** Returns the pods that are accounted to the node in `row`. */
   podsOn(row: number): ReadonlySet<Place> {
     return this.#row(row).places;
   }
 
-  /** The node that a pod is accounted to. @param key the pod's `namespace/name` */
+  /**
+   * Returns the name of the node that a pod is accounted to, if any.
+   * @param key the pod's `namespace/name`
+   */
   placeOf(key: string): string | undefined {
     const place = this.#places.get(key);
     return place && this.#rows[place.row]?.name;
   }
 
-  /** Row → its number of selected pods. Valid until the table changes. @internal */
+  /**
+   * Returns the number of pods that match `selection` on each row. The result is valid until the table changes.
+   * @internal
+   */
   countsOf(selection: PodSelection): PodsByRow {
     return this.#counts.of(selection, this.#places.values());
   }
 
-  /** The domains of a topology label. Valid until the table changes. @internal */
+  /** Returns the topology domains for a node label. The result is valid until the table changes. @internal */
   domains(label: string): TopologyDomains {
     const known = this.#domains.get(label);
-    // Rebuild the domains when there are too many, or the names of deleted nodes would pile up.
+    // Rebuild the cached domains once they far outnumber the nodes. Otherwise the domains of deleted nodes would
+    // accumulate.
     if (known && known.size <= 2 * this.#rows.length + 64) return known;
     if (this.#domains.size >= keptTopologyLabels) this.#domains.clear();
     const made = new TopologyDomains(label);
@@ -176,7 +199,11 @@ export class NodeTable {
     return made;
   }
 
-  /** Row → 1 where the Node object passes. @param key the same for equal predicates, different for others */
+  /**
+   * Returns an array, indexed by row, that holds 1 for each Node that satisfies `passes` and 0 otherwise. The result is
+   * cached until a Node changes.
+   * @param key the cache key, which must uniquely identify the predicate
+   */
   mask(key: string, passes: (node: Node) => boolean): Uint8Array {
     const known = this.#masks.get(key);
     if (known?.nodesVersion === this.#nodesVersion) return known.bits;
@@ -217,7 +244,10 @@ export class NodeTable {
     this.#count({ key, pod, row: this.#rowFor(node), requests: computePodRequests(pod) }, 1);
   }
 
-  /** @returns whether the pod was accounted to any node. @internal */
+  /**
+   * Removes a pod from the node that it is accounted to. @internal
+   * @returns whether the pod was accounted to any node
+   */
   removePod(key: string): boolean {
     const place = this.#places.get(key);
     if (!place) return false;
@@ -227,8 +257,8 @@ export class NodeTable {
   }
 
   /**
-   * Runs a function that temporarily removes or adds pods on rows to see how a filter would decide. These are not
-   * reported as changes. The function must leave the table as it found it.
+   * Calls `run`, which may temporarily add or remove pods to test how the filters would decide. These modifications are
+   * not recorded in `changes`. `run` must restore the table before it returns.
    * @internal
    */
   tryOut<T>(run: (trial: Trial) => T): T {

@@ -1,6 +1,7 @@
 /**
- * Counts the pods of a selection on each node, and updates the counts as pods come and go. A new selection costs one
- * scan of the pods with its rarest label or of its namespaces, and then one addition for each change.
+ * Counts the pods that match a label selection on each node, and updates the counts as pods are added and removed. A
+ * new selection needs one scan, of either the pods with its rarest label or the pods in its namespaces. After that,
+ * each pod change needs only one addition.
  */
 import { type LabelRequirements, type Pod, matchesLabels } from '@flotilla/api';
 import { nameKey } from '@flotilla/api-client';
@@ -10,16 +11,16 @@ import { SelectorIndex } from './selector-index.ts';
 import { createSmallKeyCache } from './small-key-cache.ts';
 
 export interface PodSelection {
-  /** A key that is equal exactly for equal selections. */
+  /** A cache key. Two selections have the same key if and only if they are equal. */
   readonly key: string;
-  /** Pods of these namespaces; undefined for all. */
+  /** The namespaces whose pods are selected, or undefined for all namespaces. */
   readonly namespaces: ReadonlySet<string> | undefined;
   readonly selector: LabelRequirements;
   /** Whether pods that are being deleted are counted. */
   readonly countsTerminating: boolean;
 }
 
-/** A pod on its row. */
+/** A pod and the node table row of the node that it is placed on. */
 export interface PlacedPod {
   readonly pod: Pod;
   readonly row: number;
@@ -29,7 +30,7 @@ interface Counted extends PodSelection {
   readonly byRow: RowCounts;
 }
 
-/** The most selections whose counts are kept. The least recently used one is dropped first. */
+/** The maximum number of selections whose counts are cached. The least recently used selection is evicted first. */
 const keptSelections = 4096;
 
 export function selectsPod({ namespaces, selector, countsTerminating }: PodSelection, { metadata }: Pod): boolean {
@@ -43,10 +44,16 @@ export function selectsPod({ namespaces, selector, countsTerminating }: PodSelec
 export class PodCounts {
   readonly #index = new SelectorIndex<Counted>();
   readonly #counted = createSmallKeyCache<Counted>(keptSelections, (dropped) => this.#index.delete(dropped));
-  /** `key=value` → the placed pods with that label. A key without `=` is a namespace, and leads to its placed pods. */
+  /**
+   * Maps a label, written `key=value`, to the placed pods that have the label. It also maps a namespace name (which
+   * never contains `=`) to the placed pods in that namespace.
+   */
   readonly #labeled = new Map<string, Set<PlacedPod>>();
 
-  /** Row → how many selected pods it has. Live: valid until the next pod is placed or removed. */
+  /**
+   * Returns the number of pods that match `selection` on each row. The result is not a copy, so it is valid only until
+   * the next pod is placed or removed.
+   */
   of(selection: PodSelection, placed: Iterable<PlacedPod>): PodsByRow {
     const known = this.#counted.get(selection.key);
     if (known) return known.byRow;
@@ -59,7 +66,7 @@ export class PodCounts {
     return counted.byRow;
   }
 
-  /** Counts a pod that was placed, or removed. */
+  /** Updates the counts for a pod that was placed (`amount` is 1) or removed (`amount` is -1). */
   count(placed: PlacedPod, amount: 1 | -1): void {
     const { pod, row } = placed;
     const { namespace = '', labels } = pod.metadata;
@@ -75,7 +82,10 @@ export class PodCounts {
     });
   }
 
-  /** The pods of the selection's namespaces, or those that meet its narrowest `in` requirement if they are fewer; undefined for all. */
+  /**
+   * Returns the smallest known superset of the pods that match a selection: either the pods in its namespaces or the
+   * pods that satisfy one of its `in` requirements. Returns undefined if all pods must be scanned.
+   */
   #candidates({ namespaces, selector }: PodSelection): readonly ReadonlySet<PlacedPod>[] | undefined {
     const choices = selector
       .filter(({ operator }) => operator === 'in')
@@ -88,7 +98,7 @@ export class PodCounts {
   }
 }
 
-/** Counts by key. A key whose count is back at 0 takes no memory. */
+/** Keeps a counter for each key. A key is deleted when its counter returns to 0. */
 class Tally {
   readonly #counts = new Map<string, number>();
 
@@ -103,18 +113,24 @@ class Tally {
   }
 }
 
-/** The claims that placed pods use. A search for victims asks about a claim once for each node, and must not scan all pods. */
+/**
+ * Tracks which PersistentVolumeClaims are used by placed pods. Preemption checks a claim once for each node, so the
+ * lookup must not scan all pods.
+ */
 export class UsedClaims {
   readonly #users = new Tally();
 
-  /** Counts the claims of a pod that was placed, or removed. */
+  /** Updates the use counts of the PVCs of a pod that was placed (`amount` is 1) or removed (`amount` is -1). */
   count(pod: Pod, amount: 1 | -1): void {
     if (!pod.spec.volumes) return;
     for (const { name } of listPodClaims(pod))
       this.#users.add(nameKey({ namespace: pod.metadata.namespace, name }), amount);
   }
 
-  /** @param key the claim's `namespace/name` */
+  /**
+   * Returns true if any placed pod uses the PVC.
+   * @param key the PVC's `namespace/name`
+   */
   isUsed(key: string): boolean {
     return this.#users.has(key);
   }

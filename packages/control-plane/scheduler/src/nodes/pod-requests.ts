@@ -1,8 +1,8 @@
 /**
- * The amounts that a pod asks of a node, as Kubernetes counts them: the containers run together, so their requests add up; init
- * containers run one after the other before them, so the largest counts; a restartable init container (sidecar) runs on beside
- * all that follow it. The overhead comes on top. While a pod is resized, a container counts with the larger of what it asks and
- * what it has.
+ * Computes a pod's effective resource requests in the same way as Kubernetes. Regular containers run together, so their
+ * requests are summed. Init containers run one at a time before them, so only the largest counts. A restartable init
+ * container (sidecar) keeps running, so its requests are added to those of all later containers. The pod overhead is
+ * added last. During an in-place resize, a container counts with the larger of its desired and its current requests.
  */
 import {
   type Container,
@@ -17,29 +17,44 @@ import {
 import { memoizedWeakly } from '@flotilla/base';
 import { createSmallKeyCache } from './small-key-cache.ts';
 
-/** Resource name → amount: cpu in thousandths, everything else in whole units (bytes, devices). */
+/** Maps a resource name to an amount: millicores for CPU, and whole units (bytes, devices) for all other resources. */
 export type Requests = ReadonlyMap<string, number>;
 
-/** The amounts that a container without requests counts as when nodes are compared (never when they are filtered). */
+/**
+ * The default requests that scoring assumes for a container that has no CPU or memory request. Filtering never uses
+ * them.
+ */
 const assumedRequests: Requests = new Map([
   ['cpu', 100],
   ['memory', 200 * 1024 * 1024],
 ]);
 
 export interface PodRequests {
-  /** A key that is equal exactly for equal requests. */
+  /** A cache key. Two pods have the same key if and only if their requests are equal. */
   readonly key: string;
-  /** The true amounts: they decide whether a pod fits. */
+  /** The pod's actual requests, which filtering uses to decide whether the pod fits. */
   readonly requests: Requests;
-  /** With assumed amounts for containers that name none: they decide which node is emptier. */
+  /**
+   * The pod's requests with defaults for containers that specify none. Scoring uses them to compare the utilization of
+   * nodes.
+   */
   readonly scoringRequests: Requests;
 }
 
-/** Pods of one template share one object: a cluster has far more pods than different requests. */
+/**
+ * Interns `PodRequests` objects so that pods with equal requests share one. A cluster has far more pods than distinct
+ * requests.
+ */
 const shared = createSmallKeyCache<PodRequests>(4096);
-/** The answers by pod, for pods whose status affects their requests. Pod objects never change. */
+/**
+ * Caches the computed requests per pod object, for pods whose status affects their requests. This is safe because pod
+ * objects are immutable.
+ */
 const ofPods = new WeakMap<Pod, PodRequests>();
-/** The answers for all other pods. The pods of one template share their containers (`lean-pod.ts`), also once they are bound. */
+/**
+ * Caches the computed requests per `containers` array, for pods whose status does not affect their requests. Pods from
+ * the same template share that array (see `lean-pod.ts`), even after they are bound.
+ */
 const ofTemplates = new WeakMap<readonly Container[], { readonly spec: PodSpec; readonly requests: PodRequests }>();
 
 export function computePodRequests(pod: Pod): PodRequests {
@@ -56,7 +71,10 @@ export function computePodRequests(pod: Pod): PodRequests {
   return requests;
 }
 
-/** Whether two specs have the very same fields that count beside their containers. */
+/**
+ * Returns true if two specs share the identical `initContainers`, `resources` and `overhead` objects. Apart from
+ * `containers`, only these fields affect a pod's requests.
+ */
 const addsTheSame = (a: PodSpec, b: PodSpec): boolean =>
   a.initContainers === b.initContainers && a.resources === b.resources && a.overhead === b.overhead;
 
@@ -68,7 +86,8 @@ function sharedRequests(pod: Pod): PodRequests {
 }
 
 /**
- * A text with everything that `count` reads from a pod. Building the text costs much less than parsing the quantities.
+ * Returns a cache key that contains every field that `count` reads from the pod. Building the key is much cheaper than
+ * parsing the quantities.
  */
 function writtenRequests(pod: Pod): string {
   const { spec } = pod;
@@ -93,13 +112,16 @@ function count(pod: Pod, assumed: Requests): Requests {
   const { running, peak } = initRequests(spec?.initContainers ?? [], ofContainer);
   for (const container of spec?.containers ?? []) addTo(running, ofContainer(container));
   for (const [resource, amount] of peak) raiseTo(running, resource, amount);
-  // A request of the pod as a whole replaces the requests of its containers.
+  // A pod-level request for a resource overrides the sum of the containers' requests.
   for (const [resource, amount] of amountsOf(spec?.resources?.requests)) running.set(resource, amount);
   addTo(running, amountsOf(spec?.overhead));
   return running;
 }
 
-/** Returns the requests that sidecars hold for good, and the most that any init container needs beside those started before it. */
+/**
+ * Sums the requests of a pod's init containers. `running` is the total of the sidecars, which keep running. `peak` is
+ * the largest request of any regular init container plus the sidecars that started before it.
+ */
 function initRequests(
   containers: readonly Container[],
   ofContainer: (container: Container) => Requests,
@@ -119,12 +141,15 @@ function initRequests(
 
 type RequestLists = readonly (ResourceList | undefined)[];
 
-/** The requests that a container may hold: those of its spec, and those that its status shows. */
+/**
+ * Returns the request lists that apply to a container: the one in its spec and, during an in-place resize, the actual
+ * and allocated requests in its status.
+ */
 function requestListsOf({ name, resources }: Container, { status }: Pod): RequestLists {
   const own = status && statusesByName(status).get(name);
   if (!own?.resources) return [resources?.requests];
   const held = [own.resources.requests, own.allocatedResources];
-  // The node will never grant an infeasible resize.
+  // Ignore the requests in the spec if the resize is infeasible, because the node will never grant them.
   return status?.conditions?.some(isInfeasibleResize) === true ? held : [resources?.requests, ...held];
 }
 
@@ -162,7 +187,10 @@ function raiseTo(sums: Map<string, number>, resource: string, amount: number): v
   sums.set(resource, Math.max(sums.get(resource) ?? 0, amount));
 }
 
-/** A quantity in the unit in which columns hold it: cpu in thousandths, everything else in whole units (bytes, devices). */
+/**
+ * Converts a quantity to the unit that the node table uses: millicores for CPU, and whole units (bytes, devices) for
+ * all other resources.
+ */
 export function toColumnAmount(resource: string, quantity: string): number {
   return resource === 'cpu' ? quantityMillis(quantity) : quantityUnits(quantity);
 }

@@ -1,4 +1,4 @@
-/** Terms of pod affinity, compiled: which other pods a term selects, and over which domains. */
+/** Compiles a pod affinity term into a form that is fast to evaluate, and checks whether a term selects a given pod. */
 import {
   type LabelRequirements,
   type Pod,
@@ -9,19 +9,22 @@ import {
 } from '@flotilla/api';
 
 export interface PodTerm {
-  /** A key that is equal exactly for equal terms. */
+  /** A cache key. Two terms have the same key if and only if they are equal. */
   readonly key: string;
   readonly topologyKey: string;
   readonly selector: LabelRequirements;
-  /** Namespaces by name, beside those that `namespaceSelector` selects. */
+  /** The namespaces that the term lists by name. They apply in addition to those that `namespaceSelector` selects. */
   readonly namespaces: ReadonlySet<string>;
-  /** Undefined selects none; empty selects all. */
+  /** Selects namespaces by label. Undefined selects no namespaces, and an empty selector selects all of them. */
   readonly namespaceSelector: LabelRequirements | undefined;
 }
 
 export type NamespaceLabels = (namespace: string) => StringMap | undefined;
 
-/** A term that names no namespaces means the namespace of the pod that has the term. */
+/**
+ * Compiles one of a pod's affinity terms. A term with neither `namespaces` nor `namespaceSelector` applies to the pod's
+ * own namespace.
+ */
 export function compileTerm(term: PodAffinityTerm, { metadata }: Pod): PodTerm {
   const { topologyKey, labelSelector, namespaces = [], namespaceSelector } = term;
   const own = namespaces.length === 0 && namespaceSelector === undefined;

@@ -1,4 +1,4 @@
-/** The mark that distinguishes victims of preemption from other pods that are being deleted. */
+/** Defines the pod condition that distinguishes preemption victims from other terminating pods. */
 import { type Pod, isTerminating } from '@flotilla/api';
 
 export const preemptedCondition = {
@@ -15,6 +15,6 @@ export const saysPreempted = ({
   readonly reason?: string | undefined;
 }): boolean => type === preemptedCondition.type && reason === preemptedCondition.reason;
 
-/** Whether the pod is being deleted to make room for another. */
+/** Returns true if the pod is terminating because the scheduler preempted it. */
 export const isPreempted = (pod: Pod): boolean =>
   isTerminating(pod) && (pod.status?.conditions ?? []).some(saysPreempted);

@@ -1,15 +1,21 @@
 /**
- * The resources that nodes offer and their pods request: one column for each resource, with one cell for each row of the node table.
- * A request counts only on a node that offers the resource. A pod may name any number of resources, and must not make columns.
+ * Stores the allocatable and requested amounts of all nodes, with one column for each resource and one cell for each
+ * row of the node table. A request is counted only on a node that offers the resource. Only nodes create columns,
+ * because a pod can request arbitrarily many resource names.
  */
 import type { ResourceList } from '@flotilla/api';
 import { type PodRequests, toColumnAmount } from './pod-requests.ts';
 
-/** One resource across all nodes: CPU in millicores, everything else in whole units. */
+/**
+ * The amounts of one resource on all nodes, indexed by row. CPU is in millicores and all other resources are in whole
+ * units.
+ */
 export interface ResourceColumn {
   readonly allocatable: Float64Array;
   readonly requested: Float64Array;
-  /** Like `requested`, with default amounts for containers that request none. */
+  /**
+   * The requested amounts that scoring uses. Unlike `requested`, they include defaults for containers without requests.
+   */
   readonly scoring: Float64Array;
 }
 
@@ -23,12 +29,15 @@ export class ResourceColumns {
   readonly #columns = new Map<string, ResourceColumn>();
   #rows = 64;
 
-  /** The column of a resource; undefined when no node has offered it. */
+  /** Returns the column for a resource, or undefined if no node has ever offered the resource. */
   get(resource: string): ResourceColumn | undefined {
     return this.#columns.get(resource);
   }
 
-  /** Makes room for a row. Columns that were given out before are stale afterwards. */
+  /**
+   * Grows the columns, if needed, so that they include `row`. Growing invalidates the columns that `get` returned
+   * earlier.
+   */
   reserve(row: number): void {
     if (row < this.#rows) return;
     this.#rows = Math.max(this.#rows * 2, row + 1);
@@ -41,7 +50,7 @@ export class ResourceColumns {
     }
   }
 
-  /** The row needs a `recount` afterwards. */
+  /** Sets the allocatable resources of a row. The caller must call `recount` for the row afterwards. */
   setAllocatable(row: number, allocatable: ResourceList): void {
     for (const column of this.#columns.values()) column.allocatable[row] = 0;
     for (const [resource, quantity] of Object.entries(allocatable)) {
@@ -50,8 +59,8 @@ export class ResourceColumns {
   }
 
   /**
-   * Adds what a pod asks for to a row, or takes it away.
-   * @returns false when a sum was too large to be exact. Such a sum has lost precision, and only `recount` repairs it.
+   * Adds a pod's requests to a row (`sign` is 1) or subtracts them (`sign` is -1).
+   * @returns false if a sum had exceeded the safe integer range and lost precision, which only `recount` can repair
    */
   count(row: number, { requests, scoringRequests }: PodRequests, sign: 1 | -1): boolean {
     let wasExact = true;
@@ -59,7 +68,7 @@ export class ResourceColumns {
       const column = this.#columns.get(resource);
       if (!column || column.allocatable[row] === 0) continue;
       const { requested, scoring } = column;
-      // The assumed amounts only add to the true ones, so `scoring` has the larger sum.
+      // It is enough to check `scoring` for lost precision, because it is never smaller than `requested`.
       wasExact &&= Number.isSafeInteger(scoring[row]);
       requested[row] = (requested[row] ?? 0) + sign * (requests.get(resource) ?? 0);
       scoring[row] = (scoring[row] ?? 0) + sign * scored;
@@ -67,7 +76,7 @@ export class ResourceColumns {
     return wasExact;
   }
 
-  /** Makes the sums of a row anew from its pods. */
+  /** Recomputes a row's requested amounts from the pods on the node. */
   recount(row: number, pods: Iterable<{ readonly requests: PodRequests }>): void {
     for (const { requested, scoring } of this.#columns.values()) {
       requested[row] = 0;

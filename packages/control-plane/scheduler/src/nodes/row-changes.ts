@@ -1,6 +1,6 @@
 /**
- * A ring buffer of the rows of the node table that changed, in order. A cache of answers about rows reads the changes
- * since its last update, so it need not check every row again.
+ * Records the changed rows of the node table, in order, in a ring buffer. A cache of per-node results reads the changes
+ * since its last update, so that it does not have to re-evaluate every row.
  */
 const remembered = 1 << 14;
 
@@ -8,7 +8,7 @@ export class RowChanges {
   readonly #ring = new Int32Array(remembered);
   #position = 0;
 
-  /** The number of changes so far. A reader saves it, and later passes it to `since`. */
+  /** The total number of changes so far. A reader saves this value and later passes it to `since`. */
   get position(): number {
     return this.#position;
   }
@@ -18,8 +18,9 @@ export class RowChanges {
   }
 
   /**
-   * Calls back with the row of each change since `position`; a row that changed twice comes twice.
-   * @returns false, without a call, when there were more changes than the ring holds: every row may have changed.
+   * Calls `visit` with the row of each change since `position`. A row that changed twice is visited twice.
+   * @returns false, without calling `visit`, if the ring buffer has overflowed since `position`. The caller must then
+   *   assume that every row changed.
    */
   since(position: number, visit: (row: number) => void): boolean {
     if (this.#position - position > remembered) return false;

@@ -1,10 +1,13 @@
-/** How many pods of some sort each row has. Only rows with such a pod are listed, in two arrays: every cycle runs through the list. */
+/**
+ * Stores sparse per-node counts of matching pods. Only rows with at least one such pod are stored, in two parallel
+ * arrays, because every scheduling cycle iterates over them.
+ */
 import { noDomain } from './topology-domains.ts';
 
 export interface PodsByRow {
-  /** The rows that have such a pod, in no order. */
+  /** The rows that have at least one matching pod, in no particular order. */
   readonly rows: readonly number[];
-  /** How many pods each of `rows` has. */
+  /** The number of matching pods on each row, in the same order as `rows`. */
   readonly pods: readonly number[];
 }
 
@@ -17,7 +20,7 @@ export class RowCounts implements PodsByRow {
     const index = this.#indexOf.get(row) ?? this.rows.length;
     const pods = (this.pods[index] ?? 0) + amount;
     if (pods > 0) return this.#put(index, row, pods);
-    // The last entry fills the gap.
+    // The row's count dropped to 0, so remove its entry by moving the last entry into its position.
     this.#put(index, this.rows.at(-1) ?? row, this.pods.at(-1) ?? 0);
     this.rows.pop();
     this.pods.pop();
@@ -32,13 +35,16 @@ export class RowCounts implements PodsByRow {
 }
 
 export interface DomainSum {
-  /** Row → its domain; the pods of a row with `noDomain` are left out. */
+  /** The topology domain of each row. Pods on a row whose domain is `noDomain` are ignored. */
   readonly of: Int32Array;
-  /** The amount that one pod adds. Default: 1. */
+  /** The amount that each pod adds to the sum of its domain. Default: 1. */
   readonly weight?: number;
 }
 
-/** Adds the pods to the sums of their domains. @returns `sums` */
+/**
+ * Adds per-node pod counts to `sums`, which is indexed by topology domain.
+ * @returns `sums`
+ */
 export function addByDomain(
   sums: Float64Array,
   { rows, pods }: PodsByRow,

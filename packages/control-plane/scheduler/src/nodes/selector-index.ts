@@ -1,15 +1,16 @@
 /**
- * Finds, among thousands of selectors, the few that may select a pod, by the pod's namespace and labels. Most selectors are for
- * one namespace, and cost the pods of other namespaces nothing. Most begin with plain equality (`app=web`); they are indexed by
- * that pair. The others are always candidates.
+ * An index that finds, among thousands of label selectors, the few that might match a given pod. Most selectors apply
+ * to a single namespace, so they are indexed by namespace and skipped for pods in other namespaces. Most also contain
+ * an equality requirement (`app=web`), so they are indexed by that label too. A selector without such a requirement is
+ * a candidate regardless of the pod's labels.
  */
 import type { LabelRequirements, Pod } from '@flotilla/api';
 
 export interface Selecting {
   readonly selector: LabelRequirements;
-  /** Undefined for all. */
+  /** The namespaces to which the selector applies, or undefined for all namespaces. */
   readonly namespaces: ReadonlySet<string> | undefined;
-  /** Selects further namespaces. */
+  /** Selects namespaces by label, in addition to `namespaces`. */
   readonly namespaceSelector?: LabelRequirements | undefined;
 }
 
@@ -29,7 +30,10 @@ function pairOf({ selector }: Selecting): string {
 }
 
 export class SelectorIndex<T extends Selecting> {
-  /** Scope → pair → entries. */
+  /**
+   * The entries, indexed first by namespace (`*` for several namespaces) and then by a required `key=value` label
+   * (empty for none).
+   */
   readonly #scopes = new Map<string, Map<string, Set<T>>>();
 
   add(entry: T): void {
@@ -47,7 +51,7 @@ export class SelectorIndex<T extends Selecting> {
     if (byPair?.size === 0) this.#scopes.delete(scope);
   }
 
-  /** Calls back with every entry that may select this pod; the caller asks the entry itself. */
+  /** Calls `visit` for every entry that might select the pod. The caller must still check whether the entry matches. */
   candidates({ metadata: { namespace = '', labels } }: Pod, visit: (entry: T) => void): void {
     for (const scope of [namespace, severalNamespaces]) {
       const byPair = this.#scopes.get(scope);

@@ -1,12 +1,15 @@
-/** A cache for what the scheduler computes from a part of a pod, with that part's text as the key. */
+/**
+ * A bounded cache for values that the scheduler computes from part of a pod. The key is the serialized form of that
+ * part.
+ */
 import { type BoundedMap, createBoundedMap } from '@flotilla/base';
 
 const keyMaxLength = 8192;
 
 /**
- * An LRU map that does not keep entries with long keys. Entries outlive their pods, so whoever creates and deletes large pods
- * could otherwise fill the scheduler's memory, within any quota.
- * @param dropped called with each value that is evicted, or not kept at all
+ * Creates an LRU map that does not store entries with long keys. Entries outlive their pods, so a user who creates and
+ * deletes large pods could otherwise exhaust the scheduler's memory without exceeding any quota.
+ * @param dropped called with each value that is evicted, or that is not stored because its key is too long
  */
 export function createSmallKeyCache<V>(
   capacity: number,

@@ -1,10 +1,10 @@
 /**
- * The values of one topology label as small numbers, one cell for each row: counting pods by zone is then an addition
- * into an array. A number, once given to a value, stays its number.
+ * Assigns a small integer to each value (domain) of one topology label, and stores the domain number of each node. Pods
+ * can then be counted per zone in a plain array. A value's number never changes.
  */
 import type { StringMap } from '@flotilla/api';
 
-/** The row has no value of the label, or is no candidate. */
+/** The domain number of a row whose node lacks the topology label, or that has no Node object. */
 export const noDomain = -1;
 
 export class TopologyDomains {
@@ -17,22 +17,27 @@ export class TopologyDomains {
     this.#label = label;
   }
 
-  /** Row → the number of its domain, or `noDomain`. Stale after the next node was added. */
+  /**
+   * The domain number of each row, or `noDomain`. The array may be replaced when a node is added, so do not keep it.
+   */
   get of(): Int32Array {
     return this.#of;
   }
 
-  /** Domains are numbered from 0 to below `size`. Some may have no node left. */
+  /**
+   * The number of domains, which are numbered from 0 to `size - 1`. It includes domains whose nodes have all been
+   * removed.
+   */
   get size(): number {
     return this.#numbers.size;
   }
 
-  /** How many nodes have the label. */
+  /** The number of nodes that have the topology label. */
   get labeled(): number {
     return this.#labeled;
   }
 
-  /** Records the labels of a row's node; undefined for a row without a node. */
+  /** Updates the domain of a row from its node's labels. Pass undefined if the row has no node. */
   set(row: number, labels: StringMap | undefined): void {
     if (row >= this.#of.length) {
       const longer = new Int32Array(Math.max(this.#of.length * 2, row + 1)).fill(noDomain);

@@ -1,9 +1,12 @@
-/** A binary heap with removal by key. Invariant: no item sorts before its parent; `positions` says where each key lies. */
+/**
+ * A binary heap that supports lookup and removal by key. Invariants: no item sorts before its parent, and `positions`
+ * maps each key to the item's index.
+ */
 
 export interface Heap<T> {
   readonly size: number;
   peek(): T | undefined;
-  /** Adds the item, or replaces the one with its key. */
+  /** Adds an item, replacing any existing item with the same key. */
   put(item: T): void;
   pop(): T | undefined;
   remove(key: string): T | undefined;

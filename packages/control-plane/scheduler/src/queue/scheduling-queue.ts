@@ -1,18 +1,18 @@
 /**
- * Pods that wait for a node, in three places:
+ * The scheduling queue holds the pods that are waiting for a node. It has three sub-queues:
  *
- * - active: to be tried now, in the order of the profiles' queueSort;
- * - backoff: tried without success, and worth another try. The pod is tried when its back-off (1 s doubling to 10 s) is
- *   over, or earlier when no other pod is active. A pod whose binding or preemption failed always waits for its whole
- *   back-off;
- * - unschedulable: rejected, until an event comes that could change the answer of a plugin that rejected it, or five
- *   minutes.
+ * - active: pods that are ready for a scheduling attempt, in the order given by the queueSort plugin.
+ * - backoff: pods that failed an attempt and should be retried. A pod is retried when its backoff (1 s, doubling up to
+ *   10 s) expires, or earlier if the active queue is empty. A pod whose binding or preemption failed always waits for
+ *   its full backoff.
+ * - unschedulable: rejected pods. A pod stays here for five minutes, or until a cluster event occurs that could change
+ *   the decision of a plugin that rejected it.
  *
- * A pod that a preEnqueue plugin gates is in none of these places, and events ignore it. An update of the pod itself
- * brings it in.
+ * A pod that a preEnqueue plugin gates is in none of the sub-queues and is not affected by cluster events. Only an
+ * update to the pod itself can enqueue it.
  *
- * Invariant: a pod's key is in at most one of the places. A scheduling cycle never awaits, so no event can slip in
- * between a pod's rejection and its return to the queue; a pod whose binding failed always goes to backoff.
+ * Invariant: a pod's key is in at most one sub-queue. No cluster event can be missed between a pod's rejection and its
+ * return to the queue, because a scheduling cycle is synchronous. A pod whose binding failed always goes to backoff.
  */
 import { type Pod, deepEqual } from '@flotilla/api';
 import { keyOf } from '@flotilla/api-client';
@@ -30,19 +30,25 @@ import { type Heap, createHeap } from './heap.ts';
 import { UnschedulablePods, type Waiting } from './unschedulable-pods.ts';
 
 export interface SchedulingQueueOptions {
-  /** Pods of other schedulers are never put here. The first profile sorts the queue. */
+  /**
+   * The scheduler's profiles. Only pods that belong to one of them are queued. The first profile's queueSort plugin
+   * orders the queue.
+   */
   readonly profiles: readonly Profile[];
   readonly nodes: NodeTable;
   readonly clock: Clock;
   readonly backoffInitialMs?: number;
   readonly backoffMaxMs?: number;
-  /** After this long an unschedulable pod is retried even without an event. */
+  /**
+   * Milliseconds after which an unschedulable pod is retried even if no relevant cluster event occurred. Default: 5
+   * minutes.
+   */
   readonly unschedulableMaxMs?: number;
   /** Called for each pod that enters a sub-queue. */
   readonly onIncoming?: ((place: keyof QueueSizes, cause: MoveCause) => void) | undefined;
 }
 
-/** The reason for which a pod comes to a place of the queue. */
+/** The reason why a pod enters a sub-queue. */
 export type MoveCause =
   | ClusterEventType
   | 'podAdded'
@@ -66,23 +72,26 @@ export interface SchedulingQueue {
    */
   put(pod: Pod): void;
   remove(key: string): void;
-  /** The next pod to try; undefined when none is due. */
+  /** Removes and returns the next pod to schedule, or returns undefined if no pod is ready. */
   pop(): QueuedPod | undefined;
-  /** Requeues a pod that fit on no node. */
+  /** Moves a pod that fit on no node to the unschedulable sub-queue. */
   rejected(queued: QueuedPod, rejectedBy: ReadonlySet<string>): void;
   /** Requeues a pod whose binding failed. */
   retry(queued: QueuedPod): void;
-  /** Retries an unschedulable pod after its backoff, whichever events its plugins wait for. Other pods are not moved. */
+  /**
+   * Retries an unschedulable pod after its backoff, without waiting for a cluster event. Does nothing if the pod is not
+   * in the unschedulable sub-queue.
+   */
   reconsider(key: string): void;
-  /** Moves the unschedulable pods that the event may help. */
+  /** Moves the unschedulable pods that the event may have made schedulable to the backoff or active sub-queue. */
   notify(event: ClusterEvent): void;
-  /** Calls back whenever a pod may be ready after `pop` found none. */
+  /** Registers the callback that is called whenever a pod may have become ready for `pop`. */
   onReady(callback: () => void): void;
   close(): void;
 }
 
 const noPlugins: ReadonlySet<string> = new Set();
-/** In a cluster without nodes no plugin has rejected a pod. */
+/** The events that requeue a pod that no plugin rejected, which happens when the cluster has no nodes. */
 const firstNode: EventsOfInterest = { nodeAdded: () => true };
 
 // oxlint-disable-next-line max-lines-per-function -- one queue, whose methods share its invariants
@@ -129,7 +138,7 @@ export function createSchedulingQueue(options: SchedulingQueueOptions): Scheduli
     leftovers.remove(key);
     return active.remove(key) ?? backoff.remove(key) ?? failed.remove(key) ?? unschedulable.take(key);
   };
-  /** One timer, for whatever is due first. */
+  /** Resets the queue's single timer to fire when the next backoff or unschedulable timeout expires. */
   const arm = (): void => {
     timer?.cancel();
     const dueMs = Math.min(...[backoff, failed, leftovers].map((heap) => heap.peek()?.dueMs ?? Infinity));
@@ -156,7 +165,10 @@ export function createSchedulingQueue(options: SchedulingQueueOptions): Scheduli
     rejectedBy: noPlugins,
   });
 
-  /** Puts a new version that schedules like the old one in the old one's place. */
+  /**
+   * Updates a queued pod in place if the new version does not differ in any field that affects scheduling. Returns true
+   * if it did so.
+   */
   const replaceUnchanged = (key: string, pod: Pod): boolean => {
     const place = [active, backoff, failed].find((heap) => heap.get(key));
     const old = place?.get(key) ?? unschedulable.get(key);

@@ -1,6 +1,6 @@
 /**
- * Pods that no node took, in groups of those that the same plugins rejected: an event that none of a group's plugins asked for
- * costs nothing, however many pods wait.
+ * Stores unschedulable pods, grouped by the set of plugins that rejected them. A cluster event skips a whole group if
+ * none of its plugins registered for the event, regardless of how many pods are in the group.
  */
 import type { ClusterEvent, EventsOfInterest, QueueingHint } from '../framework/cluster-event.ts';
 import type { QueuedPod } from '../framework/plugin.ts';
@@ -9,20 +9,20 @@ import type { NodeTable } from '../nodes/node-table.ts';
 /** A pod in the scheduling queue. */
 export interface Waiting extends QueuedPod {
   readonly key: string;
-  /** The time of the last try; the back-off counts from there. */
+  /** The time of the last scheduling attempt, in monotonic milliseconds. The backoff is measured from this time. */
   readonly triedMs: number;
   /**
-   * In backoff: the end of the back-off. In unschedulable: the time of the next try without any event. Monotonic
-   * milliseconds.
+   * The time at which the pod becomes active again, in monotonic milliseconds. This is when its backoff expires or, for
+   * an unschedulable pod, when it is retried without a cluster event.
    */
   readonly dueMs: number;
-  /** The plugins that refused it last. */
+  /** The names of the plugins that rejected the pod in its last attempt. */
   readonly rejectedBy: ReadonlySet<string>;
 }
 
 interface Group {
   readonly members: Map<string, Waiting>;
-  /** The events of the plugins that rejected these pods. */
+  /** The queueing hints of each plugin that rejected the pods in this group. */
   readonly events: readonly EventsOfInterest[];
 }
 
@@ -34,7 +34,7 @@ export class UnschedulablePods {
   readonly #groupOf = new Map<string, Group>();
   readonly #eventsOf: (waiting: Waiting) => readonly EventsOfInterest[];
 
-  /** @param eventsOf the events that can help a pod, from the plugins that rejected it */
+  /** @param eventsOf returns the queueing hints of the plugins that rejected a pod */
   constructor(eventsOf: (waiting: Waiting) => readonly EventsOfInterest[]) {
     this.#eventsOf = eventsOf;
   }
@@ -66,11 +66,11 @@ export class UnschedulablePods {
     return waiting;
   }
 
-  /** Takes out the pods that the event may help. */
+  /** Removes and returns the pods that the event may have made schedulable. */
   takeHelpedBy(event: ClusterEvent, nodes: NodeTable): readonly Waiting[] {
     const helped: Waiting[] = [];
     for (const { members, events } of this.#groups.values()) {
-      // The hint for an event's type accepts events of that type.
+      // The cast is safe because a hint that is registered for an event type accepts events of that type.
       const hints = events.flatMap((ofPlugin) => (ofPlugin[event.type] as QueueingHint<typeof event.type>) ?? []);
       if (hints.length === 0) continue;
       for (const waiting of members.values()) {

@@ -1,10 +1,11 @@
 /**
- * Cell compaction (Borg paper, 5.1): the fewest nodes that hold a workload. A trial shuffles nodes and pods, and bisects for the
- * shortest prefix of the nodes on which the scheduler, starting from empty nodes, leaves at most 0.2 % of the pods pending. A cell
- * that is too small is cloned. The answer is the 90th percentile of 11 trials.
+ * Implements cell compaction (Borg paper, section 5.1), which finds the smallest number of nodes that can run a
+ * workload. A cell is Borg's term for a cluster. Each trial shuffles the nodes and pods, and then uses binary search to
+ * find the shortest prefix of the nodes on which the scheduler, starting from empty nodes, leaves at most 0.2 % of the
+ * pods pending. If the cluster is too small, its nodes are cloned. The result is the 90th percentile of 11 trials.
  *
- * Beyond the paper: a node that is the only choice of some pod is in every trial, and that pod is placed before others can take its
- * room. A node that no pod can use is left out.
+ * Differences from the paper: a node that is the only feasible node for some pod is included in every trial, and that
+ * pod is scheduled first so that other pods cannot take its capacity. A node that no pod can use is excluded.
  */
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { type Node, type Pod, namedNodes } from '@flotilla/api';
@@ -25,7 +26,7 @@ import { type NodeUsage, computeNodeUsage } from './usage.ts';
 const trialCount = 11;
 const pendingShare = 0.002;
 
-/** A node with the pods that belong to it, which each of its clones has too. */
+/** A node together with its DaemonSet and static pods. Every clone of the node runs those pods too. */
 export interface Machine {
   readonly node: Node;
   readonly daemons: readonly Pod[];
@@ -36,32 +37,40 @@ export interface Packing {
   readonly usage: readonly NodeUsage[];
 }
 
-/** Schedules pods in order. It may give up once more than `tolerated` are pending. */
+/**
+ * Schedules the pods onto the machines, in order. A packer may stop early once more than `tolerated` pods are pending.
+ */
 export type Packer = (machines: readonly Machine[], pods: readonly Pod[], tolerated: number) => Promise<Packing>;
 
 export interface Trial {
   readonly nodes: number;
-  /** The number of nodes, in this trial's order, whose capacity equals the sum of all requests. */
+  /**
+   * A lower bound for `nodes`: the number of nodes, taken in this trial's order, whose total capacity covers the sum of
+   * all requests.
+   */
   readonly sumOfRequests: number;
 }
 
 export interface Compaction extends Trial, Packing {
-  /** The nodes of the cell that some pod can use. */
+  /** The number of nodes in the cluster that at least one pod can use. */
   readonly usableNodes: number;
-  /** Pods that fit on no node, even an empty one. They are not counted. */
+  /** The keys of the pods that fit on no node, even an empty one. They are excluded from the trials. */
   readonly unschedulable: readonly string[];
   readonly trials: readonly Trial[];
 }
 
 export interface CompactionInput extends SchedulerSetup {
   readonly nodes: readonly Node[];
-  /** Without `nodeName`, except for those that must stay on their node. */
+  /** The pods to schedule. Only DaemonSet and static pods, which must stay on their node, have `nodeName` set. */
   readonly pods: readonly Pod[];
   readonly pack: Packer;
   readonly signal: AbortSignal;
 }
 
-/** `pending` and `usage` of the result are those of the trial at the 90th percentile. */
+/**
+ * Finds the smallest number of nodes that can run the pods. The result's `pending` and `usage` come from the trial at
+ * the 90th percentile.
+ */
 export async function compact(input: CompactionInput): Promise<Compaction> {
   const { pack, randomness, signal } = input;
   const { required, optional, pods, pinned, unschedulable } = survey(input);
@@ -92,13 +101,14 @@ export async function compact(input: CompactionInput): Promise<Compaction> {
   };
 }
 
-/** Packs with the scheduler's own cycles, without preemption. */
+/** Creates a packer that uses the real scheduling cycle, without preemption. */
 export function createSchedulerPacker(setup: SchedulerSetup): Packer {
   return (machines, pods, tolerated) => {
     const scheduler = new SimulatedScheduler(tableWith(machines), setup);
     const pending: Pod[] = [];
     let queue = pods;
-    // A pod may have to wait for the one that it has an affinity to.
+    // Retry rejected pods until a pass makes no progress, because a pod with pod affinity may fit only after the pod
+    // that it depends on is placed.
     for (let before = Infinity; queue.length < before;) {
       const again: Pod[] = [];
       for (const pod of queue) {
@@ -113,7 +123,10 @@ export function createSchedulerPacker(setup: SchedulerSetup): Packer {
   };
 }
 
-/** Sorts pods and nodes by what the filters allow in the empty cell. */
+/**
+ * Runs the filters on the empty cluster to classify nodes as required, optional or unused, and to find the pods that
+ * fit on only one node or on none.
+ */
 function survey(input: CompactionInput) {
   const daemons = new Map(input.nodes.map(({ metadata }) => [metadata.name, [] as Pod[]]));
   for (const pod of input.pods.filter(belongsToNode)) {
@@ -160,7 +173,8 @@ async function trial(
   let [tooFew, enough] = [neverEnough, Math.max(fewest, sumOfRequests)];
   let best = await pack(first(enough), pods, tolerated);
   for (let pendingBefore = Infinity; best.pending.length > tolerated;) {
-    // With the whole cell and a node for each pod, more clones may never help, as with one pod a zone.
+    // Once the trial has the whole cluster and at least one node per pod, more clones may never help (for example, if
+    // only one pod is allowed per zone). From then on, stop doubling when the number of pending pods stops falling.
     const isAmple = enough >= Math.max(cell.length, pods.length);
     [tooFew, enough] = [enough, enough * 2];
     best = await pack(first(enough), pods, isAmple ? Infinity : tolerated);
@@ -177,7 +191,10 @@ async function trial(
   return { nodes: enough, sumOfRequests, ...best };
 }
 
-/** The length of the shortest prefix that offers as much of each resource as the pods and its daemons request. */
+/**
+ * Returns how many nodes, taken in order from `cell` and its clones, are needed for their total allocatable resources
+ * to cover the requests of `pods` and of the nodes' own daemon pods.
+ */
 function nodesForSum(cell: readonly Machine[], pods: readonly Pod[]): number {
   const lacking = new Map<string, number>();
   const add = (resource: string, amount: number) => lacking.set(resource, (lacking.get(resource) ?? 0) + amount);
@@ -187,7 +204,8 @@ function nodesForSum(cell: readonly Machine[], pods: readonly Pod[]): number {
   };
   pods.forEach(request);
   let count = 0;
-  // Each copy of the cell holds at least one pod, unless the profile ignores a resource that no node offers.
+  // Limit the loop to one copy of the cluster per pod, since each copy fits at least one pod. Without the limit it
+  // would never end if the profile ignores a requested resource that no node offers.
   for (; count < cell.length * pods.length && [...lacking.values()].some((amount) => amount > 0); count++) {
     const { node, daemons } = machineAt(cell, count % cell.length);
     daemons.forEach(request);
@@ -198,7 +216,10 @@ function nodesForSum(cell: readonly Machine[], pods: readonly Pod[]): number {
   return count;
 }
 
-/** Past the end of the cell come its clones: `node-1+1`, `node-1+2`. */
+/**
+ * Returns the machine at `index`. An index past the end of `cell` returns a clone, with a name such as `node-1+1` or
+ * `node-1+2`.
+ */
 function machineAt(cell: readonly Machine[], index: number): Machine {
   const machine = cell[index % cell.length] as Machine;
   if (index < cell.length) return machine;

@@ -1,4 +1,7 @@
-/** Answers "does the work survive the loss of any one node or zone?" by failing each in turn. */
+/**
+ * Checks whether the workload survives the loss of any single node or zone, by simulating the failure of each node and
+ * zone in turn.
+ */
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { type Node, controllerOf } from '@flotilla/api';
 import { keyOf } from '@flotilla/api-client';
@@ -8,13 +11,16 @@ import { type SimulatedScheduler, belongsToNode, buildReplacementPod } from './s
 export interface Failure {
   readonly kind: 'node' | 'zone';
   readonly name: string;
-  /** How many pods get another node. */
+  /** The number of pods that are rescheduled to another node. */
   readonly moved: number;
-  /** The pods that run nowhere afterwards, preempted ones included. The failure is survived if there are none. */
+  /**
+   * The pods that are left without a node after the failure, including preempted pods. The workload survives the
+   * failure if this list is empty.
+   */
   readonly stranded: readonly { readonly pod: string; readonly why: string }[];
 }
 
-/** Leaves the table as it was. */
+/** Simulates the failure of each zone and each node in turn. The node table is restored after each failure. */
 export async function simulateFailures(
   scheduler: SimulatedScheduler,
   signal: AbortSignal,
@@ -34,7 +40,10 @@ export async function simulateFailures(
   return found;
 }
 
-/** A dead node stays in the cluster, so its zone still counts in topology spread constraints. It has room for no pod. */
+/**
+ * Returns a copy of the node as it would look after failing: tainted as unreachable and with no allocatable resources.
+ * The node is not removed, so its zone still counts in topology spread constraints.
+ */
 function dead(node: Node): Node {
   const taints = ['NoSchedule', 'NoExecute'].map((effect) => ({ key: 'node.kubernetes.io/unreachable', effect }));
   return { ...node, spec: { ...node.spec, taints }, status: { ...node.status, allocatable: {} } };
@@ -52,7 +61,7 @@ function lose(lost: readonly Node[], scheduler: SimulatedScheduler): Pick<Failur
 
   for (const key of outcomes.keys()) nodes.removePod(key);
   for (const node of lost) nodes.putNode(node);
-  // A pod may have been evicted twice: its first place wins.
+  // Restore the victims in reverse order, so that a pod that was evicted twice ends up on its original node.
   for (const { victim, node } of evictions.toReversed()) nodes.putPod(keyOf(victim), victim, node);
   for (const { pod, node } of displaced) nodes.putPod(keyOf(pod), pod, node);
 

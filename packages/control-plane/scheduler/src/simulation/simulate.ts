@@ -1,4 +1,7 @@
-/** Borg's Fauxmaster: applies a change to a snapshot of a cluster, and answers questions about the result. */
+/**
+ * Simulates scheduling, like Borg's Fauxmaster: it applies a change to a cluster snapshot and reports the resulting
+ * placements, preemptions and remaining capacity.
+ */
 import {
   type Node,
   type PersistentVolumeClaim,
@@ -22,60 +25,69 @@ import {
 import { SimulatedVolumes } from './simulated-volumes.ts';
 import { type NodeUsage, computeNodeUsage } from './usage.ts';
 
-/** A pod, and the claims that are created with it. */
+/** A new pod in the simulation, and the PVCs that are created together with it. */
 export interface ComingPod {
   readonly pod: Pod;
   readonly claims: readonly PersistentVolumeClaim[];
-  /** The node of the pod that it replaces. It stays there if it fits. */
+  /** The node of the existing pod that this pod replaces. The new pod is placed on that node if it fits there. */
   readonly formerNode?: string | undefined;
 }
 
 export interface Change {
-  /** Claims that are created before the pods. */
+  /** The PVCs that are created before the pods. */
   readonly claims: readonly PersistentVolumeClaim[];
   /** The keys of the existing pods that `pods` replace. */
   readonly replaced: readonly string[];
   readonly pods: readonly ComingPod[];
-  /** Creates the additional pods to count, numbered from 0; undefined to count none. */
+  /**
+   * Creates the additional replica with the given index, starting at 0, to measure how many more would fit. Undefined
+   * skips that measurement.
+   */
   readonly further: ((index: number) => ComingPod) | undefined;
 }
 
 export type Question = 'compaction' | 'failures';
 
 export interface SimulationInput extends SchedulerSetup {
-  /** The cluster that the profiles' plugins read. The simulation adds claims and volumes to it. */
+  /**
+   * The cluster snapshot that the profiles' plugins read. The simulation modifies it by adding PVCs and
+   * PersistentVolumes.
+   */
   readonly snapshot: ClusterSnapshot;
   readonly change: Change;
   readonly questions: readonly Question[];
-  /** The upper limit for `more`. */
+  /** The maximum number of additional pods to try when computing `Simulation.more`. */
   readonly most: number;
   readonly signal: AbortSignal;
 }
 
 export interface Simulation {
-  /** The pods of the change. */
+  /** The scheduling outcome of each pod in the change. */
   readonly pods: readonly ({ readonly pod: string } & Outcome)[];
-  /** The existing pods that the change preempts, and what becomes of each. */
+  /** The existing pods that the change preempts, each with the outcome of rescheduling it. */
   readonly evictions: readonly {
     readonly pod: string;
     readonly node: string;
     readonly by: string;
     readonly afterwards: Outcome;
   }[];
-  /** How many further pods fit without preemption. */
+  /** The number of additional pods that would fit without preemption, or undefined if this was not measured. */
   readonly more: number | undefined;
-  /** After the change. */
+  /** The resource usage of each node after the change. */
   readonly usage: readonly NodeUsage[];
   readonly compaction: Compaction | undefined;
   readonly failures: readonly Failure[] | undefined;
 }
 
-/** @throws OperatingError `INVALID_OPTIONS` for a pod whose scheduler has no profile */
+/**
+ * Applies a change to a cluster snapshot, schedules the new pods, and runs the requested analyses.
+ * @throws OperatingError `INVALID_OPTIONS` if a pod's `schedulerName` matches no profile
+ */
 export async function simulate(input: SimulationInput): Promise<Simulation> {
   const { snapshot, change, questions, most, signal } = input;
   const volumes = new SimulatedVolumes(snapshot);
   for (const claim of [...change.claims, ...change.pods.flatMap(({ claims }) => claims)]) volumes.addClaim(claim);
-  // First, because placing a pod ties its new volumes to a node.
+  // Run compaction before any pod is placed, because placing a pod ties its new volumes to a node.
   const compaction = questions.includes('compaction')
     ? await compact({ ...input, ...cellAfter(input), pack: createSchedulerPacker(input) })
     : undefined;
@@ -106,10 +118,10 @@ export async function simulate(input: SimulationInput): Promise<Simulation> {
   return { ...answers, more };
 }
 
-/** All nodes, and all pods that want to run after the change, pending ones included. */
+/** Returns all nodes and all pods that should be running after the change, including pending pods. */
 function cellAfter({ snapshot: { caches }, change }: SimulationInput) {
   const replaced = new Set(change.replaced);
-  // Each cache holds only objects of its own kind.
+  // The type casts are safe because each cache holds only objects of its own kind.
   const staying = ((caches.get(podKind.plural)?.list() ?? []) as readonly Pod[])
     .filter((pod) => !isFinished(pod) && !isTerminating(pod) && !replaced.has(keyOf(pod)))
     .map((pod) => (belongsToNode(pod) ? pod : buildReplacementPod(pod)));

@@ -1,4 +1,7 @@
-/** The scheduler's cycles and preemption on a node table of its own. A binding or an eviction takes effect at once. */
+/**
+ * Runs the real scheduling cycle and preemption on a separate, in-memory node table. Bindings and evictions take effect
+ * immediately.
+ */
 import { type Pod, controllerOf, isMirrorPod } from '@flotilla/api';
 import { keyOf } from '@flotilla/api-client';
 import type { Randomness } from '@flotilla/base';
@@ -12,7 +15,7 @@ import { leanPod } from '../nodes/lean-pod.ts';
 import type { NodeTable } from '../nodes/node-table.ts';
 
 export interface SchedulerSetup {
-  /** One for each `schedulerName` of the pods. */
+  /** The scheduler profiles. There must be one for each `schedulerName` that the pods use. */
   readonly profiles: readonly Profile[];
   readonly randomness: Randomness;
 }
@@ -20,7 +23,7 @@ export interface SchedulerSetup {
 export type Outcome =
   | { readonly outcome: 'fits'; readonly node: string }
   | { readonly outcome: 'waits'; readonly why: string }
-  /** The pod has lost its node, and no controller replaces it. */
+  /** The pod was evicted, and has no controller that would recreate it. */
   | { readonly outcome: 'gone' };
 
 export interface Eviction {
@@ -30,21 +33,26 @@ export interface Eviction {
 }
 
 export interface Settled {
-  /** Key → the final outcome, for the given pods and for their victims. */
+  /** The final outcome of each given pod and of each preemption victim, keyed by `namespace/name`. */
   readonly outcomes: ReadonlyMap<string, Outcome>;
   readonly evictions: readonly Eviction[];
 }
 
-/** True for the pods of a DaemonSet and for static pods, which come and go with their node. */
+/**
+ * Returns true for DaemonSet pods and static pods, which are tied to their node and are never rescheduled elsewhere.
+ */
 export const belongsToNode = (pod: Pod): boolean => controllerOf(pod)?.kind === 'DaemonSet' || isMirrorPod(pod);
 
 export const byPriority = (a: Pod, b: Pod): number => priorityOf(b) - priorityOf(a);
 
-/** True for the plugins whose rejection may end when further pods are placed. */
+/** Returns true if a pod that this plugin rejected may become schedulable when other pods are placed. */
 export const dependsOnNeighbors = (plugin: string): boolean =>
   plugin === 'InterPodAffinity' || plugin === 'PodTopologySpread';
 
-/** The pod that a controller would create in place of this one. Its ephemeral volumes are new, so they tie it to no node. */
+/**
+ * Builds the pod that a controller would create to replace `pod`. Its ephemeral volumes are dropped, because the
+ * replacement would get new ones that are not tied to any node.
+ */
 export function buildReplacementPod(pod: Pod): Pod {
   const { nodeName: _node, volumes = [], ...spec } = pod.spec;
   return leanPod({ ...pod, spec: { ...spec, volumes: volumes.filter(({ ephemeral }) => !ephemeral) } });
@@ -75,8 +83,9 @@ export class SimulatedScheduler {
   }
 
   /**
-   * Places pods by priority, with preemption, until nothing changes. The replacements of victims are queued too.
-   * @param placed is called after each placement
+   * Schedules pods in priority order, with preemption, until no more pods can be placed. The replacements for preempted
+   * pods are scheduled too.
+   * @param placed called after each pod is placed
    */
   settle(pods: readonly Pod[], placed?: (pod: Pod, node: string) => void): Settled {
     const outcomes = new Map<string, Outcome>();

@@ -1,4 +1,4 @@
-/** Simulates the volume controller and the storage drivers in a snapshot: new claims get their volumes at once. */
+/** Simulates the volume controller and the storage drivers on a snapshot, so that new PVCs are bound immediately. */
 import {
   type KubeObject,
   type Node,
@@ -25,14 +25,15 @@ export class SimulatedVolumes {
   readonly #snapshot: ClusterSnapshot;
   readonly #context: PluginContext;
 
-  /** The snapshot is changed in place. */
+  /** @param snapshot the cluster snapshot, which this class modifies in place */
   constructor(snapshot: ClusterSnapshot) {
     this.#snapshot = snapshot;
     this.#context = createReadOnlyContext(snapshot);
   }
 
   /**
-   * Adds a claim unless it exists, and binds it unless its class waits for a pod. A provisioner is assumed to succeed.
+   * Adds a PVC unless it already exists, and binds it unless its StorageClass uses `WaitForFirstConsumer`. Provisioning
+   * is assumed to succeed.
    */
   addClaim(written: PersistentVolumeClaim): void {
     const { cache } = this.#context;
@@ -55,7 +56,10 @@ export class SimulatedVolumes {
     this.#bind(claim, { apiVersion: 'v1', kind: 'PersistentVolume', metadata: { name }, spec });
   }
 
-  /** Gives the claims that waited for this pod their volumes, so that later pods find them taken. */
+  /**
+   * Assigns volumes to the `WaitForFirstConsumer` PVCs of a pod that was just placed, so that later pods cannot use the
+   * same volumes.
+   */
   placed(pod: Pod, node: Node): void {
     const state = computeClaimState(pod, this.#context);
     if (state.outcome === 'blocked') return;

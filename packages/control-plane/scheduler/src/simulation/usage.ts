@@ -1,4 +1,4 @@
-/** How full the nodes of a table are. */
+/** Reports the pod count and the CPU and memory usage of each node in a node table. */
 import type { NodeTable } from '../nodes/node-table.ts';
 
 export interface ResourceUsage {
@@ -9,9 +9,9 @@ export interface ResourceUsage {
 export interface NodeUsage {
   readonly node: string;
   readonly pods: number;
-  /** Millicores. */
+  /** The node's requested and allocatable CPU, in millicores. */
   readonly cpu: ResourceUsage;
-  /** Bytes. */
+  /** The node's requested and allocatable memory, in bytes. */
   readonly memory: ResourceUsage;
 }
 

@@ -1,6 +1,6 @@
 /**
- * The CSI driver behind a volume. Volumes of the old built-in kinds belong to the driver that took them over, on nodes
- * whose annotation says so.
+ * Determines which CSI driver manages a volume. An in-tree volume is attributed to the CSI driver that replaced its
+ * plugin, but only on nodes whose CSINode annotation lists the plugin as migrated.
  */
 import type { CSINode, PersistentVolumeSource } from '@flotilla/api';
 
@@ -11,7 +11,10 @@ export interface CsiVolume {
 }
 
 interface MigratedKind {
-  /** The name of the old plugin in a node's annotation, and as a provisioner. */
+  /**
+   * The name of the in-tree plugin, as used in the CSINode's `migrated-plugins` annotation and as a StorageClass
+   * provisioner.
+   */
   readonly plugin: string;
   readonly driver: string;
   readonly handleOf: (source: PersistentVolumeSource) => string | undefined;
@@ -46,7 +49,7 @@ function isMigrated(plugin: string, node: CSINode | undefined): boolean {
   return plugins.split(',').includes(plugin);
 }
 
-/** @returns undefined for a volume without a driver on that node */
+/** Returns the CSI driver and handle of a volume, or undefined if no CSI driver manages the volume on this node. */
 export function toCsiVolume(source: PersistentVolumeSource, node: CSINode | undefined): CsiVolume | undefined {
   if (source.csi) return { driver: source.csi.driver, handle: source.csi.volumeHandle };
   for (const { plugin, driver, handleOf } of migratedKinds) {
@@ -56,7 +59,10 @@ export function toCsiVolume(source: PersistentVolumeSource, node: CSINode | unde
   return undefined;
 }
 
-/** The driver that makes volumes for a provisioner. */
+/**
+ * Returns the CSI driver for a StorageClass provisioner, or undefined for an in-tree provisioner that is not migrated
+ * on this node.
+ */
 export function findCsiDriver(provisioner: string, node: CSINode | undefined): string | undefined {
   const migrated = migratedKinds.find(({ plugin }) => plugin === provisioner);
   if (!migrated) return provisioner;

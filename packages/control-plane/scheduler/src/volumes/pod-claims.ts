@@ -1,9 +1,12 @@
-/** The claims that a pod's volumes name. */
+/** Lists the PersistentVolumeClaims that a pod's volumes reference. */
 import type { Pod } from '@flotilla/api';
 
 export interface NamedClaim {
   readonly name: string;
-  /** Whether the claim is made for this pod and deleted with it. A controller creates the claim after the pod. */
+  /**
+   * True for the PVC of a generic ephemeral volume. A controller creates it after the pod, and it is deleted with the
+   * pod.
+   */
   readonly isEphemeral: boolean;
 }
 

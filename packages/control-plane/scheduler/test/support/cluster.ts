@@ -1,4 +1,6 @@
-/** A scheduler over an API server in memory, on a clock that the test moves. */
+/**
+ * A test fixture that runs a scheduler against an in-memory API server, with a clock that the test advances manually.
+ */
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -17,18 +19,21 @@ import type { Test } from 'tap';
 
 interface Fixture {
   readonly client: ApiClient;
-  /** Holds the calls that `matches` back until the returned function is called. With an error, those calls fail. */
+  /**
+   * Blocks the API calls that satisfy `matches` until the returned function is called. If that function is given an
+   * error, the blocked calls fail with it.
+   */
   hold(matches: (call: Parameters<MemoryServer['intercept']>[0]) => boolean): (error?: Error) => void;
-  /** Starts one more scheduler. */
+  /** Starts an additional scheduler. */
   start(configuration: SchedulerConfiguration): Promise<void>;
   /** Stops all schedulers. */
   stop(): Promise<void>;
-  /** In the format of Prometheus. */
+  /** Returns the first scheduler's metrics in the Prometheus text format. */
   metrics(): Promise<string>;
-  /** Moves time on; everybody works meanwhile. */
+  /** Advances the clock by `ms` in small steps, letting the scheduler and the API server run between the steps. */
   run(ms: number): Promise<void>;
   pod(name: string): Promise<Pod>;
-  /** The pod's node, or the message why it has none. */
+  /** Returns the name of the pod's node or, if the pod is not bound, the message of its PodScheduled condition. */
   place(name: string): Promise<string>;
 }
 
@@ -81,7 +86,10 @@ export async function cluster(t: Test, first: SchedulerConfiguration = defaultCo
   };
 }
 
-/** Reads a KubeSchedulerConfiguration with these fields, from a directory that ends with the test. */
+/**
+ * Writes a KubeSchedulerConfiguration with these fields to a temporary directory and parses it. The directory is
+ * removed when the test ends.
+ */
 export async function configured(t: Test, fields: Readonly<Record<string, unknown>>): Promise<SchedulerConfiguration> {
   const directory = await mkdtemp(join(tmpdir(), 'scheduler-'));
   t.teardown(() => rm(directory, { recursive: true }));

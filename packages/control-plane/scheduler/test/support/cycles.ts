@@ -1,4 +1,7 @@
-/** Scheduling cycles over a table, with caches that hold what a test puts there. */
+/**
+ * Test helpers that run scheduling cycles on a node table, with plugins whose caches hold the objects that the test
+ * supplies.
+ */
 import type { KubeObject } from '@flotilla/api';
 import type { Randomness } from '@flotilla/base';
 import {
@@ -15,7 +18,7 @@ import {
 
 const plan = await planProfile(defaultProfileConfiguration, '.');
 
-/** The standard's plugins with their defaults, over these objects. */
+/** Returns the default profile, with plugin caches that contain `objects`. */
 export function standardProfile(objects: readonly KubeObject[], randomness?: Randomness): Profile {
   return composeProfile(plan, createReadOnlyContext(buildSnapshot(objects), randomness));
 }

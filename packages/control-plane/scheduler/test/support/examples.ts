@@ -1,4 +1,4 @@
-/** Nodes, volumes and rules of pods that the tables of several plugins use. */
+/** Example nodes, volumes and pod scheduling constraints that the tests of several plugins share. */
 import type { Node, Pod, PodAffinityTerm, PodSpec, TopologySpreadConstraint, Volume } from '@flotilla/api';
 import { node, pod } from './objects.ts';
 
@@ -10,7 +10,7 @@ export const withStatus = (one: Node, status: Node['status']): Node => ({
   status: { ...one.status, ...status },
 });
 
-/** A claim and the volume that it is bound to. */
+/** Returns a PVC and the PersistentVolume that it is bound to. */
 export function storage(name: string, { labels = {}, accessModes = ['ReadWriteOnce'], spec = {} } = {}) {
   const annotations = { 'pv.kubernetes.io/bind-completed': 'yes' };
   return [

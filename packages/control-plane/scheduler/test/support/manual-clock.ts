@@ -1,4 +1,6 @@
-/** A clock that moves only when told, and then runs what became due, in order. */
+/**
+ * A clock for tests that moves only when `advance` is called. Advancing it runs the timers that become due, in order.
+ */
 import type { Clock } from '@flotilla/base';
 
 export interface ManualClock extends Clock {

@@ -1,6 +1,7 @@
 /**
- * A scheduler that leads a cluster of 15,000 nodes and 150,000 pods. Their JSON comes as one answer of the API server would, and is read
- * by the code that reads such answers. It binds one more pod, prints the peak of the process's memory in MiB, and ends.
+ * A child process that measures the scheduler's memory use in a cluster of 15,000 nodes and 150,000 pods. The objects
+ * are parsed from JSON, as they would be from a list response of the API server. The process waits until the scheduler
+ * has bound one more pod, prints its peak memory use in MiB, and exits.
  */
 import { readFileSync } from 'node:fs';
 import { type KubeObject, pods } from '@flotilla/api';
@@ -11,12 +12,12 @@ import { node, pod } from './objects.ts';
 const nodeCount = 15_000;
 const podCount = 150_000;
 
-/** About as long as such an object is in a real cluster. */
+/** Padding that makes each object about as large as it would be in a real cluster. */
 const managedFields = [{ manager: 'kubelet', operation: 'Update', fieldsV1: { 'f:status': 'x'.repeat(700) } }];
 
 function bytesOf(object: KubeObject, i: number): Buffer {
   const metadata = { ...object.metadata, resourceVersion: '1', managedFields };
-  // In memory of its own, as a message has it.
+  // Give each object its own buffer, as it would have when received from the network.
   return Buffer.from(JSON.stringify({ ...object, metadata: { ...metadata, uid: `uid-${i}` } }));
 }
 

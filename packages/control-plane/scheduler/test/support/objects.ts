@@ -1,4 +1,4 @@
-/** Small objects for tests: as much of a node or pod as scheduling reads. */
+/** Builds minimal Node and Pod objects for tests, with only the fields that scheduling reads. */
 import type { Node, Pod, PodSpec, Taint } from '@flotilla/api';
 
 export interface NodeDraft {

@@ -1,4 +1,7 @@
-/** A table of rules: each row asks one plugin of the standard profile about each node of a small cluster. */
+/**
+ * Runs table-driven plugin tests. Each row checks the result of one plugin of the default profile for every node of a
+ * small cluster.
+ */
 import type { KubeObject, Pod } from '@flotilla/api';
 import {
   composeProfile,
@@ -18,7 +21,10 @@ interface Row {
   readonly args?: unknown;
   readonly cluster: readonly KubeObject[];
   readonly pod: Pod;
-  /** Node → the plugin's score, or whether the plugin lets the pod on the node. */
+  /**
+   * The expected result for each node name: the plugin's score, or a boolean for whether the node passes the plugin's
+   * filter.
+   */
   readonly answers: Readonly<Record<string, number | boolean>>;
 }
 

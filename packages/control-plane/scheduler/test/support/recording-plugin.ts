@@ -1,13 +1,16 @@
-/** A plugin that writes down its calls. A pod's annotation `permit` says what the plugin answers: `allow`, `deny` or `wait`. */
+/**
+ * A scheduler plugin for tests that records its calls. The pod's `permit` annotation sets the result of the permit
+ * extension point: `allow`, `deny` or `wait`.
+ */
 import type { PermitResult, Placement, Plugin } from '@flotilla/scheduler';
 
 type Answer = Exclude<PermitResult, { readonly outcome: 'wait' }>;
 
-/** The plugin's arguments: the test owns them, and reads them. */
+/** The plugin's arguments. The test keeps a reference to this object to inspect and control the plugin. */
 export interface Recording {
   /** The extension point of each call, in order. */
   readonly calls: string[];
-  /** Ends the wait of the latest pod. */
+  /** Resolves the permit decision for the pod that most recently started waiting. */
   answer(answer: Answer): void;
 }
 

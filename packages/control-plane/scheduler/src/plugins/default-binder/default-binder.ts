@@ -1,9 +1,13 @@
-/** DefaultBinder: writes the placement through the pod's binding subresource, many bindings in one call. */
+/**
+ * The DefaultBinder plugin binds a pod to its node through the pod's `binding` subresource. It batches many bindings
+ * into one request.
+ */
 import { type ApiClient, bindPod } from '@flotilla/api-client';
 import type { Plugin } from '../../framework/plugin.ts';
 
 export function defaultBinder(client: ApiClient): Plugin {
-  // Made with the first binding: questions about a snapshot bind nothing, and have no client.
+  // The batching client is created on first use, because simulations on a snapshot never bind and have no usable API
+  // client.
   let binding: ApiClient | undefined;
   return {
     name: 'DefaultBinder',

@@ -1,4 +1,4 @@
-/** One node on which room could be made, and the choice between several. */
+/** Selects the preemption victims on a candidate node, and picks the best of several candidate nodes. */
 import { type Pod, type PodDisruptionBudget, matchesLabels, compileLabelSelector } from '@flotilla/api';
 import { priorityOf } from '../../framework/nominations.ts';
 import type { UnschedulablePod } from '../../framework/plugin.ts';
@@ -7,9 +7,9 @@ import type { Place } from '../../nodes/node-table.ts';
 
 export interface Candidate {
   readonly row: number;
-  /** The most important first. */
+  /** The pods to evict, sorted by descending priority and then by ascending start time. */
   readonly victims: readonly Place[];
-  /** Victims that a disruption budget would not allow. */
+  /** The number of victims whose eviction would violate a PodDisruptionBudget. */
   readonly violations: number;
 }
 
@@ -18,11 +18,14 @@ const noVictims: PluginRejection = {
   rejection: { reasons: ['No preemption victims found for incoming pod'], resolvable: false },
 };
 
-/** Sorts after every timestamp: a pod that has not started is the youngest. */
+/**
+ * The placeholder start time of a pod that has not started. It sorts after every real timestamp, so the pod counts as
+ * the newest.
+ */
 const notStarted = '9999';
 const startOf = ({ status }: Pod): string => status?.startTime ?? notStarted;
 
-/** Higher priority first, then the longer running. */
+/** Sorts pods by descending priority. Among pods of equal priority, the one that started earlier comes first. */
 function byImportance(a: Place, b: Place): number {
   const byPriority = priorityOf(b.pod) - priorityOf(a.pod);
   if (byPriority !== 0) return byPriority;
@@ -31,9 +34,9 @@ function byImportance(a: Place, b: Place): number {
 }
 
 /**
- * Finds the fewest pods with a priority under `below` that must be evicted so that the pod fits. All such pods are
- * first removed from the table. If the pod fits then, each one is put back, the most important first, and stays if the
- * pod still fits.
+ * Finds a minimal set of pods, with a priority lower than `below`, whose eviction lets the pending pod fit on a node.
+ * It first removes all such pods from the node table. If the pending pod then fits, it adds them back one by one, most
+ * important first. A pod becomes a victim only if adding it back makes the pending pod stop fitting.
  */
 export function candidateOn(
   row: number,
@@ -63,18 +66,22 @@ export function candidateOn(
   });
 }
 
-/** Each step chooses among the candidates that the earlier steps left equal. Lower is better. */
+/**
+ * The criteria for choosing among candidate nodes, in order. Each criterion breaks the ties that the previous ones
+ * left, and a lower value is better.
+ */
 const preferences: readonly ((candidate: Candidate) => number | string)[] = [
   ({ violations }) => violations,
   ({ victims }) => highestPriority(victims),
-  // Victims with priorities below 0 must not make a longer list look better.
+  // Add 2^31 to each priority. Otherwise negative priorities would give a node with more victims a lower, and so
+  // better, sum.
   ({ victims }) => victims.reduce((sum, { pod }) => sum + priorityOf(pod) + 2 ** 31, 0),
   ({ victims }) => victims.length,
 ];
 
 const highestPriority = (victims: readonly Place[]): number => (victims[0] ? priorityOf(victims[0].pod) : -Infinity);
 
-/** The earliest start time among the most important victims. */
+/** Returns the earliest start time among the candidate's highest-priority victims. */
 function earliestStart({ victims }: Candidate): string {
   const highest = highestPriority(victims);
   const starts = victims.filter(({ pod }) => priorityOf(pod) === highest).map(({ pod }) => startOf(pod));
@@ -94,8 +101,8 @@ export function bestCandidate(candidates: readonly Candidate[]): Candidate | und
 }
 
 /**
- * Splits the victims by whether a disruption budget still allows their eviction. Earlier victims in the list use up a
- * budget first.
+ * Splits the victims by whether their eviction would violate a PodDisruptionBudget. The allowed disruptions of a budget
+ * are used up in the order of `victims`.
  */
 function splitByBudget(
   victims: readonly Place[],
@@ -116,7 +123,7 @@ function splitByBudget(
 function concerns({ metadata, spec, status }: PodDisruptionBudget, { pod }: Place): boolean {
   const { namespace, name, labels } = pod.metadata;
   if (metadata.namespace !== namespace || labels === undefined || spec.selector === undefined) return false;
-  // The budget has counted this pod's eviction already.
+  // A pod listed in `disruptedPods` has already been subtracted from the budget, so do not count it again.
   if (status?.disruptedPods?.[name] !== undefined) return false;
   const selector = compileLabelSelector(spec.selector);
   return selector.length > 0 && matchesLabels(selector, labels);

@@ -1,6 +1,6 @@
 /**
- * DefaultPreemption: a pod that fits nowhere takes the place of pods with lower priority. Of all nodes where that is possible it
- * takes the one where it does the least harm.
+ * The DefaultPreemption plugin evicts lower-priority pods to free capacity for a pod that fits on no node. Among the
+ * nodes where preemption would help, it picks the one where the evictions are least disruptive.
  */
 import { type Pod, podDisruptionBudgets, pods, timestamp, userPriorityMax } from '@flotilla/api';
 import { isConflict, isNotFound } from '@flotilla/api-client';
@@ -12,13 +12,15 @@ import { isPreempted, preemptedCondition } from '../../nodes/preempted.ts';
 import { type Candidate, bestCandidate, candidateOn } from './candidate.ts';
 
 export interface DefaultPreemptionArgs {
-  /** The search ends when it has candidates on this percentage of the nodes. Default: 10. */
+  /**
+   * The number of candidate nodes after which the search may stop, as a percentage of the nodes searched. Default: 10.
+   */
   readonly minCandidateNodesPercentage?: number | undefined;
-  /** The search does not end before it has this many candidates. Default: 100. */
+  /** The minimum number of candidate nodes to find before the search may stop. Default: 100. */
   readonly minCandidateNodesAbsolute?: number | undefined;
   /**
-   * Pods of at least this priority are preempted only by system-critical pods, as in Borg's production band. Not in
-   * kube-scheduler. Default: no such band.
+   * The priority at or above which a pod can be preempted only by system-critical pods, like Borg's production band.
+   * kube-scheduler does not have this option. Default: no such protection.
    */
   readonly productionPriority?: number | undefined;
 }
@@ -34,7 +36,10 @@ const helpless = (message: string, keepNomination = false): PostFilterResult => 
   keepNomination,
 });
 
-/** Whether victims on the pod's nominated node are still ending. Until they are gone, no further victims are chosen. */
+/**
+ * Returns true if earlier victims are still terminating on the pod's nominated node. The pod does not preempt more pods
+ * until they have been deleted.
+ */
 function isBeingHelped(
   { pod, nodes, diagnosis, promisedNode }: UnschedulablePod,
   isEnding: (victim: Pod) => boolean,
@@ -55,7 +60,10 @@ export function defaultPreemption(
   const wantedCandidates = (nodes: number): number =>
     Math.max(Math.trunc((nodes * minCandidateNodesPercentage) / 100), minCandidateNodesAbsolute);
 
-  /** The uids of the victims whose eviction is on its way: the table does not show their end yet. */
+  /**
+   * The UIDs of the victims whose eviction requests are in flight. The node table does not show these pods as
+   * terminating yet.
+   */
   const evicting = new Set<string | undefined>();
   const isEnding = (victim: Pod): boolean => isPreempted(victim) || evicting.has(victim.metadata.uid);
   const end = async (victim: Pod, preemptor: Placement, signal: AbortSignal): Promise<void> => {
@@ -67,7 +75,10 @@ export function defaultPreemption(
     }
   };
 
-  /** Looks at the nodes from a random one on. Ends early once there are enough candidates, one of them without violations. */
+  /**
+   * Searches for candidate nodes, starting at a random node. Stops early once there are enough candidates and at least
+   * one of them violates no PodDisruptionBudget.
+   */
   const search = (unschedulable: UnschedulablePod, rows: readonly number[]) => {
     const budgets = context.cache(podDisruptionBudgets).list();
     const priority = priorityOf(unschedulable.pod);
@@ -117,7 +128,7 @@ export function defaultPreemption(
   };
 }
 
-/** Deletes a victim, and records the reason in a pod condition and an event. */
+/** Deletes a victim, and records the reason in a pod condition and an Event. */
 async function evict(
   victim: Pod,
   { pod: preemptor, node }: Placement,
@@ -139,7 +150,7 @@ async function evict(
     await resource.patch({ namespace, name }, patch, { subresource: 'status', signal });
     await resource.delete({ namespace, name }, { preconditions: { uid } }, { signal });
   } catch (error) {
-    // The victim is gone already, or another pod now has its name.
+    // There is nothing to evict if the victim was already deleted, or was replaced by another pod with the same name.
     if (isNotFound(error) || isConflict(error)) return;
     throw error;
   }

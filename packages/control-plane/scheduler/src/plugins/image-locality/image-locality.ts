@@ -1,6 +1,7 @@
 /**
- * ImageLocality: a node that has a pod's images already is better, the more bytes the better. An image that few nodes
- * have counts less, so that a first node does not attract all replicas.
+ * The ImageLocality plugin prefers nodes that already have the pod's images: the more bytes are present, the higher the
+ * score. An image that only a few nodes have is weighted less, so that the first node to pull it does not attract all
+ * replicas.
  */
 import type { Pod } from '@flotilla/api';
 import { type Plugin, maxNodeScore } from '../../framework/plugin.ts';
@@ -8,19 +9,19 @@ import { oncePerSpec } from '../../nodes/lean-pod.ts';
 import type { NodeTable } from '../../nodes/node-table.ts';
 
 const mebibyte = 1024 * 1024;
-/** Fewer bytes than this are no reason to prefer a node. */
+/** The total size of present images, in bytes, at or below which a node scores 0. */
 const least = 23 * mebibyte;
-/** More bytes for each container than this make no difference. */
+/** The size of present images per container, in bytes, at which a node reaches the maximum score. */
 const mostPerContainer = 1000 * mebibyte;
 
-/** An image that some nodes have. */
+/** One of the pod's images that is present on at least one node. */
 interface PresentImage {
   readonly name: string;
-  /** The part of all nodes that have it. */
+  /** The fraction of all nodes that have the image. */
   readonly spread: number;
 }
 
-/** The name under which a node's status lists an image: one without a tag means `latest`. */
+/** Returns an image name as it appears in a node's status, by appending `:latest` if the name has no tag. */
 function imageName(name: string): string {
   return name.lastIndexOf(':') <= name.lastIndexOf('/') ? `${name}:latest` : name;
 }
@@ -53,7 +54,8 @@ export const imageLocality: Plugin<undefined, readonly PresentImage[]> = {
     return state.length === 0 ? { outcome: 'skip' } : { outcome: 'score', state };
   },
   score(pod, nodes, row, images) {
-    // The state outlives changes of the nodes, so the sizes come from the table.
+    // Read the image sizes from the node table, because the preScore state is cached and is not updated when a node
+    // changes.
     const sizeOf = ({ name }: PresentImage): number => nodes.images.nodesWith(name)?.get(row) ?? 0;
     const bytes = images.reduce((sum, image) => sum + Math.trunc(sizeOf(image) * image.spread), 0);
     const most = mostPerContainer * containerCount(pod);

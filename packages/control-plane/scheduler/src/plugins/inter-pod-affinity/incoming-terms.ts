@@ -1,4 +1,4 @@
-/** The affinity terms of a new pod, compiled once for each pod. */
+/** Compiles the pod affinity and anti-affinity terms of the pod being scheduled, and caches the result for each pod. */
 import { type Pod, matchesLabels } from '@flotilla/api';
 import type { Namespaces } from '../../framework/plugin.ts';
 import type { PodSelection } from '../../nodes/pod-counts.ts';
@@ -7,7 +7,7 @@ import { type PodTerm, compileTerm } from '../../nodes/pod-term.ts';
 export interface IncomingTerms {
   readonly requiredNear: readonly PodTerm[];
   readonly requiredAway: readonly PodTerm[];
-  /** A weight below 0 means anti-affinity. */
+  /** The preferred terms. A positive weight means affinity and a negative weight means anti-affinity. */
   readonly preferred: readonly { readonly term: PodTerm; readonly weight: number }[];
 }
 
@@ -33,7 +33,7 @@ export function incomingTerms(pod: Pod): IncomingTerms {
   return made;
 }
 
-/** The pods that match all of the terms. */
+/** Returns a selection of the pods that match all of the given terms. */
 export function selectPodsByTerms(terms: readonly PodTerm[], namespaces: Namespaces): PodSelection {
   const names = terms.map((term) => namesOf(term, namespaces)).reduce(intersection);
   const selector = terms.flatMap((term) => term.selector);
@@ -41,7 +41,7 @@ export function selectPodsByTerms(terms: readonly PodTerm[], namespaces: Namespa
   return { key, namespaces: names, selector, countsTerminating: true };
 }
 
-/** The namespaces that a term selects now; undefined for all. */
+/** Returns the names of the namespaces that a term currently selects, or undefined if it selects all namespaces. */
 function namesOf(
   { namespaces: named, namespaceSelector }: PodTerm,
   namespaces: Namespaces,

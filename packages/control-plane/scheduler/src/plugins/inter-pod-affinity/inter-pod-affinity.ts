@@ -1,6 +1,6 @@
 /**
- * InterPodAffinity: pods that want to be near others, or away from them. The terms of placed pods count too: a placed
- * pod's anti-affinity keeps new pods out of its domain.
+ * The InterPodAffinity plugin implements pod affinity and anti-affinity. It also honors the terms of pods that are
+ * already placed: a placed pod's anti-affinity keeps matching new pods out of its topology domain.
  */
 import type { Pod } from '@flotilla/api';
 import type { EventsOfInterest } from '../../framework/cluster-event.ts';
@@ -30,24 +30,36 @@ const foeOfOthers: Rejection = {
 };
 
 export interface InterPodAffinityArgs {
-  /** The score of a domain for each pod there that requires pods like this one near it. Default: 1. */
+  /**
+   * The score that a topology domain gains for each pod in it whose required affinity matches the pod being scheduled.
+   * Default: 1.
+   */
   readonly hardPodAffinityWeight?: number | undefined;
-  /** Leaves a pod without preferences of its own unscored. For other pods the terms of placed pods still count. */
+  /**
+   * If true, skips scoring for a pod that has no preferred affinity or anti-affinity terms. For a pod that has such
+   * terms, the terms of placed pods are still scored.
+   */
   readonly ignorePreferredTermsOfExistingPods?: boolean | undefined;
 }
 
-/** Pods by domain, for one topology label. */
+/** The number of matching pods, or the sum of their weights, in each domain of one topology label. */
 interface Neighbors {
-  /** Row → its domain. */
+  /** The domain number of each row. */
   readonly of: Int32Array;
-  /** Domain → sum. */
+  /** The pod count or weighted sum of each domain, indexed by domain number. */
   readonly sums: Float64Array;
 }
 
 interface State {
-  /** Each entry must have, in the node's domain, a pod that the new pod requires. */
+  /**
+   * The counts of matching pods for each required affinity term. A node passes only if its domain has a matching pod
+   * for every term.
+   */
   readonly near: readonly Neighbors[];
-  /** Whether the pod may be the first of its group: it requires pods like itself, and there is none yet. */
+  /**
+   * True if the pod matches its own required affinity and no placed pod does. The pod is then allowed as the first of
+   * its group.
+   */
   readonly mayBegin: boolean;
   readonly away: readonly Neighbors[];
   readonly forbidden: readonly Neighbors[];
@@ -76,8 +88,9 @@ export function interPodAffinity(
     nodeLabelsChanged: () => true,
     namespaceLabelsChanged: () => true,
     podPlaced: (pod, event) => incomingTerms(pod).requiredNear.some((term) => selectsPod(term, event.pod)),
-    // The end of a pod helps when anti-affinity of either pod kept the two apart. When the last pod of a group ends,
-    // the waiting pod may begin the group again.
+    // Removing a pod can unblock the waiting pod if the anti-affinity of either pod kept them apart. It can also help
+    // if the removed pod was the last of the waiting pod's affinity group, because the first pod of a group needs no
+    // match.
     podRemoved: (pod, event) =>
       incomingTerms(pod).requiredAway.some((term) => selectsPod(term, event.pod)) ||
       incomingTerms(event.pod).requiredAway.some((term) => selectsPod(term, pod)) ||
@@ -144,7 +157,10 @@ export function interPodAffinity(
   };
 }
 
-/** The lowest becomes 0, the highest 100; all 0 when they are equal. */
+/**
+ * Scales the scores linearly in place so that the lowest becomes 0 and the highest 100. If all scores are equal, they
+ * become 0.
+ */
 function stretch(scores: Float64Array): void {
   const { lowest, highest } = findScoreBounds(scores);
   const range = highest - lowest;

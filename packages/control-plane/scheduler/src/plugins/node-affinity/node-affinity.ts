@@ -1,6 +1,7 @@
 /**
- * NodeAffinity: nodes that a pod requires (`nodeSelector` too), and nodes that it prefers. `addedAffinity` of the configuration
- * holds for every pod of the profile beside its own.
+ * The NodeAffinity plugin filters nodes by a pod's `nodeSelector` and required node affinity, and scores them by its
+ * preferred node affinity. The configured `addedAffinity` applies to every pod of the profile, in addition to the pod's
+ * own affinity.
  */
 import {
   type Node,

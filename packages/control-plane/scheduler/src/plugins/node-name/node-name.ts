@@ -1,4 +1,4 @@
-/** NodeName: a pod that names its node goes nowhere else. */
+/** The NodeName plugin restricts a pod that sets `spec.nodeName` to that node. */
 import type { Plugin } from '../../framework/plugin.ts';
 import type { Rejection } from '../../framework/rejection.ts';
 

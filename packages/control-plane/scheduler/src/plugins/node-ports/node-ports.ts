@@ -1,4 +1,7 @@
-/** NodePorts: two pods can't have one port of one node. A port on `0.0.0.0` clashes with that port on every address. */
+/**
+ * The NodePorts plugin prevents two pods on a node from using the same host port. A port on `0.0.0.0` conflicts with
+ * the same port on any address.
+ */
 import { clashingHostPort, hostPortsOf } from '@flotilla/api';
 import type { Plugin } from '../../framework/plugin.ts';
 import type { Rejection } from '../../framework/rejection.ts';

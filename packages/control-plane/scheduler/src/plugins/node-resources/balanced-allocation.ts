@@ -1,7 +1,7 @@
 /**
- * NodeResourcesBalancedAllocation: a node is better if the pod brings the used parts of its cpu and memory closer together, so
- * that no node runs out of one while the other lies idle. A node whose balance stays as it is gets 75. A pod that asks for neither
- * changes no balance and is not scored.
+ * The NodeResourcesBalancedAllocation plugin prefers nodes on which the pod brings CPU and memory utilization closer
+ * together, so that a node does not run out of one while the other is idle. A node whose balance would not change
+ * scores 75. A pod that requests neither resource is not scored.
  */
 import { type Plugin, maxNodeScore } from '../../framework/plugin.ts';
 import { type Requests, computePodRequests } from '../../nodes/pod-requests.ts';
@@ -41,13 +41,13 @@ export function nodeResourcesBalancedAllocation({ resources = defaultResources }
   };
 }
 
-/** 100 for equal fractions, down to 50. */
+/** Rates how balanced the utilization fractions of a node's resources are, from 100 (all equal) down to 50. */
 const balanceOf = (fractions: readonly number[]): number =>
   Math.trunc((1 - standardDeviation(fractions)) * maxNodeScore);
 
 /**
- * For two values the result is half their distance. That formula avoids the rounding errors of squares, which could
- * change an integer score.
+ * Returns the population standard deviation. For two values it is computed as half their difference, because the
+ * rounding error from squaring could change an integer score.
  */
 function standardDeviation(values: readonly number[]): number {
   const [first = 0, second] = values;

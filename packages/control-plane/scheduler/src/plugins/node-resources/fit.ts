@@ -1,4 +1,7 @@
-/** NodeResourcesFit: a node must have room for what the pod asks; a strategy says which of those nodes are better. */
+/**
+ * The NodeResourcesFit plugin filters out nodes that lack the resources that a pod requests, and scores the remaining
+ * nodes with a configurable strategy.
+ */
 import type { Pod } from '@flotilla/api';
 import type { NodeHint, QueueingHint } from '../../framework/cluster-event.ts';
 import { goesBefore, priorityOf } from '../../framework/nominations.ts';
@@ -13,13 +16,19 @@ export interface NodeResourcesFitArgs {
   readonly scoringStrategy?: ScoringStrategy | undefined;
   /** Extended resources that the filter does not check, because another component manages them. */
   readonly ignoredResources?: readonly string[] | undefined;
-  /** As `ignoredResources`, by the part before the slash. */
+  /**
+   * Groups of extended resources that the filter does not check. A group is the part of a resource name before the
+   * slash.
+   */
   readonly ignoredResourceGroups?: readonly string[] | undefined;
 }
 
 const defaultStrategy: ScoringStrategy = { type: 'LeastAllocated', resources: defaultResources };
 
-/** @returns undefined when the row has room for everything */
+/**
+ * Checks a node's free resources and pod limit against `requests`.
+ * @returns a rejection that lists the shortfalls, or undefined if the requests fit
+ */
 function lackOf(requests: Requests, nodes: NodeTable, row: number): Rejection | undefined {
   const full = nodes.podCount(row) >= nodes.podCapacity(row);
   let shortfalls: Shortfall[] | undefined;
@@ -38,7 +47,7 @@ function lackOf(requests: Requests, nodes: NodeTable, row: number): Rejection | 
   return { reasons: full ? ['Too many pods', ...reasons] : reasons, resolvable, shortfalls: shortfalls ?? [] };
 }
 
-/** Whether the row would have room for the requests without the pods that `pod` may preempt. */
+/** Returns true if `requests` would fit on the node after `pod` preempted the lower-priority pods there. */
 function couldFreeCapacity(pod: Pod, requests: Requests, nodes: NodeTable, row: number): boolean {
   if (pod.spec.preemptionPolicy === 'Never') return false;
   const lower = [...nodes.podsOn(row)].filter((place) => priorityOf(place.pod) < priorityOf(pod));
@@ -59,7 +68,7 @@ export function nodeResourcesFit(args: NodeResourcesFitArgs = {}): Plugin<Reques
     const { requests } = computePodRequests(pod);
     return ignoresSome ? new Map([...requests].filter(([resource]) => !isIgnored(resource))) : requests;
   };
-  /** The pod's requests, with those of the promised pods that go before it. */
+  /** Returns the pod's requests plus the requests of the nominated pods of equal or higher priority. */
   const wantedBeside = (pod: Pod, nominated: readonly Pod[] = []): Requests => {
     const sums = new Map(wantedOf(pod));
     for (const other of nominated.filter((one) => goesBefore(one, pod))) {
@@ -77,10 +86,12 @@ export function nodeResourcesFit(args: NodeResourcesFitArgs = {}): Plugin<Reques
     const row = nodes.rowOf(event.node);
     if (row === undefined) return false;
     if (!lackOf(wantedOf(pod), nodes, row) && !lackOf(wantedBeside(pod, event.nominated), nodes, row)) return true;
-    // The pod needs new victims, here or elsewhere, when the last one on its promised node has ended and was not enough.
+    // Requeue the pod if the last victim on its nominated node has terminated and the pod still does not fit. It must
+    // preempt again, on this node or another.
     const isNominated = pod.status?.nominatedNodeName === event.node;
     if (isNominated && ![...nodes.podsOn(row)].some((place) => isPreempted(place.pod))) return true;
-    // The end of a pod that preemption could have ended changes nothing.
+    // Removing a lower-priority pod does not improve the chances of preemption, because that pod could already have
+    // been preempted.
     return priorityOf(event.pod) >= priorityOf(pod) && couldFreeCapacity(pod, wantedOf(pod), nodes, row);
   };
 

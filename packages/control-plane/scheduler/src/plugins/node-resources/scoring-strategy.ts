@@ -1,4 +1,7 @@
-/** How the fullness of a node becomes a score: the strategies of NodeResourcesFit, in Kubernetes' whole numbers. */
+/**
+ * Implements the scoring strategies of NodeResourcesFit, which convert a node's resource utilization to a score. They
+ * use the same integer arithmetic as Kubernetes.
+ */
 import { maxNodeScore } from '../../framework/plugin.ts';
 import type { NodeTable } from '../../nodes/node-table.ts';
 import type { Requests } from '../../nodes/pod-requests.ts';
@@ -8,7 +11,7 @@ export interface WeightedResource {
   readonly weight: number;
 }
 
-/** A point of the line from utilization (0 to 100) to score (0 to 10). */
+/** A point on the piecewise linear function that maps utilization (0 to 100) to a score (0 to 10). */
 export interface ShapePoint {
   readonly utilization: number;
   readonly score: number;
@@ -22,13 +25,13 @@ export type ScoringStrategy =
       readonly shape: readonly ShapePoint[];
     };
 
-/** cpu and memory, equally: Kubernetes' default. */
+/** The resources that are scored by default, as in Kubernetes: CPU and memory with equal weight. */
 export const defaultResources: readonly WeightedResource[] = [
   { name: 'cpu', weight: 1 },
   { name: 'memory', weight: 1 },
 ];
 
-/** The amounts that a node would have in use with the pod on it. */
+/** The used and allocatable amounts of one resource on a node, assuming that the pod is placed there. */
 interface Use {
   readonly used: number;
   readonly allocatable: number;
@@ -36,11 +39,17 @@ interface Use {
 
 const usedByAll = new Set(['cpu', 'memory', 'ephemeral-storage']);
 
-/** Whether a resource has a part in a pod's scores. A device that the pod does not ask for must not move them. */
+/**
+ * Returns true if a resource contributes to a pod's node scores. CPU, memory and ephemeral storage always do. Other
+ * resources, such as devices, do only if the pod requests them.
+ */
 export const isScored = (resource: string, requests: Requests): boolean =>
   usedByAll.has(resource) || (requests.get(resource) ?? 0) > 0;
 
-/** @returns undefined for a resource that does not count for this pod and node */
+/**
+ * Returns the usage of a resource on a node, including the pod's request. Returns undefined if the node does not offer
+ * the resource or the resource is not scored for this pod.
+ */
 function useOf(nodes: NodeTable, row: number, resource: string, requests: Requests): Use | undefined {
   const column = nodes.resource(resource);
   const allocatable = column?.allocatable[row] ?? 0;
@@ -59,7 +68,10 @@ function scoreOf(strategy: ScoringStrategy, { used, allocatable }: Use): number 
   }
 }
 
-/** The score at a utilization, on the straight lines between the points. Points give 0 to 10, nodes get 0 to 100. */
+/**
+ * Returns the score for a utilization by interpolating linearly between the points of `shape`. The points' scores (0 to
+ * 10) are scaled to node scores (0 to 100).
+ */
 function onLine(shape: readonly ShapePoint[], utilization: number): number {
   const scale = maxNodeScore / 10;
   const after = shape.findIndex((point) => utilization <= point.utilization);
@@ -71,7 +83,10 @@ function onLine(shape: readonly ShapePoint[], utilization: number): number {
   return from.score * scale + Math.trunc(rise / (to.utilization - from.utilization));
 }
 
-/** @param requests as scoring counts them, with assumed amounts for cpu and memory */
+/**
+ * Returns a node's score under `strategy`, which is the weighted average of its scores for each resource.
+ * @param requests the pod's scoring requests, which include defaults for CPU and memory
+ */
 export function strategyScore(strategy: ScoringStrategy, nodes: NodeTable, row: number, requests: Requests): number {
   let sum = 0;
   let weights = 0;

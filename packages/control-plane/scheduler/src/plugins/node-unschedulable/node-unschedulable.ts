@@ -1,4 +1,7 @@
-/** NodeUnschedulable: a cordoned node takes only pods that tolerate its taint. */
+/**
+ * The NodeUnschedulable plugin keeps pods off cordoned nodes, unless they tolerate the
+ * `node.kubernetes.io/unschedulable` taint.
+ */
 import { type Pod, tolerates } from '@flotilla/api';
 import type { Plugin } from '../../framework/plugin.ts';
 import type { Rejection } from '../../framework/rejection.ts';

@@ -1,4 +1,7 @@
-/** NodeVolumeLimits: a CSI driver says how many volumes it can attach to a node. A volume that several pods use counts once. */
+/**
+ * The NodeVolumeLimits plugin enforces each CSI driver's limit on the number of volumes attached to a node. A volume
+ * that several pods use is counted once.
+ */
 import {
   type CSINode,
   type Pod,
@@ -21,7 +24,10 @@ const rejection: Rejection = {
   remedy: 'another pod would have to release a volume on it',
 };
 
-/** Whether no limit would be passed even if all volumes were different ones of one driver. This needs no look at any claim. */
+/**
+ * Returns true if no limit could be exceeded even in the worst case, where all volumes are distinct and use the same
+ * driver. This fast check does not read any PVC.
+ */
 function isFarFromLimits({ spec }: CSINode, pod: Pod, places: Iterable<Place>): boolean {
   let volumes = pod.spec.volumes?.length ?? 0;
   for (const place of places) volumes += place.pod.spec.volumes?.length ?? 0;
@@ -29,7 +35,7 @@ function isFarFromLimits({ spec }: CSINode, pod: Pod, places: Iterable<Place>): 
 }
 
 export function nodeVolumeLimits({ cache }: Pick<PluginContext, 'cache'>): Plugin {
-  /** A claim without a volume counts as the one that will be made for it. */
+  /** Returns the CSI volume of a PVC. An unbound PVC counts as the volume that will be provisioned for it. */
   const volumeOfClaim = (namespace: string | undefined, name: string, node: CSINode): CsiVolume | undefined => {
     const claim = cache(persistentVolumeClaims).get(nameKey({ namespace, name }));
     if (!claim) return undefined;

@@ -1,4 +1,6 @@
-/** Spread constraints, compiled: which pods are counted, over which domains, on which nodes. */
+/**
+ * Compiles topology spread constraints, and determines which pods, topology domains and nodes each constraint counts.
+ */
 import { createHash } from 'node:crypto';
 import {
   type LabelRequirements,
@@ -22,14 +24,20 @@ export const zoneLabel = 'topology.kubernetes.io/zone';
 
 export type WhenUnsatisfiable = 'DoNotSchedule' | 'ScheduleAnyway';
 
-/** A constraint of the configuration, for pods that have none. The pods that it counts follow from the pod. */
+/**
+ * A spread constraint from the scheduler configuration, applied to pods that define none. It has no selector, because
+ * the selector is derived from the pod's Services and controller.
+ */
 export interface DefaultConstraint {
   readonly topologyKey: string;
   readonly maxSkew: number;
   readonly whenUnsatisfiable: WhenUnsatisfiable;
 }
 
-/** Pods of one service or one owner go to different zones and machines where that is possible. */
+/**
+ * The built-in default constraints. They spread the pods of a Service or controller across nodes and zones where
+ * possible.
+ */
 export const systemDefaults: readonly DefaultConstraint[] = [
   { topologyKey: hostnameLabel, maxSkew: 3, whenUnsatisfiable: 'ScheduleAnyway' },
   { topologyKey: zoneLabel, maxSkew: 5, whenUnsatisfiable: 'ScheduleAnyway' },
@@ -39,9 +47,9 @@ export interface Constraint {
   readonly topologyKey: string;
   readonly maxSkew: number;
   readonly minDomains: number;
-  /** The pods that are counted. */
+  /** The pods that the constraint counts. */
   readonly selection: PodSelection;
-  /** Whether the pod itself is one of them. */
+  /** True if the pod being scheduled matches the constraint's own selector. */
   readonly countsItself: boolean;
   readonly honorsAffinity: boolean;
   readonly honorsTaints: boolean;
@@ -49,7 +57,10 @@ export interface Constraint {
 
 const noPods: PodSelection = { key: 'none', namespaces: new Set(), selector: [], countsTerminating: false };
 
-/** Pods that are being deleted leave their domain. An empty selector counts no pod, as in Kubernetes. */
+/**
+ * Returns the selection of pods that a constraint counts: those in the pod's namespace that match `selector` and are
+ * not terminating. As in Kubernetes, an empty selector counts no pods.
+ */
 function selectionOf({ metadata }: Pod, selector: LabelRequirements): PodSelection {
   if (selector.length === 0) return noPods;
   const namespace = metadata.namespace ?? '';
@@ -57,7 +68,7 @@ function selectionOf({ metadata }: Pod, selector: LabelRequirements): PodSelecti
   return { key, namespaces: new Set([namespace]), selector, countsTerminating: false };
 }
 
-/** The pod's own constraints with the given `whenUnsatisfiable`. */
+/** Compiles the constraints in the pod's spec that have the given `whenUnsatisfiable` value. */
 export function ownConstraints(pod: Pod, whenUnsatisfiable: WhenUnsatisfiable): readonly Constraint[] {
   return (pod.spec.topologySpreadConstraints ?? [])
     .filter((constraint) => constraint.whenUnsatisfiable === whenUnsatisfiable)
@@ -77,7 +88,9 @@ function compile(pod: Pod, constraint: TopologySpreadConstraint): Constraint {
   };
 }
 
-/** `matchLabelKeys` counts only pods that share the pod's own values of those labels. */
+/**
+ * Converts `matchLabelKeys` to label requirements that select pods with the same values for those labels as this pod.
+ */
 function ownValues({ metadata }: Pod, keys: readonly string[] | undefined): LabelRequirements {
   const shared = (keys ?? []).flatMap((key) => {
     const value = metadata.labels?.[key];
@@ -86,7 +99,10 @@ function ownValues({ metadata }: Pod, keys: readonly string[] | undefined): Labe
   return requirementsOfMap(Object.fromEntries(shared));
 }
 
-/** @param selector the pod's group */
+/**
+ * Compiles the default constraints for a pod that defines none.
+ * @param selector selects the pods that belong to the same Services and controller as the pod
+ */
 export function defaultConstraints(
   pod: Pod,
   selector: LabelRequirements,
@@ -105,7 +121,9 @@ export function defaultConstraints(
   }));
 }
 
-/** Row → its domain of the constraint; `noDomain` for a node whose pods the constraint does not count. */
+/**
+ * Returns each row's domain number for the constraint. A node whose pods the constraint does not count gets `noDomain`.
+ */
 export function countedDomains(pod: Pod, nodes: NodeTable, constraint: Constraint, labeled?: Uint8Array): Int32Array {
   const { of } = nodes.domains(constraint.topologyKey);
   return within(within(of, participants(pod, nodes, constraint)), labeled);
@@ -118,7 +136,10 @@ function within(of: Int32Array, mask: Uint8Array | undefined): Int32Array {
   return kept;
 }
 
-/** Row → 1 for the nodes that have the labels of all constraints; undefined when all do. */
+/**
+ * Returns a mask, indexed by row, with 1 for each node that has the topology labels of all constraints. Returns
+ * undefined if every node has them.
+ */
 export function fullyLabeled(nodes: NodeTable, constraints: readonly Constraint[]): Uint8Array | undefined {
   const keys = constraints.map(({ topologyKey }) => topologyKey);
   if (keys.every((key) => nodes.domains(key).labeled === nodes.nodeCount)) return undefined;
@@ -127,7 +148,10 @@ export function fullyLabeled(nodes: NodeTable, constraints: readonly Constraint[
   );
 }
 
-/** Row → 1 for the nodes that take part in a constraint's count; undefined when all do. */
+/**
+ * Returns a mask, indexed by row, with 1 for each node that the constraint's `nodeAffinityPolicy` and
+ * `nodeTaintsPolicy` include. Returns undefined if the policies exclude no nodes.
+ */
 function participants(pod: Pod, nodes: NodeTable, constraint: Constraint): Uint8Array | undefined {
   const { byAffinity, byTaints, byBoth } = nodeFiltersOf(pod);
   const { honorsAffinity, honorsTaints } = constraint;
@@ -140,7 +164,10 @@ interface NodeFilter {
   readonly passes: NodeMatcher;
 }
 
-/** All constraints of a pod share these. A pod may have thousands of constraints, tolerations and terms. */
+/**
+ * Returns the node predicates for a pod's node affinity and tolerations. They are built once and shared by all of the
+ * pod's constraints, because a pod can have thousands of constraints, tolerations and terms.
+ */
 const nodeFiltersOf = oncePerSpec((spec) => {
   const { nodeSelector, affinity, tolerations = [] } = spec;
   const matches = requiredNodeMatcher(spec);

@@ -1,4 +1,7 @@
-/** ScheduleAnyway constraints with their counts: which domain has the fewest pods of the group. */
+/**
+ * Scores nodes for `ScheduleAnyway` spread constraints. A node scores better if its topology domains have fewer
+ * matching pods.
+ */
 import type { Pod } from '@flotilla/api';
 import { findScoreBounds } from '../../framework/normalize.ts';
 import { maxNodeScore } from '../../framework/plugin.ts';
@@ -7,31 +10,34 @@ import { type PodsByRow, addByDomain } from '../../nodes/row-counts.ts';
 import { noDomain } from '../../nodes/topology-domains.ts';
 import { type Constraint, countedDomains, fullyLabeled, hostnameLabel } from './constraint.ts';
 
-/** One constraint's part of a node's score. */
+/** The data needed to compute one constraint's contribution to a node's score. */
 interface Part {
-  /** Row → its domain; `noDomain` for nodes without the label. */
+  /** The domain number of each row, or `noDomain` for a node without the topology label. */
   readonly of: Int32Array;
-  /** The pods of each domain; with `isByRow`, of each row. */
+  /** The number of matching pods, indexed by domain, or by row if `isByRow` is true. */
   readonly pods: Float64Array;
   readonly isByRow: boolean;
-  /** The weight of one pod. */
+  /** The amount that each matching pod adds to a node's raw score. */
   readonly weight: number;
   readonly maxSkew: number;
-  /** The lowest value of this part among the nodes that are scored. */
+  /** The lowest contribution that this constraint makes to the score of any scored node. */
   readonly least: number;
 }
 
 export interface Scoring {
   readonly parts: readonly Part[];
-  /** Row → 1 for the nodes that take part; undefined when all do. */
+  /**
+   * A mask, indexed by row, with 1 for each node that has the topology labels needed to be scored. Undefined if all
+   * nodes are scored.
+   */
   readonly labeled: Uint8Array | undefined;
 }
 
 export interface ScoringInput {
   readonly constraints: readonly Constraint[];
-  /** Whether a node that lacks a label of the constraints gets nothing. */
+  /** If true, a node that lacks the topology label of any constraint scores 0. */
   readonly needsAllLabels: boolean;
-  /** The nodes that fit. */
+  /** The rows of the feasible nodes. */
   readonly rows: Int32Array;
 }
 
@@ -52,7 +58,7 @@ export function prepareSpreadScoring(
       ? { pods: columnOf(byRow, nodes.rowsEnd), present: scored.length }
       : emptyDomains(of, size, scored);
     if (!isByRow) addByDomain(pods, byRow, { of: countedDomains(pod, nodes, constraint, labeled) });
-    // With more domains, each pod weighs more.
+    // As in kube-scheduler, the weight of a pod grows with the logarithm of the number of domains.
     const weight = Math.log(present + 2);
     const allHaveLabel = needsAllLabels || havingLabel === nodes.nodeCount;
     const least = allHaveLabel ? findScoreBounds(pods).lowest * weight + (maxSkew - 1) : 0;
@@ -67,7 +73,10 @@ function columnOf({ rows, pods }: PodsByRow, rowsEnd: number): Float64Array {
   return column;
 }
 
-/** The domains of the given rows start with 0 pods. All other domains are NaN, and stay NaN. */
+/**
+ * Returns the initial pod count of each domain, and the number of domains that contain one of `rows`. Those domains
+ * start at 0. All other domains are NaN, so they remain NaN when pods are added.
+ */
 function emptyDomains(of: Int32Array, size: number, rows: Int32Array): { pods: Float64Array; present: number } {
   const pods = new Float64Array(size).fill(NaN);
   let present = 0;
@@ -80,13 +89,16 @@ function emptyDomains(of: Int32Array, size: number, rows: Int32Array): { pods: F
   return { pods, present };
 }
 
-/** A node's part of the score; a node without the label has none. */
+/** Returns one constraint's contribution to a node's raw score, or 0 if the node lacks the topology label. */
 function partAt({ of, pods, isByRow, weight, maxSkew }: Part, row: number): number {
   const domain = of[row] ?? noDomain;
   return domain === noDomain ? 0 : (pods[isByRow ? row : domain] ?? 0) * weight + (maxSkew - 1);
 }
 
-/** The lower the better; NaN for a node that takes no part. */
+/**
+ * Returns a node's raw spread score, where lower is better. Returns NaN for a node that is excluded because it lacks a
+ * topology label.
+ */
 export function unevennessAt({ parts, labeled }: Scoring, row: number): number {
   if (labeled?.[row] === 0) return NaN;
   let sum = 0;
@@ -94,12 +106,18 @@ export function unevennessAt({ parts, labeled }: Scoring, row: number): number {
   return Math.round(sum);
 }
 
-/** Whether the node is in an emptiest domain of every constraint, so that no node has a lower unevenness. */
+/**
+ * Returns true if, for every constraint, the node is in a domain with the fewest matching pods. No other node can then
+ * have a better spread score.
+ */
 export function isEmptiest({ parts, labeled }: Scoring, row: number): boolean {
   return labeled?.[row] !== 0 && parts.every((part) => partAt(part, row) <= part.least);
 }
 
-/** The emptiest domain gets the highest score. */
+/**
+ * Normalizes raw spread scores in place to the range 0 to 100, inverting them so that the domain with the fewest
+ * matching pods scores highest. NaN becomes 0.
+ */
 export function normalizeUnevenness(scores: Float64Array): void {
   const { lowest: least, highest: most } = findScoreBounds(scores);
   for (let i = 0; i < scores.length; i++) {

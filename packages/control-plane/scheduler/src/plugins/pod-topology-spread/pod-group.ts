@@ -1,4 +1,7 @@
-/** The group that a pod is spread with: what its services and its owner select, all of it at once. */
+/**
+ * Determines which pods the default spread constraints count for a pod: those that match the selectors of all of the
+ * pod's Services and of its controller.
+ */
 import {
   type LabelRequirements,
   type Pod,
@@ -20,12 +23,18 @@ function pairsOf(namespace: string | undefined, labels: StringMap = {}): readonl
   return Object.entries(labels).map(([key, value]) => `${namespace} ${key}=${value}`);
 }
 
-/** Services by one label of their selector: every pod that a service selects has that label. */
+/**
+ * Indexes each Service by one label from its selector. One label is enough, because every pod that the Service selects
+ * has that label.
+ */
 const serviceIndexers = {
   selector: ({ metadata, spec }: Service) => pairsOf(metadata.namespace, spec?.selector).slice(-1),
 };
 
-/** Requirements that select the pod's group; undefined when no service and no owner selects the pod. */
+/**
+ * Creates a function that returns the combined selectors of a pod's Services and controller. The function returns
+ * undefined if the pod has neither.
+ */
 export function createGroupSelector({ cache }: Pick<PluginContext, 'cache'>) {
   const ownSelector = (pod: Pod): LabelRequirements | undefined => {
     const owner = controllerOf(pod);

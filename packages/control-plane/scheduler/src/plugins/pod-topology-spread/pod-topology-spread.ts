@@ -1,7 +1,7 @@
 /**
- * PodTopologySpread: pods of a group are spread evenly over domains (zones, machines). A DoNotSchedule constraint
- * filters, a ScheduleAnyway one scores. Pods that have no constraint get the default ones, over the pods of their
- * service or owner.
+ * The PodTopologySpread plugin spreads matching pods evenly across topology domains such as zones or nodes.
+ * `DoNotSchedule` constraints filter nodes and `ScheduleAnyway` constraints score them. A pod without constraints gets
+ * the default constraints, which count the pods of its Services and controller.
  */
 import type { LabelRequirements, Pod } from '@flotilla/api';
 import type { Plugin } from '../../framework/plugin.ts';
@@ -30,12 +30,12 @@ const unlabeled: Rejection = {
 };
 
 export interface PodTopologySpreadArgs {
-  /** The constraints of pods that have none. Default: the system's own. */
+  /** The constraints for pods that define none. Default: `systemDefaults`, which spreads across nodes and zones. */
   readonly defaultConstraints?: readonly DefaultConstraint[] | undefined;
 }
 
 export interface PodTopologySpreadOptions {
-  /** The labels that select the pod's group, from its services and owner; undefined when it belongs to none. */
+  /** Returns the combined selectors of a pod's Services and controller, or undefined if the pod has neither. */
   readonly groupSelector: (pod: Pod) => LabelRequirements | undefined;
 }
 
@@ -50,9 +50,12 @@ export function podTopologySpread(
     const selector = ofKind.length === 0 ? undefined : groupSelector(pod);
     return selector ? defaultConstraints(pod, selector, ofKind) : [];
   };
-  /** Every binding asks about every pod that waits, so a waiting pod's constraints are compiled once. */
+  /**
+   * Caches the pod selections of each pending pod's constraints, because the queueing hints run for every pending pod
+   * on every binding.
+   */
   const countedBy = new WeakMap<Pod, readonly PodSelection[]>();
-  /** Whether one of the waiting pod's constraints counts the event's pod. */
+  /** Returns true if the pod in the event matches one of the pending pod's `DoNotSchedule` constraints. */
   const isCounted = (pod: Pod, event: { readonly pod: Pod }): boolean => {
     const selections =
       countedBy.get(pod) ??
@@ -89,7 +92,8 @@ export function podTopologySpread(
     preScore(pod, nodes, fitting) {
       const constraints = constraintsOf(pod, 'ScheduleAnyway');
       if (constraints.length === 0) return { outcome: 'skip' };
-      // The system's default constraints still spread pods over machines if nodes have no zone label.
+      // The built-in default constraints do not require all topology labels, so that pods are still spread across nodes
+      // that have no zone label.
       const needsAllLabels = configured !== undefined || (pod.spec.topologySpreadConstraints ?? []).length > 0;
       return {
         outcome: 'score',

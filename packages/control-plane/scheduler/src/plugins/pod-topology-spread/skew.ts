@@ -1,4 +1,7 @@
-/** A DoNotSchedule constraint with its counts: decides whether a domain may take one more pod. */
+/**
+ * Counts the matching pods in each topology domain for `DoNotSchedule` spread constraints. The filter uses the counts
+ * to decide whether another pod would exceed `maxSkew`.
+ */
 import type { Pod } from '@flotilla/api';
 import type { NodeTable } from '../../nodes/node-table.ts';
 import { addByDomain } from '../../nodes/row-counts.ts';
@@ -8,13 +11,16 @@ import { type Constraint, countedDomains, fullyLabeled } from './constraint.ts';
 export interface Skew {
   readonly constraint: Constraint;
   readonly domains: TopologyDomains;
-  /** Domain number → pods on the nodes that take part. */
+  /** The number of matching pods on eligible nodes, indexed by domain number. */
   readonly counts: Float64Array;
-  /** The count of the emptiest domain; 0 while there are fewer domains than `minDomains`. */
+  /** The lowest pod count of any domain, or 0 if there are fewer domains than `minDomains`. */
   readonly least: number;
 }
 
-/** Only nodes that have the labels of all constraints are counted. */
+/**
+ * Counts the matching pods in each domain for every constraint. Only nodes that have the topology labels of all
+ * constraints are included.
+ */
 export function computeSkews(pod: Pod, nodes: NodeTable, constraints: readonly Constraint[]): readonly Skew[] {
   const labeled = fullyLabeled(nodes, constraints);
   return constraints.map((constraint) => {
@@ -25,7 +31,7 @@ export function computeSkews(pod: Pod, nodes: NodeTable, constraints: readonly C
   });
 }
 
-/** 0 for each domain with a node that takes part; NaN for the others. */
+/** Returns the initial pod count of each domain: 0 if the domain has an eligible node, and NaN otherwise. */
 function emptyCounts(of: Int32Array, size: number): Float64Array {
   const counts = new Float64Array(size).fill(NaN);
   for (let row = 0, missing = size; row < of.length && missing > 0; row++) {

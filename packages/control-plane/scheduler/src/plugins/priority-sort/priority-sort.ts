@@ -1,4 +1,7 @@
-/** PrioritySort: higher `spec.priority` first; at equal priority, the pod that has waited longer. */
+/**
+ * The PrioritySort plugin orders the queue by descending `spec.priority`. Among pods of equal priority, the one that
+ * has waited longest comes first.
+ */
 import type { Plugin } from '../../framework/plugin.ts';
 
 export const prioritySort: Plugin = {

@@ -1,4 +1,4 @@
-/** SchedulingGates: a pod with gates waits outside the queue until somebody removes the last one. */
+/** The SchedulingGates plugin keeps a pod out of the active queue until all of its scheduling gates are removed. */
 import type { Plugin } from '../../framework/plugin.ts';
 
 export const schedulingGates: Plugin = {

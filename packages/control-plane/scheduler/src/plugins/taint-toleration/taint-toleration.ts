@@ -1,6 +1,6 @@
 /**
- * TaintToleration: a node with a NoSchedule or NoExecute taint takes only pods that tolerate it; among the others, those with
- * fewer untolerated PreferNoSchedule taints are better.
+ * The TaintToleration plugin filters out nodes with a NoSchedule or NoExecute taint that the pod does not tolerate.
+ * Among the remaining nodes, it prefers those with fewer untolerated PreferNoSchedule taints.
  */
 import { type Pod, type Taint, type Toleration, tolerates } from '@flotilla/api';
 import type { NodeHint } from '../../framework/cluster-event.ts';

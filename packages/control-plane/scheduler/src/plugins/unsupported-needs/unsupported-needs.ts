@@ -1,4 +1,7 @@
-/** UnsupportedNeeds: a pod that asks for devices by claims, or to be scheduled as part of a group, waits and says why. */
+/**
+ * The UnsupportedNeeds plugin rejects pods that use features that this scheduler lacks: resource claims (dynamic
+ * resource allocation) and scheduling groups. Such a pod stays pending with a message that names the feature.
+ */
 import type { Pod } from '@flotilla/api';
 import type { Plugin } from '../../framework/plugin.ts';
 
@@ -11,7 +14,7 @@ function unsupportedNeed({ spec }: Pod): string | undefined {
 
 export const unsupportedNeeds: Plugin = {
   name: 'UnsupportedNeeds',
-  // No cluster event can help such a pod.
+  // No cluster event can make a pod that uses an unsupported feature schedulable.
   events: {},
   preFilter(pod) {
     const need = unsupportedNeed(pod);

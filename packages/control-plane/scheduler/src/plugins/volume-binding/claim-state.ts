@@ -1,4 +1,7 @@
-/** The claims of a pod, grouped by the work that is left before the pod can get a node. */
+/**
+ * Looks up a pod's PVCs and classifies them as bound, waiting for a node to be chosen, or blocking the pod from being
+ * scheduled.
+ */
 import {
   type PersistentVolumeClaim,
   type Pod,
@@ -18,10 +21,10 @@ export type ClaimState =
   | {
       readonly outcome: 'ready';
       readonly bound: readonly PersistentVolumeClaim[];
-      /** These claims get their volumes once the pod has a node. */
+      /** The unbound `WaitForFirstConsumer` PVCs, which are bound to volumes after a node is chosen. */
       readonly waiting: readonly PersistentVolumeClaim[];
     }
-  /** No node can take the pod until a claim changes. */
+  /** The pod cannot be scheduled to any node until one of its PVCs changes. */
   | { readonly outcome: 'blocked'; readonly reason: string };
 
 const blocked = (reason: string): ClaimState => ({ outcome: 'blocked', reason });
@@ -48,7 +51,8 @@ export function computeClaimState(pod: Pod, { cache }: Pick<PluginContext, 'cach
         `PVC ${namespace}/${name} was not created for pod ${namespace}/${pod.metadata.name} (pod is not owner)`,
       );
     }
-    // The volume may be on another node afterwards.
+    // Block the pod while its PersistentVolume is on hold, because the volume may be on a different node when the hold
+    // is released.
     const volume = cache(persistentVolumes).get(claim.spec.volumeName ?? '');
     const hold = volume && readHold(volume);
     if (hold) return blocked(`persistentvolumeclaim ${quoted} is held for ${hold.purpose}`);

@@ -1,4 +1,7 @@
-/** The volumes that a pod's claims would get on a node. All volumes are looked through once for a pod, not once for each node. */
+/**
+ * Determines which volumes a pod's PVCs would be bound to on a given node. The PersistentVolumes are scanned once per
+ * pod rather than once per node.
+ */
 import {
   type Node,
   type NodeMatcher,
@@ -23,7 +26,10 @@ import type { PluginContext } from '../../framework/plugin.ts';
 import type { Rejection } from '../../framework/rejection.ts';
 import type { ClaimState } from './claim-state.ts';
 
-/** A choice for one claim: a volume that exists, or one that is to be made near the node. */
+/**
+ * How one PVC gets its volume: by binding to an existing PersistentVolume, or by provisioning a new one that the node
+ * can access.
+ */
 export type VolumeChoice =
   | { readonly type: 'bind'; readonly claim: PersistentVolumeClaim; readonly volume: PersistentVolume }
   | { readonly type: 'provision'; readonly claim: PersistentVolumeClaim; readonly node: string };
@@ -39,7 +45,7 @@ const noVolume = rejection(
 );
 const noSpace = rejection(
   'node(s) did not have enough free storage',
-  'it needs more storage capacity, or the pod a smaller claim',
+  'it needs more storage capacity, or the pod needs a smaller claim',
 );
 const volumeGone = rejection(
   'node(s) unavailable due to one or more pvc(s) bound to non-existent pv(s)',
@@ -55,29 +61,39 @@ export const isVolumeReachable = (volume: PersistentVolume, node: Node): boolean
 
 export interface NodeVolumesInput {
   readonly state: Extract<ClaimState, { readonly outcome: 'ready' }>;
-  /** The choices for other pods that the caches may not show yet. */
+  /** The volume choices reserved for other pods, which the informer caches may not reflect yet. */
   readonly pending: readonly VolumeChoice[];
 }
 
 export type VolumeChooser = (node: Node) => readonly VolumeChoice[] | Rejection;
 
-/** The ways in which one waiting claim can get a volume. */
+/** The options for giving one unbound PVC a volume. */
 interface Offers {
   readonly claim: PersistentVolumeClaim;
-  /** Volumes that can serve the claim, the smallest first. */
+  /**
+   * The existing PersistentVolumes that satisfy the PVC, smallest first. `isNear` checks whether a node can access the
+   * volume.
+   */
   readonly volumes: readonly { readonly volume: PersistentVolume; readonly isNear: NodeMatcher }[];
-  /** @returns undefined when a new volume can be made near the node */
+  /**
+   * Checks whether a new volume can be provisioned for the node.
+   * @returns the rejection, or undefined if provisioning is possible
+   */
   rejectNew(node: Node): Rejection | undefined;
 }
 
 type Caches = Pick<PluginContext, 'cache'>;
 
-/** The chooser is valid until the caches change. */
+/**
+ * Creates a function that chooses the volumes for a pod's PVCs on a given node, or rejects the node. The function is
+ * valid only until the informer caches change.
+ */
 export function volumeChooser({ state, pending }: NodeVolumesInput, caches: Caches): VolumeChooser {
   const bound = state.bound.flatMap(({ spec }) => caches.cache(persistentVolumes).get(spec.volumeName ?? '') ?? []);
   if (bound.length < state.bound.length) return () => volumeGone;
   const reached = bound.map(reachOf);
-  // The smallest claims go first, so that each gets the smallest volume that will do. A pod may name one claim twice.
+  // Handle the smallest PVCs first, so that each gets the smallest volume that satisfies it. The Set removes
+  // duplicates, because a pod may reference the same PVC twice.
   const waiting = [...new Set(state.waiting)]
     .sort((a, b) => requestedBytes(a) - requestedBytes(b))
     .map((claim) => offersFor(claim, pending, caches));
@@ -135,7 +151,10 @@ function provisioningOf(claim: PersistentVolumeClaim, caches: Caches): Offers['r
   };
 }
 
-/** The choice that was made for a claim before, for another pod or by hand. A claim has one volume, whichever pod uses it. */
+/**
+ * Returns the volume choice that was already made for a PVC, either for another pod or manually. All pods that use the
+ * PVC must use that same choice.
+ */
 function earlierChoice(
   claim: PersistentVolumeClaim,
   claimed: readonly PersistentVolume[],
@@ -163,7 +182,10 @@ function canProvision(storageClass: StorageClass, { metadata }: Node): boolean {
   );
 }
 
-/** The nodes whose storage has room for the claim. Only drivers that publish their capacity are checked. */
+/**
+ * Returns a predicate for the nodes that have enough storage capacity for the PVC. If the CSI driver does not publish
+ * its capacity, every node passes.
+ */
 function spaceFor(
   claim: PersistentVolumeClaim,
   { metadata, provisioner }: StorageClass,

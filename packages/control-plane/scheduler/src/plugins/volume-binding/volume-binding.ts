@@ -1,6 +1,7 @@
 /**
- * VolumeBinding: a pod goes only to nodes that its volumes reach. Claims that wait for their first consumer get a volume near the
- * chosen node: the plugin writes the choice, the volume controller or a driver carries it out, and the pod is bound after that.
+ * The VolumeBinding plugin restricts a pod to the nodes that can access its volumes. It also picks volumes for
+ * `WaitForFirstConsumer` PVCs on the chosen node. The plugin writes that choice to the API, waits for the volume
+ * controller or a driver to bind or provision the volumes, and only then lets the pod be bound.
  */
 import {
   type Node,
@@ -22,7 +23,7 @@ import { type ClaimState, computeClaimState } from './claim-state.ts';
 import { type VolumeChoice, type VolumeChooser, isVolumeReachable, volumeChooser } from './node-volumes.ts';
 
 export interface VolumeBindingArgs {
-  /** How long a pod's volumes may take, before another node is looked for. Default: 600. */
+  /** Seconds to wait for a pod's volumes to be bound before the pod is scheduled again. Default: 600. */
   readonly bindTimeoutSeconds?: number | undefined;
 }
 
@@ -36,7 +37,8 @@ export function volumeBinding(
 ): Plugin<VolumeChooser> {
   const { cache, clock } = context;
   /**
-   * The uid of a pod → the choices for its claims. The chosen volumes count as taken until the store shows the binding.
+   * Maps a pod's UID to the volume choices for its PVCs. The chosen volumes are unavailable to other pods until the
+   * informer caches show them as bound.
    */
   const reserved = new Map<string | undefined, readonly VolumeChoice[]>();
   let table: NodeTable | undefined;
@@ -44,7 +46,9 @@ export function volumeBinding(
   const chooserFor = (state: Ready): VolumeChooser =>
     volumeChooser({ state, pending: [...reserved.values()].flat() }, context);
 
-  /** Whether all claims have their volumes, and every node reaches these. */
+  /**
+   * Returns true if all of the pod's PVCs are bound to volumes without node affinity, so that no filtering is needed.
+   */
   const isAtHomeAnywhere = ({ bound, waiting }: Ready): boolean =>
     waiting.length === 0 &&
     bound.every(({ spec }) => {
@@ -98,7 +102,10 @@ export function volumeBinding(
   };
 }
 
-/** Writes the choices for a pod's claims, and tells from the caches when they have taken effect. */
+/**
+ * Creates the functions that write the volume choices for a pod's PVCs to the API, and that check the informer caches
+ * for whether the PVCs are bound.
+ */
 function claimBinder({ cache, client }: PluginContext) {
   const write = async (choice: VolumeChoice, node: string, signal: AbortSignal): Promise<void> => {
     const { namespace, name, uid, resourceVersion } = choice.claim.metadata;
@@ -116,7 +123,10 @@ function claimBinder({ cache, client }: PluginContext) {
     await client.resource(persistentVolumes).update(bound, { signal });
   };
 
-  /** The node of a placement. @throws when the pod or the node was deleted during the wait */
+  /**
+   * Returns the current Node object for a placement.
+   * @throws OperatingError if the pod or the node was deleted while the pod waited for its volumes
+   */
   const presentNode = ({ pod, node }: Placement): Node => {
     if (cache(pods).get(keyOf(pod))?.metadata.uid !== pod.metadata.uid) {
       throw new OperatingError('POD_GONE', `pod ${keyOf(pod)} was deleted`);
@@ -127,8 +137,9 @@ function claimBinder({ cache, client }: PluginContext) {
   };
 
   /**
-   * Whether the claim has its volume. @throws when the driver rejected the chosen node, or the node does not reach the
-   * volume
+   * Returns true if the PVC is bound to a volume that the node can access.
+   * @throws OperatingError if the PVC was deleted, the driver rejected the chosen node, or the node cannot access the
+   *   bound volume
    */
   const isDone = ({ type, claim }: VolumeChoice, node: Node): boolean => {
     const { name } = node.metadata;

@@ -1,6 +1,7 @@
 /**
- * VolumeRestrictions: only one pod in the cluster may use a claim with the access mode ReadWriteOncePod. Only one pod
- * on a node may use a disk that allows a single writer.
+ * The VolumeRestrictions plugin enforces exclusive access to volumes. A PVC with the access mode ReadWriteOncePod may
+ * be used by only one pod in the cluster. A disk that allows only a single writer cannot be shared by pods on the same
+ * node.
  */
 import { type Pod, type Volume, persistentVolumeClaims } from '@flotilla/api';
 import { nameKey } from '@flotilla/api-client';
@@ -22,19 +23,22 @@ const claimTaken: Rejection = {
   remedy: 'the pod that uses the ReadWriteOncePod claim would have to terminate',
 };
 
-/** A disk's identity → the places through which a pod reaches it → whether the pod needs it there for itself alone. */
+/**
+ * The disks that a pod uses. Maps a disk ID to its endpoints (the RBD monitors, or `''` for other disk types), and each
+ * endpoint to whether the pod needs exclusive access.
+ */
 type Disks = ReadonlyMap<string, ReadonlyMap<string, boolean>>;
 
 interface DiskUse {
   readonly id: string;
-  /** The monitors of an RBD image: two volumes are the same image only if they have one in common. */
+  /** The monitors of an RBD image. Two volumes refer to the same image only if they share at least one monitor. */
   readonly places?: readonly string[];
   readonly readOnly?: boolean | undefined;
 }
 
 function diskUseOf({ gcePersistentDisk: gce, awsElasticBlockStore: aws, iscsi, rbd }: Volume): DiskUse | undefined {
   if (gce) return { id: `gce ${gce.pdName}`, readOnly: gce.readOnly };
-  // Not even readers can share an EBS volume.
+  // `readOnly` is ignored for an EBS volume, because pods cannot share it even when they only read.
   if (aws) return { id: `aws ${aws.volumeID}` };
   if (iscsi) return { id: `iscsi ${iscsi.iqn}`, readOnly: iscsi.readOnly };
   return rbd && { id: JSON.stringify([rbd.pool ?? 'rbd', rbd.image]), places: rbd.monitors, readOnly: rbd.readOnly };
@@ -50,7 +54,7 @@ const disksOf = oncePerSpec(({ volumes = [] }): Disks => {
   return disks;
 });
 
-/** Whether two pods use a disk that they can't share. */
+/** Returns true if two pods use the same disk and at least one of them needs exclusive access. */
 function clash(wanted: Disks, taken: Disks): boolean {
   for (const [id, places] of taken) {
     for (const [place, isExclusive] of places) {
@@ -68,7 +72,7 @@ interface State {
 }
 
 export function volumeRestrictions({ cache }: Pick<PluginContext, 'cache'>): Plugin<State> {
-  /** The keys of the pod's claims that only one pod may have. */
+  /** Returns the `namespace/name` keys of the pod's PVCs that have the access mode ReadWriteOncePod. */
   const soleClaims = (pod: Pod): readonly string[] =>
     listPodClaims(pod)
       .map(({ name }) => nameKey({ namespace: pod.metadata.namespace, name }))

@@ -1,4 +1,6 @@
-/** VolumeZone: a volume with zone or region labels can be used only there. */
+/**
+ * The VolumeZone plugin restricts a pod to the nodes that match the zone and region labels of its PersistentVolumes.
+ */
 import { type Pod, type StringMap, persistentVolumeClaims, persistentVolumes } from '@flotilla/api';
 import { nameKey } from '@flotilla/api-client';
 import type { Plugin, PluginContext } from '../../framework/plugin.ts';
@@ -11,7 +13,10 @@ const rejection: Rejection = {
   remedy: "it would have to be in the zone of the pod's volumes",
 };
 
-/** Label of volumes → the labels under which nodes may carry it. The first one that a node has counts. */
+/**
+ * Maps each topology label of a PersistentVolume to the equivalent node labels. The first of those labels that a node
+ * has is used.
+ */
 const topologyLabels: Readonly<Record<string, readonly string[]>> = {
   'topology.kubernetes.io/zone': ['topology.kubernetes.io/zone'],
   'topology.kubernetes.io/region': ['topology.kubernetes.io/region'],
@@ -30,7 +35,7 @@ interface Zones {
 function zonesOf(labels: StringMap | undefined): readonly Zones[] {
   return Object.entries(topologyLabels).flatMap(([label, names]) => {
     const value = labels?.[label];
-    // A disk that is mirrored names all its zones in one value.
+    // A disk that is replicated across zones lists all of them in one label value, separated by `__`.
     return value === undefined ? [] : [{ labels: names, values: new Set(value.split('__')) }];
   });
 }
@@ -51,7 +56,7 @@ export function volumeZone({ cache }: Pick<PluginContext, 'cache'>): Plugin<read
     },
     filter(_pod, nodes, row, zones) {
       const { labels = {} } = nodes.node(row).metadata;
-      // A node without any such label is in a cluster without zones.
+      // A node without any zone or region label passes, because the cluster is assumed to have no zones.
       if (!Object.keys(topologyLabels).some((label) => label in labels)) return undefined;
       const isInside = ({ labels: names, values }: Zones): boolean => {
         const value = names.map((name) => labels[name]).find((one) => one !== undefined);

@@ -1,4 +1,7 @@
-/** Random nodes and pods that get in each other's way: few labels, small nodes, every kind of rule. */
+/**
+ * Generates random nodes and pods for property tests. To make conflicts likely, it uses few label values, small nodes,
+ * and every kind of scheduling constraint.
+ */
 import type { Node, Pod, PodSpec } from '@flotilla/api';
 import fc from 'fast-check';
 import { node, pod } from '../objects.ts';
@@ -13,7 +16,7 @@ const cpu = fc.constantFrom('100m', '300m', '1', undefined);
 const memory = fc.constantFrom('100Mi', '500Mi', undefined);
 const small = { names: ['small:latest'], sizeBytes: 80 * 2 ** 20 };
 const large = { names: ['large@sha256:0', 'large:1'], sizeBytes: 1500 * 2 ** 20 };
-/** The labels by which volumes know a zone. */
+/** The node zone labels, current and deprecated, that the VolumeZone plugin matches against volumes. */
 const volumeZones = fc.constantFrom(
   {},
   { [zoneLabel]: 'z1' },
@@ -111,7 +114,7 @@ const toleration = fc.record(
   { requiredKeys: ['key'] },
 );
 
-/** A field that most pods don't have. */
+/** Makes a generated field undefined for three out of four pods. */
 const seldom = <T>(arbitrary: fc.Arbitrary<T>): fc.Arbitrary<T | undefined> =>
   fc.oneof({ weight: 3, arbitrary: fc.constant(undefined) }, { weight: 1, arbitrary });
 

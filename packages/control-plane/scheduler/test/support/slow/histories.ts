@@ -1,4 +1,7 @@
-/** Random histories of a cluster, scheduled by the fast scheduler and judged by the slow model after each step. */
+/**
+ * Generates random cluster histories (sequences of pod and node changes), replays them on the real scheduler, and
+ * checks each decision against the simple reference model.
+ */
 import type { Namespace, Node, Pod } from '@flotilla/api';
 import { keyOf } from '@flotilla/api-client';
 import { seededRandomness } from '@flotilla/base';
@@ -13,7 +16,7 @@ const nodeNames = ['n0', 'n1', 'n2', 'n3', 'n4'];
 const namespace = (name: string, labels: Readonly<Record<string, string>>): Namespace =>
   ({ apiVersion: 'v1', kind: 'Namespace', metadata: { name, labels } }) as Namespace;
 const namespaces = [namespace('default', {}), namespace('other', { team: 'x' })];
-/** The plugins keep nothing from one history for the next. */
+/** The default profile. All histories can share it, because the plugins keep no state between them. */
 const profile = standardProfile([
   ...namespaces,
   ...storage.claims,
@@ -24,7 +27,7 @@ const profile = standardProfile([
 
 const step = fc.oneof(
   { weight: 6, arbitrary: fc.record({ op: fc.constant('schedule' as const), draft: podDraft }) },
-  // Equal pods meet the answers that were kept of those before.
+  // The `again` step schedules a copy of the previous pod, which exercises the cache of per-node results.
   { weight: 3, arbitrary: fc.record({ op: fc.constant('again' as const) }) },
   { weight: 1, arbitrary: fc.record({ op: fc.constant('end' as const), which: fc.nat() }) },
   {
@@ -37,7 +40,7 @@ const step = fc.oneof(
   { weight: 1, arbitrary: fc.record({ op: fc.constant('lose' as const), name: fc.constantFrom(...nodeNames) }) },
 );
 
-/** A cluster of a few nodes, and up to `steps` things that happen to it. */
+/** Generates a cluster with a few nodes, and up to `steps` changes to it. */
 export const history = (steps: number) =>
   fc.record({
     seed: fc.nat(),
@@ -46,7 +49,11 @@ export const history = (steps: number) =>
   });
 export type History = ReturnType<typeof history> extends fc.Arbitrary<infer T> ? T : never;
 
-/** @returns how many decisions were compared. @throws Error naming the pod and both answers where they differ */
+/**
+ * Replays a history and compares each scheduling decision with the reference model.
+ * @returns the number of decisions that were compared
+ * @throws Error if a decision differs; the message names the pod and both results
+ */
 export function replay({ seed, nodes: first, steps }: History): number {
   const table = new NodeTable();
   const nodes = new Map<string, Node>();

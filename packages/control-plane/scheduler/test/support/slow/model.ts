@@ -1,6 +1,6 @@
 /**
- * Scheduling as a reader of the documentation would write it: plain objects, loops over everything, nothing kept. The fast
- * scheduler must give the same answers.
+ * A simple reference model of scheduling, written directly from the Kubernetes documentation with plain objects, full
+ * scans and no caching. The real scheduler must produce the same results.
  */
 import type {
   LabelSelector,
@@ -60,7 +60,10 @@ interface Amounts {
   readonly memory: number;
 }
 
-/** The generated pods have one container. */
+/**
+ * Returns a pod's CPU and memory requests, with scoring defaults if `assumed` is true. It reads only the first
+ * container, because generated pods have just one.
+ */
 function requestsOf({ spec }: Pod, { assumed }: { readonly assumed: boolean }): Amounts {
   const { cpu, memory } = spec.containers[0]?.resources?.requests ?? {};
   return {
@@ -99,7 +102,7 @@ export class SlowModel {
     );
   }
 
-  /** The total score of each node among those that fit. */
+  /** Returns the total score of each node in `fitting`. */
   totals(pod: Pod, fitting: readonly Node[]): readonly number[] {
     const parts = [
       { weight: 3, scores: this.#taintScores(pod, fitting) },
@@ -187,7 +190,7 @@ export class SlowModel {
     });
   }
 
-  /** Whether a term of `owner` means `other`. */
+  /** Returns true if an affinity term of the pod `owner` selects the pod `other`. */
   #means(term: PodAffinityTerm, owner: Pod, other: Pod): boolean {
     const { namespace = '' } = other.metadata;
     const { namespaces = [], namespaceSelector, labelSelector } = term;
@@ -198,7 +201,7 @@ export class SlowModel {
     return selects(labelSelector, labelsOf(other));
   }
 
-  /** The pods that are in a node's domain. */
+  /** Returns the pods that are in the same topology domain as `node`, for the term's topology key. */
   #near({ topologyKey }: PodAffinityTerm, node: Node): readonly Pod[] {
     const domain = labelsOf(node)[topologyKey];
     if (domain === undefined) return [];

@@ -1,4 +1,7 @@
-/** The storage of every random cluster. It is the same in all of them; the nodes and the volumes of the pods vary. */
+/**
+ * Defines the storage objects that every randomly generated cluster shares. Only the nodes and the pods' choice of
+ * volumes vary.
+ */
 import type { CSINode, PersistentVolume, PersistentVolumeClaim, StorageClass, Volume } from '@flotilla/api';
 
 export interface Storage {
@@ -85,7 +88,7 @@ export const storage: Storage = {
   csiNodes: [takes('n0', 1), takes('n1', 1), takes('n2', 2)],
 };
 
-/** The volumes among which a pod chooses. */
+/** The volumes from which a generated pod's volumes are drawn. */
 export const podVolumes: readonly Volume[] = [
   ...storage.claims.map(({ metadata: { name } }) => ({ name, persistentVolumeClaim: { claimName: name } })),
   { name: 'read', gcePersistentDisk: { pdName: 'one', readOnly: true } },

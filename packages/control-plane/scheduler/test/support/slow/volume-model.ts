@@ -1,4 +1,4 @@
-/** The slow model of VolumeBinding, VolumeZone, VolumeRestrictions and NodeVolumeLimits. */
+/** The simple reference model for VolumeBinding, VolumeZone, VolumeRestrictions and NodeVolumeLimits. */
 import type { Node, PersistentVolume, PersistentVolumeClaim, Pod } from '@flotilla/api';
 import { oldZoneLabel, storage, zoneLabel } from './storage.ts';
 
@@ -58,7 +58,10 @@ function isInZone({ metadata }: PersistentVolume, node: Node): boolean {
 const gibibytes = (amounts: Readonly<Record<string, string>> | undefined): number =>
   Number.parseInt(amounts?.['storage'] ?? '0', 10);
 
-/** Tries every way to give each claim a free volume of its own, or a new one. */
+/**
+ * Returns true if every PVC can get a distinct available volume or a newly provisioned one on the node. It tries all
+ * assignments.
+ */
 function canAllBeServed(
   [claim, ...rest]: readonly PersistentVolumeClaim[],
   node: Node,
