@@ -1,6 +1,6 @@
 /**
- * Assertions that stay on in production. A failed assertion is a bug of ours, never bad input. It must stop the
- * component, so do not catch the error.
+ * Assertions that remain enabled in production. A failed assertion indicates a bug in Flotilla, never invalid input. It
+ * must stop the component, so do not catch the error.
  */
 
 /** Thrown when an assertion fails. */

@@ -1,9 +1,9 @@
 /**
- * Operating errors: what can go wrong in a healthy program. Each has a stable `code` that callers match
- * on, a message that says what to do, and the `cause` it came from.
+ * Defines operating errors, which are failures that can occur in a correct program. Each has a stable `code` for
+ * callers to match on, a message that tells the user what to do, and the underlying `cause`.
  */
 
-/** An error that can happen in a correct program; never a bug. */
+/** An expected runtime failure, as opposed to a bug in the program. Callers identify it by its `code`. */
 export class OperatingError extends Error {
   override readonly name = 'OperatingError';
   readonly code: string;
@@ -14,7 +14,10 @@ export class OperatingError extends Error {
   }
 }
 
-/** The message of any thrown value. `JSON.parse` quotes the text around a fault, which may be a credential, so that part is left out. */
+/**
+ * Returns the message of any thrown value. For a `JSON.parse` error it omits the quoted excerpt of the input, which
+ * could contain a credential.
+ */
 export function errorMessageOf(thrown: unknown): string {
   if (thrown instanceof SyntaxError && thrown.message.endsWith(' is not valid JSON')) {
     const character = /^Unexpected token ('.')/su.exec(thrown.message)?.[1];
@@ -23,15 +26,15 @@ export function errorMessageOf(thrown: unknown): string {
   return thrown instanceof Error ? thrown.message : String(thrown);
 }
 
-/** The `code` of a thrown value, if it has one (Node's system errors do). */
+/** Returns the string `code` of a thrown value, such as a Node system error, or undefined if it has none. */
 export function errorCodeOf(thrown: unknown): string | undefined {
   if (typeof thrown !== 'object' || thrown === null || !('code' in thrown)) return undefined;
   return typeof thrown.code === 'string' ? thrown.code : undefined;
 }
 
 /**
- * Prevents an unhandled rejection from a promise that is awaited later, or only by some callers. Whoever awaits it still gets the
- * error. Not for a promise that nobody awaits.
+ * Prevents an unhandled rejection for a promise that is awaited later, or only by some callers. Code that awaits the
+ * promise still receives the error. Do not use it for a promise that is never awaited, because the error would be lost.
  */
 export function markHandled(promise: Promise<unknown>): void {
   promise.catch(() => undefined);

@@ -1,6 +1,6 @@
 /**
- * Imports a user-supplied module. Scripts loaded from V8's code cache cannot use `import()`, so the program's entry
- * file, which is never cached, provides its own.
+ * Imports user-supplied modules. A script that is loaded from V8's code cache cannot use `import()`. The program's
+ * entry file is never cached, so it registers its own `import()` through `lendImport` for the rest of the code to use.
  */
 type Import = (url: string) => Promise<unknown>;
 
@@ -10,7 +10,10 @@ export function lendImport(load: Import): void {
   Reflect.set(globalThis, lent, load);
 }
 
-/** @param url `file:///…` */
+/**
+ * Dynamically imports a module.
+ * @param url the module's `file:` URL
+ */
 export function importModule(url: string): Promise<unknown> {
   const load = Reflect.get(globalThis, lent) as Import | undefined;
   return load ? load(url) : import(url);

@@ -1,4 +1,7 @@
-/** Code that all packages share: time, randomness, errors, logging, options and other basics. */
+/**
+ * The public API of the base package, which all other packages use: time, randomness, errors, logging, options and
+ * other basics.
+ */
 export { AssertionFailure, assert, unreachable } from './assert.ts';
 export { type AsyncQueue, createAsyncQueue } from './async/async-queue.ts';
 export { type Backoff, type BackoffOptions, createBackoff } from './async/backoff.ts';

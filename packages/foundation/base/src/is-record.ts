@@ -6,12 +6,12 @@ export function isRecord(value: unknown): value is JsonObject {
   return typeof value === 'object' && value !== null && !Array.isArray(value);
 }
 
-/** The mappings in a list. Empty when the value is not a list. */
+/** Returns the elements of an array that are objects, or an empty array if `value` is not an array. */
 export function recordsInList(value: unknown): readonly JsonObject[] {
   return Array.isArray(value) ? value.filter(isRecord) : [];
 }
 
-/** The value if it is a string, else the empty string. */
+/** Returns `value` if it is a string, and the empty string otherwise. */
 export function stringOrEmpty(value: unknown): string {
   return typeof value === 'string' ? value : '';
 }

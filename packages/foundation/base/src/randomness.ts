@@ -1,20 +1,20 @@
 /**
- * Randomness as a parameter: the system's in production, a seeded generator wherever a run must be
- * replayed from one integer.
+ * Defines an injectable source of randomness. Production code uses the system's secure generator. Tests and simulations
+ * use a seeded generator, so that a run can be replayed from its seed.
  */
 import { randomBytes, randomInt } from 'node:crypto';
 
 export interface Randomness {
-  /** Uniform in [0, 1). */
+  /** Returns a uniformly distributed number in the range [0, 1). */
   next(): number;
-  /** `length` random bytes. */
+  /** Returns `length` random bytes. */
   bytes(length: number): Uint8Array;
 }
 
 /** Cryptographically secure randomness. */
 export const systemRandomness: Randomness = {
-  // A call to OpenSSL takes microseconds, so both functions draw from a buffer of random bytes. `randomInt` has its
-  // own.
+  // Each call into OpenSSL takes microseconds, so both functions use buffered random bytes. `bytes` uses the pool
+  // below, and Node's `randomInt` has an internal buffer.
   next: () => randomInt(2 ** 47) / 2 ** 47,
   bytes: (length) => (length > poolBytes ? randomBytes(length) : fromPool(length)),
 };
@@ -29,7 +29,7 @@ function fromPool(length: number): Uint8Array {
   return bytes;
 }
 
-/** A deterministic generator (mulberry32): the same seed gives the same sequence on every machine. */
+/** Creates a deterministic generator (mulberry32). The same seed gives the same sequence on every machine. */
 export function seededRandomness(seed: number): Randomness {
   let state = seed >>> 0;
   const uint32 = (): number => {

@@ -1,6 +1,9 @@
-/** Adds the usual cause and its remedy to a message that names only an errno. */
+/** Appends the likely cause and a remedy to error messages that only report a system error code (errno). */
 
-/** The first match counts. Node's errors have the code, and the programs that we run print the C library's text. */
+/**
+ * Pairs of a message pattern and its explanation. The first matching pattern is used. A pattern may match both the
+ * errno name, which Node's errors contain, and the C library's error text, which external programs print.
+ */
 const explanations: readonly (readonly [RegExp, string])[] = [
   [/ENOSPC.*file watchers/s, 'the limit of watched files is reached: raise the sysctl fs.inotify.max_user_watches'],
   [/EMFILE.*\bwatch\b/s, 'too many programs watch files: raise the sysctl fs.inotify.max_user_instances'],
@@ -34,10 +37,16 @@ const explanations: readonly (readonly [RegExp, string])[] = [
   ],
 ];
 
-/** An event may quote a megabyte of a pod's spec, and the time of a search grows with the square of the length. */
+/**
+ * The number of characters at the start of a message that are searched. The patterns can take quadratic time, and an
+ * Event's message may quote a megabyte of a pod's spec.
+ */
 const maxSearchedLength = 4096;
 
-/** Returns the message with an explanation at its end, or unchanged if none is known or it has one already. */
+/**
+ * Appends an explanation of the system error to a message. Returns the message unchanged if no pattern matches or if it
+ * already contains the explanation.
+ */
 export function explainSystemError(message: string): string {
   const searched = message.slice(0, maxSearchedLength);
   const [, explanation = ''] = explanations.find(([pattern]) => pattern.test(searched)) ?? [];

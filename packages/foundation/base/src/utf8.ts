@@ -1,9 +1,10 @@
 /**
- * The text of UTF-8 bytes, in which invalid sequences become U+FFFD. An absent field of a protobuf message is the empty text, and
- * a text is returned as it is.
+ * Decodes UTF-8 bytes to a string, replacing invalid sequences with U+FFFD. A missing value, such as an absent protobuf
+ * field, gives the empty string. A string is returned unchanged.
  */
 export function decodeUtf8(bytes: Uint8Array | string | null | undefined): string {
   if (typeof bytes === 'string') return bytes;
-  // protobufjs gives an absent field as an empty array, which has no `buffer`.
+  // Check the length first, because protobufjs represents an absent bytes field as an empty array, which has no
+  // `buffer`.
   return bytes?.length ? Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength).toString() : '';
 }

@@ -1,3 +1,4 @@
+/** Tests `createAsyncQueue`: ordering, the capacity limit, and how iteration ends. */
 import t from 'tap';
 import { createAsyncQueue } from '@flotilla/base';
 
@@ -7,7 +8,7 @@ async function drain<T>(queue: AsyncIterable<T>): Promise<T[]> {
   return items;
 }
 
-t.test('items come out in the order they went in, and the end after them', async (t) => {
+t.test('an AsyncQueue yields its items in FIFO order and finishes after the last one once end is called', async (t) => {
   const queue = createAsyncQueue<number>(Infinity);
   const drained = drain(queue);
   for (let i = 0; i < 5; i++) queue.push(i);
@@ -16,14 +17,14 @@ t.test('items come out in the order they went in, and the end after them', async
   t.equal(queue.push(9), false, 'an ended queue takes nothing');
 });
 
-t.test('a full queue refuses instead of growing', (t) => {
+t.test('AsyncQueue.push returns false when the queue is full', (t) => {
   const queue = createAsyncQueue<number>(2);
   t.same([queue.push(1), queue.push(2), queue.push(3)], [true, true, false]);
   t.equal(queue.size, 2);
   t.end();
 });
 
-t.test('a failure arrives after the items that were queued before it', async (t) => {
+t.test('AsyncQueue.fail rejects the consumer only after it has read the items that were already queued', async (t) => {
   const queue = createAsyncQueue<number>(Infinity);
   queue.push(1);
   queue.fail(new Error('broken'));
@@ -32,7 +33,7 @@ t.test('a failure arrives after the items that were queued before it', async (t)
   await t.rejects(iterator.next(), { message: 'broken' });
 });
 
-t.test('a consumer that leaves ends the queue for its producers', async (t) => {
+t.test('AsyncQueue.push returns false after the consumer has stopped iterating', async (t) => {
   const queue = createAsyncQueue<number>(Infinity);
   queue.push(1);
   for await (const _item of queue) break;

@@ -1,3 +1,6 @@
+/**
+ * Tests the functions that replace files atomically: `writeFileAtomically`, `writeFileDurably` and `writeOutputFile`.
+ */
 import {
   closeSync,
   mkdirSync,
@@ -22,7 +25,7 @@ const writers: Record<string, Write> = {
 };
 
 for (const [name, write] of Object.entries(writers)) {
-  t.test(`${name} replaces a file, and a reader that has it open keeps the old content`, async (t) => {
+  t.test(`${name} replaces a file while a reader that already opened it still sees the old content`, async (t) => {
     const directory = t.testdir({ file: 'old' });
     const file = join(directory, 'file');
     const reader = openSync(file, 'r');
@@ -33,7 +36,7 @@ for (const [name, write] of Object.entries(writers)) {
     t.strictSame(readdirSync(directory), ['file']);
   });
 
-  t.test(`${name} makes the file private, unless a mode is given`, async (t) => {
+  t.test(`${name} creates the file with mode 0600 unless another mode is given`, async (t) => {
     const file = join(t.testdir({ file: 'old' }), 'file');
     await write(file, 'secret');
     t.equal(statSync(file).mode & 0o777, 0o600);
@@ -41,7 +44,7 @@ for (const [name, write] of Object.entries(writers)) {
     t.equal(statSync(file).mode & 0o777, 0o700);
   });
 
-  t.test(`${name} follows no symbolic link at the file's or the temporary path`, async (t) => {
+  t.test(`${name} does not follow a symbolic link at the target path or the temporary path`, async (t) => {
     const directory = t.testdir({ victim: 'untouched' });
     const [file, temporary] = [join(directory, 'file'), join(directory, 'file.part')];
     for (const link of [file, temporary]) symlinkSync('victim', link);
@@ -59,7 +62,7 @@ for (const [name, write] of Object.entries(writers)) {
   });
 }
 
-t.test('a stream replaces the file only when it has ended', async (t) => {
+t.test('writeFileDurably replaces the file only after the content stream has ended', async (t) => {
   const file = join(t.testdir({ file: 'old' }), 'file');
   async function* chunks(): AsyncGenerator<Buffer> {
     yield Buffer.from('first ');
@@ -70,7 +73,7 @@ t.test('a stream replaces the file only when it has ended', async (t) => {
   t.equal(readFileSync(file, 'utf8'), 'first second');
 });
 
-t.test('a stream that fails leaves the old file and nothing else', async (t) => {
+t.test('writeFileDurably keeps the old file and leaves no temporary file if the content stream fails', async (t) => {
   const directory = t.testdir({ file: 'old' });
   async function* chunks(): AsyncGenerator<Buffer> {
     yield Buffer.from('first');
@@ -81,34 +84,40 @@ t.test('a stream that fails leaves the old file and nothing else', async (t) => 
   t.strictSame(readdirSync(directory), ['file']);
 });
 
-t.test('concurrent writes of one file leave one of the contents whole', async (t) => {
-  const file = join(t.testdir(), 'file');
-  await Promise.all([writeFileDurably(file, 'aaaa'), writeFileDurably(file, Buffer.from('bb'))]);
-  t.match(readFileSync(file, 'utf8'), /^(aaaa|bb)$/);
-});
+t.test(
+  'after concurrent writeFileDurably calls on one file, the file holds the complete content of one of them',
+  async (t) => {
+    const file = join(t.testdir(), 'file');
+    await Promise.all([writeFileDurably(file, 'aaaa'), writeFileDurably(file, Buffer.from('bb'))]);
+    t.match(readFileSync(file, 'utf8'), /^(aaaa|bb)$/);
+  },
+);
 
 async function* chunks(text: string, failure?: Error): AsyncGenerator<Buffer> {
   yield Buffer.from(text);
   if (failure) throw failure;
 }
 
-t.test('an output file is replaced only by the complete content, also through links', async (t) => {
-  const directory = t.testdir({ real: { file: 'old' } });
-  const at = (name: string): string => join(directory, name);
-  symlinkSync('real/file', at('link'));
-  symlinkSync(at('link'), at('chain'));
-  symlinkSync('real/new', at('dangling'));
-  for (const name of ['real/file', 'link', 'chain', 'dangling'])
-    await t.rejects(writeOutputFile(at(name), chunks('part', new Error('broken'))), { message: 'broken' });
-  t.strictSame([readdirSync(at('real')), readFileSync(at('real/file'), 'utf8')], [['file'], 'old']);
-  for (const name of ['chain', 'dangling']) await writeOutputFile(at(name), chunks(name));
-  t.strictSame(
-    [readlinkSync(at('link')), readFileSync(at('real/file'), 'utf8'), readFileSync(at('real/new'), 'utf8')],
-    ['real/file', 'chain', 'dangling'],
-  );
-});
+t.test(
+  'writeOutputFile replaces a file only with complete content, including when the path is a symbolic link',
+  async (t) => {
+    const directory = t.testdir({ real: { file: 'old' } });
+    const at = (name: string): string => join(directory, name);
+    symlinkSync('real/file', at('link'));
+    symlinkSync(at('link'), at('chain'));
+    symlinkSync('real/new', at('dangling'));
+    for (const name of ['real/file', 'link', 'chain', 'dangling'])
+      await t.rejects(writeOutputFile(at(name), chunks('part', new Error('broken'))), { message: 'broken' });
+    t.strictSame([readdirSync(at('real')), readFileSync(at('real/file'), 'utf8')], [['file'], 'old']);
+    for (const name of ['chain', 'dangling']) await writeOutputFile(at(name), chunks(name));
+    t.strictSame(
+      [readlinkSync(at('link')), readFileSync(at('real/file'), 'utf8'), readFileSync(at('real/new'), 'utf8')],
+      ['real/file', 'chain', 'dangling'],
+    );
+  },
+);
 
-t.test('a descriptor or a device as the output file is appended to', async (t) => {
+t.test('writeOutputFile appends to a file descriptor path or a device instead of replacing it', async (t) => {
   const file = join(t.testdir({ log: 'earlier ' }), 'log');
   const descriptor = openSync(file, 'a');
   t.teardown(() => closeSync(descriptor));

@@ -1,4 +1,7 @@
-/** Runs `support/child-process-cases.ts` with each interpreter that can close descriptors, in a process that has descriptors to leak. */
+/**
+ * Tests that `spawn` leaks no file descriptors. It runs `support/child-process-cases.ts` once for each wrapper
+ * interpreter (Perl, bash and BusyBox), in a process that has inheritable descriptors open.
+ */
 import { spawnSync } from 'node:child_process';
 import { closeSync, openSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
@@ -8,7 +11,10 @@ const cases = fileURLToPath(new URL('./support/child-process-cases.js', import.m
 const secret = openSync(cases, 'r');
 t.teardown(() => closeSync(secret));
 
-/** Node marks its first 16 descriptors close-on-exec at startup, so only the higher ones can leak. */
+/**
+ * The stdio of the test process, with extra open descriptors at 7, 40 and 300. Node marks its first 16 descriptors
+ * close-on-exec at startup, so only the higher ones can leak.
+ */
 const stdio = Array.from({ length: 301 }, (_, fd) => (fd < 3 ? 'pipe' : [7, 40, 300].includes(fd) ? secret : 'ignore'));
 
 /** Runs Node in a mount namespace in which the given programs are not executable. */
@@ -41,7 +47,7 @@ for (const [interpreter, hidden, skip] of [
   ['busybox', ['perl', 'bash'], noHiding || noBusybox],
 ] as const) {
   await t.test(
-    `through ${interpreter}, a child inherits no descriptors and is otherwise as Node starts it`,
+    `spawn with the ${interpreter} wrapper leaks no file descriptors and otherwise behaves like Node's spawn`,
     { skip },
     async (t) => {
       const { status, stderr } = nodeWithout(hidden, [cases, interpreter]);
@@ -50,8 +56,12 @@ for (const [interpreter, hidden, skip] of [
   );
 }
 
-await t.test('without any of them nothing is started, and the error names them', { skip: noHiding }, async (t) => {
-  const { status, stderr } = nodeWithout(['perl', 'bash', 'busybox'], [cases]);
-  t.equal(status, 1);
-  t.match(stderr, /install perl, bash or busybox/);
-});
+await t.test(
+  'spawn fails with an error that names perl, bash and busybox if none of them is installed',
+  { skip: noHiding },
+  async (t) => {
+    const { status, stderr } = nodeWithout(['perl', 'bash', 'busybox'], [cases]);
+    t.equal(status, 1);
+    t.match(stderr, /install perl, bash or busybox/);
+  },
+);

@@ -1,7 +1,8 @@
+/** Tests `endAll` and `endAfter`, which run every cleanup step even if some steps fail. */
 import t from 'tap';
 import { endAfter, endAll } from '@flotilla/base';
 
-t.test('every step is taken, in order, whichever fails, and the first failure is told', async (t) => {
+t.test('endAll and endAfter run every step in order despite failures, and throw the first error', async (t) => {
   const taken: string[] = [];
   const steps = [
     () => void taken.push('ports'),
@@ -22,7 +23,7 @@ t.test('every step is taken, in order, whichever fails, and the first failure is
   t.strictSame(taken, ['ports', 'log', 'state', 'timers']);
 });
 
-t.test('without a failure it just ends', async (t) => {
+t.test('endAll resolves when no step fails', async (t) => {
   let isOver = false;
   await endAll([() => void (isOver = true)]);
   t.ok(isOver);

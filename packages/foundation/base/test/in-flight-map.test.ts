@@ -1,8 +1,9 @@
+/** Tests `InFlightMap`: iteration during changes, and that deleted entries are garbage collected promptly. */
 import { execFileSync } from 'node:child_process';
 import { InFlightMap } from '@flotilla/base';
 import t from 'tap';
 
-t.test('an iteration sees the changes that are made during it', async (t) => {
+t.test('iterating over an InFlightMap sees the entries that are added and deleted during the iteration', async (t) => {
   const map = new InFlightMap<number, number>();
   map.set(0, 0);
   let last = 0;
@@ -13,7 +14,7 @@ t.test('an iteration sees the changes that are made during it', async (t) => {
   t.strictSame([last, map.size], [500, 0]);
 });
 
-t.test('deleted entries die in the young generation', async (t) => {
+t.test('entries deleted from an InFlightMap are freed by a minor garbage collection', async (t) => {
   const program = `
     import { InFlightMap } from ${JSON.stringify(new URL('../dist/cache/in-flight-map.js', import.meta.url))};
     const map = new InFlightMap();

@@ -1,7 +1,8 @@
+/** Tests the parsing of IPv4 and IPv6 CIDR ranges. */
 import { parseIpRange, parseIpv4Range } from '@flotilla/base';
 import t from 'tap';
 
-void t.test('a range keeps the address as it was written, beside its two ends', (t) => {
+void t.test('parseIpRange and parseIpv4Range return the address as written along with the bounds of the range', (t) => {
   t.strictSame(parseIpRange('::1:2/112'), {
     family: 'IPv6',
     address: 0x1_0002n,
@@ -14,7 +15,7 @@ void t.test('a range keeps the address as it was written, beside its two ends', 
   t.end();
 });
 
-void t.test('a text that is no range is refused', (t) => {
+void t.test('parseIpRange and parseIpv4Range return undefined for a string that is not a valid CIDR range', (t) => {
   const texts = ['', '10.0.0.0', '10.0.0.0/', '10.0.0.0/33', '10.0.0.0/8/8', '10.0.0/8', '::/129', 'fe80::1%eth0/64'];
   for (const text of texts) t.equal(parseIpRange(text) ?? parseIpv4Range(text), undefined, text);
   t.equal(parseIpv4Range('::/0'), undefined, 'a range of IPv6 is none of IPv4');

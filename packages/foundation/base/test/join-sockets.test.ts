@@ -1,3 +1,4 @@
+/** Tests `joinSockets`, which proxies data between two TCP connections, when one connection closes or is reset. */
 import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
 import { type AddressInfo, type Server, type Socket, connect, createServer } from 'node:net';
@@ -13,37 +14,41 @@ async function portOf(test: Test, server: Server): Promise<number> {
   return (server.address() as AddressInfo).port;
 }
 
-t.test('what was not written yet when one side has ended and closed still arrives', async (t) => {
-  let between: Socket | undefined;
-  let sent = 0;
-  let upstreamClosed: Promise<unknown> = Promise.resolve();
-  const answering = createServer({ allowHalfOpen: true }, (socket) => {
-    const piece = Buffer.alloc(4096, 'x');
-    const send = (): void => {
-      // The system takes no more, because the client does not read.
-      if ((between?.writableLength ?? 0) > 0) return void socket.end();
-      sent += piece.length;
-      socket.write(piece, () => setImmediate(send));
-    };
-    socket.resume().once('end', send);
-  });
-  const port = await portOf(t, answering);
-  const joining = createServer({ allowHalfOpen: true }, (client) => {
-    between = client;
-    const upstream = connect({ port, host: '127.0.0.1' }, () => joinSockets(client, upstream));
-    upstreamClosed = once(upstream, 'close');
-  });
-  const client = connect({ port: await portOf(t, joining), host: '127.0.0.1', allowHalfOpen: true });
-  client.pause().end('a question');
-  await once(joining, 'connection');
-  await upstreamClosed;
-  let received = 0;
-  for await (const chunk of client as AsyncIterable<Buffer>) received += chunk.length;
-  t.ok(sent > 0);
-  t.equal(received, sent);
-});
+t.test(
+  'joinSockets delivers buffered data to a slow client even after the upstream connection has closed',
+  async (t) => {
+    let between: Socket | undefined;
+    let sent = 0;
+    let upstreamClosed: Promise<unknown> = Promise.resolve();
+    const answering = createServer({ allowHalfOpen: true }, (socket) => {
+      const piece = Buffer.alloc(4096, 'x');
+      const send = (): void => {
+        // Stop sending once the proxy has buffered data, which happens when the kernel's buffers are full because the
+        // client is not reading.
+        if ((between?.writableLength ?? 0) > 0) return void socket.end();
+        sent += piece.length;
+        socket.write(piece, () => setImmediate(send));
+      };
+      socket.resume().once('end', send);
+    });
+    const port = await portOf(t, answering);
+    const joining = createServer({ allowHalfOpen: true }, (client) => {
+      between = client;
+      const upstream = connect({ port, host: '127.0.0.1' }, () => joinSockets(client, upstream));
+      upstreamClosed = once(upstream, 'close');
+    });
+    const client = connect({ port: await portOf(t, joining), host: '127.0.0.1', allowHalfOpen: true });
+    client.pause().end('a question');
+    await once(joining, 'connection');
+    await upstreamClosed;
+    let received = 0;
+    for await (const chunk of client as AsyncIterable<Buffer>) received += chunk.length;
+    t.ok(sent > 0);
+    t.equal(received, sent);
+  },
+);
 
-t.test('a connection that breaks breaks the other one', async (t) => {
+t.test('joinSockets resets one connection when the other connection is reset', async (t) => {
   const refusing = createServer((socket) => socket.once('data', () => socket.resetAndDestroy()));
   const port = await portOf(t, refusing);
   const between = createServer((client) => {

@@ -1,7 +1,8 @@
+/** Tests the rate limiting of `limitedWarnings`. */
 import { createManualClock, limitedWarnings, silentLogger } from '@flotilla/base';
 import t from 'tap';
 
-t.test('warnings are limited per minute, and the next one says how many were suppressed', async (t) => {
+t.test('limitedWarnings logs at most 60 warnings per minute and then reports how many it suppressed', async (t) => {
   const clock = createManualClock();
   const lines: unknown[] = [];
   const warn = limitedWarnings({ ...silentLogger, warn: (...line) => void lines.push(line) }, clock);

@@ -1,4 +1,4 @@
-/** The shared helpers that bound what is read from another program. */
+/** Tests the shared helpers that limit how much is read from another program, and how long it may stall. */
 import { Readable } from 'node:stream';
 import t from 'tap';
 import {
@@ -14,19 +14,19 @@ import { retainedBytes } from './support/retained-bytes.ts';
 
 const streamOf = (...texts: readonly string[]): Readable => Readable.from(texts.map((text) => Buffer.from(text)));
 
-t.test('a stream is read whole up to the limit', async (t) => {
+t.test('readBytes returns the whole content of a stream that does not exceed the limit', async (t) => {
   for (const texts of [[], ['abcdef'], ['a', '', 'b', 'c', 'def'], ['abcde', 'f']]) {
     t.equal((await readBytes(streamOf(...texts), 6)).toString(), texts.join(''));
   }
 });
 
-t.test('an endless stream fails at the limit, and is destroyed', async (t) => {
+t.test('readBytes fails with INPUT_TOO_LARGE and destroys a stream that exceeds the limit', async (t) => {
   const endless: Readable = new Readable({ read: () => void endless.push('data') });
   await t.rejects(readBytes(endless, 100_000), { code: 'INPUT_TOO_LARGE' });
   t.equal(endless.destroyed, true);
 });
 
-t.test('small chunks do not keep alive the large buffers that they are part of', async (t) => {
+t.test('ByteCollector does not retain the large buffers that its small chunks were sliced from', async (t) => {
   const before = retainedBytes();
   const collector = new ByteCollector();
   for (let i = 0; i < 1000; i++) collector.add(Buffer.alloc(64 << 10).subarray(0, 1));
@@ -34,11 +34,11 @@ t.test('small chunks do not keep alive the large buffers that they are part of',
   t.equal(collector.take().length, 1000);
 });
 
-t.test('the tail of a stream is its last bytes', async (t) => {
+t.test('readTail returns the last bytes of a stream', async (t) => {
   t.equal(await readTail(streamOf('first ', 'and ', 'last'), 6), 'd last');
 });
 
-t.test('lines are joined across chunks, and one that does not end comes in pieces', async (t) => {
+t.test('the line splitter joins lines across chunks and returns an overlong line in fragments', async (t) => {
   const cases: readonly (readonly [chunks: string[], lines: string[]])[] = [
     [
       ['a\nb', 'c\n\nd'],
@@ -60,24 +60,27 @@ t.test('lines are joined across chunks, and one that does not end comes in piece
   }
 });
 
-t.test('a log without any newline is passed on while it is read', async (t) => {
+t.test('readLogLines yields fragments of a log that never contains a newline', async (t) => {
   const endless: Readable = new Readable({ read: () => void endless.push(Buffer.alloc(64 << 10, 'x')) });
   const lines = readLogLines(endless);
   t.match((await lines.next()).value, { isEnded: false });
   await lines.return();
 });
 
-t.test('a sender may be slow, but may not stall', async (t) => {
-  const clock = createManualClock();
-  const waiting: ((result: IteratorResult<number>) => void)[] = [];
-  const items = limitStalls<number>({ next: () => new Promise((resolve) => waiting.push(resolve)) }, clock, 1000);
-  for (const value of [1, 2, 3]) {
-    const next = items.next();
-    await clock.advance(900);
-    waiting.shift()?.({ value });
-    t.equal((await next).value, value);
-  }
-  const stalled = t.rejects(items.next(), { code: 'INPUT_STALLED' });
-  await clock.advance(1000);
-  await stalled;
-});
+t.test(
+  'limitStalls tolerates a slow source but fails with INPUT_STALLED when one item exceeds the timeout',
+  async (t) => {
+    const clock = createManualClock();
+    const waiting: ((result: IteratorResult<number>) => void)[] = [];
+    const items = limitStalls<number>({ next: () => new Promise((resolve) => waiting.push(resolve)) }, clock, 1000);
+    for (const value of [1, 2, 3]) {
+      const next = items.next();
+      await clock.advance(900);
+      waiting.shift()?.({ value });
+      t.equal((await next).value, value);
+    }
+    const stalled = t.rejects(items.next(), { code: 'INPUT_STALLED' });
+    await clock.advance(1000);
+    await stalled;
+  },
+);

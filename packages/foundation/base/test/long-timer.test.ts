@@ -1,3 +1,4 @@
+/** Tests timers and timeout signals, especially with delays beyond Node's 32-bit limit of 24.8 days. */
 import { setImmediate } from 'node:timers/promises';
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
@@ -6,7 +7,10 @@ import t, { type Test } from 'tap';
 
 const dayMs = 86_400_000;
 
-/** Puts Node's own timers under a clock of the test, with their 32 bits; returns how to let time pass. */
+/**
+ * Replaces `setTimeout` and `clearTimeout` with fakes that reproduce Node's 32-bit delay overflow. Returns a function
+ * that advances the fake time.
+ */
 function ownTimers(t: Test): (ms: number) => void {
   const pending = new Set<{ readonly atMs: number; readonly callback: () => void }>();
   let nowMs = 0;
@@ -31,29 +35,32 @@ function ownTimers(t: Test): (ms: number) => void {
   };
 }
 
-t.test('a timer of sixty days fires after sixty days, once, and can be cancelled on the way', (t) => {
-  const pass = ownTimers(t);
-  const fired: string[] = [];
-  systemClock.after(60 * dayMs, () => fired.push('sixty'));
-  const cancelled = systemClock.after(61 * dayMs, () => fired.push('cancelled'));
-  systemClock.after(Infinity, () => fired.push('never'));
-  pass(60 * dayMs - 1);
-  t.same(fired, []);
-  pass(1);
-  t.same(fired, ['sixty']);
-  cancelled.cancel();
-  pass(300 * dayMs);
-  t.same(fired, ['sixty']);
-  t.end();
-});
+t.test(
+  'systemClock.after fires a 60-day timer exactly once after 60 days, and such a long timer can be canceled',
+  (t) => {
+    const pass = ownTimers(t);
+    const fired: string[] = [];
+    systemClock.after(60 * dayMs, () => fired.push('sixty'));
+    const cancelled = systemClock.after(61 * dayMs, () => fired.push('cancelled'));
+    systemClock.after(Infinity, () => fired.push('never'));
+    pass(60 * dayMs - 1);
+    t.same(fired, []);
+    pass(1);
+    t.same(fired, ['sixty']);
+    cancelled.cancel();
+    pass(300 * dayMs);
+    t.same(fired, ['sixty']);
+    t.end();
+  },
+);
 
-t.test('a timer whose time has passed fires without a warning from Node', async (t) => {
+t.test('systemClock.after fires a timer with a negative delay without triggering a Node warning', async (t) => {
   const warnings = t.capture(process, 'emitWarning');
   await new Promise<void>((resolve) => systemClock.after(-300, resolve));
   t.same(warnings(), []);
 });
 
-t.test('an interval of thirty days comes every thirty days until it is cancelled', (t) => {
+t.test('systemClock.every fires a 30-day interval every 30 days until it is canceled', (t) => {
   const pass = ownTimers(t);
   let count = 0;
   const timer: Timer = systemClock.every(30 * dayMs, () => void (count += 1));
@@ -65,7 +72,7 @@ t.test('an interval of thirty days comes every thirty days until it is cancelled
   t.end();
 });
 
-t.test('a signal with a long time limit is not aborted at once', async (t) => {
+t.test('timeoutSignal with a 60-day delay does not abort immediately', async (t) => {
   const long = timeoutSignal(60 * dayMs);
   const short = timeoutSignal(0.5);
   await new Promise((resolve) => {
@@ -76,11 +83,12 @@ t.test('a signal with a long time limit is not aborted at once', async (t) => {
   t.notOk(long.aborted);
 });
 
-t.test('a time limit outlives a garbage collection while only a combined signal refers to it', async (t) => {
+t.test('timeoutSignal still fires after a garbage collection when only AbortSignal.any refers to it', async (t) => {
   setFlagsFromString('--expose-gc');
   const collect = runInNewContext('gc') as () => void;
   const combined = AbortSignal.any([new AbortController().signal, timeoutSignal(50)]);
-  // Timers fire in the order of their times, however busy the machine is.
+  // This 100 ms timer always fires after the 50 ms timeout, even on a busy machine, because timers fire in deadline
+  // order.
   const later = new Promise((resolve) => setTimeout(resolve, 100));
   await setImmediate();
   collect();

@@ -1,10 +1,11 @@
+/** Tests the `Metrics` registry and its output in the Prometheus text format. */
 import { Metrics, exponentialBuckets } from '@flotilla/base/metrics';
 import t from 'tap';
 
 const samplesOf = async (metrics: Metrics): Promise<readonly string[]> =>
   (await metrics.text()).match(/^\w.*/gmu) ?? [];
 
-t.test('a histogram is cumulative, includes its bounds, and prints them as Go does', async (t) => {
+t.test('histogram buckets are cumulative, have inclusive upper bounds, and format the bounds as Go does', async (t) => {
   const metrics = new Metrics();
   const buckets = [...exponentialBuckets({ start: 1e-6, factor: 10, count: 2 }), 1, 2.592e6];
   const sizes = metrics.histogram({ name: 'h', help: 'Sizes.', buckets });
@@ -20,18 +21,21 @@ t.test('a histogram is cumulative, includes its bounds, and prints them as Go do
   ]);
 });
 
-t.test('series begin at their first use, are escaped, and are limited in number', async (t) => {
-  const metrics = new Metrics();
-  const total = metrics.counter({ name: 'c', help: 'Calls.', labels: ['name'] });
-  t.strictSame(await samplesOf(metrics), []);
-  total.with('"\\\n').add(2);
-  t.strictSame(await samplesOf(metrics), [String.raw`c{name="\"\\\n"} 2`]);
-  for (let i = 0; i < 11_000; i++) total.with(String(i)).add();
-  t.equal((await samplesOf(metrics)).length, 10_000);
-});
+t.test(
+  'a metric creates each series on first use, escapes label values, and exports at most 10,000 series',
+  async (t) => {
+    const metrics = new Metrics();
+    const total = metrics.counter({ name: 'c', help: 'Calls.', labels: ['name'] });
+    t.strictSame(await samplesOf(metrics), []);
+    total.with('"\\\n').add(2);
+    t.strictSame(await samplesOf(metrics), [String.raw`c{name="\"\\\n"} 2`]);
+    for (let i = 0; i < 11_000; i++) total.with(String(i)).add();
+    t.equal((await samplesOf(metrics)).length, 10_000);
+  },
+);
 
 t.test(
-  'a layout decides the labels of buckets, the space between metrics, and whether unused series are served',
+  'a custom metrics layout controls bucket labels, the separator between metrics, and whether unused series are exported',
   async (t) => {
     const metrics = new Metrics({
       bucketLabels: (labels, bound) => ({ le: String(bound), ...labels }),

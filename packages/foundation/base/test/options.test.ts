@@ -1,3 +1,4 @@
+/** Tests the parsing of command-line flags and environment variables, and the generated help text. */
 import t from 'tap';
 import { type OptionTable, describeOptions, parseOptions } from '@flotilla/base';
 
@@ -14,7 +15,7 @@ const table = {
 const parse = (argv: string[], env: Record<string, string> = {}) =>
   parseOptions(table, { argv, env, envPrefix: 'ETCD_' });
 
-t.test('flags take every usual form', (t) => {
+t.test('parseOptions accepts flags with one or two dashes and with an attached or separate value', (t) => {
   const values = parse([
     '--name=a',
     '-data-dir',
@@ -31,7 +32,7 @@ t.test('flags take every usual form', (t) => {
   t.end();
 });
 
-t.test('the lists of a repeated flag are concatenated', (t) => {
+t.test('parseOptions concatenates the values of a repeated list flag', (t) => {
   const argv = [
     '--listen-client-urls=a',
     '--listen-client-urls=b,c',
@@ -47,7 +48,7 @@ t.test('the lists of a repeated flag are concatenated', (t) => {
   t.end();
 });
 
-t.test('any other flag may be repeated only with the same value', (t) => {
+t.test('parseOptions rejects a non-list flag that is repeated with different values', (t) => {
   for (const [flag, first, second] of [
     ['--name', 'a', 'b'],
     ['--election-timeout', '100', '200'],
@@ -60,7 +61,7 @@ t.test('any other flag may be repeated only with the same value', (t) => {
   t.end();
 });
 
-t.test('a flag wins over the environment, the environment over the default', (t) => {
+t.test('in parseOptions, a flag overrides the environment variable, which overrides the default', (t) => {
   const env = { ETCD_NAME: 'from-env', ETCD_ELECTION_TIMEOUT: '500' };
   t.equal(parse([], env).name, 'from-env');
   t.equal(parse(['--name', 'flag'], env).name, 'flag');
@@ -68,7 +69,7 @@ t.test('a flag wins over the environment, the environment over the default', (t)
   t.end();
 });
 
-t.test('all problems are reported at once', (t) => {
+t.test('parseOptions reports all problems of a command line in one error', (t) => {
   try {
     parse(['--election-timeout=5', '--nope', 'stray', '--strict-reconfig-check=maybe', '--name']);
     t.fail('must throw');
@@ -86,7 +87,7 @@ t.test('all problems are reported at once', (t) => {
   t.end();
 });
 
-t.test('the help text names every flag, its default and its variable', (t) => {
+t.test('describeOptions lists every flag with its default and its environment variable', (t) => {
   const help = describeOptions(table, 'ETCD_');
   t.match(help, /--election-timeout INTEGER\s+milliseconds \(default 1000\) \[ETCD_ELECTION_TIMEOUT\]/);
   t.equal(help.trimEnd().split('\n').length, Object.keys(table).length);

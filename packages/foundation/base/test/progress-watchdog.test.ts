@@ -1,10 +1,11 @@
+/** Tests `watchProgress`, with which a worker thread detects a busy or hung main thread. */
 import { EventEmitter } from 'node:events';
 import type { MessagePort } from 'node:worker_threads';
 import { createManualClock, watchProgress } from '@flotilla/base';
 import t from 'tap';
 
 t.test(
-  'a main thread is busy while it answers no probe, hung after 60 s, and responsive after an answer',
+  'watchProgress reports busy while a probe is unanswered, hung after 60 s, and responsive once the main thread answers',
   async (t) => {
     const clock = createManualClock();
     let probes = 0;

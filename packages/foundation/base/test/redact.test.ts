@@ -1,7 +1,8 @@
+/** Tests that `redact` and `errorMessageOf` keep secrets out of messages. */
 import t from 'tap';
 import { errorMessageOf, redact } from '@flotilla/base';
 
-void t.test('a secret is removed in each of its spellings', (t) => {
+void t.test('redact removes a secret in its plain, trimmed, escaped, URL-encoded and base64 forms', (t) => {
   const cases: readonly (readonly [text: string, secrets: readonly (string | undefined)[], result: string])[] = [
     ['login hunter2 failed: hunter2', ['hunter2'], 'login *** failed: ***'],
     ['invalid header "Bearer a\\nb"', ['a\nb'], 'invalid header "Bearer ***"'],
@@ -15,7 +16,7 @@ void t.test('a secret is removed in each of its spellings', (t) => {
   t.end();
 });
 
-void t.test('the message of a JSON syntax error does not quote the text around the fault', (t) => {
+void t.test('errorMessageOf omits the excerpt of the input from a JSON syntax error', (t) => {
   for (const text of ['hunter2', '{"password":hunter2}', `["${'x'.repeat(50)}", "hunter2",, "${'y'.repeat(50)}"]`]) {
     const error = t.throws(() => JSON.parse(text) as unknown, SyntaxError);
     t.match(errorMessageOf(error), /^invalid character '.' in JSON$/);

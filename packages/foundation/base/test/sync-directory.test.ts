@@ -1,7 +1,8 @@
+/** Tests that syncing a directory is skipped on Windows. */
 import { syncDirectory, syncDirectoryNow } from '@flotilla/base/sync-directory';
 import t from 'tap';
 
-t.test('a directory is not opened on Windows, which would refuse its sync', async (t) => {
+t.test('syncDirectory and syncDirectoryNow do nothing on Windows, which cannot fsync a directory', async (t) => {
   const absent = '/no/such/directory';
   await t.rejects(syncDirectory(absent), { code: 'ENOENT' });
   t.throws(() => syncDirectoryNow(absent), { code: 'ENOENT' });

@@ -1,7 +1,8 @@
+/** Tests task groups, and also `sleep`, `createBackoff` and `seededRandomness`. */
 import t from 'tap';
 import { createBackoff, createTaskGroup, seededRandomness, sleep, systemClock } from '@flotilla/base';
 
-t.test('closing a group aborts its tasks and waits until they returned', async (t) => {
+t.test('closing a task group aborts its tasks and waits for them to finish', async (t) => {
   const group = createTaskGroup();
   let finished = false;
   group.run('waiter', async (signal) => {
@@ -13,21 +14,24 @@ t.test('closing a group aborts its tasks and waits until they returned', async (
   await group.stopped;
 });
 
-t.test('a task that throws fails its group with its name and cause, and ends the others', async (t) => {
-  const group = createTaskGroup();
-  const others = new Promise<void>((resolve) => {
-    group.run('other', async (signal) => {
-      await sleep(systemClock, 1_000_000, signal);
-      resolve();
+t.test(
+  "a task that throws aborts the other tasks and fails its task group with the task's name and error",
+  async (t) => {
+    const group = createTaskGroup();
+    const others = new Promise<void>((resolve) => {
+      group.run('other', async (signal) => {
+        await sleep(systemClock, 1_000_000, signal);
+        resolve();
+      });
     });
-  });
-  group.run('failing', () => Promise.reject(new Error('disk is full')));
-  await t.rejects(group.stopped, { message: 'failing failed: disk is full', cause: { message: 'disk is full' } });
-  await others;
-  await group.close();
-});
+    group.run('failing', () => Promise.reject(new Error('disk is full')));
+    await t.rejects(group.stopped, { message: 'failing failed: disk is full', cause: { message: 'disk is full' } });
+    await others;
+    await group.close();
+  },
+);
 
-t.test('sleep ends at once when its signal is aborted, before or meanwhile', async (t) => {
+t.test('sleep resolves immediately if its signal is aborted before or during the wait', async (t) => {
   const controller = new AbortController();
   const sleeping = sleep(systemClock, 1_000_000, controller.signal);
   controller.abort();
@@ -35,7 +39,7 @@ t.test('sleep ends at once when its signal is aborted, before or meanwhile', asy
   await t.resolves(sleep(systemClock, 1_000_000, controller.signal));
 });
 
-t.test('a back-off grows to its bound and starts anew after a reset', (t) => {
+t.test('a backoff doubles its delay up to the maximum and restarts from the initial delay after reset', (t) => {
   const backoff = createBackoff({ initialMs: 10, maxMs: 100, jitter: 0 }, seededRandomness(1));
   t.same(
     [1, 2, 3, 4, 5, 6].map(() => backoff.nextMs()),
@@ -46,7 +50,7 @@ t.test('a back-off grows to its bound and starts anew after a reset', (t) => {
   t.end();
 });
 
-t.test('a seed gives the same sequence every time, and another seed another one', (t) => {
+t.test('seededRandomness gives the same sequence for the same seed and a different one for another seed', (t) => {
   const draw = (seed: number): number[] => {
     const randomness = seededRandomness(seed);
     return [randomness.next(), randomness.next(), ...randomness.bytes(4)];

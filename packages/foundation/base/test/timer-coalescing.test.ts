@@ -1,7 +1,8 @@
+/** Tests `untilSharedMoment`, which aligns the periodic timers of different processes. */
 import t from 'tap';
 import { createManualClock, untilSharedMoment } from '@flotilla/base';
 
-t.test('programs that start at different times go on together', async (t) => {
+t.test('untilSharedMoment makes periodic timers that start at different times fire at the same moments', async (t) => {
   const clock = createManualClock();
   const rungAtMs: number[][] = [];
   const repeat = (periodMs: number, rung: number[]): void => {
@@ -26,7 +27,7 @@ t.test('programs that start at different times go on together', async (t) => {
   );
 });
 
-t.test('the next moment is near, and never the one that rings', (t) => {
+t.test('untilSharedMoment returns at most about one period, and skips a tick that is only a moment away', (t) => {
   const clock = createManualClock();
   const untilNext = untilSharedMoment(clock, 1_000);
   t.ok(untilNext > 0 && untilNext <= 1_063);

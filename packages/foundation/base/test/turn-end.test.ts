@@ -1,10 +1,14 @@
+/**
+ * Tests the order in which `atTurnEnd`, `withoutBatching` and `behindPromises` run their callbacks within an event loop
+ * iteration.
+ */
 import t from 'tap';
 import { atTurnEnd, behindPromises, withoutBatching } from '@flotilla/base';
 
 const turnOver = (): Promise<void> => new Promise((resolve) => void setImmediate(resolve));
 
 t.test(
-  'what the end of a turn leads to, promises included, is followed by what goes behind it, in the same turn',
+  'behindPromises callbacks run after an atTurnEnd callback and its promise chains, in the same event loop iteration',
   async (t) => {
     const order: string[] = [];
     const answer = async (): Promise<void> => {
@@ -25,7 +29,7 @@ t.test(
 );
 
 t.test(
-  'outside of the end of a turn, what goes behind waits for the promises at hand, and not for that end',
+  'outside atTurnEnd, a behindPromises callback runs after pending promises without waiting for the end of the iteration',
   async (t) => {
     const order: string[] = [];
     atTurnEnd(() => order.push('worked'));
@@ -44,7 +48,7 @@ t.test(
   },
 );
 
-t.test('what is asked for at the end of a turn belongs to the next one', async (t) => {
+t.test('atTurnEnd called from an atTurnEnd callback runs in the next event loop iteration', async (t) => {
   const order: string[] = [];
   atTurnEnd(() => atTurnEnd(() => order.push('later')));
   await turnOver();
@@ -54,7 +58,7 @@ t.test('what is asked for at the end of a turn belongs to the next one', async (
 });
 
 t.test(
-  'without gathering, the end comes as soon as what runs now has returned, and what goes behind it too',
+  'withoutBatching runs its callback, and then any behindPromises callbacks, right after the current code returns',
   async (t) => {
     const order: string[] = [];
     setImmediate(() => order.push('next'));

@@ -1,18 +1,22 @@
+/** Tests `unlessAborted`, which makes the wait for a promise abortable. */
 import { getEventListeners } from 'node:events';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { unlessAborted, withAnySignal } from '@flotilla/base';
 import t from 'tap';
 
-t.test('work that ends first gives its outcome, and leaves no listener', async (t) => {
-  const { signal } = new AbortController();
-  t.equal(await unlessAborted(Promise.resolve(1), signal), 1);
-  await t.rejects(unlessAborted(Promise.reject(new Error('broken')), signal), { message: 'broken' });
-  await nextTurn();
-  t.strictSame(getEventListeners(signal, 'abort'), []);
-});
+t.test(
+  'unlessAborted passes on the result or error of work that finishes first, and removes its abort listener',
+  async (t) => {
+    const { signal } = new AbortController();
+    t.equal(await unlessAborted(Promise.resolve(1), signal), 1);
+    await t.rejects(unlessAborted(Promise.reject(new Error('broken')), signal), { message: 'broken' });
+    await nextTurn();
+    t.strictSame(getEventListeners(signal, 'abort'), []);
+  },
+);
 
 for (const when of ['before', 'during']) {
-  t.test(`after an abort ${when} the wait, work that fails does not end the process`, async (t) => {
+  t.test(`unlessAborted causes no unhandled rejection if the work fails after an abort ${when} the wait`, async (t) => {
     const stop = new AbortController();
     const work = nextTurn().then(() => Promise.reject(new Error('too late')));
     if (when === 'before') stop.abort();

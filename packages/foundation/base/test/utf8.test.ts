@@ -1,7 +1,8 @@
+/** Tests `decodeUtf8` with each kind of input that it accepts. */
 import t from 'tap';
 import { decodeUtf8 } from '@flotilla/base';
 
-t.test('bytes, views, texts and absent fields are decoded', async (t) => {
+t.test('decodeUtf8 handles buffers, views, invalid bytes, strings and absent protobuf fields', async (t) => {
   const cases = [
     [Buffer.from('größe'), 'größe'],
     [new TextEncoder().encode('a view').subarray(2, 5), 'vie'],

@@ -1,21 +1,26 @@
 /**
- * A bounded queue between one or more producers and one consumer that iterates it asynchronously.
+ * A bounded queue that connects one or more producers to a single consumer, which reads it as an async iterable.
  *
- * Invariant: `items` and `waiting` are never both non-empty. A producer that meets a full queue is told
- * so (`push` returns false) and decides itself what to drop; nothing is lost silently.
+ * Invariant: the consumer is never waiting while `items` is non-empty. When the queue is full, `push` returns false and
+ * the producer decides what to drop, so no item is lost silently.
  */
 
 export interface AsyncQueue<T> extends AsyncIterable<T> {
   /** Adds an item. Returns false, without adding it, if the queue is full or has ended. */
   push(item: T): boolean;
-  /** Ends the iteration after the items already queued. */
+  /** Closes the queue. The consumer's iteration finishes after it has read the items that are already queued. */
   end(): void;
-  /** Ends the iteration with an error after the items already queued. */
+  /**
+   * Closes the queue with an error, which the consumer receives after it has read the items that are already queued.
+   */
   fail(error: Error): void;
   readonly size: number;
 }
 
-/** @param capacity maximum number of queued items; Infinity if the producer is bounded elsewhere. */
+/**
+ * Creates an empty queue.
+ * @param capacity the maximum number of queued items. Pass Infinity if the producer is limited in some other way.
+ */
 export function createAsyncQueue<T>(capacity: number): AsyncQueue<T> {
   const items: T[] = [];
   let waiting: { resolve(result: IteratorResult<T, undefined>): void; reject(error: Error): void } | undefined;

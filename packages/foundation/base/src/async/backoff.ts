@@ -1,20 +1,20 @@
-/** Exponential backoff with jitter, shared by everything that retries. */
+/** Implements exponential backoff with jitter for all retry loops. */
 import type { Randomness } from '../randomness.ts';
 
 export interface BackoffOptions {
-  /** First delay, milliseconds. */
+  /** The first delay, in milliseconds. */
   readonly initialMs: number;
-  /** Upper bound of a delay, milliseconds. */
+  /** The maximum delay, in milliseconds. */
   readonly maxMs: number;
   /** Multiplier applied after each attempt. Default: 2. */
   readonly factor?: number;
-  /** Fraction of a delay that is randomized, 0 to 1. Default: 0.2. */
+  /** The largest fraction by which a delay is randomly shortened, from 0 to 1. Default: 0.2. */
   readonly jitter?: number;
 }
 
-/** A sequence of delays. Call `reset` after a success. */
+/** Produces increasing retry delays. Call `reset` after a success to start again from the first delay. */
 export interface Backoff {
-  /** The next delay, milliseconds. */
+  /** Returns the next delay, in milliseconds. */
   nextMs(): number;
   reset(): void;
 }

@@ -1,10 +1,11 @@
-/** Shuts down several parts, even if some of them fail to close. */
+/** Helpers for shutdown code, which must run every cleanup step even if some steps fail. */
 
 export type EndStep = () => Promise<void> | void;
 
 /**
- * Runs the steps in order, even after one has failed: a part that cannot close must not keep the others open.
- * @throws the first failure. Later ones are mostly its consequences.
+ * Runs all cleanup steps in order, continuing after a failure so that one failed step does not leave other resources
+ * open.
+ * @throws the first error. Later errors are discarded, because they are usually caused by the first.
  */
 export async function endAll(steps: readonly EndStep[]): Promise<void> {
   const failures = await failuresOf(steps);
@@ -12,8 +13,8 @@ export async function endAll(steps: readonly EndStep[]): Promise<void> {
 }
 
 /**
- * Like `endAll`, to clean up after `failure`.
- * @throws `failure`, whether or not the steps succeed.
+ * Runs all cleanup steps after an error, like `endAll`, and then rethrows that error.
+ * @throws `failure`, whether or not the steps succeed
  */
 export async function endAfter(failure: unknown, steps: readonly EndStep[]): Promise<never> {
   await failuresOf(steps);

@@ -1,8 +1,11 @@
-/** Keeps a long loop from holding the thread, on which other work must go on meanwhile. */
+/** Lets a long-running loop yield regularly, so that it does not block other work on the event loop. */
 import { setImmediate as yieldTurn } from 'node:timers/promises';
 import type { Clock } from '../time/clock.ts';
 
-/** Await it between the steps of a loop. It lets the event loop turn if the loop has run for 10 ms since the last such turn. */
+/**
+ * A function to await between the iterations of a loop. It yields to the event loop if at least 10 ms have passed since
+ * it last did so.
+ */
 export type Pacer = () => Promise<void>;
 
 const sliceMs = 10;

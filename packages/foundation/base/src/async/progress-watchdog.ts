@@ -1,20 +1,25 @@
 /**
- * Lets a worker thread find out whether the main thread still makes progress. A thread that renews a lease for its process must
- * stop when the process hangs, or nobody would ever replace that process.
+ * Lets a worker thread detect whether the main thread is still making progress. A worker that renews a lease on behalf
+ * of its process must stop when the process hangs. Otherwise the hung process would keep the lease and never be
+ * replaced.
  *
- * The worker sends a probe, which the main thread answers in its next turn of the event loop. No timer runs between probes.
+ * The worker sends a probe, and the main thread responds in its next event loop iteration. No timer runs between
+ * probes.
  */
 import type { MessagePort } from 'node:worker_threads';
 import type { Clock } from '../time/clock.ts';
 
-/** A process whose event loop has not turned for this long counts as hung. */
+/** The time for which the main thread's event loop must be blocked before the process is considered hung. */
 export const hungAfterMs = 60_000;
-/** A main thread that needs longer than this to answer a probe counts as busy. */
+/** The time within which the main thread must respond to a probe. If it takes longer, it is reported as busy. */
 const busyAfterMs = 50;
 
 type Progress = 'responsive' | 'busy' | 'hung';
 
-/** Call this on the main thread, and transfer the returned port to the worker. The port does not keep the process alive. */
+/**
+ * Starts responding to progress probes. Call this on the main thread, and transfer the returned port to the worker. The
+ * port does not keep the process alive.
+ */
 export function answerProgressProbes(): MessagePort {
   const { port1: own, port2: forWorker } = new MessageChannel();
   own.on('message', () => own.postMessage('turned'));
@@ -23,8 +28,9 @@ export function answerProgressProbes(): MessagePort {
 }
 
 /**
- * Call this on the worker thread, with the port from `answerProgressProbes`.
- * @returns a function that reports the main thread's state within 50 ms. A stall counts from the first probe that is unanswered.
+ * Monitors the main thread. Call this on the worker thread, with the port from `answerProgressProbes`.
+ * @returns a function that probes the main thread and reports its state within 50 ms. A stall is measured from the
+ *   first unanswered probe.
  */
 export function watchProgress(port: Pick<MessagePort, 'on' | 'postMessage'>, clock: Clock): () => Promise<Progress> {
   let unansweredSinceMs: number | undefined;

@@ -1,28 +1,29 @@
 /**
- * The owner of background work. A component starts its loops in one group; closing the group aborts their
- * signal and waits for them. A loop that throws fails the group: nothing is swallowed.
+ * A task group owns a component's background tasks. Closing the group aborts the tasks' signal and waits for them to
+ * finish. If a task throws, the whole group fails, so no error is swallowed.
  */
 import { markHandled, errorMessageOf } from '../errors.ts';
 
 /**
- * The shape of every component: `start…(options): Promise<Running>`. The code that starts a component also closes it.
- * `close` is idempotent and resolves when every timer, socket, stream and child of the component is gone.
+ * The handle that every component's `start…(options)` function returns. The code that starts a component is responsible
+ * for closing it. `close` is idempotent, and resolves once all of the component's timers, sockets, streams and child
+ * processes have been released.
  */
 export interface Running {
-  /** Shuts down cleanly; a leader transfers leadership first. Idempotent. */
+  /** Shuts the component down gracefully. If the component is a leader, it transfers leadership first. Idempotent. */
   close(): Promise<void>;
   /** Resolves when the component exits on its own or after `close`; rejects if it failed. */
   readonly stopped: Promise<void>;
 }
 
 export interface TaskGroup {
-  /** Aborted when the group is closed or a task failed. */
+  /** The signal that is passed to every task. It is aborted when the group is closed or a task fails. */
   readonly signal: AbortSignal;
-  /** Runs `task` in the background; a rejection (other than after abort) fails the group. */
+  /** Runs `task` in the background. If the task rejects before the group's signal is aborted, the group fails. */
   run(name: string, task: (signal: AbortSignal) => Promise<void>): void;
   /** Aborts all tasks and waits for them to return. Idempotent. */
   close(): Promise<void>;
-  /** Resolves after `close`; rejects with the first failure. */
+  /** Resolves when `close` has finished, or rejects with the error of the first task that fails. */
   readonly stopped: Promise<void>;
 }
 
@@ -33,7 +34,8 @@ export function createTaskGroup(): TaskGroup {
   const stopped = new Promise<void>((resolve, reject) => {
     settle = { resolve, reject };
   });
-  // A group whose owner only calls close() must not end the process with an unhandled rejection.
+  // The group's owner may call close() without ever awaiting `stopped`. A failure must not then crash the process with
+  // an unhandled rejection.
   markHandled(stopped);
 
   return {

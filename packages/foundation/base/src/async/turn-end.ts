@@ -1,27 +1,31 @@
 /**
- * The end of a turn of the event loop: after the sockets were read, and before they are polled again. Work that was
- * collected during the turn is done then, and its output is still sent in the same turn.
+ * Schedules callbacks for the end of the current event loop iteration (a "turn"), after socket reads were handled and
+ * before the next poll. Work that was collected during the iteration can then be processed as one batch, and its output
+ * is still sent in the same iteration.
  */
 
-/** Callbacks deferred until the microtask queue has drained; undefined when no drain is scheduled. */
+/** The callbacks to run once the microtask queue has drained, or undefined if no such run is scheduled. */
 let behind: (() => void)[] | undefined;
 
 const settled = Promise.resolve();
 
-/** Runs `callback` at the end of this turn. If called during that end, it runs at the end of the next turn. */
+/**
+ * Runs `callback` at the end of the current event loop iteration. If called from such a callback, it runs at the end of
+ * the next iteration.
+ */
 export function atTurnEnd(callback: () => void): void {
   setImmediate(runAtEnd, callback);
 }
 
 /**
- * Like `atTurnEnd`, but runs `callback` as soon as the current callback has returned, because there is nothing to
- * batch.
+ * Runs `callback` as soon as the currently executing callback has returned. Use it instead of `atTurnEnd` when there is
+ * no other work to batch with.
  */
 export function withoutBatching(callback: () => void): void {
   process.nextTick(runAtEnd, callback);
 }
 
-/** Runs `callback` once the current callback has returned and the microtask queue has drained. */
+/** Runs `callback` after the currently executing callback has returned and the microtask queue has drained. */
 export function behindPromises(callback: () => void): void {
   gather().push(callback);
 }
@@ -34,7 +38,7 @@ function runAtEnd(callback: () => void): void {
 function gather(): (() => void)[] {
   if (behind) return behind;
   behind = [];
-  // A `nextTick` that a microtask schedules runs after all microtasks.
+  // Schedule `nextTick` from a microtask, because it then runs only after all other microtasks have finished.
   void settled.then(endAfterPromises);
   return behind;
 }

@@ -1,8 +1,10 @@
+/** Makes the wait for a promise abortable when the underlying operation does not accept an AbortSignal. */
 import { OperatingError } from '../errors.ts';
 
 /**
- * Waits for work that does not take a signal. After an abort the work continues, and its later failure is ignored.
- * @throws what the work throws, OperatingError `ABORTED` when the signal comes first.
+ * Waits for `work` or until `signal` is aborted. An abort does not cancel the work, and a later rejection of `work` is
+ * ignored.
+ * @throws the error of `work`, or OperatingError `ABORTED` if the signal is aborted first
  */
 export function unlessAborted<T>(work: Promise<T>, signal: AbortSignal | undefined): Promise<T> {
   if (!signal) return work;

@@ -1,4 +1,4 @@
-/** An LRU map of at most `capacity` entries. */
+/** A map that holds at most `capacity` entries and evicts the least recently used entry when it is full. */
 
 export interface BoundedMap<K, V> {
   readonly size: number;
@@ -7,9 +7,12 @@ export interface BoundedMap<K, V> {
   delete(key: K): void;
 }
 
-/** @param dropped called with each value that is evicted */
+/**
+ * Creates an LRU map with at most `capacity` entries.
+ * @param dropped called with each value that is evicted
+ */
 export function createBoundedMap<K, V>(capacity: number, dropped?: (value: V) => void): BoundedMap<K, V> {
-  // A Map iterates in the order of insertion, so the first key is the oldest.
+  // A Map iterates in insertion order and each access re-inserts its key, so the first key is the least recently used.
   const entries = new Map<K, V>();
   return {
     get size() {
@@ -35,7 +38,7 @@ export function createBoundedMap<K, V>(capacity: number, dropped?: (value: V) =>
   };
 }
 
-/** Returns a pure function that keeps its results for the last `capacity` arguments. */
+/** Memoizes the pure function `compute`, caching the results for the `capacity` most recently used arguments. */
 export function memoizeRecent<K, V extends object>(capacity: number, compute: (key: K) => V): (key: K) => V {
   const results = createBoundedMap<K, V>(capacity);
   return (key) => {
@@ -45,7 +48,10 @@ export function memoizeRecent<K, V extends object>(capacity: number, compute: (k
   };
 }
 
-/** Returns a pure function that keeps its result for each argument as long as that argument lives. Arguments must never change. */
+/**
+ * Memoizes the pure function `compute` in a WeakMap, so a result is cached until its argument is garbage collected.
+ * Arguments must be immutable.
+ */
 export function memoizedWeakly<K extends object, V>(compute: (key: K) => V): (key: K) => V {
   const results = new WeakMap<K, { readonly value: V }>();
   return (key) => {

@@ -1,13 +1,18 @@
 /**
- * A long-lived Map of short-lived entries, such as the requests in flight.
+ * A replacement for a long-lived Map that holds short-lived entries, such as in-flight requests. It avoids memory
+ * retention in V8.
  *
- * V8 rehashes a Map every few deletions. The obsolete table keeps its entries and links to its successor. Once one table is in the old
- * generation, that chain keeps every later entry alive until the next full collection. Moving to a new Map now and then cuts it.
+ * V8 rehashes a Map after every few deletions. The obsolete hash table still references its entries and the table that
+ * replaced it. Once one table is promoted to the old generation, this chain keeps all later entries alive until the
+ * next full garbage collection. This class breaks the chain by periodically copying the entries to a new Map.
  */
 export class InFlightMap<K, V> {
   #entries = new Map<K, V>();
   #deletions = 0;
-  /** An iteration must see later changes, so the Map stays while there is one. */
+  /**
+   * The number of iterations in progress. The Map is not replaced during an iteration, because the iterator must see
+   * later changes.
+   */
   #iterations = 0;
 
   get size(): number {

@@ -11,7 +11,7 @@ export interface TtlCacheOptions<T> {
   readonly clock: Clock;
   /** Maximum number of entries. */
   readonly capacity: number;
-  /** Time to live of a value, in milliseconds. */
+  /** Returns the time to live for a loaded value, in milliseconds. */
   readonly ttlMs: (value: T) => number;
 }
 

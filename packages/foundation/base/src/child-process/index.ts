@@ -1,9 +1,10 @@
 /**
- * The only way in which Flotilla starts a process; a lint rule bans `node:child_process` elsewhere. A child gets descriptors 0, 1, 2 and
- * those in `stdio`, and no others. With Node's own `spawn` it would inherit the store's files, which LevelDB opens without O_CLOEXEC.
+ * Starts child processes without leaking file descriptors to them. All of Flotilla must use this module; a lint rule
+ * bans `node:child_process` elsewhere. A child inherits only descriptors 0, 1 and 2 and those listed in `stdio`. With
+ * Node's `spawn`, it would also inherit the store's files, which LevelDB opens without O_CLOEXEC.
  *
- * The pid, argv, environment and signal dispositions are those that Node's `spawn` gives, and so are the errors for a program that is
- * missing or not executable. See docs/decisions/children-inherit-no-descriptors.md.
+ * The child's pid, argv, environment and signal dispositions are the same as with Node's `spawn`, and so are the errors
+ * for a missing or non-executable program. See docs/decisions/children-inherit-no-descriptors.md.
  */
 import * as node from 'node:child_process';
 import { once } from 'node:events';
@@ -31,8 +32,9 @@ type ChildWith<Stdio> = node.ChildProcess & {
 };
 
 /**
- * Like Node's `spawn`. A failure that only the exec itself reveals, such as a missing interpreter, ends the child with code 126 or 127
- * and a line on its stderr. @throws OperatingError `SPAWN_UNSUPPORTED` on a machine without Perl, bash and BusyBox
+ * Starts a child process like Node's `spawn`, but without leaking file descriptors. If the exec call itself fails, for
+ * example because a script's interpreter is missing, the child writes a line to stderr and exits with code 126 or 127.
+ * @throws OperatingError `SPAWN_UNSUPPORTED` if none of Perl, bash and BusyBox is installed
  */
 export function spawn<const Stdio extends node.StdioOptions>(
   file: string,
@@ -42,7 +44,10 @@ export function spawn<const Stdio extends node.StdioOptions>(
   return start(file, args, options) as ChildWith<Stdio>;
 }
 
-/** Like {@link spawn}. `started` resolves once the program itself runs, and rejects with Node's error if it cannot be executed. */
+/**
+ * Starts a child process like {@link spawn}, and also returns a `started` promise. The promise resolves once the target
+ * program has been executed, and rejects with a Node-style spawn error if the exec fails.
+ */
 export function spawnConfirmed(
   file: string,
   args: readonly string[],
@@ -70,7 +75,8 @@ export function spawnConfirmed(
 
 function start(file: string, args: readonly string[], options: SpawnOptions, statusFd?: number): node.ChildProcess {
   const wrapped = wrapCommand({ file, args, options }, statusFd);
-  // Node builds its errors from these two fields, on the next tick.
+  // Node builds spawn errors from `spawnfile` and `spawnargs` on the next tick. Overwrite them so that errors name the
+  // real program instead of the wrapper.
   return Object.assign(node.spawn(wrapped.file, wrapped.args, wrapped.options), {
     spawnfile: file,
     spawnargs: [file, ...args],
@@ -78,27 +84,30 @@ function start(file: string, args: readonly string[], options: SpawnOptions, sta
 }
 
 export interface ProgramResult {
-  /** Null if a signal ended the program. */
+  /** The exit code, or null if the program was killed by a signal. */
   readonly code: number | null;
   readonly stdout: string;
   readonly stderr: string;
 }
 
 export interface RunOptions extends Pick<CommandOptions, 'cwd' | 'env' | 'cgroupFiles'> {
-  /** Default: none. */
+  /** The text to write to the program's stdin. Default: no input. */
   readonly input?: string;
-  /** The program is killed after this long. Default: no limit. */
+  /** Milliseconds after which the program is killed. Default: no limit. */
   readonly timeoutMs?: number;
-  /** Kills the program. */
+  /** Aborting this signal kills the program. */
   readonly signal?: AbortSignal;
-  /** Called with the program's pid before the program gets its input. */
+  /** Called with the program's pid after it starts and before `input` is written to it. */
   readonly onSpawn?: (pid: number) => void;
 }
 
-/** The program is killed if it writes more than this to one stream. */
+/** The maximum output on stdout or on stderr. A program that writes more is killed. */
 const outputMaxBytes = 64 << 20;
 
-/** Runs a program to completion, whatever its exit code. Rejects with Node's error if it cannot be started. */
+/**
+ * Runs a program to completion and returns its exit code and output. A nonzero exit code is not an error. Rejects with
+ * Node's spawn error if the program cannot be started.
+ */
 export async function runProgram(
   [file = '', ...args]: readonly string[],
   { input, timeoutMs, signal, onSpawn, ...options }: RunOptions = {},
@@ -121,7 +130,8 @@ export async function runProgram(
   const timer = timeoutMs === undefined ? undefined : setTimeout(kill, timeoutMs);
   signal?.addEventListener('abort', kill);
   if (signal?.aborted) kill();
-  // A program may exit without reading its input; its exit code tells how it went.
+  // Ignore write errors on stdin, because a program may exit without reading its input. Its exit code shows whether it
+  // succeeded.
   child.stdin?.on('error', () => child.stdin?.destroy()).end(input);
   await once(child, 'close').finally(() => {
     clearTimeout(timer);
@@ -130,7 +140,10 @@ export async function runProgram(
   return { code: child.exitCode, stdout: Buffer.concat(stdout).toString(), stderr: Buffer.concat(stderr).toString() };
 }
 
-/** Like {@link runProgram}, but blocks. A program that cannot be started has no exit code, and the reason as its stderr. */
+/**
+ * The synchronous version of {@link runProgram}. If the program cannot be started, `code` is null and `stderr` holds
+ * the error message.
+ */
 export function runProgramSync(
   [file = '', ...args]: readonly string[],
   options: Pick<CommandOptions, 'env'> = {},

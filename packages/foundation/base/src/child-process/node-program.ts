@@ -1,15 +1,22 @@
-/** Finds the Node.js with which this process starts others, also after its installation was removed, as `nvm uninstall` does. */
+/**
+ * Finds the Node.js executable to use for child processes, even if the running installation has since been removed (for
+ * example, by `nvm uninstall`).
+ */
 import { chmodSync, copyFileSync, existsSync, mkdirSync, renameSync, rmSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { OperatingError, errorMessageOf } from '../errors.ts';
 
-/** The environment variable with the path that a copy of Node.js gets. The processes of one cluster share that copy. */
+/**
+ * The name of the environment variable that gives the path for a backup copy of the Node.js executable. All processes
+ * of a cluster share that copy.
+ */
 export const nodeCopyVariable = 'FLOTILLA_NODE_COPY';
 
 /**
- * Returns the path of Node.js. If that file is gone and `nodeCopyVariable` is set, the running program is copied there first. A path
- * below /proc would not do: other user namespaces may not open it, and a deleted file can't be mounted into a pod.
- * @throws OperatingError `NODE_REMOVED`
+ * Returns the path of the Node.js executable. If the original file was deleted and the `nodeCopyVariable` environment
+ * variable is set, it copies the running executable to that path and returns the copy. A path under /proc would not
+ * work, because processes in other user namespaces may not open it and a deleted file cannot be mounted into a pod.
+ * @throws OperatingError `NODE_REMOVED` if the executable was deleted and cannot be copied
  */
 export function findNodeProgram(): string {
   const copy = process.env[nodeCopyVariable];

@@ -1,12 +1,15 @@
 /**
- * Perl, shell and JavaScript programs that live in files of their own. They are passed to the interpreter as an argument, because the
- * child's user or mount namespace may not be able to read the package's directory.
+ * Reads the Perl, shell and JavaScript helper scripts that are kept in separate source files. A script's text is passed
+ * to its interpreter as an argument, because the package directory may not be readable in the child's user or mount
+ * namespace.
  */
 import { readFileSync } from 'node:fs';
 
 /**
- * Returns a script's text without its comment lines. The bundler replaces this module with a table of all scripts by file name.
- * @param url `new URL('./name.sh', import.meta.url)`. The compiler does not copy scripts, so they are read from `src`.
+ * Returns a script's text with its comment lines removed. In the bundled build, this module is replaced by a table of
+ * all scripts, keyed by file name.
+ * @param url the script's location, written as `new URL('./name.sh', import.meta.url)`. The file is read from `src`,
+ *   because the compiler does not copy scripts to `dist`.
  */
 export function readScript(url: URL): string {
   const source = new URL(url.href.replace(/^(.*\/packages\/[^/]+(?:\/[^/]+)?)\/dist\//, '$1/src/'));

@@ -1,4 +1,7 @@
-/** Rewrites a command so that it starts through `close-and-exec.pl`, or through `close-and-exec.sh` where there is no Perl. */
+/**
+ * Rewrites a command to start through a wrapper script that closes inherited file descriptors and then execs the
+ * program. The wrapper is `close-and-exec.pl`, or `close-and-exec.sh` if Perl is not installed.
+ */
 import type { SpawnOptions } from 'node:child_process';
 import { accessSync, constants, statSync } from 'node:fs';
 import { dirname, isAbsolute, join, resolve } from 'node:path';
@@ -7,7 +10,10 @@ import { readScript } from './script.ts';
 
 export type CommandOptions = Pick<SpawnOptions, 'env' | 'uid' | 'gid' | 'stdio'> & {
   readonly cwd?: string;
-  /** The child joins these cgroups before its program runs: the path of `cgroup.procs` or `tasks` in each hierarchy. */
+  /**
+   * The cgroups that the child joins before its program is executed, given as the path of the `cgroup.procs` or `tasks`
+   * file in each hierarchy.
+   */
   readonly cgroupFiles?: readonly string[];
 };
 
@@ -21,14 +27,20 @@ const perlScript = readScript(new URL('./close-and-exec.pl', import.meta.url));
 const shellScript = readScript(new URL('./close-and-exec.sh', import.meta.url));
 const descriptorDirectory = process.platform === 'linux' ? '/proc/self/fd' : '/dev/fd';
 
-/** On macOS libuv spawns with POSIX_SPAWN_CLOEXEC_DEFAULT, unless it has to change the user. Windows handles are not inherited by default. */
+/**
+ * Returns true if a child would inherit file descriptors without the wrapper. On macOS, libuv prevents that with
+ * POSIX_SPAWN_CLOEXEC_DEFAULT unless it has to change the user or group. On Windows, handles are not inherited by
+ * default.
+ */
 export function needsWrapper({ uid, gid }: CommandOptions): boolean {
   return process.platform === 'darwin' ? (uid ?? gid) !== undefined : process.platform !== 'win32';
 }
 
 /**
- * @param statusFd a descriptor of the child that receives errno if the exec fails
- * @throws OperatingError `SPAWN_UNSUPPORTED`
+ * Returns a command that runs the given command through the wrapper script, or the command itself if no wrapper is
+ * needed.
+ * @param statusFd a file descriptor in the child to which the wrapper writes errno if the exec fails
+ * @throws OperatingError `SPAWN_UNSUPPORTED` if none of Perl, bash and BusyBox is installed
  */
 export function wrapCommand<Options extends CommandOptions>(
   command: Command<Options>,
@@ -38,7 +50,8 @@ export function wrapCommand<Options extends CommandOptions>(
   if (!needsWrapper(options)) return command;
   const { env = process.env, cwd = '.', uid, gid, stdio, cgroupFiles = [] } = options;
   const found = lookUpProgram(file, { path: env['PATH'] ?? '/bin:/usr/bin', cwd });
-  // These paths make Node fail as it would for the program. Spawning the program itself would leak if it appeared meanwhile.
+  // If the program is missing or not executable, spawn a dummy path that makes Node report the same error. Spawning the
+  // real path without the wrapper would leak descriptors if the program appeared in the meantime.
   if (found !== 'found') return { file: found === 'EACCES' ? '/' : join(descriptorDirectory, 'none'), args, options };
 
   const kept = (Array.isArray(stdio) ? stdio : []).flatMap((one, fd) =>
@@ -47,8 +60,9 @@ export function wrapCommand<Options extends CommandOptions>(
   const descriptors = [descriptorDirectory, [0, 1, 2, ...kept.filter((fd) => fd !== statusFd)].join(' ')];
   const cgroups = cgroupFiles.join('\n');
   const variables = Object.entries(env).filter(([, value]) => value !== undefined);
-  // The interpreter must not act on PERL5OPT, BASH_ENV, LD_PRELOAD or the locale, so the variables travel under other names. Our own
-  // also keep theirs: the process runtime finds a container's processes by one of them.
+  // Pass the environment variables as V0, V1 and so on, so that PERL5OPT, BASH_ENV, LD_PRELOAD and the locale do not
+  // affect the wrapper's interpreter. FLOTILLA_* variables are also passed under their real names, because the process
+  // runtime uses one of them to find a container's processes.
   const wrapperEnv = Object.fromEntries([
     ...variables.filter(([name]) => name.startsWith('FLOTILLA_')),
     ...variables.map(([name, value], index) => [`V${index}`, `${name}=${value}`] as const),
@@ -65,7 +79,7 @@ export function wrapCommand<Options extends CommandOptions>(
   }
   const references = variables.map((_, index) => `"$V${index}"`).join(' ');
   const envProgram = findSystemProgram('env') ?? join(dirname(path), 'env');
-  // Bash reads ~/.bashrc when its standard input is a socket, as Node's pipes are.
+  // Bash needs --norc, because it reads ~/.bashrc when its stdin is a socket, and Node implements pipes as sockets.
   const shell = name === 'bash' ? '--norc' : 'ash';
   return {
     file: path,
@@ -87,7 +101,10 @@ function findInterpreter(): NonNullable<typeof interpreter> {
   );
 }
 
-/** System directories come first: a version manager's shim in PATH needs the environment that the wrapper withholds. */
+/**
+ * Returns the path of a program, searching /usr/bin and /bin before PATH. PATH may contain a version manager's shim,
+ * which would fail without the environment variables that the wrapper hides.
+ */
 function findSystemProgram(name: string): string | undefined {
   const directories = ['/usr/bin', '/bin', ...(process.env['PATH'] ?? '').split(':').filter((one) => isAbsolute(one))];
   return directories.map((directory) => join(directory, name)).find((path) => check(path) === 'found');

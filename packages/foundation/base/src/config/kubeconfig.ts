@@ -10,7 +10,7 @@ import { type Timer, systemClock } from '../time/clock.ts';
 export interface KubeconfigOptions {
   readonly server: string;
   readonly token: string | undefined;
-  /** Undefined if the kubeconfig has no certificate authority. */
+  /** The TLS settings, or undefined if the kubeconfig has no certificate authority. */
   readonly tls:
     | {
         readonly ca: string;
@@ -25,16 +25,16 @@ type Section = Readonly<Record<string, unknown>>;
 
 export interface KubeconfigContent {
   readonly clusterName: string;
-  /** Default: `clusterName`. */
+  /** The name of the context. Default: `clusterName`. */
   readonly contextName?: string;
-  /** `https://host:port` */
+  /** The API server's URL, in the form `https://host:port`. */
   readonly server: string;
   /** PEM-encoded CA certificate. */
   readonly authority: string;
-  /** The name to verify instead of the server's host. */
+  /** The name to verify the server's certificate against, instead of the host in `server`. */
   readonly tlsServerName?: string | undefined;
   readonly user: string;
-  /** The fields of the credential, such as `client-certificate`. */
+  /** The fields of the kubeconfig's `user` entry, such as `client-certificate`. */
   readonly credential: Readonly<Record<string, string>>;
 }
 
@@ -56,19 +56,27 @@ export function buildKubeconfig(content: KubeconfigContent): object {
   };
 }
 
-/** @throws OperatingError code `INVALID_KUBECONFIG`, naming the file and what is wrong with it. */
+/**
+ * Reads the server address and credentials of a context (by default, the current one) from a kubeconfig file.
+ * @throws OperatingError `INVALID_KUBECONFIG` if the file is unreadable or invalid; the message names the file and the
+ *   problem
+ */
 export function loadKubeconfig(path: string, options: { readonly context?: string } = {}): Promise<KubeconfigOptions> {
   return readFrom(path, (config) => optionsOf(config, { contextName: options.context, directory: dirname(path) }));
 }
 
-/** The namespace of the current context, if it has one. @throws as `loadKubeconfig` */
+/**
+ * Returns the namespace of the kubeconfig's current context, if it sets one.
+ * @throws OperatingError `INVALID_KUBECONFIG` if the file is unreadable or invalid
+ */
 export function contextNamespace(path: string): Promise<string | undefined> {
   return readFrom(path, (config) => text(contextOf(config), 'namespace'));
 }
 
 async function readFrom<T>(path: string, read: (config: Section) => T): Promise<T> {
   try {
-    // The files are small, and `followKubeconfig` polls them: four trips to the thread pool for each would cost far more.
+    // Read synchronously, because the file is small and `followKubeconfig` polls it. An async read would need four
+    // thread pool round trips, which costs far more.
     const config = await parse(readFileSync(path, 'utf8'));
     if (!isRecord(config)) throw new Error('not a YAML or JSON object');
     return read(config);
@@ -80,10 +88,10 @@ async function readFrom<T>(path: string, read: (config: Section) => T): Promise<
 const reloadPeriodMs = 5_000;
 
 /**
- * Calls `onRenewed` whenever the client certificate of a kubeconfig changes, in the file or in one that it names. It does
- * not keep the process alive.
- * @param loaded what `loadKubeconfig` returned
- * @returns undefined if the kubeconfig has no client certificate
+ * Polls a kubeconfig and calls `onRenewed` whenever its client certificate changes, whether it is inline or in a
+ * referenced file. The polling timer does not keep the process alive.
+ * @param loaded the result of `loadKubeconfig` for this file
+ * @returns the timer, or undefined if the kubeconfig has no client certificate
  */
 export function followKubeconfig(
   path: string,
@@ -93,7 +101,8 @@ export function followKubeconfig(
   let current = loaded.tls?.cert;
   if (current === undefined) return undefined;
   const reload = async (): Promise<void> => {
-    // While the files are missing or half replaced, the certificate in use stays.
+    // Ignore load errors and keep the current certificate, because the files may be missing or only partly replaced
+    // during a renewal.
     const [result] = await Promise.allSettled([loadKubeconfig(path).then(checkedPair)]);
     if (current === undefined || result.status === 'rejected' || result.value.cert === current) return;
     current = result.value.cert;
@@ -117,14 +126,14 @@ export function followKubeconfig(
 /** Parses JSON or YAML. The YAML parser is loaded only if needed. */
 async function parse(text: string): Promise<unknown> {
   if (text.trimStart().startsWith('{')) return JSON.parse(text) as unknown;
-  // The library is CommonJS: in the bundle it has a default export and no other.
+  // Use the default export: `yaml` is a CommonJS library, so it has no named exports in the bundle.
   const { default: yaml } = await import('yaml');
   return yaml.parse(text) as unknown;
 }
 
 interface Selection {
   readonly contextName: string | undefined;
-  /** Relative paths in a kubeconfig are resolved against its directory. */
+  /** The directory of the kubeconfig file, against which relative paths in it are resolved. */
   readonly directory: string;
 }
 
@@ -174,7 +183,10 @@ function named(config: Section, { list, entry, name }: NamedEntry): Section {
   return found;
 }
 
-/** PEM or token from `FIELD-data` (base64) or the file that `FIELD` names. */
+/**
+ * Reads a certificate, key or token, either from the base64 value of `<field>-data` or from the file whose path is in
+ * `<field>`.
+ */
 function material(section: Section, field: string, directory: string): string | undefined {
   const data = text(section, `${field}-data`);
   if (data !== undefined) return Buffer.from(data, 'base64').toString('utf8');

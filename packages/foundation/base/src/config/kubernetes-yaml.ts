@@ -1,4 +1,7 @@
-/** Options of the `yaml` library that read YAML as kubectl and Helm do: version 1.1, in which `0644` is octal, but without dates and times. */
+/**
+ * Options that make the `yaml` library parse documents as kubectl and Helm do. They use YAML 1.1, in which `0644` is
+ * octal, but they leave dates and times as strings.
+ */
 import type { Tags } from 'yaml';
 
 const customTags = (tags: Tags): Tags =>
@@ -6,7 +9,7 @@ const customTags = (tags: Tags): Tags =>
     if (typeof tag === 'string') return [tag];
     if (tag.tag.endsWith(':timestamp') || tag.format === 'TIME') return [];
     if (!tag.tag.endsWith(':float') || !('test' in tag) || !tag.test) return [tag];
-    // The library takes `.` and `e2` for numbers.
+    // Require a leading digit in floats. Otherwise the library would parse `.` and `e2` as numbers.
     return [{ ...tag, test: new RegExp(String.raw`^(?=[-+]?\.?\d)${tag.test.source}`) }];
   });
 

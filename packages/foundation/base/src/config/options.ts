@@ -1,13 +1,13 @@
 /**
- * Each program has one typed table of options: flags, environment variables, defaults, help text and docs all come from
- * it. All problems of a command line are reported at once.
+ * Parses command-line options. Each program declares one typed table of options, from which its flags, environment
+ * variables, defaults, help text and docs are all derived. All errors in a command line are reported together.
  */
 import { OperatingError } from '../errors.ts';
 
 interface OptionBase {
-  /** A line for the help text. */
+  /** The one-line description that the help text shows. */
   readonly help: string;
-  /** Placeholder of the value in the help text. */
+  /** The name that represents the value in the help text, such as `FILE`. */
   readonly placeholder?: string;
 }
 
@@ -33,16 +33,19 @@ export interface BooleanOption extends OptionBase {
 /** A comma-separated list. If the flag is repeated, the lists are concatenated. */
 export interface ListOption extends OptionBase {
   readonly kind: 'list';
-  /** Each occurrence of the flag is one entry, and is not split at commas. */
+  /** If true, each occurrence of the flag is a single entry that is not split at commas. */
   readonly keepsCommas?: boolean;
-  /** The flag adds to the list that a cluster's plan gives the component. Default: it replaces that list. */
+  /**
+   * If true, a user's values are appended to the list that the cluster plan generates for the component. By default
+   * they replace that list.
+   */
   readonly addsToPlan?: boolean;
   readonly default?: readonly string[];
 }
 
 export type Option = StringOption | IntegerOption | BooleanOption | ListOption;
 
-/** The table: flag name without dashes → option. */
+/** A program's options, keyed by flag name without the leading dashes. */
 export type OptionTable = Readonly<Record<string, Option>>;
 
 type ValueOf<O extends Option> = O extends StringOption
@@ -60,21 +63,25 @@ export type OptionValues<T extends OptionTable> = {
 
 export interface ParseInput {
   readonly argv: readonly string[];
-  /** Environment; an option `data-dir` is read from `${prefix}DATA_DIR`. A flag wins over the environment. */
+  /**
+   * The environment variables. For example, the option `data-dir` is read from `${envPrefix}DATA_DIR`. A flag overrides
+   * the variable.
+   */
   readonly env: Readonly<Record<string, string | undefined>>;
-  /** Prefix of the environment variables, e.g. `ETCD_`; none means the environment is not read. */
+  /** The prefix of the environment variables, such as `ETCD_`. If it is omitted, the environment is not read. */
   readonly envPrefix?: string;
 }
 
-/** The environment variable of an option. */
+/** Returns the name of the environment variable for an option, such as `ETCD_DATA_DIR` for `data-dir`. */
 export function environmentName(prefix: string, name: string): string {
   return prefix + name.replaceAll('-', '_').toUpperCase();
 }
 
 /**
- * Parses flags (`--name value`, `--name=value`, `--flag`, `--flag=false`, one dash as well) and environment.
- * Only the flag of a list may be repeated with different values.
- * @throws OperatingError code `INVALID_OPTIONS`, listing every problem.
+ * Parses options from command-line flags and environment variables. The accepted forms are `--name value`,
+ * `--name=value`, `--flag` and `--flag=false`, also with a single dash. Only a list option may be repeated with
+ * different values.
+ * @throws OperatingError `INVALID_OPTIONS` if any option is invalid; the message lists every problem
  */
 export function parseOptions<T extends OptionTable>(table: T, input: ParseInput): OptionValues<T> {
   const problems: string[] = [];
@@ -97,7 +104,7 @@ export function parseOptions<T extends OptionTable>(table: T, input: ParseInput)
   return values as OptionValues<T>;
 }
 
-/** The distinct raw values of each flag, in command-line order. */
+/** Returns the distinct unparsed values of each flag, in command-line order. Errors are appended to `problems`. */
 function readFlags(table: OptionTable, argv: readonly string[], problems: string[]): Map<string, readonly string[]> {
   const given = new Map<string, readonly string[]>();
   const give = (name: string, text: string): void => {
@@ -161,7 +168,7 @@ function boundsText({ min, max }: IntegerOption): string {
   return max === undefined ? '' : ` of at most ${max}`;
 }
 
-/** The help text of a table, one line for each option. */
+/** Formats the help text for an option table, with one line for each option. */
 export function describeOptions(table: OptionTable, envPrefix?: string): string {
   const rows = Object.entries(table).map(([name, option]) => {
     const value = option.kind === 'boolean' ? '' : ` ${option.placeholder ?? option.kind.toUpperCase()}`;

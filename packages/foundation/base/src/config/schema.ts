@@ -1,24 +1,28 @@
 /**
- * A few combinators that turn a parsed document into a typed value. A schema never throws: it reports each problem with its path
- * and goes on, so that one run names them all. An unknown field is a problem too: a misspelt one must not be silently ignored.
+ * Schema combinators that validate a parsed JSON or YAML document and convert it to a typed value. A schema never
+ * throws. It reports each problem with its path and continues, so one run finds all problems. Unknown fields are
+ * reported too, so that a misspelled field is not silently ignored.
  */
 import { isRecord } from '../is-record.ts';
 
-/** A place in the document, as keys and list positions. */
+/** The location of a value in a document, as a list of keys and array indexes. */
 export type Path = readonly (string | number)[];
 
 export interface Problem {
   readonly path: Path;
-  /** The problem, and what to write instead. */
+  /** Describes the problem and what a valid value looks like. */
   readonly message: string;
 }
 
 export type Report = (path: Path, message: string) => void;
 
-/** Reads a value, reporting what is wrong with it; the result is only of use when nothing was reported. */
+/**
+ * Validates and converts a value, calling `report` for each problem. The result is meaningful only if no problem was
+ * reported.
+ */
 export type Schema<T> = (value: unknown, path: Path, report: Report) => T;
 
-/** `brain.members[1].clientPort` */
+/** Formats a path for a message, for example `brain.members[1].clientPort`. */
 export function pathText(path: Path): string {
   return path.reduce<string>((text, part) => {
     if (typeof part === 'number') return `${text}[${part}]`;
@@ -44,7 +48,10 @@ export const boolean: Schema<boolean> = (value, path, report) => {
   return value === true;
 };
 
-/** @param meaning what a right value looks like, to follow "must be". */
+/**
+ * Returns a schema for a string that matches `pattern`.
+ * @param meaning a description of a valid value, which follows "must be" in the error message
+ */
 export function text(pattern: RegExp, meaning: string): Schema<string> {
   return (value, path, report) => {
     if (typeof value === 'string' && pattern.test(value)) return value;
@@ -61,7 +68,7 @@ export function oneOf<const T extends string>(choices: readonly [T, ...T[]]): Sc
   };
 }
 
-/** Returns a schema that gives `fallback` when the field is left out. */
+/** Returns a schema that yields `fallback` if the field is missing or null. */
 export function optional<T>(schema: Schema<T>, fallback: T): Schema<T> {
   return (value, path, report) => (value === undefined || value === null ? fallback : schema(value, path, report));
 }
@@ -76,7 +83,7 @@ export function list<T>(item: Schema<T>, bounds: { min: number; max: number }): 
   };
 }
 
-/** A mapping with exactly these fields. */
+/** Returns a schema for a mapping with the given fields. Any other field is reported as unknown. */
 export function record<T extends object>(fields: { readonly [K in keyof T]: Schema<T[K]> }): Schema<T> {
   return (value, path, report) => {
     const given = asMapping(value);
@@ -86,7 +93,7 @@ export function record<T extends object>(fields: { readonly [K in keyof T]: Sche
     }
     const read: Partial<T> = {};
     for (const key in fields) {
-      // If the value is not a mapping, that one problem was reported for all fields.
+      // If the value is not a mapping, that was already reported, so suppress the errors for its individual fields.
       read[key] = fields[key](given?.[key], [...path, key], given ? report : () => undefined);
     }
     return read as T;
@@ -101,7 +108,7 @@ export const anyNumber: Schema<number> = (value, path, report) => {
   return 0;
 };
 
-/** A list of any length. */
+/** Returns a schema for a list of any length. */
 export function anyList<T>(item: Schema<T>): Schema<readonly T[]> {
   return (value, path, report) => {
     if (Array.isArray(value)) return value.map((entry: unknown, i) => item(entry, [...path, i], report));
@@ -110,7 +117,10 @@ export function anyList<T>(item: Schema<T>): Schema<readonly T[]> {
   };
 }
 
-/** A mapping with any keys. @param problem is reported for a value that is no mapping */
+/**
+ * Returns a schema for a mapping with arbitrary keys, whose values all match `item`.
+ * @param problem returns the error message for a value that is not a mapping
+ */
 export function dictionary<T>(
   item: Schema<T>,
   problem: (value: unknown) => string = () => 'must be a mapping',
@@ -125,8 +135,8 @@ export function dictionary<T>(
 }
 
 /**
- * Like `record`, for a file that a program writes. Unknown fields are dropped, because a newer version may have added them, and a
- * field whose value is undefined is left out.
+ * Returns a lenient version of `record`, for files that are written by a program. Unknown fields are dropped instead of
+ * reported, because a newer version may have added them. Fields whose value is undefined are omitted from the result.
  */
 export function openRecord<T extends object>(fields: { readonly [K in keyof T]-?: Schema<T[K]> }): Schema<T> {
   const exact = record<Record<string, unknown>>(fields);
@@ -137,7 +147,7 @@ export function openRecord<T extends object>(fields: { readonly [K in keyof T]-?
   };
 }
 
-/** Reads a whole document. `value` is only of use if there are no problems. */
+/** Validates a whole document against a schema. The returned `value` is meaningful only if `problems` is empty. */
 export function checkDocument<T>(
   schema: Schema<T>,
   document: unknown,

@@ -1,7 +1,7 @@
 /**
- * Replaces files atomically: the content goes to a temporary file in the same directory, which is then renamed. A reader
- * sees the old content or the new one, never a part. A failed write leaves the old file and removes the temporary one.
- * Neither path is written through a symbolic link. The directory must exist.
+ * Replaces files atomically by writing a temporary file in the same directory and renaming it. A reader sees either the
+ * old or the new content, never a partial write. If the write fails, the old file is kept and the temporary file is
+ * removed. A symbolic link at the target or temporary path is never followed. The directory must already exist.
  */
 import { closeSync, fsync, fsyncSync, openSync, renameSync, rmSync, writeFile, writeFileSync } from 'node:fs';
 import { dirname } from 'node:path';
@@ -9,21 +9,27 @@ import { promisify } from 'node:util';
 import { syncDirectory } from './sync-directory.ts';
 
 interface ReplaceOptions {
-  /** The permissions of the new file, before the umask. Default: 0o600. */
+  /** The permissions of the new file, before the umask is applied. Default: 0o600. */
   readonly mode?: number;
   /**
-   * The path of the temporary file, for callers that clean up after a killed process by name. A file at this path is
-   * removed. Default: a unique name that starts with the file's and ends in `.new`.
+   * A fixed path for the temporary file, for callers that need to find and remove it after the process was killed. An
+   * existing file at this path is removed first. Default: the target path plus a random part and `.new`.
    */
   readonly temporary?: string;
 }
 
 interface AtomicOptions extends ReplaceOptions {
-  /** Syncs the content before the rename, so that a power loss leaves the old or the new file, not an empty one. Default: false. */
+  /**
+   * If true, fsyncs the content before the rename, so that a power loss leaves the old or the new file but never an
+   * empty one. Default: false.
+   */
   readonly flush?: boolean;
 }
 
-/** Creates or replaces a small file, synchronously. @throws Node's file system errors */
+/**
+ * Atomically creates or replaces a small file, using synchronous I/O.
+ * @throws Node's file system errors
+ */
 export function writeFileAtomically(file: string, content: string | Uint8Array, options: AtomicOptions = {}): void {
   const draft = openDraft(file, options);
   try {
@@ -36,9 +42,10 @@ export function writeFileAtomically(file: string, content: string | Uint8Array, 
 }
 
 /**
- * Creates or replaces a file, and syncs it and its directory: once this has resolved, the new content survives a power loss.
- * Only syncs and the chunks of a stream go through the thread pool.
- * @throws Node's file system errors, and what the stream throws
+ * Atomically creates or replaces a file, and fsyncs both the file and its directory. Once the promise resolves, the new
+ * content survives a power loss. Only the fsync calls and the writes of stream chunks are asynchronous; all other I/O
+ * blocks.
+ * @throws Node's file system errors, or any error from the `content` stream
  */
 export async function writeFileDurably(
   file: string,
@@ -61,7 +68,7 @@ interface Draft {
   readonly descriptor: number;
   /** Renames the temporary file to its final name. */
   commit(): void;
-  /** Also removes the temporary file, unless it was committed. */
+  /** Closes the descriptor, and removes the temporary file unless `commit` was called. */
   close(): void;
 }
 

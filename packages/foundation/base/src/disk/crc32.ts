@@ -1,13 +1,14 @@
 /**
- * CRC-32 (the polynomial of zlib and Ethernet), the checksum of everything Flotilla writes to disk. Every write pays
- * for a checksum. Node's zlib computes about 6 GB/s, but one call into it costs as much as 200 bytes take with the
- * tables here (eight bytes a step). Both give the same number, so the faster one is chosen by length.
+ * Computes CRC-32 with the polynomial that zlib and Ethernet use. Flotilla uses this checksum for everything that it
+ * writes to disk, so it is on the path of every write. Node's zlib processes about 6 GB/s, but the overhead of one call
+ * equals the time that the table-based code here (eight bytes per step) needs for 200 bytes. Both give the same result,
+ * so the input length decides which is used.
  */
 import * as zlib from 'node:zlib';
 
 const polynomial = 0xedb88320;
 const tables = makeTables();
-/** Node 20 has it from 20.15 on. */
+/** Node's native CRC-32 function, which is undefined before Node 20.15. */
 const native: typeof zlib.crc32 | undefined = zlib.crc32;
 const nativeFromBytes = 200;
 
@@ -27,12 +28,15 @@ function makeTables(): Uint32Array {
   return table;
 }
 
-/** The checksum of `bytes`; pass the checksum of the preceding bytes as `previous` to continue it. */
+/**
+ * Returns the CRC-32 checksum of `bytes`. To checksum data in pieces, pass the checksum of the preceding bytes as
+ * `previous`.
+ */
 export function crc32(bytes: Uint8Array, previous = 0): number {
   return native && bytes.length >= nativeFromBytes ? native(bytes, previous) : crc32FromTables(bytes, previous);
 }
 
-/** Like `crc32`, but without zlib. */
+/** Computes the same checksum as `crc32`, but in JavaScript with lookup tables instead of zlib. */
 export function crc32FromTables(bytes: Uint8Array, previous = 0): number {
   const t = tables;
   let crc = ~previous;

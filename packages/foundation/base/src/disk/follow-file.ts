@@ -1,8 +1,9 @@
+/** Reads a settings file on demand, and parses it again only when it has changed. */
 import { readFileSync, statSync } from 'node:fs';
 
 /**
- * Returns a function that gives the parsed content of a settings file as it is now. Each call costs one `stat`; the file
- * is parsed again only after a change. A missing file counts as empty.
+ * Returns a function that returns the current parsed content of a settings file. Each call runs one `stat`, and the
+ * file is parsed again only if it has changed. A missing file is treated as empty.
  */
 export function followFile<T>(path: string, parse: (text: string) => T): () => T {
   let known: { readonly version: string; readonly value: T } | undefined;

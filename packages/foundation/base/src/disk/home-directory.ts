@@ -1,3 +1,4 @@
+/** Finds the current user's home directory, with a fallback for users who have none. */
 import { homedir } from 'node:os';
 import { errorCodeOf } from '../errors.ts';
 
@@ -6,7 +7,8 @@ export function homeDirectory(): string {
   try {
     return homedir() || '/';
   } catch (error) {
-    // There is neither $HOME nor an account, as under `docker run --user 1234`.
+    // `homedir()` throws ERR_SYSTEM_ERROR if $HOME is unset and the UID has no passwd entry, as under
+    // `docker run --user 1234`.
     if (errorCodeOf(error) !== 'ERR_SYSTEM_ERROR') throw error;
     return '/';
   }

@@ -1,4 +1,4 @@
-/** Writes the file that a user names as the output of a command, such as `-o FILE`. */
+/** Writes a command's output to the file that the user specified, for example with `-o FILE`. */
 import { randomBytes } from 'node:crypto';
 import { createWriteStream, lstatSync, readlinkSync, realpathSync, statSync } from 'node:fs';
 import { basename, dirname, isAbsolute, join } from 'node:path';
@@ -6,9 +6,10 @@ import { pipeline } from 'node:stream/promises';
 import { writeFileDurably } from './atomic-file.ts';
 
 /**
- * Creates or replaces a file that only its owner can read. An existing file is replaced only by the complete content. A symbolic link
- * stays, and its target is replaced. A device, a pipe or a descriptor such as `/dev/stdout` can't be replaced, and is appended to.
- * @throws Node's file system errors, and what the stream throws
+ * Writes `content` to a file that only its owner can read. An existing file is replaced atomically, once the content is
+ * complete. If the path is a symbolic link, the link is kept and its target is replaced. A device, a pipe or a
+ * descriptor such as `/dev/stdout` cannot be replaced, so it is appended to instead.
+ * @throws Node's file system errors, or any error from the `content` stream
  */
 export async function writeOutputFile(path: string, content: AsyncIterable<Uint8Array>): Promise<void> {
   const file = findReplaceableFile(path);
@@ -17,9 +18,12 @@ export async function writeOutputFile(path: string, content: AsyncIterable<Uint8
   await writeFileDurably(file, content, { temporary });
 }
 
-/** Follows symbolic links to a regular file, or to the place where one would be created. */
+/**
+ * Resolves symbolic links and returns the path of the regular file to replace or create. Returns undefined for a
+ * device, a pipe or a descriptor.
+ */
 function findReplaceableFile(path: string): string | undefined {
-  // This also rejects a loop of links.
+  // `statSync` throws for a symbolic link loop, so the recursion below always ends.
   if (statSync(path, { throwIfNoEntry: false })?.isFile() === false) return undefined;
   const directory = realpathSync.native(dirname(path));
   if (/^\/(proc\/\d+|dev)\/fd$/.test(directory)) return undefined;

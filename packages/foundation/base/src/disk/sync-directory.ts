@@ -1,10 +1,13 @@
 /** fsyncs a directory, so that created, renamed and deleted entries survive a crash. */
 import { closeSync, fsync, fsyncSync, openSync } from 'node:fs';
 
-/** Windows cannot fsync a directory opened for reading; NTFS journals directory entries anyway. */
+/**
+ * Returns false on Windows, which cannot fsync a directory that is opened for reading. NTFS journals directory entries
+ * anyway.
+ */
 const needsSync = (): boolean => process.platform !== 'win32';
 
-/** Only the sync is asynchronous: opening the directory is faster than a trip to the thread pool. */
+/** Fsyncs a directory. It opens the directory synchronously, because that is faster than a thread pool round trip. */
 export function syncDirectory(path: string): Promise<void> {
   if (!needsSync()) return Promise.resolve();
   return new Promise((resolve, reject) => {
@@ -17,7 +20,7 @@ export function syncDirectory(path: string): Promise<void> {
   });
 }
 
-/** The synchronous variant, for worker threads. */
+/** Fsyncs a directory synchronously. It is meant for worker threads, which may block. */
 export function syncDirectoryNow(path: string): void {
   if (!needsSync()) return;
   const descriptor = openSync(path, 'r');

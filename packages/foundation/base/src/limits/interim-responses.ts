@@ -1,11 +1,20 @@
-/** Bounds the interim (1xx) responses that an HTTP/1.1 server may send. Node's client reads any number of them. */
+/**
+ * Limits the number of interim (1xx) responses that an HTTP/1.1 server may send for one request. Node's HTTP client
+ * would accept an unlimited number.
+ */
 import type { ClientRequest } from 'node:http';
 import { OperatingError } from '../errors.ts';
 
-/** A server sends a few: `100 Continue`, `103 Early Hints`, or `102 Processing` now and then. */
+/**
+ * The maximum number of 1xx responses per request. A well-behaved server sends only a few, such as `100 Continue`,
+ * `103 Early Hints` or an occasional `102 Processing`.
+ */
 const maxInterimResponses = 100;
 
-/** Returns a function to call for each interim response. After too many, it returns an `INPUT_TOO_LARGE` error. */
+/**
+ * Returns a counter function to call for each interim response. The function returns an `INPUT_TOO_LARGE` error when
+ * the limit is first exceeded.
+ */
 export function countInterimResponses(): () => OperatingError | undefined {
   let count = 0;
   return () =>

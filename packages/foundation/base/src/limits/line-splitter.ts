@@ -1,26 +1,30 @@
-/** Splits text into lines. Unlike `readline`, it keeps a bounded part of a line that does not end. */
+/** Splits streamed text into lines. Unlike `readline`, it limits how much of an unterminated line it buffers. */
 import type { Readable } from 'node:stream';
 
 export interface Line {
-  /** Without the newline. */
+  /** The text of the line, without the trailing newline. */
   readonly text: string;
-  /** False for a piece of a line that is too long. The line continues in the next piece. */
+  /** False if this is only a fragment of a line that is too long. The line continues in the next fragment. */
   readonly isEnded: boolean;
 }
 
 export interface LineSplitter {
-  /** Returns the lines that this text completes. */
+  /** Adds a chunk of text and returns the lines that are now complete. */
   add(text: string): Line[];
-  /** Returns the text after the last newline, if there is any, as the last line. */
+  /** Ends the input and returns any text after the last newline as a final line. */
   end(): Line[];
 }
 
-/** @param maxLength a line is passed on in pieces once more characters than this wait for their newline */
+/**
+ * Creates a line splitter.
+ * @param maxLength the maximum number of characters to buffer while waiting for a newline. A longer line is returned in
+ *   fragments.
+ */
 export function createLineSplitter(maxLength: number): LineSplitter {
   let rest = '';
   return {
     add(text) {
-      // Only the new text is searched, so a long line costs linear time.
+      // Split only the new chunk, not the buffered text, so that a long line takes linear rather than quadratic time.
       const parts = text.split('\n');
       parts[0] = rest + (parts[0] ?? '');
       rest = parts.pop() ?? '';
@@ -34,7 +38,10 @@ export function createLineSplitter(maxLength: number): LineSplitter {
   };
 }
 
-/** Yields the lines of a container's log, which may never end a line. One of more than 1 MiB comes in pieces. */
+/**
+ * Yields the lines of a container's log. A line longer than 1 MiB is yielded in fragments, because a container might
+ * never write a newline.
+ */
 export async function* readLogLines(log: Readable): AsyncGenerator<Line, void> {
   const splitter = createLineSplitter(1 << 20);
   for await (const chunk of log.setEncoding('utf8')) yield* splitter.add(String(chunk));

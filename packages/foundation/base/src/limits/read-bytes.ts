@@ -1,12 +1,16 @@
 /**
- * Reads a stream into memory, up to a limit. The bytes are copied into one buffer as they arrive. A list of chunks would
- * not be bounded by the limit: a chunk of one byte costs an object, and may keep a whole read of its socket alive.
+ * Reads a stream into memory, up to a size limit. The bytes are copied into one buffer as they arrive. Keeping a list
+ * of chunks would not bound memory, because even a one-byte chunk needs an object and can retain the whole socket read
+ * buffer that it was sliced from.
  */
 import { OperatingError } from '../errors.ts';
 
 const noBytes = Buffer.alloc(0);
 
-/** Joins chunks. It holds the first chunk as it is, and from the second on at most twice the bytes that were added. */
+/**
+ * Concatenates chunks into one buffer. The first chunk is kept without copying. After that, the buffer is at most twice
+ * as large as the data in it.
+ */
 export class ByteCollector {
   #buffer: Buffer = noBytes;
   #size = 0;
@@ -26,7 +30,7 @@ export class ByteCollector {
     this.#size = size;
   }
 
-  /** Returns all bytes that were added, and starts again empty. */
+  /** Returns all bytes that were added, and resets the collector to empty. */
   take(): Buffer {
     const bytes = this.#size === this.#buffer.length ? this.#buffer : this.#buffer.subarray(0, this.#size);
     this.#buffer = noBytes;
@@ -42,8 +46,10 @@ export class ByteCollector {
 }
 
 /**
- * Reads the stream to its end. As soon as it exceeds the limit, it is read no further, which destroys a `Readable`.
- * @param tooLarge creates the error to throw then. Default: OperatingError `INPUT_TOO_LARGE`.
+ * Reads a whole stream into a buffer. If the stream exceeds `maxBytes`, it stops reading (which destroys a `Readable`)
+ * and throws.
+ * @param tooLarge creates the error that is thrown when the limit is exceeded. Default: OperatingError
+ *   `INPUT_TOO_LARGE`.
  */
 export async function readBytes(
   chunks: AsyncIterable<Buffer>,
@@ -59,7 +65,9 @@ export async function readBytes(
   return collector.take();
 }
 
-/** Reads the stream to its end, and returns its last `maxBytes` as text. It suits the error output of a program. */
+/**
+ * Reads a whole stream and returns its last `maxBytes` bytes as text. It is useful for capturing a program's stderr.
+ */
 export async function readTail(chunks: AsyncIterable<Buffer>, maxBytes = 64 * 1024): Promise<string> {
   let tail = noBytes;
   for await (const chunk of chunks) tail = Buffer.concat([tail, chunk]).subarray(-maxBytes);

@@ -1,10 +1,11 @@
-/** Bounds how long a sender may stay silent while its stream holds something that others need. */
+/** Applies an idle timeout to a stream, so that a stalled sender cannot hold a shared resource indefinitely. */
 import { OperatingError } from '../errors.ts';
 import type { Clock } from '../time/clock.ts';
 
 /**
- * Passes the items on. Only the time spent waiting for the source counts. The caller must close the source.
- * @throws OperatingError `INPUT_STALLED` if an item takes longer than `stallMs`
+ * Yields the items of `source`, with a timeout for each item. Time that the consumer spends between items does not
+ * count. The caller must close the source.
+ * @throws OperatingError `INPUT_STALLED` if the source takes longer than `stallMs` to produce an item
  */
 export async function* limitStalls<T>(
   source: AsyncIterator<T>,

@@ -1,4 +1,4 @@
-/** The health and metrics endpoints of a component that has no other HTTP API. */
+/** Provides the health and metrics endpoints for a component that has no other HTTP API. */
 import { type Metric, formatExposition, expositionType } from './exposition.ts';
 import { type CheckResult, createHealthMetrics } from './health-metrics.ts';
 import type { Metrics } from './metrics.ts';
@@ -6,27 +6,29 @@ import type { Metrics } from './metrics.ts';
 export interface PlainResponse {
   readonly code: number;
   readonly text: string;
-  /** Default: plain text. */
+  /** The Content-Type of the response. Default: plain text. */
   readonly type?: string;
 }
 
 export interface Endpoint {
-  /** True for the health checks, which probes ask without credentials. */
+  /**
+   * True if the endpoint needs no authentication. The health endpoints are public, because probes send no credentials.
+   */
   readonly isPublic: boolean;
   respond(): PlainResponse | Promise<PlainResponse>;
 }
 
 export interface EndpointOptions {
   readonly metrics: Metrics;
-  /** The checks of `/readyz`. Default: none. */
+  /** Runs the checks for `/readyz`. Default: no checks. */
   readonly readiness?: () => readonly CheckResult[];
-  /** The metrics of `/metrics/resources`. Default: no such endpoint. */
+  /** Returns the metrics for `/metrics/resources`. If it is omitted, that endpoint is not served. */
   readonly resources?: () => readonly Metric[];
 }
 
 const ping: CheckResult = { name: 'ping', problem: undefined };
 
-/** Returns the endpoints by path. */
+/** Creates the health and metrics endpoints, keyed by URL path. */
 export function createEndpoints({ metrics, readiness, resources }: EndpointOptions): ReadonlyMap<string, Endpoint> {
   const slis = createHealthMetrics();
   const health = (type: string, checks?: () => readonly CheckResult[]): Endpoint => ({

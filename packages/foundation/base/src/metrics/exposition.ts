@@ -1,13 +1,13 @@
-/** Prometheus' text format, version 0.0.4. */
+/** Formats metrics in the Prometheus text exposition format, version 0.0.4. */
 
 export type Labels = Readonly<Record<string, string>>;
 
 export interface Sample {
-  /** Appended to the metric's name, such as `_bucket`. */
+  /** A suffix for the metric's name, such as `_bucket`. */
   readonly suffix?: string;
   readonly labels?: Labels;
   readonly value: number;
-  /** Milliseconds since the epoch. Default: the time of the scrape. */
+  /** The sample's timestamp, in milliseconds since the epoch. Default: the time of the scrape. */
   readonly atMs?: number;
 }
 
@@ -20,7 +20,10 @@ export interface Metric {
 
 export const expositionType = 'text/plain; version=0.0.4; charset=utf-8';
 
-/** @param samples a number stands for one sample without labels */
+/**
+ * Builds a gauge metric.
+ * @param samples the samples, or a number for a single sample without labels
+ */
 export function buildGauge(name: string, help: string, samples: number | readonly Sample[]): Metric {
   return { name, help, type: 'gauge', samples: typeof samples === 'number' ? [{ value: samples }] : samples };
 }
@@ -38,7 +41,10 @@ export function formatExposition(metrics: readonly Metric[]): string {
     .join('');
 }
 
-/** A bucket's bound as Go prints it: before version 3, Prometheus matches `le="1e+06"` as a string. */
+/**
+ * Formats a histogram bucket's upper bound exactly as Go does. The format matters because Prometheus before version 3
+ * compares labels such as `le="1e+06"` as strings.
+ */
 export function boundText(bound: number): string {
   if (bound === Infinity) return '+Inf';
   if (bound === 0 || (bound >= 1e-4 && bound < 1e6)) return String(bound);

@@ -1,15 +1,18 @@
-/** `/metrics/slis`: the results of the health checks that were run, as Kubernetes' components report them. */
+/** Records the results of health checks as metrics for `/metrics/slis`, in the same format as Kubernetes components. */
 import { Metrics } from './metrics.ts';
 import { processStartTime } from './process-metrics.ts';
 
 export interface CheckResult {
   readonly name: string;
-  /** Undefined if the check passed. */
+  /** The reason why the check failed, or undefined if it passed. */
   readonly problem: string | undefined;
 }
 
 export interface HealthMetrics {
-  /** @param type `healthz`, `livez` or `readyz` */
+  /**
+   * Records the results of one run of a health endpoint's checks.
+   * @param type the endpoint: `healthz`, `livez` or `readyz`
+   */
   record(type: string, results: readonly CheckResult[]): void;
   text(): Promise<string>;
 }

@@ -1,4 +1,7 @@
-/** Prometheus metrics, as `@flotilla/base/metrics`. Each component has its own `Metrics`, so that several fit in one process. */
+/**
+ * The public API of `@flotilla/base/metrics`, a small Prometheus client. Each component has its own `Metrics` registry,
+ * so that several components can run in one process.
+ */
 export { type Endpoint, type EndpointOptions, type PlainResponse, createEndpoints } from './endpoints.ts';
 export { type Metric, type Sample, buildCounter, formatExposition, expositionType, buildGauge } from './exposition.ts';
 export { type CheckResult, type HealthMetrics, createHealthMetrics } from './health-metrics.ts';

@@ -1,20 +1,26 @@
 /**
- * The metrics of one component. A series is created by its first use, an observation only adds to numbers, and all
- * else happens at scrape time. There are no timers. See docs/decisions/own-metrics-registry.md.
+ * A metrics registry for one component. A series is created on first use, and recording a value only increments
+ * numbers. All other work happens at scrape time, and there are no timers. See docs/decisions/own-metrics-registry.md.
  */
 import { type Labels, type Metric, type Sample, boundText, formatExposition } from './exposition.ts';
 
-/** The choices that the text format leaves open. Scrapers store the labels as text, so a component must not change its layout. */
+/**
+ * Formatting details that the Prometheus text format does not prescribe. Scrapers store label values as text, so a
+ * component must never change its layout.
+ */
 export interface Layout {
-  /** Returns the labels of a histogram's bucket. @param bound its upper bound; `Infinity` for the last bucket */
+  /**
+   * Returns the labels for one bucket of a histogram.
+   * @param bound the bucket's upper bound, which is `Infinity` for the last bucket
+   */
   bucketLabels(labels: Labels, bound: number): Labels;
-  /** Whether a counter's or histogram's series with labels is served before it has counted anything. */
+  /** If true, a labeled counter or histogram series is exported even before it has recorded anything. */
   readonly servesUnusedSeries: boolean;
-  /** The text between two metrics. */
+  /** The text that is written between two metrics in the scrape output. */
   readonly metricSeparator: '' | '\n';
 }
 
-/** The layout of Go's client library, and so of Kubernetes' components. */
+/** The layout of the Prometheus Go client, which Kubernetes components use. */
 const goLayout: Layout = {
   bucketLabels: (labels, bound) => ({ ...labels, le: boundText(bound) }),
   servesUnusedSeries: true,
@@ -29,7 +35,7 @@ export class Tally {
     this.value += amount;
   }
 
-  /** Only for gauges. */
+  /** Sets the value. Use it only for gauges, because a counter must never decrease. */
   set(value: number): void {
     this.value = value;
   }
@@ -46,7 +52,10 @@ export class Tally {
 /** One series of a histogram. */
 export class Distribution {
   readonly #bounds: readonly number[];
-  /** Not cumulative. It ends at the highest bucket in use, which is one of the first for most series. */
+  /**
+   * The non-cumulative number of observations in each bucket. The array ends at the highest bucket used so far, so it
+   * stays short for most series.
+   */
   #counts: number[] = [];
   #sum = 0;
 
@@ -77,28 +86,34 @@ export class Distribution {
   }
 }
 
-/** The series of one metric. `Names` are its label names. */
+/** A metric with all of its labeled series. `Names` is the list of its label names. */
 export interface Family<Series, Names extends readonly string[]> {
-  /** The series with these label values, in the order of the names. Callers on a hot path may keep it. */
+  /**
+   * Returns the series with these label values, given in the order of the label names. Callers on a hot path can keep
+   * the result to avoid the lookup.
+   */
   with(...values: { [Index in keyof Names]: string }): Series;
 }
 
 export interface MetricOptions<Names extends readonly string[]> {
   readonly name: string;
   readonly help: string;
-  /** Default: none. The metric then has its one series from the start. */
+  /** The label names. Default: none, in which case the metric has a single series that exists from the start. */
   readonly labels?: Names;
 }
 
 export interface HistogramOptions<Names extends readonly string[]> extends MetricOptions<Names> {
-  /** Upper bounds, ascending. */
+  /** The upper bounds of the buckets, in ascending order. */
   readonly buckets: readonly number[];
 }
 
-/** Computes metrics for one scrape. */
+/** A function that is called on each scrape and returns the metrics to export. */
 export type Collector = () => readonly Metric[] | Promise<readonly Metric[]>;
 
-/** Limit per metric. Label values are bounded by their callers, but some by names that users choose. Further series are not served. */
+/**
+ * The maximum number of series per metric; additional series are not exported. The limit is needed because some label
+ * values are names that users choose.
+ */
 const seriesMax = 10_000;
 const separator = '\0';
 
@@ -108,7 +123,7 @@ export class Metrics {
   readonly #deleters: ((labels: Labels) => void)[] = [];
   readonly #layout: Layout;
 
-  /** @param layout Default: that of Go's client library. */
+  /** @param layout the output formatting. Default: the layout of the Prometheus Go client. */
   constructor(layout: Layout = goLayout) {
     this.#layout = layout;
   }
@@ -134,7 +149,7 @@ export class Metrics {
     for (const deleteFromMetric of this.#deleters) deleteFromMetric(labels);
   }
 
-  /** The response to a scrape. Rejects if a collector does. */
+  /** Returns all metrics in the Prometheus text format. Rejects if any collector fails. */
   async text(): Promise<string> {
     const collected = await Promise.all(this.#collectors.map(async (collect) => collect()));
     return collected
@@ -181,10 +196,13 @@ export class Metrics {
   }
 }
 
-/** Go's `DefBuckets`, in seconds. */
+/** The default histogram buckets of the Prometheus Go client (`DefBuckets`), in seconds. */
 export const defaultBuckets: readonly number[] = [0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10];
 
-/** Like Go's `ExponentialBuckets`, with the same rounding. */
+/**
+ * Returns exponentially growing bucket bounds, with the same floating-point rounding as `ExponentialBuckets` in the
+ * Prometheus Go client.
+ */
 export function exponentialBuckets(options: { start: number; factor: number; count: number }): readonly number[] {
   const bounds: number[] = [];
   for (let bound = options.start; bounds.length < options.count; bound *= options.factor) bounds.push(bound);

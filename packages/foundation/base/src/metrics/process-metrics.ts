@@ -34,12 +34,12 @@ const linux = [
   gauge('process_open_fds', 'Number of open file descriptors.', () => readdirSync('/proc/self/fd').length - 1),
   gauge('process_max_fds', 'Maximum number of open file descriptors.', maxFileDescriptors),
   gauge('process_virtual_memory_bytes', 'Virtual memory size in bytes.', virtualMemoryBytes),
-  // Linux counts these per network namespace, not per process.
+  // Linux counts network bytes per network namespace, so these two metrics include the traffic of other processes.
   counter('process_network_receive_bytes_total', 'Bytes received over the network.', () => networkBytes('InOctets')),
   counter('process_network_transmit_bytes_total', 'Bytes sent over the network.', () => networkBytes('OutOctets')),
 ];
 
-/** The metrics that this platform has, not yet read. */
+/** Returns the definitions of the process metrics that are available on this platform, without reading their values. */
 function processReaders(): readonly ProcessMetric[] {
   return process.platform === 'linux' ? [...portable, ...linux] : portable;
 }
@@ -48,7 +48,10 @@ export function processMetrics(): readonly Metric[] {
   return processReaders().map(({ name, help, type, read }) => ({ name, help, type, samples: [{ value: read() }] }));
 }
 
-/** `kubernetes_build_info`, with the labels that have a meaning outside Go. @param gitVersion such as `v1.36.0` */
+/**
+ * Builds the `kubernetes_build_info` metric, without the labels that are specific to Go.
+ * @param gitVersion the Kubernetes version, such as `v1.36.0`
+ */
 export function buildInfo(gitVersion: string): Metric {
   const [major = '', minor = ''] = gitVersion.slice(1).split('.');
   const labels = { git_version: gitVersion, major, minor, platform: `${process.platform}/${process.arch}` };
@@ -60,7 +63,10 @@ function cpuSeconds(): number {
   return (user + system) / 1e6;
 }
 
-/** The file has a header line followed by a line of values. */
+/**
+ * Reads a byte counter from the `IpExt` section of /proc/self/net/netstat, which has a line of names followed by a line
+ * of values.
+ */
 function networkBytes(name: 'InOctets' | 'OutOctets'): number {
   const lines = readFileSync('/proc/self/net/netstat', 'utf8').split('\n');
   const [names = [], values = []] = lines.filter((line) => line.startsWith('IpExt:')).map((line) => line.split(' '));

@@ -1,8 +1,8 @@
-/** The metrics of client-go's work queues. */
+/** Defines work queue metrics with the same names as those of client-go. */
 import { buildGauge } from './exposition.ts';
 import { type Metrics, exponentialBuckets } from './metrics.ts';
 
-/** Follows the keys through a queue, for metrics. */
+/** Callbacks that a work queue calls as keys are added, retried, dequeued and finished, in order to record metrics. */
 export interface QueueObserver {
   added(): void;
   retried(): void;
@@ -13,14 +13,14 @@ export interface QueueObserver {
 interface QueueState {
   /** Number of waiting keys. */
   readonly size: number;
-  /** The time spent so far on each key that is being processed. */
+  /** Returns the milliseconds spent so far on each key that is being processed. */
   workingMs(): readonly number[];
 }
 
 export interface WorkQueueMetrics {
-  /** Returns the `observer` of a queue. */
+  /** Returns the observer to pass to the work queue with this name. */
   observer(name: string): QueueObserver;
-  /** Reports the state of a queue until the returned function is called. */
+  /** Exports gauges for a queue's depth and in-progress work until the returned function is called. */
   watch(name: string, queue: QueueState): () => void;
 }
 

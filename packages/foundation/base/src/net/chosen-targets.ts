@@ -1,9 +1,11 @@
 /**
- * Decides where a machine may connect on behalf of a namespace: to an Ingress backend, the host of a probe, or a registry.
- * NetworkPolicies exempt a pod's own machine, and the machine's ports trust it, so whoever chooses its target would gain that trust.
+ * Decides which addresses a machine may connect to when the target was specified by a namespace's user, such as an
+ * Ingress backend, a probe's host or an image registry. NetworkPolicies do not apply to traffic from a pod's own
+ * machine, and the machine's ports trust that traffic. Without this check, a user who chooses the target would gain the
+ * same trust.
  *
- * The decision is about an address, never a name. A caller resolves the name once with `allowedAddresses` and dials one of the
- * results, so a name that changes its address gains nothing.
+ * The check always applies to an IP address, never to a host name. A caller resolves the name once with
+ * `allowedAddresses` and dials one of the results, so DNS rebinding cannot bypass the check.
  */
 import { once } from 'node:events';
 import type { LookupAddress } from 'node:dns';
@@ -16,23 +18,26 @@ import { ipFamilyOf, ipNumber, ipText, shortIpv6 } from './ip-range.ts';
 import { createLookupQueue } from './lookup-queue.ts';
 import { isForbiddenTarget, isLoopbackAddress } from './special-addresses.ts';
 
-/** The holder of an address, as seen from one namespace. */
+/** Classifies what an IP address belongs to, from the point of view of the namespace that chose the target. */
 export type AddressHolder =
-  /** A pod or Service of that namespace. */
+  /** A pod or Service in the namespace that chose the target. */
   | 'namespace'
-  /** Any other pod or Service, or an unused address of their ranges. */
+  /** A pod or Service in another namespace, or an unused address in the pod or Service CIDRs. */
   | 'cluster'
-  /** A node, a load balancer, or the machine that dials. */
+  /** A node, a load balancer, or the machine that makes the connection. */
   | 'machine'
   | 'outside';
 
-/** How far the writer of a target is trusted. */
+/** The level of trust in the user who specified the target. */
 export type TargetTrust =
   /** The namespace enforces the Pod Security level `baseline` or `restricted`. */
   | 'tenant'
-  /** The namespace enforces no level, so its pods could use the machine's network anyway. */
+  /** The namespace enforces neither `baseline` nor `restricted`, so its pods could use the host network anyway. */
   | 'privileged'
-  /** The target is an endpoint in such a namespace. The roles `edit` and `admin` can't write endpoints. */
+  /**
+   * The target comes from an endpoint object in a privileged namespace. It is trusted most, because the `edit` and
+   * `admin` roles cannot write endpoints.
+   */
   | 'administrator';
 
 export interface TargetFacts {
@@ -42,7 +47,7 @@ export interface TargetFacts {
   readonly onLoopback?: boolean;
 }
 
-/** Returns why the machine must not connect to an IP address, or undefined if it may. */
+/** Returns the reason why the machine must not connect to an IP address, or undefined if the connection is allowed. */
 export function targetRefusal(address: string, { holder, trust, onLoopback = false }: TargetFacts): string | undefined {
   const allowsLoopback = onLoopback && (trust !== 'tenant' || holder === 'namespace');
   if (isForbiddenTarget(address, { onLoopback: allowsLoopback }))
@@ -55,17 +60,24 @@ export function targetRefusal(address: string, { holder, trust, onLoopback = fal
 }
 
 export interface TargetCheck {
-  /** Resolves to the result of `targetRefusal` for an IP address in canonical form. */
+  /**
+   * Checks an IP address in canonical form. Resolves to the reason why it is forbidden (see `targetRefusal`), or to
+   * undefined if it is allowed.
+   */
   (address: string): Promise<string | undefined>;
-  /** The namespace that chose the target. Its names are resolved one at a time. All checks without a namespace share one queue. */
+  /**
+   * The namespace that chose the target. DNS lookups run one at a time for each namespace, and all checks without a
+   * namespace share one lookup queue.
+   */
   readonly namespace?: string | undefined;
 }
 
 const lookupInTurn = createLookupQueue((host) => lookup(host, { all: true }));
 
 /**
- * Resolves a name or an address, and returns those of its addresses that pass the check, with IPv4 first.
- * @throws OperatingError `ADDRESS_FORBIDDEN` if none passes, `LOOKUPS_BUSY`, and Node's errors of lookups
+ * Resolves a host name or IP address, and returns the addresses that pass `check`, with IPv4 addresses first.
+ * @throws OperatingError `ADDRESS_FORBIDDEN` if no address passes, `LOOKUPS_BUSY` if too many lookups are queued, or
+ *   Node's DNS lookup errors
  */
 export async function allowedAddresses(host: string, check: TargetCheck): Promise<readonly LookupAddress[]> {
   const addresses = (await lookupInTurn(host, check.namespace ?? '')).map(({ address }) => canonicalAddress(address));
@@ -75,7 +87,10 @@ export async function allowedAddresses(host: string, check: TargetCheck): Promis
   return allowed.map((address) => ({ address, family: isIP(address) })).sort((a, b) => a.family - b.family);
 }
 
-/** Returns a dial that connects only to an address that passes the check. It prefers IPv4, because a pod network may lack IPv6. */
+/**
+ * Wraps a dial function so that it connects only to an address that passes `check`. It prefers IPv4, because a pod
+ * network may lack IPv6.
+ */
 export function checkedDial(dial: Dial, check: TargetCheck): Dial {
   return async ({ host, port }, options) => {
     const [first] = await allowedAddresses(host, check);
@@ -84,12 +99,15 @@ export function checkedDial(dial: Dial, check: TargetCheck): Dial {
 }
 
 /**
- * For a name that another program will resolve and dial, such as an HTTP proxy. A name that does not resolve here passes.
- * @throws OperatingError `ADDRESS_FORBIDDEN` if any of its addresses fails the check, or `LOOKUPS_BUSY`
+ * Checks a host name that another program, such as an HTTP proxy, will resolve and connect to. A name that cannot be
+ * resolved on this machine is allowed.
+ * @throws OperatingError `ADDRESS_FORBIDDEN` if any of the name's addresses fails `check`, or `LOOKUPS_BUSY` if too
+ *   many lookups are queued
  */
 export async function checkName(host: string, check: TargetCheck): Promise<void> {
   const [found] = await Promise.allSettled([lookupInTurn(host, check.namespace ?? '')]);
-  // A full queue says nothing about the name, and must not let it pass.
+  // A full lookup queue does not mean that the name is unresolvable, so rethrow that error instead of allowing the
+  // name.
   if (found.status === 'rejected' && found.reason instanceof OperatingError) throw found.reason;
   for (const { address } of found.status === 'fulfilled' ? found.value : []) {
     const refusal = await check(canonicalAddress(address));
@@ -97,23 +115,30 @@ export async function checkName(host: string, check: TargetCheck): Promise<void>
   }
 }
 
-/** Removes the zone, and turns an IPv4-mapped address such as `::ffff:10.0.0.1` into the IPv4 address that the kernel would dial. */
+/**
+ * Canonicalizes an IP address. It removes an IPv6 zone ID, and converts an IPv4-mapped address such as
+ * `::ffff:10.0.0.1` to the IPv4 address that the kernel would connect to.
+ */
 function canonicalAddress(written: string): string {
   const [address = ''] = written.split('%');
   const number = ipNumber(address) ?? 0n;
   return number >> 32n === 0xffffn ? ipText(number & 0xffff_ffffn, 'IPv4') : shortIpv6(address);
 }
 
-/** Whether an IP address in canonical form belongs to this machine, or to the network namespace in which `network` dials. */
+/**
+ * Returns true if an IP address (in canonical form) is assigned to this machine or to the network namespace of
+ * `network`.
+ */
 export async function isOwnAddress(address: string, network: NetworkAccess = ownNetwork): Promise<boolean> {
   const listed = Object.values(networkInterfaces()).flatMap((addresses = []) => addresses);
   if (isLoopbackAddress(address) || listed.some((one) => one.address === address)) return true;
-  // Node does not list a link without a carrier, such as an idle bridge. The kernel reaches a local address from that same
-  // address, and connecting a UDP socket shows the source without sending a packet.
+  // `networkInterfaces()` omits links without a carrier, such as an idle bridge, so also ask the kernel. For a local
+  // destination the kernel picks that same address as the source, and connecting a UDP socket reveals the source
+  // without sending a packet.
   const socket = await network.openDatagrams(ipFamilyOf(address) === 'IPv4' ? 'udp4' : 'udp6');
   try {
     socket.connect(9, address);
-    // A local address always has a route.
+    // If the connect fails, the address is not local, because there is always a route to a local address.
     const [connecting] = await Promise.allSettled([once(socket, 'connect')]);
     return connecting.status === 'fulfilled' && socket.address().address === address;
   } finally {

@@ -1,27 +1,32 @@
 /**
- * Bounds the descriptors that clients can make this process hold, so that no flood ends it with EMFILE. All listeners
- * and proxies of a process share one budget. Any client may use all of it while nobody else needs it.
+ * Limits the number of file descriptors that client connections can occupy, so that a connection flood cannot crash the
+ * process with EMFILE. All listeners and proxies in a process share one budget. A single client may use the whole
+ * budget as long as no other client needs it.
  *
- * When the budget is spent, a new connection displaces one of the client that holds the most. Unauthenticated
- * connections go first. Of that client's connections the one of median age is closed: on loopback a flood has the same
- * address as the cluster's components, whose connections are old, and as kubectl, whose connection is new.
+ * When the budget is exhausted, each new connection evicts a connection of the client that has the most.
+ * Unauthenticated connections are evicted first. Among that client's connections, the one of median age is closed. The
+ * reason is that on loopback, a flood has the same source address as the cluster's components, whose connections are
+ * the oldest, and as kubectl, whose connection is the newest.
  */
 import { assert } from '../assert.ts';
 import { maxFileDescriptors } from '../file-descriptors.ts';
 
 export interface BudgetRequest {
-  /** Connections with the same name count as one client's. */
+  /** Identifies the client. Connections with the same value are counted together. */
   readonly client: string;
-  /** The descriptors that the connection costs: 2 in a proxy. */
+  /** The number of file descriptors that the connection uses: normally 1, or 2 in a proxy. */
   readonly descriptors: number;
-  /** Closes the connection, which is already released. Never called before `admit` returns. */
+  /**
+   * Called to close the connection when it is evicted. Its lease has already been released by then. It is never called
+   * before `admit` returns.
+   */
   readonly evict: () => void;
 }
 
 export interface BudgetLease {
-  /** Marks the connection as authenticated. */
+  /** Marks the connection as authenticated, so that unauthenticated connections are evicted before it. */
   trust(): void;
-  /** Idempotent. */
+  /** Returns the connection's descriptors to the budget. Idempotent. */
   release(): void;
 }
 
@@ -29,10 +34,16 @@ export interface ConnectionBudget {
   admit(request: BudgetRequest): BudgetLease;
 }
 
-/** Bounds memory where the descriptor limit is huge. */
+/**
+ * The maximum number of descriptors for unauthenticated connections. It bounds memory use on systems with a very high
+ * descriptor limit.
+ */
 const untrustedMaxDescriptors = 32_768;
 
-/** @param capacity in descriptors */
+/**
+ * Creates a connection budget.
+ * @param capacity the total number of file descriptors that connections may use
+ */
 export function createConnectionBudget(capacity: number): ConnectionBudget {
   const [untrusted, trusted] = [new Pool(), new Pool()];
   const release = (request: BudgetRequest): void => void (untrusted.delete(request) || trusted.delete(request));
@@ -41,7 +52,8 @@ export function createConnectionBudget(capacity: number): ConnectionBudget {
   return {
     admit(request) {
       while (isSpent(request.descriptors)) {
-        // An eighth stays open to new connections, which need time to authenticate.
+        // Reserve an eighth of the budget for unauthenticated connections, so that new clients have time to
+        // authenticate. Below that share, evict an authenticated connection instead.
         const pool = untrusted.descriptors > Math.min(capacity, untrustedMaxDescriptors) / 8 ? untrusted : trusted;
         const victim = pool.victim();
         assert(victim !== undefined, 'a connection costs less than the whole budget');
@@ -84,7 +96,10 @@ class Pool {
 
 let budget: ConnectionBudget | undefined;
 
-/** This process's budget: three quarters of its descriptors. The rest is for its own files, children and clients. */
+/**
+ * Returns the process-wide connection budget, which is three quarters of the descriptor limit. The remainder is left
+ * for files, child processes and outgoing connections.
+ */
 export function connectionBudget(): ConnectionBudget {
   return (budget ??= createConnectionBudget(maxFileDescriptors() * 0.75));
 }

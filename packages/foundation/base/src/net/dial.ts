@@ -1,4 +1,7 @@
-/** Interfaces for connecting into a network. Some networks cannot be reached by a plain connect. */
+/**
+ * Defines how to open connections into a network, including networks that a plain `connect` from this process cannot
+ * reach, and implements that for the process's own network.
+ */
 import { type Socket as DatagramSocket, type SocketType, createSocket } from 'node:dgram';
 import type { LookupAddress } from 'node:dns';
 import { lookup } from 'node:dns/promises';
@@ -17,23 +20,26 @@ export function isHostAndPort(address: string): boolean {
 }
 
 export interface DialOptions {
-  /** Aborts the attempt. An established connection is not affected. */
+  /** Aborts the connection attempt. It has no effect once the connection is established. */
   readonly signal?: AbortSignal;
 }
 
-/** Rejects with Node's own errors, e.g. code `ECONNREFUSED`, or `ABORT_ERR`. */
+/** Opens a TCP connection to a target. Rejects with Node's usual errors, such as `ECONNREFUSED` or `ABORT_ERR`. */
 export type Dial = (target: DialTarget, options?: DialOptions) => Promise<Socket>;
 
 export interface NetworkAccess {
   readonly dial: Dial;
-  /** Opens a UDP socket in that network, bound to an ephemeral port. */
+  /** Opens a UDP socket in the network, bound to an ephemeral port. */
   openDatagrams(type: SocketType): Promise<DatagramSocket>;
 }
 
-/** Dials from this process's network namespace. */
+/** Opens a TCP connection from this process's network namespace. */
 export const dialTcp: Dial = ({ host, port }, options) => connected(connect({ host, port, noDelay: true }), options);
 
-/** Dials a host that somebody else has named. The name is resolved once, so it can't change after the check. */
+/**
+ * Connects to a host that an untrusted party specified, rejecting loopback and link-local addresses. The name is
+ * resolved only once, so its address cannot change after the check.
+ */
 export const dialRemote: Dial = async (target, options) =>
   dialResolved(target, await resolveRemoteAddresses(target.host), options);
 
@@ -47,7 +53,10 @@ export function dialResolved(
   return connected(connect({ host, port, noDelay: true, autoSelectFamily: true, lookup: known }), options);
 }
 
-/** Resolves a name. Rejects with the code `ADDRESS_FORBIDDEN` if it leads to this machine's loopback or link */
+/**
+ * Resolves a host name to its addresses. Rejects with the code `ADDRESS_FORBIDDEN` if any address is loopback,
+ * link-local or another special address.
+ */
 export async function resolveRemoteAddresses(host: string): Promise<readonly LookupAddress[]> {
   const addresses = await lookup(host, { all: true });
   const forbidden = addresses.find(({ address }) => isForbiddenTarget(address, { onLoopback: false }));
@@ -75,9 +84,9 @@ function connected(socket: Socket, { signal }: DialOptions = {}): Promise<Socket
 }
 
 /**
- * Prepares a connection as the `socket` of a TLS client for an HTTP request. Since Node 22 a request rejects a socket
- * with unread bytes, and a fast server's handshake would leave some. So the socket is marked as connecting for one more
- * turn, which delays the handshake.
+ * Prepares an open connection for use as the `socket` of a TLS client in an HTTPS request. Since Node 22, a request
+ * rejects a socket that has unread bytes, which a fast server's handshake can cause. To delay the handshake, the socket
+ * is marked as still connecting for one more event loop iteration.
  */
 export function underHttps(connection: Duplex): Duplex {
   if (!(connection instanceof Socket)) return connection;
@@ -87,7 +96,7 @@ export function underHttps(connection: Duplex): Duplex {
   return Object.assign(connection, { connecting: true });
 }
 
-/** This process's network namespace. */
+/** Opens TCP connections and UDP sockets in this process's network namespace. */
 export const ownNetwork: NetworkAccess = {
   dial: dialTcp,
   openDatagrams: (type) =>
@@ -101,9 +110,12 @@ export const ownNetwork: NetworkAccess = {
     }),
 };
 
-/** The nodes that do not answer this machine now. */
+/** Tracks the nodes that are currently unreachable from this machine. */
 export interface Suspects {
-  /** Their names and their addresses. A change makes a new set. */
+  /**
+   * Returns the names and addresses of the unreachable nodes. A new set object is created whenever the membership
+   * changes.
+   */
   current(): ReadonlySet<string>;
   onChange(listener: () => void): void;
 }

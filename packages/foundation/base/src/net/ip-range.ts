@@ -1,24 +1,27 @@
-/** IPv4 and IPv6 addresses and CIDR ranges. Addresses are bigints, or plain numbers in the IPv4-only functions. */
+/**
+ * Parses and formats IPv4 and IPv6 addresses and CIDR ranges. Addresses are represented as bigints, or as plain numbers
+ * in the IPv4-only functions.
+ */
 import { isIPv4, isIPv6 } from 'node:net';
 
 export type IpFamily = 'IPv4' | 'IPv6';
 
-/** `first` and `last` are inclusive. */
+/** A parsed CIDR range. Both `first` and `last` belong to the range. */
 export interface IpRange {
   readonly family: IpFamily;
-  /** The address as it was written, which may lie anywhere in the range. */
+  /** The address in front of the slash. It can be any address in the range, not only the first. */
   readonly address: bigint;
   readonly first: bigint;
   readonly last: bigint;
   readonly prefixLength: number;
 }
 
-/** The IP family of an address or CIDR. */
+/** Returns the IP family of an address or CIDR. */
 export function ipFamilyOf(address: string): IpFamily {
   return address.includes(':') ? 'IPv6' : 'IPv4';
 }
 
-/** Parses a CIDR such as `10.96.0.0/12` or `fd00:10:96::/112`. Undefined if invalid. */
+/** Parses a CIDR such as `10.96.0.0/12` or `fd00:10:96::/112`. Returns undefined if it is invalid. */
 export function parseIpRange(cidr: string): IpRange | undefined {
   const [text = '', length = '', ...more] = cidr.split('/');
   const address = ipNumber(text);
@@ -57,14 +60,17 @@ export function ipText(number: bigint, family: IpFamily): string {
   return shortIpv6(digits.replace(/(.{4})(?=.)/gu, '$1:'));
 }
 
-/** The address at `offset` in a CIDR, e.g. `10.96.0.10`. @throws Error for an invalid CIDR. */
+/**
+ * Returns the address at `offset` from the start of a CIDR. For example, offset 10 in `10.96.0.0/12` is `10.96.0.10`.
+ * @throws Error if the CIDR is invalid
+ */
 export function ipAddressIn(cidr: string, offset: number): string {
   const range = parseIpRange(cidr);
   if (!range) throw new Error(`"${cidr}" is not a valid CIDR`);
   return ipText(range.first + BigInt(offset), range.family);
 }
 
-/** Whether one of the CIDRs has the address. */
+/** Returns true if any of the CIDRs contains the address. */
 export function isInRanges(address: string, cidrs: readonly string[]): boolean {
   const number = ipNumber(address);
   if (number === undefined) return false;
@@ -82,15 +88,15 @@ export function shortIpv6(address: string): string {
 
 /** An IPv4 CIDR, with addresses as numbers. */
 export interface Ipv4Range {
-  /** The address as it was written, which may lie anywhere in the range. */
+  /** The address in front of the slash. It can be any address in the range, not only the first. */
   readonly address: number;
-  /** The network address. The range has `size` addresses. */
+  /** The network address, which is the first of the range's `size` addresses. */
   readonly first: number;
   readonly size: number;
   readonly prefixLength: number;
 }
 
-/** Parses an IPv4 CIDR such as `10.96.0.0/12`. Undefined if invalid. */
+/** Parses an IPv4 CIDR such as `10.96.0.0/12`. Returns undefined if it is invalid. */
 export function parseIpv4Range(cidr: string): Ipv4Range | undefined {
   const range = parseIpRange(cidr);
   if (range?.family !== 'IPv4') return undefined;

@@ -7,8 +7,8 @@ import { countSpentBytes } from './spent-buffers.ts';
 const halfClosedIdleMs = 300_000;
 
 /**
- * Pipes both ways, with backpressure, until both sides have ended and everything is flushed. When one side ends, the
- * other is half-closed. When one connection fails, the other is reset.
+ * Pipes data between two sockets in both directions, with backpressure, until both have ended and all data is flushed.
+ * When one socket ends, the other is half-closed. When one socket fails, the other is reset.
  */
 export function joinSockets(one: Socket, other: Socket): void {
   passOn(one, other);
@@ -28,7 +28,10 @@ function passOn(from: Socket, to: Socket): void {
   from.pipe(to);
 }
 
-/** Only plain TCP has resets: Node throws for any other socket. */
+/**
+ * Aborts a socket, with a TCP reset if possible. TLS and Unix sockets are only destroyed, because Node throws on an
+ * attempt to reset them.
+ */
 function cutOff(socket: Socket): void {
   if (socket.remoteFamily === undefined || 'encrypted' in socket) socket.destroy();
   else socket.resetAndDestroy();

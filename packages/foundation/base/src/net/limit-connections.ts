@@ -1,43 +1,63 @@
-/** Charges a listener's connections to the process's connection budget. Every listener that others can reach uses it. */
+/**
+ * Counts a listener's connections against the process-wide connection budget. Every listener that other processes can
+ * reach uses this module.
+ */
 import type { Server, Socket } from 'node:net';
 import { limitedWarnings } from '../observability/limited-warnings.ts';
 import { type Logger, silentLogger } from '../observability/logging.ts';
 import { systemClock } from '../time/clock.ts';
 import { type BudgetLease, connectionBudget } from './connection-budget.ts';
 
-/** For the `handshakeTimeout` of a TLS server. Node's default is two minutes. */
+/** The value for the `handshakeTimeout` option of TLS servers. Node's default of two minutes is much longer. */
 export const tlsHandshakeTimeoutMs = 30_000;
 
-/** For listeners to which all nodes may connect at once. Beyond Node's default of 511, a client waits a second to resend its SYN. */
+/**
+ * The listen backlog for servers that all nodes may connect to at the same time. When Node's default backlog of 511
+ * overflows, a client waits a second before it retransmits its SYN.
+ */
 export const apiListenBacklog = 4096;
 
 export interface ConnectionLimitOptions {
-  /** Names the listener in the log. A client's connections to listeners of one name are counted together. */
+  /**
+   * The listener's name in log messages. A client's connections to all listeners with the same name are counted
+   * together.
+   */
   readonly name: string;
-  /** Whether each connection causes a second one, to a backend. Default: false. */
+  /**
+   * True if each accepted connection also opens a connection to a backend, and so uses two descriptors. Default: false.
+   */
   readonly isProxy?: boolean;
-  /** A client's connections beyond this number are reset. Default: only the budget limits them. */
+  /**
+   * The maximum number of connections per client. Additional connections are reset. Default: no limit other than the
+   * budget.
+   */
   readonly maxPerClient?: number | undefined;
   readonly logger?: Logger | undefined;
 }
 
 export interface LimitedConnections {
-  /** Marks a connection as authenticated. Takes the accepted socket, or the TLS socket on top of it. */
+  /** Marks a connection as authenticated. `socket` can be the accepted TCP socket or the TLS socket that wraps it. */
   trust(socket: Socket): void;
-  /** Gives the server a connection that another listener has accepted, under that listener's limit for a client. */
+  /** Hands this server a connection that another listener accepted, applying that listener's per-client limit. */
   adopt(socket: Socket, limits: Pick<ConnectionLimitOptions, 'maxPerClient'>): void;
-  /** Forgets a connection that another server has adopted. */
+  /** Stops tracking a connection after another server has adopted it. */
   release(socket: Socket): void;
-  /** Resolves when the connections of this moment have closed. `server.close` does not wait for adopted ones. */
+  /**
+   * Resolves when all currently open connections have closed. It is needed because `server.close` does not wait for
+   * adopted connections.
+   */
   closed(): Promise<void>;
   destroyAll(): void;
 }
 
-/** Runs before the server's other `connection` listeners, which may thus get a destroyed socket if `maxPerClient` is set. */
+/**
+ * Enforces the connection budget and the per-client limit on a server. Its `connection` handler runs before all others,
+ * so they may receive an already destroyed socket if `maxPerClient` is set.
+ */
 export function limitConnections(server: Server, options: ConnectionLimitOptions): LimitedConnections {
   const { name, isProxy = false, logger = silentLogger } = options;
   const warn = limitedWarnings(logger, systemClock);
-  /** Connection → the function that forgets it. */
+  /** Maps each tracked connection to the function that stops tracking it and releases its budget. */
   const sockets = new Map<Socket, () => void>();
   const leases = new Map<string, BudgetLease>();
   const counts = new Map<string, number>();
@@ -49,7 +69,11 @@ export function limitConnections(server: Server, options: ConnectionLimitOptions
   const admit = (socket: Socket, maxPerClient: number | undefined): void => {
     const [client, peer] = [clientKeyForAddress(socket.remoteAddress), peerOf(socket)];
     if (maxPerClient !== undefined && (counts.get(client) ?? 0) >= maxPerClient) {
-      warn('rejected a connection: the client has too many', { listener: name, client, limit: maxPerClient });
+      warn('rejected a connection: the client has too many open connections', {
+        listener: name,
+        client,
+        limit: maxPerClient,
+      });
       return void socket.resetAndDestroy();
     }
     const evict = (): void => {
@@ -70,7 +94,7 @@ export function limitConnections(server: Server, options: ConnectionLimitOptions
     socket.on('close', forget);
   };
   server.prependListener('connection', (socket: Socket) => {
-    // It is known if it was adopted, or if an HTTP server gets it again after it has declined an upgrade.
+    // The socket is already tracked if it was adopted, or if an HTTP server re-emits it after declining an upgrade.
     if (!sockets.has(socket)) admit(socket, options.maxPerClient);
   });
   return {
@@ -89,7 +113,10 @@ export function limitConnections(server: Server, options: ConnectionLimitOptions
   };
 }
 
-/** The client behind a source address. A local user can connect from any loopback address, so they count as one. */
+/**
+ * Returns the key that identifies a client by its source address. All loopback addresses map to one key, because a
+ * local user can connect from any of them.
+ */
 export function clientKeyForAddress(address = 'local'): string {
   return /^(::ffff:)?127\.|^::1$/.test(address) ? 'local' : address;
 }

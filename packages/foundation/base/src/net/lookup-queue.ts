@@ -1,6 +1,7 @@
 /**
- * Node resolves names on only two threads, and a lookup can't be cancelled. Whoever chooses a name also chooses its DNS server, and
- * can keep a thread waiting for many seconds. A queue lets each owner of names occupy one thread at most.
+ * Serializes DNS lookups per owner (such as a namespace), so that each owner occupies at most one resolver thread. Node
+ * resolves names on only two threads, and a lookup cannot be canceled. A user who chooses a host name also controls its
+ * DNS server, and could otherwise block both threads for many seconds.
  */
 import type { LookupAddress } from 'node:dns';
 import { isIP } from 'node:net';
@@ -8,12 +9,13 @@ import { OperatingError } from '../errors.ts';
 
 type Addresses = Promise<readonly LookupAddress[]>;
 
-/** The most different names of one owner that may wait. */
+/** The maximum number of distinct host names that one owner may have queued. */
 const waitingMax = 100;
 
 /**
- * Returns a function that resolves the names of each owner one after another. Callers that ask for the same name share a lookup, and
- * an IP address does not wait. The function rejects with `LOOKUPS_BUSY` if too many of the owner's names are waiting.
+ * Wraps `lookup` so that each owner's host names are resolved one at a time. Concurrent requests by an owner for the
+ * same name share one lookup, and IP addresses bypass the queue. The returned function rejects with `LOOKUPS_BUSY` if
+ * the owner has too many names queued.
  */
 export function createLookupQueue(lookup: (host: string) => Addresses): (host: string, owner: string) => Addresses {
   const queues = new Map<string, Map<string, Addresses>>();
@@ -25,7 +27,7 @@ export function createLookupQueue(lookup: (host: string) => Addresses): (host: s
     if (queue.size >= waitingMax)
       throw new OperatingError(
         'LOOKUPS_BUSY',
-        `${host} was not resolved: ${waitingMax} names wait for slow DNS servers`,
+        `${host} was not resolved: ${waitingMax} other lookups are already waiting for slow DNS servers`,
       );
     const result = Promise.allSettled([[...queue.values()].at(-1) ?? Promise.resolve()])
       .then(() => lookup(host))

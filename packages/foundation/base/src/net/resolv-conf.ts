@@ -15,11 +15,12 @@ export function parseResolverFile(text: string): ResolverSettings {
   );
   const valuesOf = (keyword: string): string[][] =>
     lines.filter(([first]) => first === keyword).map(([, ...rest]) => rest);
-  // The last directive wins.
+  // Use the last `search` line or, if there is none, the last `domain` line.
   const domains = [...valuesOf('domain'), ...valuesOf('search')].at(-1) ?? [];
   return {
     servers: valuesOf('nameserver').flatMap(([address]) => address ?? []),
-    // systemd-resolved writes `search .` for no domain. With that entry in a longer list, musl resolves no absolute name.
+    // Drop the root domain. systemd-resolved writes `search .` when there is no search domain, and musl cannot resolve
+    // absolute names if that entry ends up in a longer search list.
     searches: domains.map((domain) => domain.replace(/\.$/, '')).filter((domain) => domain !== ''),
     options: valuesOf('options').flat(),
   };

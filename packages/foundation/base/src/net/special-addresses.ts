@@ -1,11 +1,11 @@
 /**
- * SSRF protection: addresses that a server must not dial on behalf of a client, because they lead to its own machine or
- * to a cloud metadata service.
+ * Protects against server-side request forgery (SSRF) by identifying the addresses that a server must not connect to on
+ * behalf of a client, because they reach the server's own machine or a cloud metadata service.
  */
 import { BlockList } from 'node:net';
 import { ipFamilyOf } from './ip-range.ts';
 
-/** The families as Node spells them. */
+/** Maps each IP family to the name that Node's `BlockList` uses for it. */
 const listTypes = { IPv4: 'ipv4', IPv6: 'ipv6' } as const;
 
 /** Unspecified, link-local, multicast and broadcast addresses. */
@@ -24,7 +24,10 @@ const loopback = blockList([
   ['::1', 128],
 ]);
 
-/** @param onLoopback true if pod addresses are loopback addresses, as with the process runtime. */
+/**
+ * Returns true for an unspecified, link-local, multicast, broadcast or loopback address.
+ * @param onLoopback true to allow loopback addresses because pods use them, as with the process runtime
+ */
 export function isForbiddenTarget(address: string, { onLoopback }: { readonly onLoopback: boolean }): boolean {
   return includes(special, address) || (!onLoopback && includes(loopback, address));
 }

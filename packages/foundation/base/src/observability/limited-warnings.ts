@@ -1,6 +1,6 @@
 /**
- * Rate-limited warnings for problems that any client can trigger, which could otherwise fill the disk. The first
- * warning of the next minute reports how many were suppressed.
+ * Rate-limits warnings about problems that any client can trigger, because unlimited warnings could fill the disk. The
+ * number of suppressed warnings is logged with the first warning of the next minute.
  */
 import type { Clock } from '../time/clock.ts';
 import type { LogFields, Logger } from './logging.ts';

@@ -1,10 +1,10 @@
 /**
- * Structured logs: one JSON object per line on stderr, with a constant message and fields. Nothing is logged per Raft
- * entry or request above debug level.
+ * Structured logging: each entry is one line of JSON on stderr, with a constant message and variable fields. Messages
+ * that occur per Raft entry or per request must use the debug level.
  */
 import { destination, pino } from 'pino';
 
-/** Fields of a log line. An `err` field is printed with its stack. */
+/** The structured fields of a log entry. An error in the `err` field is printed with its stack trace. */
 export type LogFields = Readonly<Record<string, unknown>>;
 
 export interface Logger {
@@ -12,7 +12,7 @@ export interface Logger {
   info(message: string, fields?: LogFields): void;
   warn(message: string, fields?: LogFields): void;
   error(message: string, fields?: LogFields): void;
-  /** A logger whose lines all carry `fields`. */
+  /** Returns a logger that adds `fields` to every entry. */
   child(fields: LogFields): Logger;
 }
 
@@ -30,14 +30,14 @@ function wrap(sink: import('pino').Logger): Logger {
 }
 
 export interface LoggerOptions {
-  /** The field `component` of every line. */
+  /** The value of the `component` field in every log entry. */
   readonly component: string;
   readonly level: LogLevel;
   /** File descriptor to write to. Default: stderr. */
   readonly fd?: number;
 }
 
-/** A logger that writes synchronously. */
+/** Creates a logger that writes each entry synchronously. */
 export function createLogger(options: LoggerOptions): Logger {
   return wrap(
     pino(
@@ -47,13 +47,14 @@ export function createLogger(options: LoggerOptions): Logger {
         timestamp: () => `,"time":"${new Date().toISOString()}"`,
         formatters: { level: (label) => ({ level: label }) },
       },
-      // A full disk must not stop the component. The lines wait for the next write, and beyond the limit are dropped.
+      // Ignore write errors, because a full disk must not stop the component. Unwritten lines are retried with the next
+      // write, and are dropped once they exceed `maxLength`.
       destination({ fd: options.fd ?? 2, sync: true, maxLength: 1024 * 1024 }).on('error', () => undefined),
     ),
   );
 }
 
-/** Discards everything; for tests and embedded use. */
+/** A logger that discards all entries, for tests and embedded use. */
 export const silentLogger: Logger = {
   debug: () => undefined,
   info: () => undefined,

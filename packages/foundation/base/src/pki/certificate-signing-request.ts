@@ -8,7 +8,7 @@ export interface SigningRequest {
   readonly key: string;
 }
 
-/** Generates a P-256 key, as PEM. */
+/** Generates a P-256 private key and returns it in PEM format. */
 export function makeKey(): string {
   return generateKeyPairSync('ec', { namedCurve: 'P-256' })
     .privateKey.export({ type: 'sec1', format: 'pem' })
@@ -16,8 +16,9 @@ export function makeKey(): string {
 }
 
 /**
- * @param hosts subject alternative names of a server; empty for a client.
- * @param key a PEM-encoded P-256 key. Default: a new one.
+ * Creates a certificate signing request for a subject.
+ * @param hosts the subject alternative names for a server certificate; empty for a client certificate
+ * @param key a PEM-encoded P-256 private key. Default: a newly generated key.
  */
 export async function makeSigningRequest(
   subject: Subject,

@@ -9,21 +9,22 @@ type Library = typeof import('@peculiar/x509');
 export type KeyUsage = keyof Library['KeyUsageFlags'];
 
 export interface CertificateTemplate {
-  /** Relative distinguished names, in order. Types are OIDs, such as `2.5.4.3`. */
+  /** The subject's relative distinguished names, in order. Each `type` is an OID, such as `2.5.4.3`. */
   readonly subject: readonly { readonly type: string; readonly values: readonly string[] }[];
   readonly alternativeNames: readonly { readonly type: 'dns' | 'email' | 'ip' | 'url'; readonly value: string }[];
-  /** DER, as a SubjectPublicKeyInfo. */
+  /** The public key to certify, as a DER-encoded SubjectPublicKeyInfo. */
   readonly publicKey: Uint8Array;
   readonly keyUsages: readonly KeyUsage[];
-  /** OIDs. */
+  /** The OIDs of the extended key usages. */
   readonly extendedKeyUsages: readonly string[];
   readonly notBefore: Date;
   readonly notAfter: Date;
 }
 
 /**
- * @param issuer a CA with an RSA, Ed25519 or ECDSA (NIST curve) key.
- * @returns the PEM-encoded certificate.
+ * Issues a certificate from a template.
+ * @param issuer a CA with an RSA, Ed25519 or ECDSA (NIST curve) key
+ * @returns the PEM-encoded certificate
  */
 export async function signCertificate(template: CertificateTemplate, issuer: KeyPair): Promise<string> {
   await import('reflect-metadata');
@@ -35,7 +36,7 @@ export async function signCertificate(template: CertificateTemplate, issuer: Key
   const der = key.export({ type: 'pkcs8', format: 'der' });
   const certificate = await x509.X509CertificateGenerator.create({
     serialNumber: serialNumber(),
-    // A plain string would be read as an expression, with quotes and escapes.
+    // Pass each value as `utf8String`, because the library would interpret quotes and escapes in a plain string.
     subject: new x509.Name(
       subject.map(({ type, values }) => ({ [type]: values.map((value) => ({ utf8String: value })) })),
     ),
@@ -81,7 +82,10 @@ const curves: Readonly<Record<string, SigningAlgorithm>> = {
   secp521r1: { name: 'ECDSA', namedCurve: 'P-521', hash: 'SHA-512' },
 };
 
-/** @throws TypeError for an unsupported key type. */
+/**
+ * Returns the WebCrypto signing parameters for a private key.
+ * @throws TypeError if the key type is not supported
+ */
 function algorithmOf({ asymmetricKeyType, asymmetricKeyDetails }: KeyObject): SigningAlgorithm {
   if (asymmetricKeyType === 'rsa') return { name: 'RSASSA-PKCS1-v1_5', hash: 'SHA-256' };
   if (asymmetricKeyType === 'ed25519') return { name: 'Ed25519' };

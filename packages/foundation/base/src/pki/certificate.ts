@@ -10,19 +10,19 @@ export interface KeyPair {
 
 export interface Subject {
   readonly commonName?: string;
-  /** An API server reads this as the user's group. */
+  /** The subject's organization (O), which an API server interprets as the user's group. */
   readonly organization?: string;
 }
 
-/** Determines a certificate's key usages and basic constraints. */
+/** What a certificate is used for. The purpose determines its key usages and basic constraints. */
 export type Purpose =
   | { readonly type: 'authority' }
   | { readonly type: 'client' }
-  /** `hosts` are the subject alternative names: DNS names and IP addresses. */
+  /** A server certificate. `hosts` lists its subject alternative names, which are DNS names or IP addresses. */
   | { readonly type: 'server'; readonly hosts: readonly string[] }
-  /** A server that also connects to its peers as a client, with the same certificate. */
+  /** A certificate for a server that also uses it as a client certificate when connecting to its peers. */
   | { readonly type: 'peer'; readonly hosts: readonly string[] }
-  /** A server without a CA. Its clients are given the certificate itself, so it is marked as a CA. */
+  /** A server certificate without a separate CA. Clients trust the certificate directly, so it is marked as a CA. */
   | { readonly type: 'self-signed-server'; readonly hosts: readonly string[] };
 
 export interface CertificateRequest {
@@ -41,7 +41,10 @@ export const algorithms = {
   'P-521': { name: 'ECDSA', namedCurve: 'P-521', hash: 'SHA-512' },
 } as const;
 
-/** @param issuer a CA with a P-256 key. Without one, the certificate is self-signed. */
+/**
+ * Generates a new key and a certificate for it.
+ * @param issuer a CA with a P-256 key. If it is omitted, the certificate is self-signed.
+ */
 export async function makeCertificate(request: CertificateRequest, issuer?: KeyPair): Promise<KeyPair> {
   await import('reflect-metadata');
   const x509 = await import('@peculiar/x509');
@@ -69,7 +72,7 @@ export async function makeCertificate(request: CertificateRequest, issuer?: KeyP
   };
 }
 
-/** SEC 1 encoding, which the Java clients can read too. */
+/** Exports a private key as PEM in the SEC 1 format, which Java clients can also read. */
 function keyPem(key: webcrypto.CryptoKey): string {
   return KeyObject.from(key).export({ type: 'sec1', format: 'pem' }).toString();
 }
@@ -133,7 +136,7 @@ export function importKey(pem: string): Promise<webcrypto.CryptoKey> {
   return webcrypto.subtle.importKey('pkcs8', der, algorithms['P-256'], false, ['sign']);
 }
 
-/** Positive and unique, as RFC 5280 requires. */
+/** Returns a random certificate serial number in hex. It is positive and unique, as RFC 5280 requires. */
 export function serialNumber(): string {
   const bytes = randomBytes(16);
   bytes[0] = ((bytes[0] ?? 0) & 0x7f) | 0x40;

@@ -1,6 +1,6 @@
 /**
- * JWT signing keys, read from PEM. As in Kubernetes, a key ID is a digest of the public key, so a verifier can pick the
- * right one of several keys.
+ * Reads JWT signing and verification keys from PEM. As in Kubernetes, the key ID is a digest of the public key, so a
+ * verifier with several keys can pick the right one.
  */
 import { type KeyObject, createHash, createPrivateKey, createPublicKey } from 'node:crypto';
 import { type JWTPayload, SignJWT } from 'jose';
@@ -15,7 +15,7 @@ export interface VerifyingKey {
 export interface SigningKey {
   /** The public key. */
   readonly verifying: VerifyingKey;
-  /** @returns the JWT in compact serialization. */
+  /** Signs the claims and returns the JWT in compact serialization. */
   sign(claims: JWTPayload): Promise<string>;
 }
 
@@ -37,7 +37,10 @@ function verifyingKey(key: KeyObject): VerifyingKey {
   return { id: createHash('sha256').update(der).digest('base64url'), algorithm: algorithmOf(key), key };
 }
 
-/** Reads the public keys of all keys and certificates in a PEM bundle. @throws Error if there are none. */
+/**
+ * Returns the public key of every key and certificate in a PEM bundle.
+ * @throws TypeError if the bundle contains no key or certificate
+ */
 export function readVerifyingKeys(pem: string): readonly VerifyingKey[] {
   const blocks = [...pem.matchAll(/-----BEGIN ([A-Z ]+)-----[^-]*-----END \1-----/gu)];
   const keys = blocks.filter(([, type]) => type !== 'EC PARAMETERS').map(([block]) => createPublicKey(block));
@@ -45,7 +48,10 @@ export function readVerifyingKeys(pem: string): readonly VerifyingKey[] {
   return keys.map(verifyingKey);
 }
 
-/** @throws Error unless `pem` is a private key. */
+/**
+ * Parses a PEM-encoded private key for signing JWTs.
+ * @throws Error if `pem` is not a private key
+ */
 export function readSigningKey(pem: string): SigningKey {
   const privateKey = createPrivateKey(pem);
   const verifying = verifyingKey(createPublicKey(privateKey));

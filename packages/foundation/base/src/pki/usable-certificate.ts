@@ -5,15 +5,18 @@ import type { KeyPair, Subject } from './certificate.ts';
 
 export interface WantedCertificate {
   readonly subject: Subject;
-  /** Subject alternative names of a server; empty for a client. */
+  /** The subject alternative names that a server certificate must have; empty for a client certificate. */
   readonly hosts: readonly string[];
-  /** PEM-encoded CA bundle. One of its certificates must be the issuer. Undefined: any issuer. */
+  /** A PEM-encoded CA bundle that must contain the certificate's issuer. If undefined, any issuer is accepted. */
   readonly authorities: string | undefined;
   /** The certificate must be valid beyond this time, in milliseconds since the epoch. */
   readonly untilMs: number;
 }
 
-/** Also false for a malformed certificate or key. */
+/**
+ * Returns true if the certificate matches its private key and has the wanted issuer, validity, subject and hosts.
+ * Returns false instead of throwing if the certificate or key is malformed.
+ */
 export function isUsableCertificate(pair: KeyPair, wanted: WantedCertificate): boolean {
   try {
     const certificate = new X509Certificate(pair.certificate);
@@ -24,7 +27,7 @@ export function isUsableCertificate(pair: KeyPair, wanted: WantedCertificate): b
       isFor(certificate, wanted)
     );
   } catch (error) {
-    // An error with a code is OpenSSL's report that it could not read the input.
+    // An error with a `code` comes from OpenSSL and means that the certificate or key could not be parsed.
     if (error instanceof Error && 'code' in error) return false;
     throw error;
   }

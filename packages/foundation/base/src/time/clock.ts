@@ -1,5 +1,6 @@
 /**
- * Time as a parameter. Everything that waits or measures takes a Clock, so that a simulator can own time.
+ * Defines an injectable clock. All code that waits or measures time takes a `Clock`, so that tests and the simulator
+ * can control time.
  */
 import { startInterval, startTimer } from './long-timer.ts';
 
@@ -9,11 +10,14 @@ export interface Timer {
 }
 
 export interface Clock {
-  /** Wall clock, milliseconds since the epoch; may jump. */
+  /** Returns the wall-clock time in milliseconds since the epoch. It can jump if the system time is changed. */
   wallMs(): number;
-  /** Monotonic clock, milliseconds since an arbitrary start; never goes back. */
+  /** Returns the monotonic time in milliseconds since an arbitrary start. It never decreases. */
   monotonicMs(): number;
-  /** Calls `callback` once after at least `delayMs`, however long that is. A pending timer does not keep the process alive when `unref` is set. */
+  /**
+   * Calls `callback` once, after at least `delayMs`. There is no upper limit on the delay. With `unref`, the pending
+   * timer does not keep the process alive.
+   */
   after(delayMs: number, callback: () => void, options?: { unref?: boolean }): Timer;
   /** Calls `callback` every `periodMs` until cancelled. */
   every(periodMs: number, callback: () => void, options?: { unref?: boolean }): Timer;

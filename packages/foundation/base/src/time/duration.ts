@@ -1,6 +1,9 @@
 /** Parses Go-style durations, as used in flags. */
 
-/** Go accepts both micro signs: U+00B5 and the Greek letter mu. */
+/**
+ * The length of each duration unit in milliseconds. Like Go, it accepts both spellings of microseconds: the micro sign
+ * (U+00B5) and the Greek letter mu.
+ */
 const unitMs: Readonly<Record<string, number>> = {
   ns: 1e-6,
   us: 1e-3,
@@ -11,12 +14,18 @@ const unitMs: Readonly<Record<string, number>> = {
   m: 60_000,
   h: 3_600_000,
 };
-/** Digits can match in only one way, which prevents catastrophic backtracking on invalid input. */
+/**
+ * The pattern for one number and its unit. It can match a run of digits in only one way, which prevents catastrophic
+ * backtracking on invalid input.
+ */
 const part = `(\\d+(?:\\.\\d*)?|\\.\\d+)(${Object.keys(unitMs).join('|')})`;
 const whole = new RegExp(`^\\+?(?:${part})+$`);
 const parts = new RegExp(part, 'g');
 
-/** Parses a Go duration (`1h30m`, `5s`, `250ms`, `1µs`, `0`) into milliseconds. Undefined if invalid or negative. */
+/**
+ * Parses a Go duration (`1h30m`, `5s`, `250ms`, `1µs`, `0`) into milliseconds. Returns undefined if it is invalid or
+ * negative.
+ */
 export function durationMs(text: string): number | undefined {
   if (/^[+-]?0$/.test(text)) return 0;
   if (!whole.test(text)) return undefined;

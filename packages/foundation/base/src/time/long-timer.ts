@@ -1,13 +1,14 @@
 /**
- * Timers of any length. Node stores a timer's delay in 32 bits, and treats 24.8 days or more as 1 ms. So every delay
- * that comes from a flag, an object or a caller must go through this file. A Clock does that already.
+ * Timers that support arbitrarily long delays. Node stores a delay in 32 bits, and treats a delay of 24.8 days or more
+ * as 1 ms. Any delay that comes from a flag, an API object or a caller must therefore use these functions, or a
+ * `Clock`, which uses them.
  */
 import type { Timer } from './clock.ts';
 
 /** Maximum delay of Node's timers, in milliseconds. */
 const longestDelayMs = 2 ** 31 - 1;
 
-/** Calls `callback` once after at least `delayMs`; with `Infinity` never. */
+/** Calls `callback` once, after at least `delayMs`. If the delay is `Infinity`, it is never called. */
 export function startTimer(delayMs: number, callback: () => void, options?: { readonly unref?: boolean }): Timer {
   let handle: NodeJS.Timeout;
   const wait = (remainingMs: number): void => {
@@ -17,7 +18,7 @@ export function startTimer(delayMs: number, callback: () => void, options?: { re
       : setTimeout(callback, remainingMs);
     if (options?.unref === true) handle.unref();
   };
-  // A deadline that has passed gives a negative delay, for which Node prints a warning.
+  // Clamp the delay to 0. A deadline in the past gives a negative delay, for which Node would print a warning.
   wait(Math.max(0, delayMs));
   return { cancel: () => clearTimeout(handle) };
 }
@@ -38,8 +39,9 @@ export function startInterval(periodMs: number, callback: () => void, options?: 
 }
 
 /**
- * A signal that aborts after `delayMs`; its timer is unref'd. Use it instead of `AbortSignal.timeout`: Node 20
- * garbage-collects such a signal when only `AbortSignal.any` refers to it, and the timeout never fires.
+ * Returns a signal that aborts after `delayMs`. Its timer does not keep the process alive. Use this instead of
+ * `AbortSignal.timeout`, because Node 20 garbage-collects such a signal when only `AbortSignal.any` refers to it, and
+ * the timeout then never fires.
  */
 export function timeoutSignal(delayMs: number): AbortSignal {
   const controller = new AbortController();

@@ -3,8 +3,8 @@ import type { Clock } from './clock.ts';
 
 export interface ManualClock extends Clock {
   /**
-   * Advances the time, and calls the timers that become due, in order. Before each call and at the end, all ready work
-   * gets to run, so a timer that it sets is called too.
+   * Advances the time by `ms` and fires the timers that become due, in order. Pending async work runs before each timer
+   * and at the end, so timers that this work sets also fire if they fall due.
    */
   advance(ms: number): Promise<void>;
   /** Number of pending timers. */
@@ -21,8 +21,9 @@ async function someTurns(): Promise<void> {
 }
 
 /**
- * @param startWallMs the wall clock at the start; the monotonic clock starts at 0.
- * @param settle resolves when everything that is ready to run has had its turn. Default: five turns of the event loop.
+ * Creates a clock that moves only when `advance` is called.
+ * @param startWallMs the initial wall-clock time. The monotonic clock always starts at 0.
+ * @param settle waits until all pending async work has run. Default: waits for five event loop iterations.
  */
 export function createManualClock(startWallMs = 1_767_225_600_000, settle = someTurns): ManualClock {
   const timers = new Set<Due>();

@@ -1,4 +1,7 @@
-/** Compares our `spawn` with Node's. The parent passes descriptors 7, 40 and 300. Argument: the interpreter that is expected to be used. */
+/**
+ * Compares Flotilla's `spawn` with Node's. child-process.test.ts runs this script with descriptors 7, 40 and 300 open.
+ * The only argument names the wrapper interpreter that is expected to be used.
+ */
 import { deepEqual, equal, match, rejects } from 'node:assert/strict';
 import { type ChildProcess, spawn as nodeSpawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -23,7 +26,8 @@ async function outputOf(child: ChildProcess): Promise<string> {
   return (await Promise.all(streams.map((stream) => text(stream)))).join('');
 }
 
-// `ls` itself takes the lowest free descriptor to read the directory.
+// The expected listings include descriptor 3, because `ls` itself opens the lowest free descriptor to read the
+// directory.
 const list = ['-m', '/proc/self/fd'];
 match(await outputOf(nodeSpawn('ls', list)), /300, 40/, 'Node’s own spawn leaks');
 equal(await outputOf(spawn('ls', list, { stdio: 'pipe' })), '0, 1, 2, 3\n');
@@ -71,7 +75,8 @@ for (const [program = '', ...args] of [
   const [ours, nodes] = await Promise.all(
     [spawn(program, args, options), nodeSpawn(program, args, options)].map(outputOf),
   );
-  // A shell starts a program with "=" in its path through `nice`, which complains about LD_PRELOAD too.
+  // Compare distinct lines only. The shell wrapper starts a program with "=" in its path through `nice`, which repeats
+  // the LD_PRELOAD warning.
   const distinct = (output = ''): string[] => [...new Set(output.split('\n'))];
   deepEqual(distinct(ours), distinct(nodes));
 }

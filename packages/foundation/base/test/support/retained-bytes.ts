@@ -1,13 +1,14 @@
-/** Measures memory that is in use, for tests of limits. */
+/** Measures the memory that the process retains, for tests of memory limits. */
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 
 setFlagsFromString('--expose-gc');
 const collectGarbage = runInNewContext('gc') as () => void;
 
-/** Returns the bytes of this process's heap and buffers, without garbage. */
+/** Runs the garbage collector, and returns the bytes that the heap and array buffers still use. */
 export function retainedBytes(): number {
-  // The second collection waits until the buffers that the first one found are freed.
+  // Collect twice, because the second collection waits until the buffers that the first one found unreachable have been
+  // freed.
   collectGarbage();
   collectGarbage();
   const { heapUsed, arrayBuffers } = process.memoryUsage();

@@ -1,51 +1,64 @@
 /**
- * The size and the seed of this test run. Every test takes them from here.
+ * Provides the size (small or full) and the random seed of the current test run. All tests get these settings from this
+ * module.
  *
- * A size may shrink in CI, but a scenario either runs or shows as a skip. So this module does not say which size it is, and the lint
- * rule `no-hidden-scenario` refuses the ways to find out.
+ * A test may run at a smaller size in CI, but every scenario must either run or be reported as skipped. This module
+ * therefore does not expose the size directly, and the lint rule `no-hidden-scenario` forbids other ways of detecting
+ * it.
  */
 
 // oxlint-disable-next-line flotilla/no-hidden-scenario -- this is the one place that reads the size
 const isFull = process.env['SIZE'] === 'full';
 
 /**
- * Picks the size of a test: a number of rounds, kills or seeds, or the shape of a cluster. `make test` and CI use the small one, which
- * must still be able to fail. `make test-long` uses the full one, as does `SIZE=full`.
+ * Returns the `small` or the `full` value of a test parameter, such as a number of rounds, kills or seeds, or a
+ * cluster's shape. `make test` and CI use `small`, which must still be large enough to catch a bug. `make test-long`
+ * and `SIZE=full` use `full`.
  */
 export function sized<T>({ small, full }: { readonly small: T; readonly full: T }): T {
   return isFull ? full : small;
 }
 
 /**
- * The seed for all random inputs. Default: 1, so that a commit gets the same inputs in every run. `make test-long` draws a fresh
- * one, and `SEED` replays it.
+ * The seed for all random test inputs. Default: 1, so that every run of a commit uses the same inputs. `make test-long`
+ * picks a new seed, which you can replay by setting `SEED`.
  */
 export const seed = Number(process.env['SEED'] ?? 1);
 
-/** tap's options, as far as they say whether a test runs. */
+/** The part of tap's test options that controls whether a test is skipped. */
 export interface SkipOption {
   readonly skip: string | false;
 }
 
 /**
- * tap's options for a costly variant of a scenario that CI runs: another user or runtime, a further fault. CI accepts the skip only if
- * `test/runner/allowed-skips.ts` has the title.
+ * Test options that skip a test unless the run is at full size. Use them for an expensive variant of a scenario that CI
+ * already covers, such as another user, runtime or fault. CI accepts the skip only if the title is listed in
+ * `test/runner/allowed-skips.ts`.
  */
 export const fullSizeOnly: SkipOption = { skip: !isFull && 'runs at the full size: make test-long' };
 
-/** {@link fullSizeOnly} for all rows of a table but those that CI runs. */
+/**
+ * Returns test options that always run the test if `runsInCi` is true, and {@link fullSizeOnly} otherwise. Use it for a
+ * table of cases of which CI runs only some.
+ */
 export function fullSizeOnlyUnless(runsInCi: boolean): SkipOption {
   return runsInCi ? { skip: false } : fullSizeOnly;
 }
 
 const isInSample = (index: number, step: number): boolean => isFull || index % step === seed % step;
 
-/** The inputs of one scenario: all at the full size, and at the small size every `step`th one, beginning where the seed says. */
+/**
+ * Returns all inputs in a full-size run. In a small run it returns every `step`th input, starting at an offset that
+ * depends on the seed.
+ */
 export function sampled<T>(inputs: readonly T[], step: number): readonly T[] {
   return inputs.filter((_, index) => isInSample(index, step));
 }
 
-/** Like {@link sampled}, for cases that each get a test of their own. Returns all, each with tap's options that skip it outside the sample. */
+/**
+ * Samples cases like {@link sampled}, for cases that each have a separate test. Returns every case, paired with test
+ * options that skip it if it is not in the sample.
+ */
 export function sampledTests<T>(cases: readonly T[], step: number): readonly (readonly [T, SkipOption])[] {
   return cases.map((one, index) => [one, { skip: !isInSample(index, step) && 'not in the sample: make test-long' }]);
 }
