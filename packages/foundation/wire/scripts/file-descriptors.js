@@ -1,6 +1,7 @@
 /**
- * Prints the module with the FileDescriptorProtos that server reflection sends: one for each .proto file in the arguments, whose paths
- * are relative to proto/. protobufjs's own `toDescriptor` makes one for each package instead, without the files' names and imports.
+ * Generates the module with the FileDescriptorProtos that gRPC server reflection returns, and prints it to stdout. The
+ * arguments are .proto files, relative to proto/, and each gets one descriptor. protobufjs's `toDescriptor` is not used
+ * because it produces one descriptor per package, without file names and imports.
  */
 import { readFileSync } from 'node:fs';
 import protobuf from 'protobufjs';
@@ -10,7 +11,7 @@ const { Type: types, Label: labels } = descriptor.FieldDescriptorProto;
 const root = new protobuf.Root();
 const fullName = (declaration) => declaration.fullName.slice(1);
 
-/** All that is declared in a namespace, at any depth. */
+/** Returns all declarations in a protobuf namespace, including nested ones. */
 function declarationsIn(namespace) {
   return (namespace.nestedArray ?? []).flatMap((one) => [one, ...declarationsIn(one)]);
 }
@@ -26,7 +27,7 @@ function parseFile(name) {
 function describeField(field) {
   const { name, id, resolvedType, partOf, parent } = field;
   if (field.map || field.getOption('proto3_optional'))
-    throw new Error(`${field.fullName}: teach this script map and optional fields`);
+    throw new Error(`${field.fullName}: this script does not support map and optional fields yet`);
   const kind = resolvedType ? (resolvedType instanceof protobuf.Enum ? 'enum' : 'message') : field.type;
   return {
     name,
@@ -86,5 +87,5 @@ function describeFile({ name, packageName, imports, declarations }) {
 
 const files = process.argv.slice(2).map(parseFile);
 root.resolveAll();
-// As a string, the data costs a process nothing until a client asks for it.
+// Emit the data as a JSON string, so that it is not parsed until a client makes a reflection request.
 console.log(`export const filesJson = ${JSON.stringify(JSON.stringify(files.map(describeFile)))};`);

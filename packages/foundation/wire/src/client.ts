@@ -1,6 +1,6 @@
 /**
- * Calls service tables over a channel. One channel is one target; the caller chooses the target, and decides when to
- * retry and what is safe to repeat.
+ * The gRPC client: it turns a service table into functions that make calls over a channel. A channel connects to
+ * exactly one target. Choosing the target, and deciding when a call is safe to retry, is left to the caller.
  */
 import type { Socket } from 'node:net';
 import { startTimer } from '@flotilla/base';
@@ -26,38 +26,50 @@ export const grpcEngines = ['grpc-js', 'builtin'] as const;
 
 export type GrpcEngine = (typeof grpcEngines)[number];
 
-/** The default engine is `builtin`. Only it can take a custom dialer, as grpc-js opens its own sockets, or cut fields. */
+/**
+ * The options for `openChannel`. The default engine is `builtin`. Only that engine supports `connect` (a custom dialer)
+ * and `maxFieldBytes`, because grpc-js opens its own sockets and reads whole messages.
+ */
 export type ChannelOptions = ChannelSettings &
   (
     | { readonly engine?: GrpcEngine; readonly connect?: never; readonly maxFieldBytes?: never }
     | {
         readonly engine?: 'builtin';
         readonly connect?: () => Socket;
-        /** Cuts each field of a unary response to this many bytes, at least 16 KiB, while it arrives. It must have no nested messages. */
+        /**
+         * Truncates each field of a unary response to this many bytes while the response is received. The value must be
+         * at least 16 KiB, and the response must not contain nested messages.
+         */
         readonly maxFieldBytes?: number;
       }
   );
 
 interface ChannelSettings {
-  /** `host:port`, or `unix:PATH`. */
+  /** The server's address, as `host:port` or `unix:PATH`. */
   readonly target: string;
-  /** Absent: clear text. */
+  /** The TLS settings. If they are omitted, the connection is plaintext. */
   readonly tls?: ChannelTls | ChannelContext;
-  /** Largest message accepted, in bytes, also after decompression. Default: 4 MiB. */
+  /** The maximum size of a received message in bytes, both before and after decompression. Default: 4 MiB. */
   readonly maxReceiveBytes?: number;
-  /** Largest pause between attempts to connect again, milliseconds. Default: 1,000. */
+  /** The maximum delay between reconnection attempts, in milliseconds. Default: 1,000. */
   readonly maxReconnectBackoffMs?: number;
-  /** A server that is silent for this long while calls are under way is pinged, milliseconds. Default: 10,000. */
+  /**
+   * Milliseconds without data from the server after which a keepalive ping is sent, if calls are active. Default:
+   * 10,000.
+   */
   readonly keepaliveMs?: number;
-  /** Time for the answer to a ping, milliseconds. Default: 10,000. */
+  /** Milliseconds to wait for the acknowledgment of a keepalive ping. Default: 10,000. */
   readonly keepaliveTimeoutMs?: number;
 }
 
-/** A connection to one target, opened on first use and again after a loss. */
+/**
+ * A connection to one gRPC server. It connects on first use, and reconnects on the next call after the connection is
+ * lost.
+ */
 export interface Channel {
   readonly target: string;
   readonly calls: CallChannel;
-  /** Accepts no more calls. Running calls may finish. */
+  /** Closes the channel. New calls are rejected, and calls in progress are allowed to finish. */
   close(): void;
 }
 
@@ -66,7 +78,7 @@ export interface CallOptions {
   /** Milliseconds from now until the call fails with DEADLINE_EXCEEDED. Default: none. */
   readonly timeoutMs?: number;
   readonly metadata?: Readonly<Record<string, string>> | undefined;
-  /** Wait for a connection instead of failing with UNAVAILABLE when there is none. */
+  /** If true, the call waits for a connection instead of failing with UNAVAILABLE while the server is unreachable. */
   readonly waitForReady?: boolean;
 }
 
@@ -79,10 +91,10 @@ export type CallOf<M> =
         ? (requests: AsyncIterable<ReqIn>, options?: CallOptions) => AsyncIterable<Res>
         : never;
 
-/** A service's methods as functions. Failed calls throw {@link RpcError}. */
+/** A client with one function for each method of a service. Failed calls throw {@link RpcError}. */
 export type ServiceClient<T extends ServiceTable> = { readonly [K in keyof T]: CallOf<T[K]> };
 
-/** Connects lazily, on the first call. */
+/** Creates a channel to a gRPC server. It does not connect until the first call. */
 export function openChannel(options: ChannelOptions): Channel {
   const { target, tls } = options;
   const authority = target.startsWith('unix:') ? 'localhost' : target;
@@ -112,7 +124,7 @@ function connectionFactory(
   return (user) => new BuiltinConnection(dial(), keepalive, user);
 }
 
-/** The methods of `table` as functions that call over `channel`. */
+/** Creates a client for the service `table`, whose functions make calls over `channel`. */
 export function connectService<T extends ServiceTable>(channel: Channel, table: T): ServiceClient<T> {
   const functions: Record<string, unknown> = {};
   for (const [name, method] of Object.entries<Method>(table)) functions[name] = callOf(channel.calls, method);
@@ -148,8 +160,8 @@ function callOf(channel: CallChannel, method: Method): unknown {
 }
 
 /**
- * Calls of one method mostly have the same headers, so the last header block is reused. Servers recognise it by its
- * bytes too.
+ * Returns a function that encodes the request headers for calls to one method. Consecutive calls usually have the same
+ * headers, so the last encoded block is reused. The server can then also recognize the block by its bytes.
  */
 function headsOf({ options }: CallChannel, path: string): (call: CallOptions) => EncodedHead {
   const { scheme, authority } = options;
@@ -162,15 +174,16 @@ function headsOf({ options }: CallChannel, path: string): (call: CallOptions) =>
   };
 }
 
-/** Waits for a channel's connection attempt. */
+/** Limits how long `hasAnswered` waits for a channel's connection attempt. */
 export interface ConnectLimits {
   readonly timeoutMs: number;
   readonly signal?: AbortSignal | undefined;
 }
 
 /**
- * Connects, if not connected yet. Resolves with whether the target accepted or refused the connection within the
- * limits. A target that does neither is down, unreachable or not ready, and a call would wait for it.
+ * Connects the channel if it is not connected yet. Resolves to true if the target accepted or refused the connection
+ * before the timeout or abort. False means that the target is down, unreachable or not ready, so a call to it would
+ * hang.
  */
 export function hasAnswered({ calls }: Channel, { timeoutMs, signal }: ConnectLimits): Promise<boolean> {
   return new Promise((resolve) => {

@@ -1,6 +1,6 @@
 /**
- * The messages and services of the CRI, and containerd's event stream. A separate entry point, because only the
- * containerd runtime needs them.
+ * Defines the messages and services of the CRI and of containerd's event stream. This is a separate package entry
+ * point, because only the containerd runtime needs them.
  */
 import { containerd, runtime } from '../gen/cri.js';
 import { serverStream, unaryMethod } from './rpc/service.ts';
@@ -10,7 +10,7 @@ export { containerd, runtime } from '../gen/cri.js';
 const cri = runtime.v1;
 const events = containerd.services.events.v1;
 
-/** `runtime.v1.RuntimeService` */
+/** The methods of the CRI's `runtime.v1.RuntimeService` gRPC service. */
 export const runtimeService = {
   Version: unaryMethod('/runtime.v1.RuntimeService/Version', cri.VersionRequest, cri.VersionResponse),
   Status: unaryMethod('/runtime.v1.RuntimeService/Status', cri.StatusRequest, cri.StatusResponse),
@@ -95,7 +95,7 @@ export const runtimeService = {
   ),
 } as const;
 
-/** `runtime.v1.ImageService` */
+/** The methods of the CRI's `runtime.v1.ImageService` gRPC service. */
 export const imageService = {
   ListImages: unaryMethod('/runtime.v1.ImageService/ListImages', cri.ListImagesRequest, cri.ListImagesResponse),
   ImageStatus: unaryMethod('/runtime.v1.ImageService/ImageStatus', cri.ImageStatusRequest, cri.ImageStatusResponse),
@@ -104,7 +104,7 @@ export const imageService = {
   ImageFsInfo: unaryMethod('/runtime.v1.ImageService/ImageFsInfo', cri.ImageFsInfoRequest, cri.ImageFsInfoResponse),
 } as const;
 
-/** `containerd.services.events.v1.Events` */
+/** The methods of containerd's `containerd.services.events.v1.Events` gRPC service. */
 export const containerdEventsService = {
   Subscribe: serverStream('/containerd.services.events.v1.Events/Subscribe', events.SubscribeRequest, events.Envelope),
 } as const;

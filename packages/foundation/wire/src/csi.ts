@@ -1,4 +1,7 @@
-/** The messages and services of CSI drivers. A separate entry point, because only a node with a driver needs them. */
+/**
+ * Defines the messages and services of CSI drivers. This is a separate package entry point, because only a node with a
+ * CSI driver needs them.
+ */
 import { csi, pluginregistration as plugin } from '../gen/csi.js';
 import { unaryMethod } from './rpc/service.ts';
 
@@ -6,7 +9,7 @@ export { csi } from '../gen/csi.js';
 
 const { v1 } = csi;
 
-/** `csi.v1.Node` */
+/** The methods of the `csi.v1.Node` gRPC service. */
 export const csiNodeService = {
   NodeStageVolume: unaryMethod('/csi.v1.Node/NodeStageVolume', v1.NodeStageVolumeRequest, v1.Empty),
   NodeUnstageVolume: unaryMethod('/csi.v1.Node/NodeUnstageVolume', v1.NodeUnstageVolumeRequest, v1.Empty),
@@ -22,7 +25,9 @@ export const csiNodeService = {
   NodeGetInfo: unaryMethod('/csi.v1.Node/NodeGetInfo', v1.Empty, v1.NodeGetInfoResponse),
 } as const;
 
-/** `pluginregistration.Registration` */
+/**
+ * The methods of the `pluginregistration.Registration` gRPC service, through which a plugin registers with the kubelet.
+ */
 export const registrationService = {
   GetInfo: unaryMethod('/pluginregistration.Registration/GetInfo', plugin.InfoRequest, plugin.PluginInfo),
   NotifyRegistrationStatus: unaryMethod(

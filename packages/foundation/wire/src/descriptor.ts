@@ -1,27 +1,30 @@
-/** etcd's messages and services, read from the descriptor that the build makes of `proto/etcd`. */
+/**
+ * Provides runtime type information for etcd's protobuf messages and services. It reads the descriptor that the build
+ * generates from `proto/etcd`.
+ */
 import { assert } from '@flotilla/base';
 import { descriptor } from '../gen/descriptor.js';
 
 export interface Field {
   readonly name: string;
-  /** On the wire. */
+  /** The protobuf field number. */
   readonly number: number;
-  /** The camel-case JSON name: `rangeEnd`. */
+  /** The field's camelCase JSON name, such as `rangeEnd`. */
   readonly jsonName: string;
-  /** `int64`, `bytes`, …, or the name of a message or an enum. */
+  /** The field's type: a scalar type such as `int64` or `bytes`, or the name of a message or enum. */
   readonly type: string;
   readonly isRepeated: boolean;
-  /** Whether an explicit zero differs from an unset field. */
+  /** True if the field distinguishes an explicit zero value from being unset. */
   readonly hasPresence: boolean;
-  /** For a field of a message: where it is described. */
+  /** Returns the description of the field's message type, or undefined if the field is not a message. */
   readonly message: () => Message | undefined;
-  /** For a field of an enum: name → number. */
+  /** For an enum field, maps each enum value's name to its number. Undefined for other fields. */
   readonly values: ReadonlyMap<string, number> | undefined;
 }
 
 export interface Message {
   readonly fields: readonly Field[];
-  /** The fields, by either of their names. */
+  /** The fields, indexed by both their protobuf name and their JSON name. */
   readonly byName: ReadonlyMap<string, Field>;
 }
 
@@ -30,7 +33,10 @@ export interface MethodTypes {
   readonly response: Message;
 }
 
-/** A node of the descriptor, as far as it is read here. */
+/**
+ * A node in the JSON descriptor tree (a package, service, message or enum), with only the properties that this file
+ * reads.
+ */
 interface Node {
   readonly nested?: Readonly<Record<string, Node>>;
   readonly fields?: Readonly<Record<string, { readonly id: number; readonly type: string; readonly rule?: string }>>;
@@ -42,7 +48,7 @@ interface Node {
 const root = descriptor as Node;
 const messages = new Map<Node, Message>();
 
-/** The types of a method by its path, `/etcdserverpb.KV/Range`. */
+/** Returns the request and response types of the method with the given path, such as `/etcdserverpb.KV/Range`. */
 export function methodTypes(path: string): MethodTypes {
   const [, service = '', name = ''] = path.split('/');
   const [packageName = '', serviceName = ''] = service.split('.');
@@ -66,7 +72,7 @@ interface Resolved {
   readonly scopes: readonly Node[];
 }
 
-/** Looks a name up from the innermost scope outwards. */
+/** Resolves a protobuf type name, searching from the innermost scope outward. */
 function resolve(name: string, scopes: readonly Node[]): Resolved | undefined {
   const [first = '', ...rest] = name.replace(/^\./, '').split('.');
   for (let depth = scopes.length; depth > 0; depth--) {

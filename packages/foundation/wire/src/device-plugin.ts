@@ -1,13 +1,16 @@
-/** The messages and services of device plugins. A separate entry point, because only a node with a plugin needs them. */
+/**
+ * Defines the messages and services of the device plugin API. This is a separate package entry point, because only a
+ * node with a device plugin needs them.
+ */
 import { v1beta1 as api } from '../gen/device-plugin.js';
 import { serverStream, unaryMethod } from './rpc/service.ts';
 
-/** `v1beta1.Registration` */
+/** The methods of the `v1beta1.Registration` gRPC service, through which a device plugin registers with the kubelet. */
 export const deviceRegistrationService = {
   Register: unaryMethod('/v1beta1.Registration/Register', api.RegisterRequest, api.Empty),
 } as const;
 
-/** `v1beta1.DevicePlugin` */
+/** The methods of the `v1beta1.DevicePlugin` gRPC service. */
 export const devicePluginService = {
   GetDevicePluginOptions: unaryMethod(
     '/v1beta1.DevicePlugin/GetDevicePluginOptions',

@@ -1,6 +1,7 @@
 /**
- * The JSON form of etcd's messages, as its gateway speaks it: field names as in the .proto files (their camel-case form is
- * read too), 64-bit integers as strings, bytes in base64, enums by name, zero values left out. Unknown fields are ignored.
+ * Converts etcd's messages to and from the JSON format of etcd's gRPC gateway. Field names are as in the .proto files,
+ * although camelCase is also accepted on input. 64-bit integers are strings, bytes are base64, and enums are written by
+ * name. Zero values are omitted and unknown fields are ignored.
  */
 import { isRecord } from '@flotilla/base';
 import { type Field, type Message, methodTypes } from './descriptor.ts';
@@ -12,15 +13,18 @@ export class JsonMismatch extends Error {
 }
 
 export interface JsonCodec {
-  /** Returns the message for an encoder. @throws JsonMismatch */
+  /**
+   * Converts parsed JSON to a request message that can be passed to the protobuf encoder.
+   * @throws JsonMismatch if the JSON does not match the request type
+   */
   requestOf(value: unknown): object;
-  /** Returns the JSON of a decoded response. */
+  /** Converts a decoded response message to its JSON form. */
   responseToJson(message: object): JsonObject;
 }
 
 export type JsonObject = { readonly [name: string]: unknown };
 
-/** The JSON codec of a method, by its path. */
+/** Returns the JSON codec for the method with the given gRPC path. */
 export function jsonCodec(path: string): JsonCodec {
   const { request, response } = methodTypes(path);
   return {
@@ -104,7 +108,7 @@ function scalarFromJson(type: string, value: unknown): unknown {
     case 'bytes':
       return typeof value === 'string' ? bytesFromBase64(value) : undefined;
     case 'string':
-      // As in Go, a lone surrogate becomes U+FFFD.
+      // The round trip through a Buffer replaces a lone surrogate with U+FFFD, as Go does.
       return typeof value === 'string' ? Buffer.from(value).toString() : undefined;
     case 'bool':
       return typeof value === 'boolean' ? value : undefined;
@@ -123,14 +127,17 @@ function scalarFromJson(type: string, value: unknown): unknown {
   }
 }
 
-/** A number, a `bigint` for one beyond the safe integers, or its digits as a string. */
+/**
+ * Parses an integer that is given as a safe number, a `bigint` or a string of digits. Returns undefined for anything
+ * else.
+ */
 function integerFromJson(value: unknown): bigint | undefined {
   if (typeof value === 'bigint') return value;
   if (typeof value === 'number') return Number.isSafeInteger(value) ? BigInt(value) : undefined;
   return typeof value === 'string' && /^-?\d{1,20}$/.test(value) ? BigInt(value) : undefined;
 }
 
-/** Accepts standard and URL-safe base64, with or without padding. */
+/** Decodes standard or URL-safe base64, with or without padding. Returns undefined if the text is not valid base64. */
 function bytesFromBase64(text: string): Uint8Array | undefined {
   return /^[A-Za-z0-9+/_-]*={0,2}$/.test(text) && text.replace(/=+$/, '').length % 4 !== 1
     ? Buffer.from(text, 'base64')

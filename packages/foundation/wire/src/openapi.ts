@@ -1,4 +1,5 @@
 /**
- * The messages of OpenAPI documents: a separate entry point, because only code that writes such a document needs them.
+ * Exports the protobuf messages for OpenAPI documents. This is a separate package entry point, because only code that
+ * generates such documents needs them.
  */
 export { openapi } from '../gen/openapi.js';

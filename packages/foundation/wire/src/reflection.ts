@@ -1,4 +1,7 @@
-/** gRPC server reflection: the two versions of the service, and their answers, from descriptors that the build makes of `proto/`. */
+/**
+ * Implements gRPC server reflection, in its v1 and v1alpha versions. The responses come from descriptors that the build
+ * generates from `proto/`.
+ */
 import { filesJson } from '../gen/file-descriptors.js';
 import { grpc } from '../gen/reflection.js';
 import { type ServiceTable, bidiMethod } from './rpc/service.ts';
@@ -10,9 +13,9 @@ type Response = grpc.reflection.v1.IServerReflectionResponse;
 interface ProtoFile {
   readonly name: string;
   readonly imports: readonly string[];
-  /** The full names of its messages, enums, services and methods. */
+  /** The fully qualified names of the file's messages, enums, services and methods. */
   readonly symbols: readonly string[];
-  /** Its FileDescriptorProto, in base64. */
+  /** The file's encoded FileDescriptorProto, in base64. */
   readonly descriptor: string;
 }
 
@@ -22,12 +25,13 @@ function reflectionService(version: string) {
   return { ServerReflectionInfo: bidiMethod(path, ServerReflectionRequest, ServerReflectionResponse) } as const;
 }
 
-/** `grpc.reflection.v1.ServerReflection`, and the same service of `v1alpha`. */
+/** The service tables for `grpc.reflection.v1.ServerReflection` and its `v1alpha` equivalent. */
 export const reflectionServices = [reflectionService('v1'), reflectionService('v1alpha')] as const;
 
 /**
- * Returns the handler of `ServerReflectionInfo`. It checks no credentials: the server must wrap it as it wraps its other handlers.
- * @param served the server's other services
+ * Creates the handler for `ServerReflectionInfo`. The handler does not check credentials, so the server must apply the
+ * same authentication as for its other handlers.
+ * @param served the other services that the server offers
  */
 export function createReflectionHandler(
   served: readonly ServiceTable[],
@@ -68,11 +72,11 @@ function answer(request: Request, services: readonly string[], files: readonly P
     case 'file_containing_extension':
       return failure(StatusCode.NOT_FOUND, 'no message of this server has extensions');
     default:
-      return failure(StatusCode.INVALID_ARGUMENT, 'the request asks for nothing');
+      return failure(StatusCode.INVALID_ARGUMENT, 'the reflection request does not specify what to look up');
   }
 }
 
-/** Returns the files, followed by all that they import directly or indirectly. */
+/** Returns `files`, followed by all files that they import directly or indirectly. */
 function withImports(files: readonly ProtoFile[], all: readonly ProtoFile[]): readonly ProtoFile[] {
   const found = new Set(files);
   for (const { imports } of found) for (const file of all) if (imports.includes(file.name)) found.add(file);

@@ -1,4 +1,4 @@
-/** Creates a gRPC server on either implementation. */
+/** Creates a gRPC server, using either the built-in implementation or grpc-js. */
 import { GrpcJsServer } from './grpc-js/server.ts';
 import { FlotillaServer } from './grpc/server.ts';
 import type { RpcServer, RpcServerOptions } from './rpc/server.ts';

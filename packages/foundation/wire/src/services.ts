@@ -1,8 +1,11 @@
-/** The service tables: every method of proto/, by service. */
+/**
+ * Defines a service table, with the path and message types of every method, for each of etcd's and Flotilla's gRPC
+ * services in proto/.
+ */
 import { etcdserverpb, flotilla, grpc, v3electionpb, v3lockpb } from '../gen/wire.js';
 import { bidiMethod, serverStream, unaryMethod } from './rpc/service.ts';
 
-/** `etcdserverpb.KV` */
+/** The methods of etcd's `etcdserverpb.KV` gRPC service. */
 export const kvService = {
   Range: unaryMethod('/etcdserverpb.KV/Range', etcdserverpb.RangeRequest, etcdserverpb.RangeResponse),
   RangeStream: serverStream(
@@ -20,12 +23,12 @@ export const kvService = {
   Compact: unaryMethod('/etcdserverpb.KV/Compact', etcdserverpb.CompactionRequest, etcdserverpb.CompactionResponse),
 } as const;
 
-/** `etcdserverpb.Watch` */
+/** The methods of etcd's `etcdserverpb.Watch` gRPC service. */
 export const watchService = {
   Watch: bidiMethod('/etcdserverpb.Watch/Watch', etcdserverpb.WatchRequest, etcdserverpb.WatchResponse),
 } as const;
 
-/** `etcdserverpb.Lease` */
+/** The methods of etcd's `etcdserverpb.Lease` gRPC service. */
 export const leaseService = {
   LeaseGrant: unaryMethod(
     '/etcdserverpb.Lease/LeaseGrant',
@@ -54,7 +57,7 @@ export const leaseService = {
   ),
 } as const;
 
-/** `etcdserverpb.Cluster` */
+/** The methods of etcd's `etcdserverpb.Cluster` gRPC service. */
 export const clusterService = {
   MemberAdd: unaryMethod(
     '/etcdserverpb.Cluster/MemberAdd',
@@ -83,7 +86,7 @@ export const clusterService = {
   ),
 } as const;
 
-/** `etcdserverpb.Maintenance` */
+/** The methods of etcd's `etcdserverpb.Maintenance` gRPC service. */
 export const maintenanceService = {
   Alarm: unaryMethod('/etcdserverpb.Maintenance/Alarm', etcdserverpb.AlarmRequest, etcdserverpb.AlarmResponse),
   Status: unaryMethod('/etcdserverpb.Maintenance/Status', etcdserverpb.StatusRequest, etcdserverpb.StatusResponse),
@@ -111,7 +114,7 @@ export const maintenanceService = {
   ),
 } as const;
 
-/** `etcdserverpb.Auth` */
+/** The methods of etcd's `etcdserverpb.Auth` gRPC service. */
 export const authService = {
   AuthEnable: unaryMethod(
     '/etcdserverpb.Auth/AuthEnable',
@@ -184,13 +187,13 @@ export const authService = {
   ),
 } as const;
 
-/** `v3lockpb.Lock` */
+/** The methods of etcd's `v3lockpb.Lock` gRPC service. */
 export const lockService = {
   Lock: unaryMethod('/v3lockpb.Lock/Lock', v3lockpb.LockRequest, v3lockpb.LockResponse),
   Unlock: unaryMethod('/v3lockpb.Lock/Unlock', v3lockpb.UnlockRequest, v3lockpb.UnlockResponse),
 } as const;
 
-/** `v3electionpb.Election` */
+/** The methods of etcd's `v3electionpb.Election` gRPC service. */
 export const electionService = {
   Campaign: unaryMethod('/v3electionpb.Election/Campaign', v3electionpb.CampaignRequest, v3electionpb.CampaignResponse),
   Proclaim: unaryMethod('/v3electionpb.Election/Proclaim', v3electionpb.ProclaimRequest, v3electionpb.ProclaimResponse),
@@ -199,7 +202,7 @@ export const electionService = {
   Resign: unaryMethod('/v3electionpb.Election/Resign', v3electionpb.ResignRequest, v3electionpb.ResignResponse),
 } as const;
 
-/** `grpc.health.v1.Health` */
+/** The methods of the standard gRPC health checking service, `grpc.health.v1.Health`. */
 export const healthService = {
   Check: unaryMethod(
     '/grpc.health.v1.Health/Check',
@@ -213,7 +216,7 @@ export const healthService = {
   ),
 } as const;
 
-/** `flotilla.v1.Resources` */
+/** The methods of Flotilla's `flotilla.v1.Resources` gRPC service, which reads and writes API objects. */
 export const resourcesService = {
   Get: unaryMethod('/flotilla.v1.Resources/Get', flotilla.v1.GetRequest, flotilla.v1.ObjectResponse),
   List: unaryMethod('/flotilla.v1.Resources/List', flotilla.v1.ListRequest, flotilla.v1.ListResponse),
@@ -245,7 +248,7 @@ export const resourcesService = {
   Discover: unaryMethod('/flotilla.v1.Resources/Discover', flotilla.v1.DiscoverRequest, flotilla.v1.DiscoverResponse),
 } as const;
 
-/** `flotilla.v1.Lease` */
+/** The methods of Flotilla's `flotilla.v1.Lease` gRPC service, which reuses etcd's lease messages. */
 export const flotillaLeaseService = {
   LeaseGrant: unaryMethod(
     '/flotilla.v1.Lease/LeaseGrant',
@@ -269,7 +272,7 @@ export const flotillaLeaseService = {
   ),
 } as const;
 
-/** `flotilla.v1.Election` */
+/** The methods of Flotilla's `flotilla.v1.Election` gRPC service, which mostly reuses etcd's election messages. */
 export const flotillaElectionService = {
   Campaign: unaryMethod('/flotilla.v1.Election/Campaign', v3electionpb.CampaignRequest, flotilla.v1.CampaignResponse),
   Proclaim: unaryMethod('/flotilla.v1.Election/Proclaim', v3electionpb.ProclaimRequest, v3electionpb.ProclaimResponse),

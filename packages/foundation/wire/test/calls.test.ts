@@ -1,3 +1,4 @@
+/** Tests unary and streaming gRPC calls for every combination of client engine and server implementation. */
 import t from 'tap';
 import {
   type CallContext,
@@ -31,65 +32,74 @@ for (const [kind, engine] of rpcServerKinds.flatMap((one) => grpcEngines.map((ot
   const pair = `${engine} client, ${kind} server`;
   const start = (test: Teardown, handlers: ServiceHandlers) => serve(test, kind, handlers, { engine });
 
-  t.test(`${pair}: a unary handler gets the decoded request, its own bytes and the metadata`, async (t) => {
-    let seen: { key: string; bytes: Uint8Array; user: string | undefined } | undefined;
-    const { kv } = await start(t, {
-      kv: {
-        Put(request, context: CallContext) {
-          seen = {
-            key: Buffer.from(request.key).toString(),
-            bytes: context.requestBytes,
-            user: context.metadata('user'),
-          };
-          return { header: { revision: 7, member_id: fromId(2n ** 62n) } };
+  t.test(
+    `${pair}: a unary gRPC handler receives the decoded request, its encoded bytes and the metadata`,
+    async (t) => {
+      let seen: { key: string; bytes: Uint8Array; user: string | undefined } | undefined;
+      const { kv } = await start(t, {
+        kv: {
+          Put(request, context: CallContext) {
+            seen = {
+              key: Buffer.from(request.key).toString(),
+              bytes: context.requestBytes,
+              user: context.metadata('user'),
+            };
+            return { header: { revision: 7, member_id: fromId(2n ** 62n) } };
+          },
         },
-      },
-    });
-    const response = await kv.Put({ key: encode('a'), value: encode('b') }, { metadata: { user: 'ann' } });
-    t.equal(toSafeInteger(response.header?.revision), 7);
-    t.equal(toId(response.header?.member_id), 2n ** 62n);
-    t.equal(seen?.key, 'a');
-    t.equal(seen?.user, 'ann');
-    t.same(seen?.bytes, etcdserverpb.PutRequest.encode({ key: encode('a'), value: encode('b') }).finish());
-  });
+      });
+      const response = await kv.Put({ key: encode('a'), value: encode('b') }, { metadata: { user: 'ann' } });
+      t.equal(toSafeInteger(response.header?.revision), 7);
+      t.equal(toId(response.header?.member_id), 2n ** 62n);
+      t.equal(seen?.key, 'a');
+      t.equal(seen?.user, 'ann');
+      t.same(seen?.bytes, etcdserverpb.PutRequest.encode({ key: encode('a'), value: encode('b') }).finish());
+    },
+  );
 
-  t.test(`${pair}: a response that was encoded already travels as it is`, async (t) => {
+  t.test(`${pair}: a pre-encoded gRPC response reaches the client unchanged`, async (t) => {
     const bytes = etcdserverpb.RangeResponse.encode({ count: 3 }).finish();
     const { kv } = await start(t, { kv: { Range: () => Promise.resolve(new Encoded(bytes)) } });
     t.equal(toSafeInteger((await kv.Range({ key: encode('a') })).count), 3);
   });
 
-  t.test(`${pair}: an RpcError arrives with its status, text and trailers`, async (t) => {
-    const { kv, bugs } = await start(t, {
-      kv: {
-        Put: () => {
-          throw new RpcError(StatusCode.INVALID_ARGUMENT, 'etcdserver: key is not provided', {
-            trailers: { 'detail-bin': encode('why') },
-          });
+  t.test(
+    `${pair}: an RpcError thrown by a handler reaches the client with its status, message and trailers`,
+    async (t) => {
+      const { kv, bugs } = await start(t, {
+        kv: {
+          Put: () => {
+            throw new RpcError(StatusCode.INVALID_ARGUMENT, 'etcdserver: key is not provided', {
+              trailers: { 'detail-bin': encode('why') },
+            });
+          },
         },
-      },
-    });
-    const error = await t.rejects(kv.Put({}), { name: 'RpcError' });
-    if (!isRpcError(error)) return t.fail('an RpcError was expected');
-    t.equal(error.status, StatusCode.INVALID_ARGUMENT);
-    t.equal(error.message, 'etcdserver: key is not provided');
-    t.same(error.trailers['detail-bin'], Buffer.from('why'));
-    t.same(bugs, []);
-  });
+      });
+      const error = await t.rejects(kv.Put({}), { name: 'RpcError' });
+      if (!isRpcError(error)) return t.fail('an RpcError was expected');
+      t.equal(error.status, StatusCode.INVALID_ARGUMENT);
+      t.equal(error.message, 'etcdserver: key is not provided');
+      t.same(error.trailers['detail-bin'], Buffer.from('why'));
+      t.same(bugs, []);
+    },
+  );
 
-  t.test(`${pair}: any other error is INTERNAL and is reported as a bug`, async (t) => {
-    const { kv, bugs } = await start(t, { kv: { Put: () => Promise.reject(new TypeError('oops')) } });
-    t.equal(await awaitCallStatus(kv.Put({ key: encode('a') })), StatusCode.INTERNAL);
-    t.equal(bugs[0]?.path, '/etcdserverpb.KV/Put');
-  });
+  t.test(
+    `${pair}: a handler error other than an RpcError fails the call with INTERNAL and is reported as a bug`,
+    async (t) => {
+      const { kv, bugs } = await start(t, { kv: { Put: () => Promise.reject(new TypeError('oops')) } });
+      t.equal(await awaitCallStatus(kv.Put({ key: encode('a') })), StatusCode.INTERNAL);
+      t.equal(bugs[0]?.path, '/etcdserverpb.KV/Put');
+    },
+  );
 
-  t.test(`${pair}: a method without a handler answers UNIMPLEMENTED`, async (t) => {
+  t.test(`${pair}: a call to a gRPC method without a handler fails with UNIMPLEMENTED`, async (t) => {
     const { kv } = await start(t, {});
     t.equal(await awaitCallStatus(kv.Compact({ revision: 1 })), StatusCode.UNIMPLEMENTED);
   });
 
   t.test(
-    `${pair}: a call that waits past its time-out fails with DEADLINE_EXCEEDED and aborts its handler`,
+    `${pair}: a call that exceeds its timeout fails with DEADLINE_EXCEEDED and aborts the handler's signal`,
     async (t) => {
       let aborted: Promise<unknown> = Promise.resolve();
       const { kv } = await start(t, {
@@ -105,7 +115,7 @@ for (const [kind, engine] of rpcServerKinds.flatMap((one) => grpcEngines.map((ot
     },
   );
 
-  t.test(`${pair}: a stream of responses arrives in order and ends`, async (t) => {
+  t.test(`${pair}: a server-streaming call delivers its responses in order and then ends`, async (t) => {
     const { kv } = await start(t, {
       kv: {
         async *RangeStream() {
@@ -120,32 +130,35 @@ for (const [kind, engine] of rpcServerKinds.flatMap((one) => grpcEngines.map((ot
     t.same(counts, [1, 2, 3]);
   });
 
-  t.test(`${pair}: a slow reader holds up the handler instead of filling memory`, async (t) => {
-    let produced = 0;
-    const total = 2000;
-    const blob = new Uint8Array(64 * 1024);
-    const { kv } = await start(t, {
-      kv: {
-        async *RangeStream() {
-          for (; produced < total; produced++) {
-            yield await Promise.resolve({ range_response: { kvs: [{ key: blob }] } });
-          }
+  t.test(
+    `${pair}: a client that reads slowly applies backpressure to a streaming handler instead of filling memory`,
+    async (t) => {
+      let produced = 0;
+      const total = 2000;
+      const blob = new Uint8Array(64 * 1024);
+      const { kv } = await start(t, {
+        kv: {
+          async *RangeStream() {
+            for (; produced < total; produced++) {
+              yield await Promise.resolve({ range_response: { kvs: [{ key: blob }] } });
+            }
+          },
         },
-      },
-    });
-    const responses = kv.RangeStream({ key: encode('a') })[Symbol.asyncIterator]();
-    await responses.next();
-    // The handler goes on until buffers are full; then its count stands still between turns.
-    let before = -1;
-    while (produced !== before) {
-      before = produced;
-      for (let turn = 0; turn < 50; turn++) await new Promise((resolve) => setImmediate(resolve));
-    }
-    t.ok(produced < total, `${produced} of ${total} messages were produced for one that was read`);
-    await responses.return?.(undefined);
-  });
+      });
+      const responses = kv.RangeStream({ key: encode('a') })[Symbol.asyncIterator]();
+      await responses.next();
+      // Wait until the handler has stopped producing messages, which happens once all buffers are full.
+      let before = -1;
+      while (produced !== before) {
+        before = produced;
+        for (let turn = 0; turn < 50; turn++) await new Promise((resolve) => setImmediate(resolve));
+      }
+      t.ok(produced < total, `${produced} of ${total} messages were produced for one that was read`);
+      await responses.return?.(undefined);
+    },
+  );
 
-  t.test(`${pair}: a bidirectional stream answers each request`, async (t) => {
+  t.test(`${pair}: a bidirectional streaming call delivers a response for each request`, async (t) => {
     const { watch } = await start(t, {
       watch: {
         async *Watch(requests) {
@@ -159,24 +172,27 @@ for (const [kind, engine] of rpcServerKinds.flatMap((one) => grpcEngines.map((ot
     t.same(ids, [4, 5]);
   });
 
-  t.test(`${pair}: a pushed handler answers from a sink, and takes each request without iterating`, async (t) => {
-    const { watch, bugs } = await start(t, {
-      watch: {
-        Watch: pushStreamHandler(async (requests, sink) => {
-          await requests.forEach(({ cancel_request }) => sink.write({ watch_id: cancel_request?.watch_id ?? 0 }));
-          sink.write(new Encoded(etcdserverpb.WatchResponse.encode({ watch_id: 9 }).finish()));
-          sink.end();
-        }),
-      },
-    });
-    const ids: number[] = [];
-    const requests = iterate({ cancel_request: { watch_id: 4 } }, { cancel_request: { watch_id: 5 } });
-    for await (const { watch_id } of watch.Watch(requests)) ids.push(toSafeInteger(watch_id));
-    t.same(ids, [4, 5, 9]);
-    t.same(bugs, []);
-  });
+  t.test(
+    `${pair}: a push handler receives requests through forEach and sends responses through its sink`,
+    async (t) => {
+      const { watch, bugs } = await start(t, {
+        watch: {
+          Watch: pushStreamHandler(async (requests, sink) => {
+            await requests.forEach(({ cancel_request }) => sink.write({ watch_id: cancel_request?.watch_id ?? 0 }));
+            sink.write(new Encoded(etcdserverpb.WatchResponse.encode({ watch_id: 9 }).finish()));
+            sink.end();
+          }),
+        },
+      });
+      const ids: number[] = [];
+      const requests = iterate({ cancel_request: { watch_id: 4 } }, { cancel_request: { watch_id: 5 } });
+      for await (const { watch_id } of watch.Watch(requests)) ids.push(toSafeInteger(watch_id));
+      t.same(ids, [4, 5, 9]);
+      t.same(bugs, []);
+    },
+  );
 
-  t.test(`${pair}: a pushed handler that fails ends its call with the status of its error`, async (t) => {
+  t.test(`${pair}: an error in a push handler ends the call with that error's status`, async (t) => {
     const refuse = (): never => {
       throw new RpcError(StatusCode.FAILED_PRECONDITION, 'no');
     };
@@ -194,31 +210,34 @@ for (const [kind, engine] of rpcServerKinds.flatMap((one) => grpcEngines.map((ot
     t.equal(await awaitCallStatus(drain(kv.RangeStream({ key: encode('a') }))), StatusCode.NOT_FOUND);
   });
 
-  t.test(`${pair}: a client that leaves a stream aborts its handler and ends its requests`, async (t) => {
-    let finished: () => void = () => undefined;
-    const handlerFinished = new Promise<void>((resolve) => {
-      finished = resolve;
-    });
-    const { watch, bugs } = await start(t, {
-      watch: {
-        async *Watch(requests) {
-          for await (const request of requests) yield { watch_id: request.cancel_request?.watch_id ?? 0 };
-          finished();
+  t.test(
+    `${pair}: when the client stops reading a stream, the handler's request iteration ends without an error`,
+    async (t) => {
+      let finished: () => void = () => undefined;
+      const handlerFinished = new Promise<void>((resolve) => {
+        finished = resolve;
+      });
+      const { watch, bugs } = await start(t, {
+        watch: {
+          async *Watch(requests) {
+            for await (const request of requests) yield { watch_id: request.cancel_request?.watch_id ?? 0 };
+            finished();
+          },
         },
-      },
-    });
-    const controller = new AbortController();
-    const requests = iterateAndHold(controller.signal, { cancel_request: { watch_id: 1 } });
-    for await (const response of watch.Watch(requests)) {
-      t.equal(toSafeInteger(response.watch_id), 1);
-      break;
-    }
-    await handlerFinished;
-    controller.abort();
-    t.same(bugs, []);
-  });
+      });
+      const controller = new AbortController();
+      const requests = iterateAndHold(controller.signal, { cancel_request: { watch_id: 1 } });
+      for await (const response of watch.Watch(requests)) {
+        t.equal(toSafeInteger(response.watch_id), 1);
+        break;
+      }
+      await handlerFinished;
+      controller.abort();
+      t.same(bugs, []);
+    },
+  );
 
-  t.test(`${pair}: an aborted signal cancels a stream of the client`, async (t) => {
+  t.test(`${pair}: aborting the client's signal ends a streaming call with CANCELLED`, async (t) => {
     const { watch } = await start(t, {
       watch: {
         async *Watch(requests) {
@@ -243,44 +262,56 @@ for (const engine of grpcEngines) {
   };
   const echo: ServiceHandlers = { kv: { Put: ({ value }) => ({ prev_kv: { value } }) } };
 
-  t.test(`${engine}: a refused connection fails the call as UNAVAILABLE, and names the cause`, async (t) => {
-    await t.rejects(connect(t, { target: '127.0.0.1:1' }).Range({ key: encode('a') }), {
-      status: StatusCode.UNAVAILABLE,
-      message: /^no connection: connect ECONNREFUSED 127\.0\.0\.1:1$/,
-    });
-  });
+  t.test(
+    `${engine}: a gRPC call fails with UNAVAILABLE and names the cause when the connection is refused`,
+    async (t) => {
+      await t.rejects(connect(t, { target: '127.0.0.1:1' }).Range({ key: encode('a') }), {
+        status: StatusCode.UNAVAILABLE,
+        message: /^no connection: connect ECONNREFUSED 127\.0\.0\.1:1$/,
+      });
+    },
+  );
 
-  t.test(`${engine}: the server sees the deadline, and grpc-js's user agent only from grpc-js`, async (t) => {
-    let seen: readonly (string | undefined)[] = [];
-    const Put = (_: unknown, context: CallContext) => {
-      seen = [context.metadata('user-agent'), context.metadata('grpc-timeout')];
-      return {};
-    };
-    const { kv } = await serve(t, 'flotilla', { kv: { Put } }, { engine });
-    await kv.Put({}, { timeoutMs: 60_000 });
-    t.equal(seen[0]?.startsWith('grpc-node-js/') ?? false, engine === 'grpc-js');
-    t.equal(seen[1], '60000m');
-  });
+  t.test(
+    `${engine}: the gRPC client sends the grpc-timeout header, and a grpc-js user agent only if it uses grpc-js`,
+    async (t) => {
+      let seen: readonly (string | undefined)[] = [];
+      const Put = (_: unknown, context: CallContext) => {
+        seen = [context.metadata('user-agent'), context.metadata('grpc-timeout')];
+        return {};
+      };
+      const { kv } = await serve(t, 'flotilla', { kv: { Put } }, { engine });
+      await kv.Put({}, { timeoutMs: 60_000 });
+      t.equal(seen[0]?.startsWith('grpc-node-js/') ?? false, engine === 'grpc-js');
+      t.equal(seen[1], '60000m');
+    },
+  );
 
-  t.test(`${engine}: messages are limited to 4 MiB unless another limit is set`, async (t) => {
-    const { kv, port } = await serve(t, 'flotilla', echo, { engine });
-    const value = Buffer.alloc(5 * 1024 * 1024);
-    t.equal((await kv.Put({ value })).prev_kv?.value?.length, value.length);
-    const usual = connect(t, { target: `127.0.0.1:${port}` });
-    await t.resolves(usual.Put({ value: value.subarray(0, 4_000_000) }));
-    t.equal(await awaitCallStatus(usual.Put({ value })), StatusCode.RESOURCE_EXHAUSTED);
-    const limited = connect(t, { target: `127.0.0.1:${port}`, maxReceiveBytes: 1024 });
-    t.equal(await awaitCallStatus(limited.Put({ value })), StatusCode.RESOURCE_EXHAUSTED);
-    await t.resolves(limited.Put({}));
-  });
+  t.test(
+    `${engine}: the gRPC client rejects responses over 4 MiB unless maxReceiveBytes sets another limit`,
+    async (t) => {
+      const { kv, port } = await serve(t, 'flotilla', echo, { engine });
+      const value = Buffer.alloc(5 * 1024 * 1024);
+      t.equal((await kv.Put({ value })).prev_kv?.value?.length, value.length);
+      const usual = connect(t, { target: `127.0.0.1:${port}` });
+      await t.resolves(usual.Put({ value: value.subarray(0, 4_000_000) }));
+      t.equal(await awaitCallStatus(usual.Put({ value })), StatusCode.RESOURCE_EXHAUSTED);
+      const limited = connect(t, { target: `127.0.0.1:${port}`, maxReceiveBytes: 1024 });
+      t.equal(await awaitCallStatus(limited.Put({ value })), StatusCode.RESOURCE_EXHAUSTED);
+      await t.resolves(limited.Put({}));
+    },
+  );
 
-  t.test(`${engine}: proxy variables are ignored, and a hostname is looked up`, async (t) => {
-    const { port } = await serve(t, 'flotilla', echo);
-    const { env } = process;
-    process.env = Object.fromEntries(
-      ['grpc_proxy', 'https_proxy', 'http_proxy'].map((name) => [name, 'http://127.0.0.1:1']),
-    );
-    t.teardown(() => void (process.env = env));
-    await t.resolves(connect(t, { target: `localhost:${port}` }).Put({}));
-  });
+  t.test(
+    `${engine}: the gRPC client ignores proxy environment variables and resolves the target's host name`,
+    async (t) => {
+      const { port } = await serve(t, 'flotilla', echo);
+      const { env } = process;
+      process.env = Object.fromEntries(
+        ['grpc_proxy', 'https_proxy', 'http_proxy'].map((name) => [name, 'http://127.0.0.1:1']),
+      );
+      t.teardown(() => void (process.env = env));
+      await t.resolves(connect(t, { target: `localhost:${port}` }).Put({}));
+    },
+  );
 }

@@ -1,4 +1,7 @@
-/** How a client's calls share a connection, against a server that says every byte. */
+/**
+ * Tests how a gRPC channel connects, reconnects and shares its connection among calls. The server is a fake whose
+ * HTTP/2 frames the tests write by hand.
+ */
 import { execFile } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdtemp, rm } from 'node:fs/promises';
@@ -45,7 +48,7 @@ const service = { Ask: ask };
 const prefaceBytes = 24;
 const internalError = 2;
 
-/** A connection as its server sees it. */
+/** The fake server's side of a connection. It records the frames that the client sends, and sends frames with `say`. */
 class Heard {
   readonly socket: Socket;
   readonly frames: Frame[] = [];
@@ -64,7 +67,10 @@ class Heard {
     });
   }
 
-  /** Resolves once the requests of these streams, and no others, have come whole. */
+  /**
+   * Waits until as many complete requests have arrived as there are `streamIds`, and asserts that they are exactly
+   * those streams.
+   */
   async requests(...streamIds: readonly number[]): Promise<void> {
     const come = (): readonly number[] =>
       this.frames
@@ -97,7 +103,7 @@ interface ByHand {
   readonly port: number;
   readonly channel: Channel;
   readonly client: ServiceClient<typeof service>;
-  /** The next connection that nobody has asked for yet. */
+  /** Resolves to the next connection that the fake server accepted, waiting for one if necessary. */
   accepted(): Promise<Heard>;
 }
 
@@ -140,7 +146,7 @@ const goAway = (lastStreamId: number, code = 0): Buffer => frame(FrameType.GOAWA
 
 const awaitUtf8 = async (call: Promise<Uint8Array>): Promise<string> => Buffer.from(await call).toString();
 
-/** The status of a call that fails, and whether it says that it was never sent. */
+/** Awaits a call that is expected to fail, and returns the status and the `wasNeverSent` flag of its error. */
 async function failureOf(call: Promise<unknown>): Promise<unknown> {
   const error: unknown = await call.then(
     () => undefined,
@@ -151,7 +157,7 @@ async function failureOf(call: Promise<unknown>): Promise<unknown> {
 
 const request = Buffer.from('?');
 
-/** Runs `code` in a process of its own, with `client` and `request` in scope. Resolves with its output when it exits. */
+/** Runs `code` in a child process, with `client` and `request` in scope. Resolves to its stdout when it exits. */
 async function startClient(
   test: Teardown,
   { engine, port }: { engine: string; port: number },
@@ -169,13 +175,13 @@ async function startClient(
   return (await running).stdout;
 }
 
-// The first test: no other one's sockets are there yet.
-t.test('builtin: the socket is referenced only while a call is in flight', async (t) => {
+// This test must run first, because it counts the process's open sockets and would include those of other tests.
+t.test("builtin: a gRPC channel's socket is ref'd only while a call is in flight", async (t) => {
   const { client, accepted } = await serveByHand(t, { engine: 'builtin' });
   const sockets = (): number => process.getActiveResourcesInfo().filter((name) => name === 'TCPSocketWrap').length;
   const first = client.Ask(request);
   const server = await accepted();
-  // `sockets` then counts only the client's socket.
+  // Unref the server's socket so that `sockets()` counts only the client's socket.
   server.socket.unref();
   server.say(settings());
   for (const [call, ...streamIds] of [[first, 1] as const, [undefined, 1, 3] as const]) {
@@ -189,7 +195,7 @@ t.test('builtin: the socket is referenced only while a call is in flight', async
 });
 
 for (const engine of grpcEngines) {
-  t.test(`${engine}: a connection keeps the process alive only while a call is in flight`, async (t) => {
+  t.test(`${engine}: a gRPC channel keeps the process alive only while a call is in flight`, async (t) => {
     const { port, accepted } = await serveByHand(t, {});
     const child = startClient(
       t,
@@ -205,27 +211,30 @@ for (const engine of grpcEngines) {
     t.equal(await child, 'done\ndone\n', 'it exits without closing the channel');
   });
 
-  t.test(`${engine}: the process exits after close, although the server keeps its side open`, async (t) => {
-    const { port, accepted } = await serveByHand(t, {});
-    const code = `
+  t.test(
+    `${engine}: the process exits after its gRPC channel is closed, even if the server keeps its side of the connection open`,
+    async (t) => {
+      const { port, accepted } = await serveByHand(t, {});
+      const code = `
       const controller = new AbortController();
       const unanswered = client.Ask(request, { signal: controller.signal }).catch((error) => error.status);
       await client.Ask(request);
       channel.close();
       controller.abort();
       console.log(await unanswered);`;
-    const child = startClient(t, { engine, port }, code);
-    const server = await accepted();
-    server.socket.allowHalfOpen = true;
-    t.teardown(() => void server.socket.destroy());
-    server.say(settings());
-    await server.requests(1, 3);
-    server.say(answer(3, 'done'));
-    t.equal(Number(await child), StatusCode.CANCELLED);
-  });
+      const child = startClient(t, { engine, port }, code);
+      const server = await accepted();
+      server.socket.allowHalfOpen = true;
+      t.teardown(() => void server.socket.destroy());
+      server.say(settings());
+      await server.requests(1, 3);
+      server.say(answer(3, 'done'));
+      t.equal(Number(await child), StatusCode.CANCELLED);
+    },
+  );
 
   t.test(
-    `${engine}: grpc-js is loaded by the first call that needs it; closing at once ends the process`,
+    `${engine}: grpc-js is loaded only by a call that needs it, and closing the channel right away lets the process exit`,
     async (t) => {
       const { port } = await serveByHand(t, {});
       const code = `
@@ -239,7 +248,7 @@ for (const engine of grpcEngines) {
     },
   );
 
-  t.test(`${engine}: a channel that is closed at any step of connecting leaves no socket open`, async (t) => {
+  t.test(`${engine}: closing a gRPC channel at any stage of connecting leaves no socket open`, async (t) => {
     const { port } = await serveByHand(t, {});
     const code = `
       for (let steps = 0; steps < 12; steps++) {
@@ -252,21 +261,24 @@ for (const engine of grpcEngines) {
     await t.resolves(startClient(t, { engine, port }, code), 'the process exits');
   });
 
-  t.test(`${engine}: a failed connection attempt is not repeated unless a call needs it`, async (t) => {
-    const directory = await mkdtemp(join(tmpdir(), 'flotilla-channel-'));
-    t.teardown(() => rm(directory, { recursive: true }));
-    const path = join(directory, 'socket');
-    const channel = openChannel({ target: `unix:${path}`, engine });
-    t.teardown(() => channel.close());
-    t.strictSame(await failureOf(connectService(channel, service).Ask(request)), [StatusCode.UNAVAILABLE, true]);
-    const listener = createServer((socket) => {
-      t.fail('no connection');
-      socket.destroy();
-    }).listen(path);
-    // Longer than grpc-js's first backoff.
-    await sleep(1300);
-    listener.close();
-  });
+  t.test(
+    `${engine}: a gRPC channel does not retry a failed connection attempt until another call needs it`,
+    async (t) => {
+      const directory = await mkdtemp(join(tmpdir(), 'flotilla-channel-'));
+      t.teardown(() => rm(directory, { recursive: true }));
+      const path = join(directory, 'socket');
+      const channel = openChannel({ target: `unix:${path}`, engine });
+      t.teardown(() => channel.close());
+      t.strictSame(await failureOf(connectService(channel, service).Ask(request)), [StatusCode.UNAVAILABLE, true]);
+      const listener = createServer((socket) => {
+        t.fail('no connection');
+        socket.destroy();
+      }).listen(path);
+      // Wait longer than grpc-js's first backoff, after which an unwanted reconnect would occur.
+      await sleep(1300);
+      listener.close();
+    },
+  );
 
   const losses: Readonly<Record<string, (server: Heard) => void>> = {
     'a FIN': ({ socket }) => socket.end(),
@@ -274,69 +286,84 @@ for (const engine of grpcEngines) {
     'a GOAWAY with an error': ({ socket }) => socket.end(goAway(1, internalError)),
   };
   for (const [loss, lose] of Object.entries(losses)) {
-    t.test(`${engine}: after ${loss} a running call is UNAVAILABLE, and the next call reconnects`, async (t) => {
-      const { client, accepted } = await serveByHand(t, { engine });
-      const lost = failureOf(client.Ask(request));
-      const server = await accepted();
-      server.say(settings());
-      await server.requests(1);
-      lose(server);
-      t.strictSame(await lost, [StatusCode.UNAVAILABLE, false]);
-      const next = client.Ask(request);
-      const successor = await accepted();
-      successor.say(settings());
-      await successor.requests(1);
-      successor.say(answer(1, 'again'));
-      t.equal(await awaitUtf8(next), 'again');
-    });
+    t.test(
+      `${engine}: after ${loss} from the server, an active gRPC call fails with UNAVAILABLE and the next call reconnects`,
+      async (t) => {
+        const { client, accepted } = await serveByHand(t, { engine });
+        const lost = failureOf(client.Ask(request));
+        const server = await accepted();
+        server.say(settings());
+        await server.requests(1);
+        lose(server);
+        t.strictSame(await lost, [StatusCode.UNAVAILABLE, false]);
+        const next = client.Ask(request);
+        const successor = await accepted();
+        successor.say(settings());
+        await successor.requests(1);
+        successor.say(answer(1, 'again'));
+        t.equal(await awaitUtf8(next), 'again');
+      },
+    );
   }
 
-  t.test(`${engine}: closing a channel ends a connection attempt that the server never answers`, async (t) => {
-    const { client, channel, accepted } = await serveByHand(t, { engine });
-    const call = failureOf(client.Ask(request));
-    const server = await accepted();
-    channel.close();
-    t.strictSame(await call, [StatusCode.UNAVAILABLE, true]);
-    await new Promise((resolve) => server.socket.once('close', resolve));
-  });
-
-  t.test(`${engine}: a call fails when the server stops answering pings, and the next call reconnects`, async (t) => {
-    const { client, accepted } = await serveByHand(t, { engine, keepaliveMs: 20, keepaliveTimeoutMs: 20 });
-    const call = failureOf(client.Ask(request));
-    (await accepted()).say(settings());
-    t.strictSame(await call, [StatusCode.UNAVAILABLE, false]);
-    const next = failureOf(client.Ask(request));
-    (await accepted()).socket.destroy();
-    t.strictSame(await next, [StatusCode.UNAVAILABLE, true]);
-  });
-
-  t.test(`${engine}: calls share one connection, and leave once the server has introduced itself`, async (t) => {
-    const { client, accepted } = await serveByHand(t, { engine });
-    const calls = [client.Ask(request), client.Ask(request)];
-    const server = await accepted();
-    await server.requests();
-    t.notOk(server.frames.some(({ type }) => type === FrameType.HEADERS));
-    server.say(settings());
-    await server.requests(1, 3);
-    server.say(answer(3, 'second'), answer(1, 'first'));
-    t.strictSame(await Promise.all(calls.map(awaitUtf8)), ['first', 'second']);
-  });
-
-  t.test(`${engine}: more calls than the server takes at a time wait for room`, async (t) => {
-    const { client, accepted } = await serveByHand(t, { engine });
-    const calls = [client.Ask(request), client.Ask(request), client.Ask(request)];
-    const server = await accepted();
-    const maxConcurrentStreams = 3;
-    server.say(settings({ [maxConcurrentStreams]: 1 }));
-    for (const streamId of [1, 3, 5]) {
-      await server.requests(...[1, 3, 5].filter((id) => id <= streamId));
-      server.say(answer(streamId, `${streamId}`));
-    }
-    t.strictSame(await Promise.all(calls.map(awaitUtf8)), ['1', '3', '5']);
-  });
+  t.test(
+    `${engine}: closing a gRPC channel aborts a connection attempt that the server never responds to`,
+    async (t) => {
+      const { client, channel, accepted } = await serveByHand(t, { engine });
+      const call = failureOf(client.Ask(request));
+      const server = await accepted();
+      channel.close();
+      t.strictSame(await call, [StatusCode.UNAVAILABLE, true]);
+      await new Promise((resolve) => server.socket.once('close', resolve));
+    },
+  );
 
   t.test(
-    `${engine}: a server that goes answers what it has taken; the rest was never sent, and the next call connects anew`,
+    `${engine}: a gRPC call fails when the server stops acknowledging keepalive pings, and the next call reconnects`,
+    async (t) => {
+      const { client, accepted } = await serveByHand(t, { engine, keepaliveMs: 20, keepaliveTimeoutMs: 20 });
+      const call = failureOf(client.Ask(request));
+      (await accepted()).say(settings());
+      t.strictSame(await call, [StatusCode.UNAVAILABLE, false]);
+      const next = failureOf(client.Ask(request));
+      (await accepted()).socket.destroy();
+      t.strictSame(await next, [StatusCode.UNAVAILABLE, true]);
+    },
+  );
+
+  t.test(
+    `${engine}: gRPC calls share one connection and are sent only after the server's SETTINGS have arrived`,
+    async (t) => {
+      const { client, accepted } = await serveByHand(t, { engine });
+      const calls = [client.Ask(request), client.Ask(request)];
+      const server = await accepted();
+      await server.requests();
+      t.notOk(server.frames.some(({ type }) => type === FrameType.HEADERS));
+      server.say(settings());
+      await server.requests(1, 3);
+      server.say(answer(3, 'second'), answer(1, 'first'));
+      t.strictSame(await Promise.all(calls.map(awaitUtf8)), ['first', 'second']);
+    },
+  );
+
+  t.test(
+    `${engine}: gRPC calls beyond the server's limit on concurrent streams wait until a stream is free`,
+    async (t) => {
+      const { client, accepted } = await serveByHand(t, { engine });
+      const calls = [client.Ask(request), client.Ask(request), client.Ask(request)];
+      const server = await accepted();
+      const maxConcurrentStreams = 3;
+      server.say(settings({ [maxConcurrentStreams]: 1 }));
+      for (const streamId of [1, 3, 5]) {
+        await server.requests(...[1, 3, 5].filter((id) => id <= streamId));
+        server.say(answer(streamId, `${streamId}`));
+      }
+      t.strictSame(await Promise.all(calls.map(awaitUtf8)), ['1', '3', '5']);
+    },
+  );
+
+  t.test(
+    `${engine}: after a GOAWAY, accepted calls finish, unprocessed calls fail as never sent, and the next call reconnects`,
     async (t) => {
       const { client, accepted } = await serveByHand(t, { engine });
       const [first, second] = [client.Ask(request), client.Ask(request)];
@@ -356,24 +383,27 @@ for (const engine of grpcEngines) {
     },
   );
 
-  t.test(`${engine}: a failed call says whether it was certainly never sent`, async (t) => {
-    const { client, accepted } = await serveByHand(t, { engine });
-    const slow = client.Ask(request, { timeoutMs: 20 });
-    t.strictSame(await failureOf(slow), [StatusCode.DEADLINE_EXCEEDED, true], 'the server has not introduced itself');
-    const [refused, dropped, lost] = [client.Ask(request), client.Ask(request), client.Ask(request)];
-    const server = await accepted();
-    server.say(settings());
-    await server.requests(1, 3, 5);
-    server.say(reset(1, 7), reset(3, 2));
-    t.strictSame(await failureOf(refused), [StatusCode.UNAVAILABLE, true]);
-    t.strictSame(await failureOf(dropped), [StatusCode.INTERNAL, false]);
-    server.socket.destroy();
-    t.strictSame(await failureOf(lost), [StatusCode.UNAVAILABLE, false]);
-    const unfit = client.Ask(request, { metadata: { token: 'two\nlines' } });
-    t.strictSame(await failureOf(unfit), [StatusCode.INTERNAL, true]);
-  });
+  t.test(
+    `${engine}: a failed gRPC call sets wasNeverSent only if the server definitely did not process it`,
+    async (t) => {
+      const { client, accepted } = await serveByHand(t, { engine });
+      const slow = client.Ask(request, { timeoutMs: 20 });
+      t.strictSame(await failureOf(slow), [StatusCode.DEADLINE_EXCEEDED, true], 'the server has not introduced itself');
+      const [refused, dropped, lost] = [client.Ask(request), client.Ask(request), client.Ask(request)];
+      const server = await accepted();
+      server.say(settings());
+      await server.requests(1, 3, 5);
+      server.say(reset(1, 7), reset(3, 2));
+      t.strictSame(await failureOf(refused), [StatusCode.UNAVAILABLE, true]);
+      t.strictSame(await failureOf(dropped), [StatusCode.INTERNAL, false]);
+      server.socket.destroy();
+      t.strictSame(await failureOf(lost), [StatusCode.UNAVAILABLE, false]);
+      const unfit = client.Ask(request, { metadata: { token: 'two\nlines' } });
+      t.strictSame(await failureOf(unfit), [StatusCode.INTERNAL, true]);
+    },
+  );
 
-  t.test(`${engine}: what still comes of a call that was given up concerns nobody`, async (t) => {
+  t.test(`${engine}: the gRPC client ignores a late response to a call that was canceled`, async (t) => {
     const { client, accepted } = await serveByHand(t, { engine });
     const controller = new AbortController();
     const givenUp = client.Ask(request, { signal: controller.signal });
@@ -389,7 +419,7 @@ for (const engine of grpcEngines) {
     t.equal(await awaitUtf8(next), 'in time');
   });
 
-  t.test(`${engine}: a channel that is closed lets a call end that is under way, and takes no other`, async (t) => {
+  t.test(`${engine}: a closed gRPC channel lets a call in progress finish and rejects new calls`, async (t) => {
     const { client, channel, accepted } = await serveByHand(t, { engine });
     const call = client.Ask(request);
     const server = await accepted();
@@ -402,30 +432,33 @@ for (const engine of grpcEngines) {
     await once(server.socket, 'close');
   });
 
-  t.test(`${engine}: where nobody listens a call fails, or waits until somebody does if it is told to`, async (t) => {
-    const listener = createServer();
-    listener.listen(0, '127.0.0.1');
-    await once(listener, 'listening');
-    const { port } = listener.address() as AddressInfo;
-    await new Promise((resolve) => listener.close(resolve));
-    const channel = openChannel({ target: `127.0.0.1:${port}`, engine });
-    const client = connectService(channel, service);
-    t.teardown(() => channel.close());
-    t.equal(await hasAnswered(channel, { timeoutMs: 300_000 }), true, 'a refusal is an answer');
-    t.strictSame(await failureOf(client.Ask(request)), [StatusCode.UNAVAILABLE, true]);
-    const patient = client.Ask(request, { waitForReady: true });
-    t.strictSame(await failureOf(client.Ask(request)), [StatusCode.UNAVAILABLE, true]);
-    let isNextTurn = false;
-    setImmediate(() => (isNextTurn = true));
-    await failureOf(client.Ask(request));
-    t.ok(isNextTurn, 'who tries again at once does not hold up the process');
-    const later = createServer((socket) => {
-      const server = new Heard(socket);
-      server.say(settings());
-      void server.requests(1).then(() => server.say(answer(1, 'at last')));
-    });
-    t.teardown(() => void later.close());
-    later.listen(port, '127.0.0.1');
-    t.equal(await awaitUtf8(patient), 'at last');
-  });
+  t.test(
+    `${engine}: a gRPC call to a closed port fails, unless waitForReady is set, in which case it waits for the server`,
+    async (t) => {
+      const listener = createServer();
+      listener.listen(0, '127.0.0.1');
+      await once(listener, 'listening');
+      const { port } = listener.address() as AddressInfo;
+      await new Promise((resolve) => listener.close(resolve));
+      const channel = openChannel({ target: `127.0.0.1:${port}`, engine });
+      const client = connectService(channel, service);
+      t.teardown(() => channel.close());
+      t.equal(await hasAnswered(channel, { timeoutMs: 300_000 }), true, 'a refusal is an answer');
+      t.strictSame(await failureOf(client.Ask(request)), [StatusCode.UNAVAILABLE, true]);
+      const patient = client.Ask(request, { waitForReady: true });
+      t.strictSame(await failureOf(client.Ask(request)), [StatusCode.UNAVAILABLE, true]);
+      let isNextTurn = false;
+      setImmediate(() => (isNextTurn = true));
+      await failureOf(client.Ask(request));
+      t.ok(isNextTurn, 'who tries again at once does not hold up the process');
+      const later = createServer((socket) => {
+        const server = new Heard(socket);
+        server.say(settings());
+        void server.requests(1).then(() => server.say(answer(1, 'at last')));
+      });
+      t.teardown(() => void later.close());
+      later.listen(port, '127.0.0.1');
+      t.equal(await awaitUtf8(patient), 'at last');
+    },
+  );
 }

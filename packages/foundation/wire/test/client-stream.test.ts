@@ -1,4 +1,7 @@
-/** The client for long streams, against both servers and against one that says every byte. */
+/**
+ * Tests `openStream`, the client for long-lived bidirectional streams, against both gRPC servers and against a fake
+ * server whose HTTP/2 frames the tests write by hand.
+ */
 import { type AddressInfo, type Server, type Socket, connect, createServer } from 'node:net';
 import { Duplex } from 'node:stream';
 import * as grpcjs from '@grpc/grpc-js';
@@ -36,7 +39,7 @@ const frames = { Exchange: exchange };
 interface Served {
   readonly server: RpcServer;
   readonly port: number;
-  /** Connections that are open. */
+  /** The server's currently open connections. */
   readonly sockets: ReadonlySet<Socket>;
 }
 
@@ -65,11 +68,11 @@ async function serve(test: Teardown, kind: RpcServerKind, handlers: Handlers<typ
   return { server, port, sockets };
 }
 
-/** A stream, what came of it, and its end. */
+/** An open client stream, with the messages that it has received and a promise for its final error. */
 interface Opened {
   readonly stream: ClientStream<Uint8Array>;
   readonly received: Buffer[];
-  /** Resolves when so many messages are there. */
+  /** Resolves when at least `count` messages have been received. */
   arrived(count: number): Promise<void>;
   readonly end: Promise<Error | undefined>;
 }
@@ -111,7 +114,7 @@ const echo: Handlers<typeof frames> = {
   }),
 };
 
-/** Takes requests as slowly as told: none before `go`. */
+/** Returns a handler that reads no requests until `go` resolves. It then adds up their sizes in `seen.bytes`. */
 function holding(go: Promise<void>, seen: { bytes: number }): Handlers<typeof frames> {
   return {
     async *Exchange(requests) {
@@ -126,7 +129,7 @@ function statusAndText(error: unknown): unknown {
   return isRpcError(error) ? [error.status, error.message, error.trailers] : error;
 }
 
-/** The error with which the same call ends in grpc-js. */
+/** Makes the same call with a grpc-js client and returns its error, for comparison. */
 async function failureOfGrpcJs(test: Teardown, port: number): Promise<grpcjs.ServiceError> {
   const client = new grpcjs.Client(`127.0.0.1:${port}`, grpcjs.credentials.createInsecure());
   test.teardown(() => client.close());
@@ -137,7 +140,7 @@ async function failureOfGrpcJs(test: Teardown, port: number): Promise<grpcjs.Ser
 }
 
 for (const kind of rpcServerKinds) {
-  t.test(`${kind}: messages travel both ways in order, and the end of both is OK`, async (t) => {
+  t.test(`${kind}: openStream exchanges messages in order in both directions and ends with OK`, async (t) => {
     const { port, sockets } = await serve(t, kind, echo);
     const { stream, received, arrived, end } = open(t, port);
     const sent = Array.from({ length: 500 }, (_, i) => Buffer.from(`message ${i}`));
@@ -153,7 +156,7 @@ for (const kind of rpcServerKinds) {
     for (const socket of sockets) await new Promise((resolve) => socket.once('close', resolve));
   });
 
-  t.test(`${kind}: a ping is answered at once, whatever the call does`, async (t) => {
+  t.test(`${kind}: the server acknowledges a ping on an openStream connection while the call is idle`, async (t) => {
     const { port } = await serve(t, kind, echo);
     const { stream, end } = open(t, port);
     await new Promise<void>((resolve) => stream.ping(resolve));
@@ -163,7 +166,7 @@ for (const kind of rpcServerKinds) {
     stream.ping(() => t.fail('nobody is there to answer'));
   });
 
-  t.test(`${kind}: messages larger than every window arrive whole`, async (t) => {
+  t.test(`${kind}: openStream sends and receives messages that are larger than the flow-control windows`, async (t) => {
     const { port } = await serve(t, kind, echo);
     const { stream, received, arrived, end } = open(t, port);
     const sent = [Buffer.alloc(20 * 1024 * 1024, 'a'), Buffer.alloc(0), Buffer.alloc(70_000, 'b'), Buffer.from('c')];
@@ -179,7 +182,7 @@ for (const kind of rpcServerKinds) {
     t.ok([...sent, ...sent].every((one, i) => received[i]?.equals(one)));
   });
 
-  t.test(`${kind}: a server that takes nothing holds up the writer until it does`, async (t) => {
+  t.test(`${kind}: openStream applies backpressure to the writer until the server starts reading`, async (t) => {
     const go = deferred();
     const seen = { bytes: 0 };
     const { port } = await serve(t, kind, holding(go.promise, seen));
@@ -199,74 +202,80 @@ for (const kind of rpcServerKinds) {
     t.equal(seen.bytes, written + piece.length);
   });
 
-  t.test(`${kind}: a failed call is told as grpc-js tells it`, async (t) => {
-    const failure = new RpcError(StatusCode.DATA_LOSS, '100% lost: é\n', {
-      trailers: { why: 'disk', 'detail-bin': Buffer.from([1, 2, 255]) },
-    });
-    const fail = (early: boolean): Handlers<typeof frames> => ({
-      Exchange: pushStreamHandler((_requests, sink) => {
-        if (!early) sink.write(Buffer.from('before'));
-        sink.end(failure);
-      }),
-    });
-    for (const early of [true, false]) {
-      const { port } = await serve(t, kind, fail(early));
-      const { received, end } = open(t, port);
-      const [status, text, trailers] = statusAndText(await end) as [unknown, unknown, Record<string, unknown>];
-      t.equal(received.length, early ? 0 : 1);
-      const other = await failureOfGrpcJs(t, port);
-      t.strictSame([status, text], [other.code, other.details]);
-      t.strictSame([status, text], [StatusCode.DATA_LOSS, '100% lost: é\n']);
-      t.match(trailers, { why: 'disk', 'detail-bin': Buffer.from([1, 2, 255]) });
-      t.strictSame([trailers['detail-bin']], other.metadata.get('detail-bin'));
-      t.strictSame([trailers['why']], other.metadata.get('why'));
-    }
-  });
+  t.test(
+    `${kind}: openStream reports the same status, message and trailers for a failed call as a grpc-js client`,
+    async (t) => {
+      const failure = new RpcError(StatusCode.DATA_LOSS, '100% lost: é\n', {
+        trailers: { why: 'disk', 'detail-bin': Buffer.from([1, 2, 255]) },
+      });
+      const fail = (early: boolean): Handlers<typeof frames> => ({
+        Exchange: pushStreamHandler((_requests, sink) => {
+          if (!early) sink.write(Buffer.from('before'));
+          sink.end(failure);
+        }),
+      });
+      for (const early of [true, false]) {
+        const { port } = await serve(t, kind, fail(early));
+        const { received, end } = open(t, port);
+        const [status, text, trailers] = statusAndText(await end) as [unknown, unknown, Record<string, unknown>];
+        t.equal(received.length, early ? 0 : 1);
+        const other = await failureOfGrpcJs(t, port);
+        t.strictSame([status, text], [other.code, other.details]);
+        t.strictSame([status, text], [StatusCode.DATA_LOSS, '100% lost: é\n']);
+        t.match(trailers, { why: 'disk', 'detail-bin': Buffer.from([1, 2, 255]) });
+        t.strictSame([trailers['detail-bin']], other.metadata.get('detail-bin'));
+        t.strictSame([trailers['why']], other.metadata.get('why'));
+      }
+    },
+  );
 
-  t.test(`${kind}: a method that is not there is UNIMPLEMENTED`, async (t) => {
+  t.test(`${kind}: openStream ends with UNIMPLEMENTED if the server has no handler for the method`, async (t) => {
     const { port } = await serve(t, kind, {});
     t.ok(isRpcError(await open(t, port).end, StatusCode.UNIMPLEMENTED));
   });
 
-  t.test(`${kind}: a signal, close and an error of the taker end the call at the server too`, async (t) => {
-    const ends: (() => void)[] = [];
-    const { port, sockets } = await serve(t, kind, {
-      async *Exchange(_requests, context) {
-        yield Buffer.from(context.metadata('who') ?? '');
-        await new Promise((resolve) => context.signal.addEventListener('abort', resolve, { once: true }));
-        ends.shift()?.();
-      },
-    });
-    const ended = (): Promise<void> => new Promise((resolve) => ends.push(resolve));
-    const controller = new AbortController();
-    const aborted = open(t, port, { signal: controller.signal, metadata: { Who: 'me' } });
-    await aborted.arrived(1);
-    t.equal(aborted.received[0]?.toString(), 'me');
-    let over = ended();
-    controller.abort();
-    t.ok(isRpcError(await aborted.end, StatusCode.CANCELLED));
-    await over;
+  t.test(
+    `${kind}: aborting or closing an openStream call, or an error in its onMessage, also cancels the call on the server`,
+    async (t) => {
+      const ends: (() => void)[] = [];
+      const { port, sockets } = await serve(t, kind, {
+        async *Exchange(_requests, context) {
+          yield Buffer.from(context.metadata('who') ?? '');
+          await new Promise((resolve) => context.signal.addEventListener('abort', resolve, { once: true }));
+          ends.shift()?.();
+        },
+      });
+      const ended = (): Promise<void> => new Promise((resolve) => ends.push(resolve));
+      const controller = new AbortController();
+      const aborted = open(t, port, { signal: controller.signal, metadata: { Who: 'me' } });
+      await aborted.arrived(1);
+      t.equal(aborted.received[0]?.toString(), 'me');
+      let over = ended();
+      controller.abort();
+      t.ok(isRpcError(await aborted.end, StatusCode.CANCELLED));
+      await over;
 
-    over = ended();
-    const closed = open(t, port, { onEnd: () => t.fail('the owner closed it itself') });
-    await closed.arrived(1);
-    closed.stream.close();
-    await over;
+      over = ended();
+      const closed = open(t, port, { onEnd: () => t.fail('the owner closed it itself') });
+      await closed.arrived(1);
+      closed.stream.close();
+      await over;
 
-    over = ended();
-    const broken = open(t, port, {
-      onMessage: () => {
-        throw new TypeError('not welcome');
-      },
-    });
-    t.match(await broken.end, new TypeError('not welcome'));
-    await over;
-    const late = open(t, port, { signal: AbortSignal.abort() });
-    t.ok(isRpcError(await late.end, StatusCode.CANCELLED));
-    for (const socket of sockets) await new Promise((resolve) => socket.once('close', resolve));
-  });
+      over = ended();
+      const broken = open(t, port, {
+        onMessage: () => {
+          throw new TypeError('not welcome');
+        },
+      });
+      t.match(await broken.end, new TypeError('not welcome'));
+      await over;
+      const late = open(t, port, { signal: AbortSignal.abort() });
+      t.ok(isRpcError(await late.end, StatusCode.CANCELLED));
+      for (const socket of sockets) await new Promise((resolve) => socket.once('close', resolve));
+    },
+  );
 
-  t.test(`${kind}: a server that shuts down lets a stream come to its end`, async (t) => {
+  t.test(`${kind}: a server that shuts down gracefully lets an openStream call finish`, async (t) => {
     const { port, server } = await serve(t, kind, echo);
     const { stream, received, arrived, end } = open(t, port);
     stream.write(Buffer.from('before'));
@@ -280,7 +289,7 @@ for (const kind of rpcServerKinds) {
     await closing;
   });
 
-  t.test(`${kind}: a server that stops cuts the stream, and that is an error`, async (t) => {
+  t.test(`${kind}: openStream ends with UNAVAILABLE when the server stops without a grace period`, async (t) => {
     const { port, server } = await serve(t, kind, echo);
     const { stream, arrived, end } = open(t, port);
     stream.write(Buffer.from('before'));
@@ -289,7 +298,7 @@ for (const kind of rpcServerKinds) {
     t.ok(isRpcError(await end, StatusCode.UNAVAILABLE));
   });
 
-  t.test(`${kind}: a connection that breaks is UNAVAILABLE`, async (t) => {
+  t.test(`${kind}: openStream ends with UNAVAILABLE when its TCP connection is reset`, async (t) => {
     const { port, sockets } = await serve(t, kind, echo);
     const { stream, arrived, end } = open(t, port);
     stream.write(Buffer.from('before'));
@@ -298,7 +307,7 @@ for (const kind of rpcServerKinds) {
     t.ok(isRpcError(await end, StatusCode.UNAVAILABLE));
   });
 
-  t.test(`${kind}: a connection that is there already is used`, async (t) => {
+  t.test(`${kind}: openStream can use an existing socket, and closes it when the stream ends`, async (t) => {
     const { port } = await serve(t, kind, echo);
     const socket = connect({ host: '127.0.0.1', port });
     const { stream, received, end } = open(t, port, { socket });
@@ -312,7 +321,7 @@ for (const kind of rpcServerKinds) {
   });
 }
 
-t.test('a port that refuses is UNAVAILABLE, and says so', async (t) => {
+t.test('openStream ends with UNAVAILABLE and reports ECONNREFUSED when the port is closed', async (t) => {
   const listener = createServer();
   await new Promise<void>((resolve) => listener.listen(0, '127.0.0.1', resolve));
   const { port } = listener.address() as AddressInfo;
@@ -325,7 +334,10 @@ t.test('a port that refuses is UNAVAILABLE, and says so', async (t) => {
   t.equal(stream.waitingBytes, 0);
 });
 
-/** A server by hand: what it says once the request is there, and what its client says. */
+/**
+ * Opens a stream to a fake server that replies with SETTINGS followed by the frames in `says`. The bytes that the
+ * client sends are collected in `heard`.
+ */
 async function openByHand(test: Teardown, says: readonly Buffer[], extra: Extra = {}): Promise<Opened & Peer> {
   const heard: Buffer[] = [];
   const accepted = deferred<Socket>();
@@ -361,13 +373,13 @@ const padded = (plain: Buffer): Buffer => data(1, Buffer.concat([Buffer.of(3), p
 
 const wellFormed: Readonly<Record<string, readonly Buffer[]>> = {
   plain: [head, hello, trailers({ 'grpc-status': '0' })],
-  'something provisional first': [
+  'a 1xx response before the headers': [
     frame(FrameType.HEADERS, Flag.END_HEADERS, 1, block({ ':status': '103' })),
     head,
     hello,
     trailers({ 'grpc-status': '0' }),
   ],
-  'a head in pieces, padding, empty DATA, frames of no meaning': [
+  'split headers, padding, empty DATA and ignorable frames': [
     frame(FrameType.HEADERS, 0, 1, headBlock.subarray(0, 5)),
     frame(FrameType.CONTINUATION, Flag.END_HEADERS, 1, headBlock.subarray(5)),
     frame(99, 0, 7, Buffer.from('?')),
@@ -377,11 +389,11 @@ const wellFormed: Readonly<Record<string, readonly Buffer[]>> = {
     frame(FrameType.PRIORITY, 0, 1, words(0, 0).subarray(0, 5)),
     trailers({ 'grpc-status': '0' }),
   ],
-  'GOAWAY with the stream on its way': [head, goAway(1), hello, trailers({ 'grpc-status': '0' })],
+  'a GOAWAY that still includes the stream': [head, goAway(1), hello, trailers({ 'grpc-status': '0' })],
 };
 
 for (const [name, says] of Object.entries(wellFormed)) {
-  t.test(`an answer is understood: ${name}`, async (t) => {
+  t.test(`openStream accepts a well-formed response: ${name}`, async (t) => {
     const { received, end, closed } = await openByHand(t, says);
     t.equal(await end, undefined);
     t.strictSame(received.map(String), ['hello']);
@@ -390,88 +402,100 @@ for (const [name, says] of Object.entries(wellFormed)) {
 }
 
 const endings: Readonly<Record<string, readonly [says: readonly Buffer[], status: StatusCode]>> = {
-  'a reset by CANCEL': [[head, reset(8)], StatusCode.CANCELLED],
-  'a refused stream': [[reset(7)], StatusCode.UNAVAILABLE],
-  'a reset for want of calm': [[head, hello, reset(11)], StatusCode.RESOURCE_EXHAUSTED],
-  'a reset without an error': [[head, hello, reset(0)], StatusCode.INTERNAL],
-  'GOAWAY that leaves the stream out': [[goAway(0, 'too busy')], StatusCode.UNAVAILABLE],
-  'no status': [[head, hello, trailers({})], StatusCode.INTERNAL],
-  'the end without trailers': [[head, data(1, Buffer.alloc(0))], StatusCode.INTERNAL],
-  'an end within a message': [
+  'RST_STREAM with CANCEL': [[head, reset(8)], StatusCode.CANCELLED],
+  'RST_STREAM with REFUSED_STREAM': [[reset(7)], StatusCode.UNAVAILABLE],
+  'RST_STREAM with ENHANCE_YOUR_CALM': [[head, hello, reset(11)], StatusCode.RESOURCE_EXHAUSTED],
+  'RST_STREAM with NO_ERROR': [[head, hello, reset(0)], StatusCode.INTERNAL],
+  'a GOAWAY that excludes the stream': [[goAway(0, 'too busy')], StatusCode.UNAVAILABLE],
+  'trailers without grpc-status': [[head, hello, trailers({})], StatusCode.INTERNAL],
+  'END_STREAM without trailers': [[head, data(1, Buffer.alloc(0))], StatusCode.INTERNAL],
+  'trailers in the middle of a message': [
     [head, hello, data(1, Buffer.of(0, 0), 0), trailers({ 'grpc-status': '0' })],
     StatusCode.INTERNAL,
   ],
-  'a status nobody knows': [[head, trailers({ 'grpc-status': '99' })], StatusCode.UNKNOWN],
-  'an answer of HTTP alone': [[trailers({ ':status': '503' })], StatusCode.UNAVAILABLE],
-  'an answer of HTTP with a body': [
+  'an unknown grpc-status': [[head, trailers({ 'grpc-status': '99' })], StatusCode.UNKNOWN],
+  'a plain HTTP 503 response': [[trailers({ ':status': '503' })], StatusCode.UNAVAILABLE],
+  'a plain HTTP 404 response with a body': [
     [frame(FrameType.HEADERS, Flag.END_HEADERS, 1, block({ ':status': '404' })), data(1, Buffer.from('no such page'))],
     StatusCode.UNIMPLEMENTED,
   ],
-  'DATA before a head': [[hello], StatusCode.INTERNAL],
-  'a stream that was never opened': [[data(3, Buffer.from('x'))], StatusCode.INTERNAL],
-  'a promise': [[frame(FrameType.PUSH_PROMISE, Flag.END_HEADERS, 1, words(2))], StatusCode.INTERNAL],
-  'a window that is too large': [[frame(FrameType.WINDOW_UPDATE, 0, 1, words(0x7fff_ffff))], StatusCode.INTERNAL],
-  'a frame that is too large': [[head, Buffer.of(0xff, 0xff, 0xff, 0, 0, 0, 0, 0, 1)], StatusCode.INTERNAL],
+  'DATA before the response headers': [[hello], StatusCode.INTERNAL],
+  'DATA on a stream that was never opened': [[data(3, Buffer.from('x'))], StatusCode.INTERNAL],
+  'a PUSH_PROMISE': [[frame(FrameType.PUSH_PROMISE, Flag.END_HEADERS, 1, words(2))], StatusCode.INTERNAL],
+  'a WINDOW_UPDATE that overflows the window': [
+    [frame(FrameType.WINDOW_UPDATE, 0, 1, words(0x7fff_ffff))],
+    StatusCode.INTERNAL,
+  ],
+  'an oversized frame': [[head, Buffer.of(0xff, 0xff, 0xff, 0, 0, 0, 0, 0, 1)], StatusCode.INTERNAL],
 };
 
 for (const [name, [says, status]] of Object.entries(endings)) {
-  t.test(`the stream ends with a status, and the connection with it: ${name}`, async (t) => {
-    const { end, closed } = await openByHand(t, says);
-    const error = await end;
-    t.ok(isRpcError(error, status), String(error));
-    await closed;
-  });
+  t.test(
+    `openStream fails with the right status and closes its connection when the server sends ${name}`,
+    async (t) => {
+      const { end, closed } = await openByHand(t, says);
+      const error = await end;
+      t.ok(isRpcError(error, status), String(error));
+      await closed;
+    },
+  );
 }
 
-t.test('a server that keeps asking and brings nothing is left', async (t) => {
+t.test('openStream closes the connection when the server floods it with pings', async (t) => {
   const pings = Array.from({ length: 10_000 }, () => frame(FrameType.PING, 0, 0, Buffer.alloc(8)));
   const { end, closed } = await openByHand(t, [head, ...pings]);
   t.ok(isRpcError(await end, StatusCode.INTERNAL));
   await closed;
 });
 
-t.test('a ping is answered, and a server that answers none is given up', async (t) => {
-  const ping = frame(FrameType.PING, 0, 0, Buffer.from('pingpong'));
-  const { end, heard, closed } = await openByHand(t, [head, ping], { keepaliveMs: 20, keepaliveTimeoutMs: 20 });
-  const error = await end;
-  t.ok(isRpcError(error, StatusCode.UNAVAILABLE));
-  t.equal(error?.message, 'the server is not responding');
-  await closed;
-  const all = Buffer.concat(heard);
-  t.ok(all.includes(frame(FrameType.PING, Flag.ACK, 0, Buffer.from('pingpong'))));
-  t.ok(all.includes(frame(FrameType.PING, 0, 0, words(0, 1))));
-});
+t.test(
+  "openStream acknowledges the server's pings, and disconnects from a server that does not acknowledge keepalive pings",
+  async (t) => {
+    const ping = frame(FrameType.PING, 0, 0, Buffer.from('pingpong'));
+    const { end, heard, closed } = await openByHand(t, [head, ping], { keepaliveMs: 20, keepaliveTimeoutMs: 20 });
+    const error = await end;
+    t.ok(isRpcError(error, StatusCode.UNAVAILABLE));
+    t.equal(error?.message, 'the server is not responding');
+    await closed;
+    const all = Buffer.concat(heard);
+    t.ok(all.includes(frame(FrameType.PING, Flag.ACK, 0, Buffer.from('pingpong'))));
+    t.ok(all.includes(frame(FrameType.PING, 0, 0, words(0, 1))));
+  },
+);
 
-t.test('a turn is one write, and what is urgent leaves at once', async (t) => {
-  const chunks: string[] = [];
-  const written = deferred();
-  const socket = new Duplex({
-    read: () => undefined,
-    write(chunk: Buffer, _encoding, callback) {
-      chunks.push(chunk.toString('latin1'));
-      callback();
-      if (chunks.some((text) => text.includes('third'))) written.resolve();
-    },
-  });
-  const { stream } = open(t, 1, { socket });
-  stream.writeNow(Buffer.from('first'));
-  t.match(chunks.at(-1), 'first');
-  const before = chunks.length;
-  stream.write(Buffer.from('second'));
-  stream.write(Buffer.from('third'));
-  t.equal(chunks.length, before);
-  await written.promise;
-  t.equal(chunks.length, before + 1);
-  t.match(chunks.at(-1), 'second');
-  stream.write(Buffer.from('fourth'));
-  stream.writeNow(Buffer.from('fifth'));
-  t.equal(chunks.length, before + 2);
-  t.ok(chunks.at(-1)?.includes('fourth') === true && chunks.at(-1)?.includes('fifth') === true);
-  stream.close();
-  t.equal(socket.destroyed, true);
-});
+t.test(
+  'openStream batches the writes of one event loop iteration into one socket write, while writeNow flushes immediately',
+  async (t) => {
+    const chunks: string[] = [];
+    const written = deferred();
+    const socket = new Duplex({
+      read: () => undefined,
+      write(chunk: Buffer, _encoding, callback) {
+        chunks.push(chunk.toString('latin1'));
+        callback();
+        if (chunks.some((text) => text.includes('third'))) written.resolve();
+      },
+    });
+    const { stream } = open(t, 1, { socket });
+    stream.writeNow(Buffer.from('first'));
+    t.match(chunks.at(-1), 'first');
+    const before = chunks.length;
+    stream.write(Buffer.from('second'));
+    stream.write(Buffer.from('third'));
+    t.equal(chunks.length, before);
+    await written.promise;
+    t.equal(chunks.length, before + 1);
+    t.match(chunks.at(-1), 'second');
+    stream.write(Buffer.from('fourth'));
+    stream.writeNow(Buffer.from('fifth'));
+    t.equal(chunks.length, before + 2);
+    t.ok(chunks.at(-1)?.includes('fourth') === true && chunks.at(-1)?.includes('fifth') === true);
+    stream.close();
+    t.equal(socket.destroyed, true);
+  },
+);
 
-t.test('a name whose addresses all refuse is told with what each said', async (t) => {
+t.test('openStream reports the error for each address when connecting to all addresses of a host fails', async (t) => {
   const socket = new Duplex({ read: () => undefined, write: () => undefined });
   const { end } = open(t, 1, { socket });
   socket.destroy(new AggregateError([new Error('first address'), new Error('second address')]));

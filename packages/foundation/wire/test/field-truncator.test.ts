@@ -1,3 +1,7 @@
+/**
+ * Tests `FieldTruncator`, which truncates long protobuf fields while a message is received, and the channel option
+ * `maxFieldBytes`.
+ */
 import { once } from 'node:events';
 import { type AddressInfo, createServer } from 'node:net';
 import t from 'tap';
@@ -20,23 +24,26 @@ const put = (keyBytes: number, valueBytes: number): Buffer =>
     }).finish(),
   );
 
-t.test('long fields are cut and the others stay, however the message is divided', async (t) => {
-  for (const [key, value] of [
-    [1, 200],
-    [201, 1],
-    [20_000, 300],
-  ] as const) {
-    for (const pieceBytes of [1, 7, 100_000]) {
-      t.ok(truncate(put(key, value), pieceBytes).equals(put(Math.min(key, 200), Math.min(value, 200))));
+t.test(
+  'FieldTruncator truncates long fields and keeps the others, regardless of how the message is split into chunks',
+  async (t) => {
+    for (const [key, value] of [
+      [1, 200],
+      [201, 1],
+      [20_000, 300],
+    ] as const) {
+      for (const pieceBytes of [1, 7, 100_000]) {
+        t.ok(truncate(put(key, value), pieceBytes).equals(put(Math.min(key, 200), Math.min(value, 200))));
+      }
     }
-  }
-});
+  },
+);
 
-t.test('a message that ends within a field is an error', async (t) => {
+t.test('FieldTruncator throws for a message that ends in the middle of a field', async (t) => {
   t.throws(() => truncate(put(1, 1000).subarray(0, 900), 64), { message: /failed to unmarshal/ });
 });
 
-t.test('a channel with a limit on fields cuts those of a response', async (t) => {
+t.test('a gRPC channel with maxFieldBytes truncates the long fields of a response', async (t) => {
   const Authenticate = () => ({ token: 'x'.repeat(1 << 20) });
   const server = createRpcServer('flotilla');
   server.add(authService, { Authenticate });

@@ -1,3 +1,4 @@
+/** Load-tests both gRPC servers with h2load, an independent HTTP/2 client. */
 import { execFile } from 'node:child_process';
 import { existsSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -13,7 +14,7 @@ const run = promisify(execFile);
 
 for (const kind of rpcServerKinds) {
   t.test(
-    `${kind}: h2load gets an answer to every call`,
+    `${kind}: the gRPC server responds successfully to every call from the h2load load generator`,
     { skip: existsSync(h2load) ? false : 'h2load is not installed' },
     async (t) => {
       const directory = mkdtempSync(path.join(tmpdir(), 'flotilla-wire-'));

@@ -1,4 +1,7 @@
-/** Frames and messages that are cheap to send, and that would be expensive to process or to keep. */
+/**
+ * Tests the HTTP/2 server and client against denial-of-service attacks that use frames and messages that are cheap to
+ * send but expensive to process or store.
+ */
 import { gzipSync } from 'node:zlib';
 import t from 'tap';
 import { retainedBytes } from '@flotilla/base/test/support/retained-bytes';
@@ -42,7 +45,10 @@ const turn = (): Promise<void> => new Promise((resolve) => setImmediate(resolve)
 const compressed = (bytes: Uint8Array): Buffer => message(gzipSync(bytes)).fill(1, 0, 1);
 const windowUpdate = (id: number, bytes: number): Buffer => frame(FrameType.WINDOW_UPDATE, 0, id, words(bytes));
 
-/** Put answers at once. Watch never reads its requests, and never answers. */
+/**
+ * Opens a raw connection to a new server, on which `Put` responds immediately and `Watch` never reads its requests or
+ * responds.
+ */
 function open(t: Teardown, options: RpcServerOptions = {}): RawConnection {
   const server = createRpcServer('flotilla', options);
   server.add(kvService, { Put: () => ({ header: { revision: 1 } }) });
@@ -53,7 +59,7 @@ function open(t: Teardown, options: RpcServerOptions = {}): RawConnection {
   return connection;
 }
 
-/** Returns the CPU time in microseconds that the server needs to read the frames. */
+/** Returns the CPU time, in microseconds, that the server needs to process the frames. */
 async function cpuTimeOf(connection: RawConnection, frames: readonly Buffer[]): Promise<number> {
   const bytes = Buffer.concat(frames);
   const before = process.cpuUsage();
@@ -63,74 +69,87 @@ async function cpuTimeOf(connection: RawConnection, frames: readonly Buffer[]): 
   return user + system;
 }
 
-// This test comes first, so that the memory which other tests free can't hide any growth.
-t.test('a body in frames of one byte takes about as much memory as its bytes', async (t) => {
-  const bodies: AsyncIterable<Buffer>[] = [];
-  const connection = open(t, { onRequest: (request) => void bodies.push(request) });
-  const oneByte = data(1, Buffer.from('x'), 0);
-  const before = retainedBytes();
-  connection.send(
-    headers(1, { ...putFields, 'content-type': 'text/plain' }),
-    Buffer.alloc(oneByte.length * 200_000, oneByte),
-  );
-  await turn();
-  const grown = retainedBytes() - before;
-  t.ok(grown < 6 << 20, `${grown} bytes`);
-  connection.send(data(1, Buffer.from('y')));
-  let body = '';
-  for await (const chunk of bodies[0] ?? []) body += chunk.toString();
-  t.ok(body === `${'x'.repeat(200_000)}y`, 'the body is whole');
-});
-
-t.test('a window update costs no more when many streams wait for their own windows (CVE-2019-9511)', async (t) => {
-  const connection = open(t);
-  const ids = streamIds(8000);
-  const calls = ids.flatMap((id) => [headers(id), data(id, message(Buffer.alloc(0)))]);
-  const opening = await cpuTimeOf(connection, [settings({ 4: 0 }), ...calls]);
-  const updating = await cpuTimeOf(
-    connection,
-    ids.map(() => windowUpdate(0, 1)),
-  );
-  t.ok(updating < opening, `${updating} µs for the updates, ${opening} µs for as many calls`);
-  connection.send(windowUpdate(1, 100));
-  await connection.until(({ of }) => framesToAnswer(of(1)).ended);
-  t.equal(framesToAnswer(connection.of(1)).fields['grpc-status'], '0', 'a stream continues when its window opens');
-});
-
-t.test('SETTINGS that change the windows of many streams count as many frames (CVE-2019-9515)', async (t) => {
-  const connection = open(t);
-  connection.send(...streamIds(8000).map((id) => headers(id, watching)));
-  const change = (count: number): Buffer[] => Array.from({ length: count }, (_, i) => settings({ 4: 1000 + i }));
-  await cpuTimeOf(connection, change(10));
-  t.equal(connection.ended, false);
-  await cpuTimeOf(connection, change(1000));
-  t.equal(goAwayCode(connection.frames), ErrorCode.ENHANCE_YOUR_CALM);
-});
-
-t.test('a reset that the client provokes counts like one that it sends (CVE-2025-8671)', async (t) => {
-  const provocations = {
-    'a window update of 0': (id: number) => windowUpdate(id, 0),
-    'a window overflow': (id: number) => windowUpdate(id, 2 ** 31 - 1),
-    'a PRIORITY of the wrong size': (id: number) => frame(FrameType.PRIORITY, 0, id, Buffer.alloc(4)),
-    'trailers that do not end the stream': (id: number) => headers(id, { a: 'b' }),
-  };
-  for (const [what, provoke] of sampled(Object.entries(provocations), 2)) {
-    const connection = open(t);
-    connection.send(...streamIds(10_000).flatMap((id) => [headers(id, watching), provoke(id)]));
-    await connection.until(({ ended }) => ended);
-    const goAway = connection.frames.findLast(({ type }) => type === FrameType.GOAWAY);
-    t.equal(goAway?.payload.toString('latin1', 8), 'too many resets', what);
-  }
-});
+// This test must run first. Otherwise memory that earlier tests release could hide the growth that it measures.
+t.test(
+  'the HTTP/2 server buffers a request body sent in one-byte frames without per-frame memory overhead',
+  async (t) => {
+    const bodies: AsyncIterable<Buffer>[] = [];
+    const connection = open(t, { onRequest: (request) => void bodies.push(request) });
+    const oneByte = data(1, Buffer.from('x'), 0);
+    const before = retainedBytes();
+    connection.send(
+      headers(1, { ...putFields, 'content-type': 'text/plain' }),
+      Buffer.alloc(oneByte.length * 200_000, oneByte),
+    );
+    await turn();
+    const grown = retainedBytes() - before;
+    t.ok(grown < 6 << 20, `${grown} bytes`);
+    connection.send(data(1, Buffer.from('y')));
+    let body = '';
+    for await (const chunk of bodies[0] ?? []) body += chunk.toString();
+    t.ok(body === `${'x'.repeat(200_000)}y`, 'the body is whole');
+  },
+);
 
 t.test(
-  'header lists that HPACK has expanded count against the memory of their connection (CVE-2016-6581)',
+  'a connection WINDOW_UPDATE stays cheap when many streams are blocked by their own windows (CVE-2019-9511)',
+  async (t) => {
+    const connection = open(t);
+    const ids = streamIds(8000);
+    const calls = ids.flatMap((id) => [headers(id), data(id, message(Buffer.alloc(0)))]);
+    const opening = await cpuTimeOf(connection, [settings({ 4: 0 }), ...calls]);
+    const updating = await cpuTimeOf(
+      connection,
+      ids.map(() => windowUpdate(0, 1)),
+    );
+    t.ok(updating < opening, `${updating} µs for the updates, ${opening} µs for as many calls`);
+    connection.send(windowUpdate(1, 100));
+    await connection.until(({ of }) => framesToAnswer(of(1)).ended);
+    t.equal(framesToAnswer(connection.of(1)).fields['grpc-status'], '0', 'a stream continues when its window opens');
+  },
+);
+
+t.test(
+  'a SETTINGS frame that resizes the windows of many streams counts as many frames toward the flood limit (CVE-2019-9515)',
+  async (t) => {
+    const connection = open(t);
+    connection.send(...streamIds(8000).map((id) => headers(id, watching)));
+    const change = (count: number): Buffer[] => Array.from({ length: count }, (_, i) => settings({ 4: 1000 + i }));
+    await cpuTimeOf(connection, change(10));
+    t.equal(connection.ended, false);
+    await cpuTimeOf(connection, change(1000));
+    t.equal(goAwayCode(connection.frames), ErrorCode.ENHANCE_YOUR_CALM);
+  },
+);
+
+t.test(
+  'a stream reset that the client provokes counts toward the reset limit like one that it sends (CVE-2025-8671)',
+  async (t) => {
+    const provocations = {
+      'a window update of 0': (id: number) => windowUpdate(id, 0),
+      'a window overflow': (id: number) => windowUpdate(id, 2 ** 31 - 1),
+      'a PRIORITY of the wrong size': (id: number) => frame(FrameType.PRIORITY, 0, id, Buffer.alloc(4)),
+      'trailers that do not end the stream': (id: number) => headers(id, { a: 'b' }),
+    };
+    for (const [what, provoke] of sampled(Object.entries(provocations), 2)) {
+      const connection = open(t);
+      connection.send(...streamIds(10_000).flatMap((id) => [headers(id, watching), provoke(id)]));
+      await connection.until(({ ended }) => ended);
+      const goAway = connection.frames.findLast(({ type }) => type === FrameType.GOAWAY);
+      t.equal(goAway?.payload.toString('latin1', 8), 'too many resets', what);
+    }
+  },
+);
+
+t.test(
+  "header lists count toward the connection's memory limit at their size after HPACK decoding (CVE-2016-6581)",
   async (t) => {
     const connection = open(t);
     const withReferences = (id: number, tail: Buffer): Buffer =>
       frame(FrameType.HEADERS, Flag.END_HEADERS, id, Buffer.concat([block(watching), tail]));
     const entry = hpackBomb.subarray(0, hpackBomb.indexOf(0xbe));
-    // Each request refers 15 times to an entry of 4,000 bytes.
+    // The first request adds a 4,000-byte entry to the HPACK dynamic table, and every later request references it 15
+    // times.
     connection.send(...streamIds(1500).map((id) => withReferences(id, id === 1 ? entry : Buffer.alloc(15, 0xbe))));
     await turn();
     await turn();
@@ -139,7 +158,7 @@ t.test(
   },
 );
 
-t.test('a server limits a request to 4 MiB after decompression, unless it has another limit', async (t) => {
+t.test('the gRPC server rejects a request that exceeds the default limit of 4 MiB after decompression', async (t) => {
   const connection = open(t);
   const put = (id: number, bytes: number): Buffer[] => [
     headers(id, { ...putFields, 'grpc-encoding': 'gzip' }),
@@ -151,18 +170,24 @@ t.test('a server limits a request to 4 MiB after decompression, unless it has an
   t.match(framesToAnswer(connection.of(3)).fields['grpc-message'], 'after decompression larger than max 4194304');
 });
 
-t.test('many small messages that each decompress to almost the limit are refused', async (t) => {
-  let received = 0;
-  const connection = open(t, { onReceived: () => received++ });
-  const bomb = compressed(
-    etcdserverpb.WatchRequest.encode({ create_request: { key: Buffer.alloc(4_000_000) } }).finish(),
-  );
-  connection.send(headers(1, { ...watching, 'grpc-encoding': 'gzip' }), ...streamIds(200).map(() => data(1, bomb, 0)));
-  await connection.until(({ of }) => of(1).length > 0);
-  t.ok(received > 4 && received < 20, `${received} of 200 were decompressed`);
-});
+t.test(
+  'the gRPC server stops decompressing a flood of small messages that each expand to almost the size limit',
+  async (t) => {
+    let received = 0;
+    const connection = open(t, { onReceived: () => received++ });
+    const bomb = compressed(
+      etcdserverpb.WatchRequest.encode({ create_request: { key: Buffer.alloc(4_000_000) } }).finish(),
+    );
+    connection.send(
+      headers(1, { ...watching, 'grpc-encoding': 'gzip' }),
+      ...streamIds(200).map(() => data(1, bomb, 0)),
+    );
+    await connection.until(({ of }) => of(1).length > 0);
+    t.ok(received > 4 && received < 20, `${received} of 200 were decompressed`);
+  },
+);
 
-t.test('empty messages that nobody reads count against the memory of their connection', async (t) => {
+t.test("empty gRPC messages that the handler does not read count toward the connection's memory limit", async (t) => {
   const connection = open(t);
   const empties = (id: number): Buffer[] => Array.from({ length: 60 }, () => data(id, Buffer.alloc(16_000), 0));
   connection.send(...streamIds(4).flatMap((id) => [headers(id, watching), ...empties(id)]));
@@ -171,22 +196,25 @@ t.test('empty messages that nobody reads count against the memory of their conne
   t.equal(framesToAnswer(connection.of(5)).reset, ErrorCode.ENHANCE_YOUR_CALM);
 });
 
-t.test('our client ends the floods of a server', async (t) => {
-  const check = async (port: number) => {
-    const channel = openChannel({ target: `127.0.0.1:${port}` });
-    return connectService(channel, healthService)
-      .Check({})
-      .finally(() => channel.close());
-  };
-  t.match(await check(await serveHostileAnswer(t, compressedHealthAnswer(100))), { status: 1 });
-  await t.rejects(check(await serveHostileAnswer(t, compressedHealthAnswer(5 << 20))), {
-    message: /after decompression larger than max 4194304/,
-  });
-  for (const [title, answer] of Object.entries(floodsOfServers)) {
-    await t.rejects(
-      check(await serveHostileAnswer(t, answer)),
-      { status: StatusCode.INTERNAL, message: /too many|too large|invalid header|PUSH_PROMISE/ },
-      title,
-    );
-  }
-});
+t.test(
+  'the built-in gRPC client fails the call when a hostile server sends a decompression bomb or a frame flood',
+  async (t) => {
+    const check = async (port: number) => {
+      const channel = openChannel({ target: `127.0.0.1:${port}` });
+      return connectService(channel, healthService)
+        .Check({})
+        .finally(() => channel.close());
+    };
+    t.match(await check(await serveHostileAnswer(t, compressedHealthAnswer(100))), { status: 1 });
+    await t.rejects(check(await serveHostileAnswer(t, compressedHealthAnswer(5 << 20))), {
+      message: /after decompression larger than max 4194304/,
+    });
+    for (const [title, answer] of Object.entries(floodsOfServers)) {
+      await t.rejects(
+        check(await serveHostileAnswer(t, answer)),
+        { status: StatusCode.INTERNAL, message: /too many|too large|invalid header|PUSH_PROMISE/ },
+        title,
+      );
+    }
+  },
+);

@@ -1,4 +1,7 @@
-/** Streams and connections that a client abandons end after a while; calls that may take long go on. A call is refused before its request is read. */
+/**
+ * Tests that the gRPC server times out streams and connections that a client has abandoned, but not long-running calls.
+ * Also tests that it rejects an unauthenticated call before it reads the request body.
+ */
 import t from 'tap';
 import {
   type Handlers,
@@ -31,7 +34,7 @@ const watchFields = { ...putFields, ':path': '/etcdserverpb.Watch/Watch' };
 
 interface Opened {
   connect(options?: { readonly stalled?: boolean }): RawConnection;
-  /** Calls that are over. */
+  /** The method paths of the calls that have ended, and so have released their admission slot. */
   readonly over: string[];
 }
 
@@ -46,7 +49,7 @@ function open(t: Teardown, kv: Handlers<typeof kvService>, staleMs = 200): Opene
   });
   server.add(kvService, kv);
   server.add(watchService, { Watch: pushStreamHandler(() => undefined) });
-  // No socket and no timer of a server keeps a process alive.
+  // This timer keeps the test process alive, because there is no real socket and the server's timers are unreferenced.
   const alive = setInterval(() => undefined, 1000);
   t.teardown(async () => {
     clearInterval(alive);
@@ -55,19 +58,22 @@ function open(t: Teardown, kv: Handlers<typeof kvService>, staleMs = 200): Opene
   return { over, connect: (options) => connectRaw(server, options) };
 }
 
-t.test('a connection without calls is told to go, one with a quiet stream stays', async (t) => {
-  const { connect } = open(t, {});
-  const [busy, idle] = [connect(), connect()];
-  busy.send(hello, headers(1, watchFields));
-  idle.send(hello);
-  await idle.until(({ ended }) => ended);
-  t.equal(goAwayCode(idle.frames), 0);
-  t.notOk(busy.ended);
-  t.equal(framesToAnswer(busy.of(1)).reset, undefined);
-  busy.close();
-});
+t.test(
+  'the gRPC server sends GOAWAY on a connection without calls, but keeps a connection that has an idle stream',
+  async (t) => {
+    const { connect } = open(t, {});
+    const [busy, idle] = [connect(), connect()];
+    busy.send(hello, headers(1, watchFields));
+    idle.send(hello);
+    await idle.until(({ ended }) => ended);
+    t.equal(goAwayCode(idle.frames), 0);
+    t.notOk(busy.ended);
+    t.equal(framesToAnswer(busy.of(1)).reset, undefined);
+    busy.close();
+  },
+);
 
-t.test('a request whose rest does not come is ended, with the seat that it had', async (t) => {
+t.test('the gRPC server cancels a call whose request stays incomplete, and releases its admission slot', async (t) => {
   const { connect, over } = open(t, { Put: () => ({}) });
   const connection = connect();
   connection.send(hello, headers(1), data(1, message(Buffer.alloc(100)).subarray(0, 50), 0));
@@ -79,26 +85,29 @@ t.test('a request whose rest does not come is ended, with the seat that it had',
   connection.close();
 });
 
-t.test('an answer that nobody takes counts until it is ended', async (t) => {
-  const answered = deferred();
-  const { connect, over } = open(t, {
-    Put: () => {
-      answered.resolve();
-      return { prev_kv: { value: Buffer.alloc(100_000) } };
-    },
-  });
-  const connection = connect();
-  connection.send(preface, settings({ [initialWindow]: 10 }), headers(1), data(1, message(Buffer.alloc(0))));
-  await answered.promise;
-  t.same(over, []);
-  await connection.until(
-    ({ frames }) => framesToAnswer(frames.filter(({ streamId }) => streamId === 1)).reset === cancel,
-  );
-  t.same(over, ['/etcdserverpb.KV/Put']);
-  connection.close();
-});
+t.test(
+  'a call whose response the client does not read holds its admission slot until the gRPC server cancels it',
+  async (t) => {
+    const answered = deferred();
+    const { connect, over } = open(t, {
+      Put: () => {
+        answered.resolve();
+        return { prev_kv: { value: Buffer.alloc(100_000) } };
+      },
+    });
+    const connection = connect();
+    connection.send(preface, settings({ [initialWindow]: 10 }), headers(1), data(1, message(Buffer.alloc(0))));
+    await answered.promise;
+    t.same(over, []);
+    await connection.until(
+      ({ frames }) => framesToAnswer(frames.filter(({ streamId }) => streamId === 1)).reset === cancel,
+    );
+    t.same(over, ['/etcdserverpb.KV/Put']);
+    connection.close();
+  },
+);
 
-t.test('a connection that takes nothing at all is cut', async (t) => {
+t.test('the gRPC server closes a connection on which the client reads nothing at all', async (t) => {
   const { connect } = open(t, { Put: () => ({}) });
   const stalled = connect({ stalled: true });
   stalled.send(hello, headers(1), data(1, message(Buffer.alloc(0))));
@@ -112,7 +121,7 @@ t.test('a connection that takes nothing at all is cut', async (t) => {
   t.ok(stalled.ended);
 });
 
-t.test('a call without a credential is refused before its request is read', async (t) => {
+t.test('the gRPC server rejects a call without credentials before it reads the request body', async (t) => {
   const { connect, over } = open(t, { Put: () => ({}) });
   const connection = connect();
   connection.send(hello, headers(1, { ...putFields, authorization: 'none' }, Flag.END_HEADERS));

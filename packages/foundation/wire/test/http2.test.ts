@@ -63,7 +63,10 @@ const wasReset =
   (connection: RawConnection): boolean =>
     framesToAnswer(connection.of(streamId)).reset !== undefined;
 
-/** Two calls in every way in which frames can be laid out. */
+/**
+ * Returns the bytes of a client connection with two calls. The second call uses CONTINUATION frames, and split, empty
+ * and padded DATA frames.
+ */
 function session(): Buffer {
   const [first, second] = [put('first'), put('second, which comes in pieces')];
   const fields = block({ ...putFields, 'x-long': 'y'.repeat(200) });
@@ -82,13 +85,13 @@ function session(): Buffer {
   ]);
 }
 
-t.test('a session is understood wherever its bytes are cut', async (t) => {
+t.test("the HTTP/2 server parses a client's bytes correctly wherever they are split into two reads", async (t) => {
   const bytes = session();
   const failures: number[] = [];
   for (let cut = 1; cut < bytes.length; cut++) {
     const connection = open(t);
     connection.send(bytes.subarray(0, cut));
-    // The first part is read on its own.
+    // Yield to the event loop, so that the server reads the first part before the second part arrives.
     await new Promise((resolve) => setImmediate(resolve));
     connection.send(bytes.subarray(cut));
     await connection.until((each) => answered(1, 3)(each) || each.ended);
@@ -99,7 +102,7 @@ t.test('a session is understood wherever its bytes are cut', async (t) => {
   t.same(failures, []);
 });
 
-t.test('a session is understood byte by byte', async (t) => {
+t.test("the HTTP/2 server parses a client's bytes correctly when they arrive one at a time", async (t) => {
   const connection = open(t);
   for (const byte of session()) {
     connection.send(Buffer.of(byte));
@@ -111,7 +114,7 @@ t.test('a session is understood byte by byte', async (t) => {
   t.equal(pong?.payload.toString(), 'pingpong');
 });
 
-t.test('the answers of one turn leave in one write', async (t) => {
+t.test('the HTTP/2 server batches the responses of one event loop iteration into one write', async (t) => {
   const connection = open(t);
   connection.send(hello, ...[1, 3, 5].flatMap((streamId) => [headers(streamId), data(streamId, put(`${streamId}`))]));
   t.equal(connection.frames.length, 0, 'nothing before the end of the turn');
@@ -122,7 +125,7 @@ t.test('the answers of one turn leave in one write', async (t) => {
   );
 });
 
-t.test('an answer keeps within the windows, and its trailers come last', async (t) => {
+t.test('the HTTP/2 server sends a response within the flow control windows, and sends the trailers last', async (t) => {
   const connection = open(t);
   const value = 'z'.repeat(100_000);
   connection.send(
@@ -136,7 +139,7 @@ t.test('an answer keeps within the windows, and its trailers come last', async (
   await connection.until(() => received() === 10);
   connection.send(frame(FrameType.WINDOW_UPDATE, 0, 1, words(50)));
   await connection.until(() => received() === 60);
-  // The stream's window opens wide, that of the connection has 65,535 in all.
+  // Raise the stream's window to 1,000,000 bytes. The connection's window still limits the response to 65,535 bytes.
   connection.send(settings({ 4: 1_000_000 }));
   await connection.until(() => received() === 65_535);
   t.equal(framesToAnswer(connection.of(1)).ended, false);
@@ -146,22 +149,25 @@ t.test('an answer keeps within the windows, and its trailers come last', async (
   t.equal(valueOf(framesToAnswer(connection.of(1)).body), value);
 });
 
-t.test('streams that wait for the window share it', async (t) => {
-  const connection = open(t);
-  const big = put('b'.repeat(200_000));
-  connection.send(preface, settings({ 4: 1_000_000 }));
-  for (const streamId of [1, 3]) {
-    const body = pieces(big).map((piece) => data(streamId, piece, 0));
-    connection.send(headers(streamId), ...body, data(streamId, Buffer.alloc(0)));
-  }
-  const received = (streamId: number): number => framesToAnswer(connection.of(streamId)).body.length;
-  await connection.until(() => received(1) + received(3) === 65_535);
-  connection.send(frame(FrameType.WINDOW_UPDATE, 0, 0, words(100_000)));
-  await connection.until(() => received(1) + received(3) === 165_535);
-  t.ok(received(3) > 32_768, 'the second stream is not starved');
-});
+t.test(
+  "the HTTP/2 server shares the connection's flow control window among the streams that wait for it",
+  async (t) => {
+    const connection = open(t);
+    const big = put('b'.repeat(200_000));
+    connection.send(preface, settings({ 4: 1_000_000 }));
+    for (const streamId of [1, 3]) {
+      const body = pieces(big).map((piece) => data(streamId, piece, 0));
+      connection.send(headers(streamId), ...body, data(streamId, Buffer.alloc(0)));
+    }
+    const received = (streamId: number): number => framesToAnswer(connection.of(streamId)).body.length;
+    await connection.until(() => received(1) + received(3) === 65_535);
+    connection.send(frame(FrameType.WINDOW_UPDATE, 0, 0, words(100_000)));
+    await connection.until(() => received(1) + received(3) === 165_535);
+    t.ok(received(3) > 32_768, 'the second stream is not starved');
+  },
+);
 
-t.test('windows that are used are given back', async (t) => {
+t.test("the HTTP/2 server replenishes a stream's flow control window as it consumes the request", async (t) => {
   const connection = open(t);
   const value = 'v'.repeat(3_000_000);
   connection.send(hello, frame(FrameType.WINDOW_UPDATE, 0, 0, words(10_000_000)), headers(1));
@@ -172,7 +178,7 @@ t.test('windows that are used are given back', async (t) => {
   t.equal(valueOf(framesToAnswer(connection.of(1)).body), value);
 });
 
-t.test('a client that sends beyond a window is stopped', async (t) => {
+t.test('the HTTP/2 server resets a stream on which the client exceeds the flow control window', async (t) => {
   const connection = open(
     t,
     {},
@@ -191,23 +197,26 @@ t.test('a client that sends beyond a window is stopped', async (t) => {
   t.equal(framesToAnswer(connection.of(1)).reset, ErrorCode.FLOW_CONTROL_ERROR);
 });
 
-t.test('a table that a client makes smaller is emptied before the next block', async (t) => {
-  const connection = open(t);
-  connection.send(preface, settings({ 1: 0 }), headers(1), data(1, put('x')), headers(3), data(3, put('y')));
-  await connection.until(answered(1, 3));
-  const firstBytes = connection.frames
-    .filter(({ type }) => type === FrameType.HEADERS)
-    .map(({ payload }) => payload[0]);
-  t.same(firstBytes, [0x20, 0, 0x88, 0], 'an update, trailers, a status, trailers');
-});
+t.test(
+  'the HTTP/2 server starts its next header block with a table size update after the client shrinks the HPACK table',
+  async (t) => {
+    const connection = open(t);
+    connection.send(preface, settings({ 1: 0 }), headers(1), data(1, put('x')), headers(3), data(3, put('y')));
+    await connection.until(answered(1, 3));
+    const firstBytes = connection.frames
+      .filter(({ type }) => type === FrameType.HEADERS)
+      .map(({ payload }) => payload[0]);
+    t.same(firstBytes, [0x20, 0, 0x88, 0], 'an update, trailers, a status, trailers');
+  },
+);
 
-t.test('malformed requests end their stream and no other', async (t) => {
+t.test('the HTTP/2 server resets the stream of a malformed request and keeps serving other streams', async (t) => {
   const without = (name: string): Record<string, string> =>
     Object.fromEntries(Object.entries(putFields).filter(([key]) => key !== name));
   const malformed: Readonly<Record<string, Buffer>> = {
     'no path': block(without(':path')),
     'no method': block(without(':method')),
-    'a pseudo-header field after another': Buffer.concat([block(without(':path')), block({ ':path': '/x' })]),
+    'a pseudo-header field after a regular field': Buffer.concat([block(without(':path')), block({ ':path': '/x' })]),
     'an unknown pseudo-header field': block({ ':odd': '1', ...putFields }),
     'a repeated path': Buffer.concat([block({ ':path': '/x' }), block(putFields)]),
     'an upper-case name': block({ ...putFields, 'X-Upper': '1' }),
@@ -215,7 +224,7 @@ t.test('malformed requests end their stream and no other', async (t) => {
     'a value with a line feed': block({ ...putFields, x: 'a\nb' }),
     'a connection header': block({ ...putFields, connection: 'close' }),
     'te other than trailers': block({ ...putFields, te: 'gzip' }),
-    'a content-length that is none': block({ ...putFields, 'content-length': 'many' }),
+    'a content-length that is not a number': block({ ...putFields, 'content-length': 'many' }),
   };
   const connection = open(t);
   connection.send(hello);
@@ -231,131 +240,146 @@ t.test('malformed requests end their stream and no other', async (t) => {
   t.equal(valueOf(framesToAnswer(connection.of(streamId)).body), 'fine');
 });
 
-t.test('what is no call is refused with the status of HTTP and of gRPC', async (t) => {
-  const cases: readonly (readonly [Record<string, string>, string, string])[] = [
-    [{ 'content-type': 'text/plain' }, '415', '3'],
-    [{ 'content-type': 'application/grpcx' }, '415', '3'],
-    [{ ':method': 'GET' }, '405', '13'],
-    [{ 'grpc-timeout': 'soon' }, '400', '13'],
-    [{ 'grpc-encoding': 'br' }, '200', '12'],
-    [{ ':path': '/etcdserverpb.KV/None' }, '200', '12'],
-    [{ ':path': 'nonsense' }, '200', '12'],
-    [{ 'x-large': 'x'.repeat(16_000), 'y-large': 'y'.repeat(100) }, '200', '0'],
-  ];
-  const connection = open(t);
-  connection.send(hello);
-  for (const [i, [change, status, grpcStatus]] of cases.entries()) {
-    const streamId = 2 * i + 1;
-    connection.send(headers(streamId, { ...putFields, ...change }), data(streamId, put('x')));
-    await connection.until(answered(streamId));
-    t.match(
-      framesToAnswer(connection.of(streamId)).fields,
-      { ':status': status, 'grpc-status': grpcStatus },
-      JSON.stringify(change).slice(0, 60),
-    );
-  }
-});
+t.test(
+  'the gRPC server rejects a request that is not a valid call with the matching HTTP status and gRPC status',
+  async (t) => {
+    const cases: readonly (readonly [Record<string, string>, string, string])[] = [
+      [{ 'content-type': 'text/plain' }, '415', '3'],
+      [{ 'content-type': 'application/grpcx' }, '415', '3'],
+      [{ ':method': 'GET' }, '405', '13'],
+      [{ 'grpc-timeout': 'soon' }, '400', '13'],
+      [{ 'grpc-encoding': 'br' }, '200', '12'],
+      [{ ':path': '/etcdserverpb.KV/None' }, '200', '12'],
+      [{ ':path': 'nonsense' }, '200', '12'],
+      [{ 'x-large': 'x'.repeat(16_000), 'y-large': 'y'.repeat(100) }, '200', '0'],
+    ];
+    const connection = open(t);
+    connection.send(hello);
+    for (const [i, [change, status, grpcStatus]] of cases.entries()) {
+      const streamId = 2 * i + 1;
+      connection.send(headers(streamId, { ...putFields, ...change }), data(streamId, put('x')));
+      await connection.until(answered(streamId));
+      t.match(
+        framesToAnswer(connection.of(streamId)).fields,
+        { ':status': status, 'grpc-status': grpcStatus },
+        JSON.stringify(change).slice(0, 60),
+      );
+    }
+  },
+);
 
-t.test('the texts of refusals are those of other gRPC servers', async (t) => {
-  const texts: Readonly<Record<string, string>> = {
-    '/etcdserverpb.KV/Range': 'method Range not implemented',
-    '/etcdserverpb.KV/None': 'unknown method None for service etcdserverpb.KV',
-    '/no.Service/None': 'unknown service no.Service',
-    nonsense: 'malformed method name: "nonsense"',
-  };
-  const connection = open(t);
-  connection.send(hello);
-  for (const [i, [path, text]] of Object.entries(texts).entries()) {
-    const streamId = 2 * i + 1;
-    connection.send(headers(streamId, { ...putFields, ':path': path }), data(streamId, put('x')));
-    await connection.until(answered(streamId));
-    t.equal(framesToAnswer(connection.of(streamId)).fields['grpc-message'], text);
-  }
-});
+t.test(
+  'the gRPC server rejects unknown services and methods with the same messages as other gRPC servers',
+  async (t) => {
+    const texts: Readonly<Record<string, string>> = {
+      '/etcdserverpb.KV/Range': 'method Range not implemented',
+      '/etcdserverpb.KV/None': 'unknown method None for service etcdserverpb.KV',
+      '/no.Service/None': 'unknown service no.Service',
+      nonsense: 'malformed method name: "nonsense"',
+    };
+    const connection = open(t);
+    connection.send(hello);
+    for (const [i, [path, text]] of Object.entries(texts).entries()) {
+      const streamId = 2 * i + 1;
+      connection.send(headers(streamId, { ...putFields, ':path': path }), data(streamId, put('x')));
+      await connection.until(answered(streamId));
+      t.equal(framesToAnswer(connection.of(streamId)).fields['grpc-message'], text);
+    }
+  },
+);
 
-t.test('a space at either end of a text is escaped, because clients would drop the header', async (t) => {
-  const connection = open(t, { Put: () => Promise.reject(new RpcError(StatusCode.NOT_FOUND, ' a b ')) });
-  connection.send(hello, headers(1, putFields), data(1, put('x')));
-  await connection.until(answered(1));
-  t.equal(framesToAnswer(connection.of(1)).fields['grpc-message'], '%20a b%20');
-});
+t.test(
+  'the gRPC server escapes leading and trailing spaces in grpc-message, because clients would drop the header otherwise',
+  async (t) => {
+    const connection = open(t, { Put: () => Promise.reject(new RpcError(StatusCode.NOT_FOUND, ' a b ')) });
+    connection.send(hello, headers(1, putFields), data(1, put('x')));
+    await connection.until(answered(1));
+    t.equal(framesToAnswer(connection.of(1)).fields['grpc-message'], '%20a b%20');
+  },
+);
 
-t.test('a body that is not as long as was announced ends its stream', async (t) => {
+t.test('the HTTP/2 server resets a stream whose body does not match its content-length', async (t) => {
   const connection = open(t);
   connection.send(hello, headers(1, { ...putFields, 'content-length': '3' }), data(1, put('longer')));
   await connection.until(wasReset(1));
   t.equal(framesToAnswer(connection.of(1)).reset, ErrorCode.PROTOCOL_ERROR);
 });
 
-t.test('requests that are no whole message fail, and say so', async (t) => {
-  const connection = open(t);
-  const whole = put('x');
-  const bodies = [
-    Buffer.alloc(0),
-    whole.subarray(0, 3),
-    whole.subarray(0, -1),
-    Buffer.concat([whole, whole]),
-    message(Buffer.of(0xff)),
-  ];
-  connection.send(hello);
-  for (const [i, body] of bodies.entries()) {
-    const streamId = 2 * i + 1;
-    connection.send(headers(streamId), data(streamId, body));
-    await connection.until(answered(streamId));
-    t.equal(framesToAnswer(connection.of(streamId)).fields['grpc-status'], '13');
-  }
-});
-
-t.test('a broken rule of the connection ends it, with the code of the rule', async (t) => {
-  const cases: Readonly<Record<string, readonly [number, Buffer]>> = {
-    'another preface': [ErrorCode.PROTOCOL_ERROR, Buffer.from('GET / HTTP/1.1\r\nhost: test\r\n\r\n')],
-    'no SETTINGS first': [ErrorCode.PROTOCOL_ERROR, Buffer.concat([preface, headers(1)])],
-    'a frame that is too large': [
-      ErrorCode.FRAME_SIZE_ERROR,
-      Buffer.concat([hello, Buffer.of(1, 0, 0, 0, 0, 0, 0, 0, 1)]),
-    ],
-    'DATA of no stream': [ErrorCode.PROTOCOL_ERROR, Buffer.concat([hello, data(5, put('x'))])],
-    'an even stream': [ErrorCode.PROTOCOL_ERROR, Buffer.concat([hello, headers(2)])],
-    'a stream that goes back': [
-      ErrorCode.STREAM_CLOSED,
-      Buffer.concat([hello, headers(5), data(5, put('x')), headers(3)]),
-    ],
-    'a frame within a header block': [
-      ErrorCode.PROTOCOL_ERROR,
-      Buffer.concat([hello, headers(1, putFields, 0), settings()]),
-    ],
-    'an index that means nothing': [
-      ErrorCode.COMPRESSION_ERROR,
-      Buffer.concat([hello, frame(FrameType.HEADERS, Flag.END_HEADERS, 1, Buffer.of(0xff, 0x20))]),
-    ],
-    'a push promise': [ErrorCode.PROTOCOL_ERROR, Buffer.concat([hello, frame(5, Flag.END_HEADERS, 1)])],
-    'a window that overflows': [
-      ErrorCode.FLOW_CONTROL_ERROR,
-      Buffer.concat([hello, frame(FrameType.WINDOW_UPDATE, 0, 0, words(0x7fff_ffff))]),
-    ],
-    'a window widened by nothing': [
-      ErrorCode.PROTOCOL_ERROR,
-      Buffer.concat([hello, frame(FrameType.WINDOW_UPDATE, 0, 0, words(0))]),
-    ],
-    'a ping of a wrong size': [
-      ErrorCode.FRAME_SIZE_ERROR,
-      Buffer.concat([hello, frame(FrameType.PING, 0, 0, words(1))]),
-    ],
-    'settings of a wrong size': [
-      ErrorCode.FRAME_SIZE_ERROR,
-      Buffer.concat([hello, frame(FrameType.SETTINGS, 0, 0, words(1))]),
-    ],
-    'a setting that may not be': [ErrorCode.PROTOCOL_ERROR, Buffer.concat([preface, settings({ 5: 1 })])],
-  };
-  for (const [what, [code, bytes]] of Object.entries(cases)) {
+t.test(
+  'the gRPC server fails a unary call with status INTERNAL unless its body is exactly one valid message',
+  async (t) => {
     const connection = open(t);
-    connection.send(bytes);
-    await connection.until(({ ended }) => ended);
-    t.equal(goAwayCode(connection.frames), code, what);
-  }
-});
+    const whole = put('x');
+    const bodies = [
+      Buffer.alloc(0),
+      whole.subarray(0, 3),
+      whole.subarray(0, -1),
+      Buffer.concat([whole, whole]),
+      message(Buffer.of(0xff)),
+    ];
+    connection.send(hello);
+    for (const [i, body] of bodies.entries()) {
+      const streamId = 2 * i + 1;
+      connection.send(headers(streamId), data(streamId, body));
+      await connection.until(answered(streamId));
+      t.equal(framesToAnswer(connection.of(streamId)).fields['grpc-status'], '13');
+    }
+  },
+);
 
-t.test('a client that resets its stream aborts the handler', async (t) => {
+t.test(
+  'the HTTP/2 server closes the connection on a connection error, with the matching error code in GOAWAY',
+  async (t) => {
+    const cases: Readonly<Record<string, readonly [number, Buffer]>> = {
+      'another preface': [ErrorCode.PROTOCOL_ERROR, Buffer.from('GET / HTTP/1.1\r\nhost: test\r\n\r\n')],
+      'no SETTINGS first': [ErrorCode.PROTOCOL_ERROR, Buffer.concat([preface, headers(1)])],
+      'a frame that is too large': [
+        ErrorCode.FRAME_SIZE_ERROR,
+        Buffer.concat([hello, Buffer.of(1, 0, 0, 0, 0, 0, 0, 0, 1)]),
+      ],
+      'DATA for a stream that was never opened': [ErrorCode.PROTOCOL_ERROR, Buffer.concat([hello, data(5, put('x'))])],
+      'an even stream': [ErrorCode.PROTOCOL_ERROR, Buffer.concat([hello, headers(2)])],
+      'a stream ID lower than an earlier one': [
+        ErrorCode.STREAM_CLOSED,
+        Buffer.concat([hello, headers(5), data(5, put('x')), headers(3)]),
+      ],
+      'a frame within a header block': [
+        ErrorCode.PROTOCOL_ERROR,
+        Buffer.concat([hello, headers(1, putFields, 0), settings()]),
+      ],
+      'an invalid HPACK index': [
+        ErrorCode.COMPRESSION_ERROR,
+        Buffer.concat([hello, frame(FrameType.HEADERS, Flag.END_HEADERS, 1, Buffer.of(0xff, 0x20))]),
+      ],
+      'a push promise': [ErrorCode.PROTOCOL_ERROR, Buffer.concat([hello, frame(5, Flag.END_HEADERS, 1)])],
+      'a window that overflows': [
+        ErrorCode.FLOW_CONTROL_ERROR,
+        Buffer.concat([hello, frame(FrameType.WINDOW_UPDATE, 0, 0, words(0x7fff_ffff))]),
+      ],
+      'a window increment of zero': [
+        ErrorCode.PROTOCOL_ERROR,
+        Buffer.concat([hello, frame(FrameType.WINDOW_UPDATE, 0, 0, words(0))]),
+      ],
+      'a ping of a wrong size': [
+        ErrorCode.FRAME_SIZE_ERROR,
+        Buffer.concat([hello, frame(FrameType.PING, 0, 0, words(1))]),
+      ],
+      'settings of a wrong size': [
+        ErrorCode.FRAME_SIZE_ERROR,
+        Buffer.concat([hello, frame(FrameType.SETTINGS, 0, 0, words(1))]),
+      ],
+      'a setting with an invalid value': [ErrorCode.PROTOCOL_ERROR, Buffer.concat([preface, settings({ 5: 1 })])],
+    };
+    for (const [what, [code, bytes]] of Object.entries(cases)) {
+      const connection = open(t);
+      connection.send(bytes);
+      await connection.until(({ ended }) => ended);
+      t.equal(goAwayCode(connection.frames), code, what);
+    }
+  },
+);
+
+t.test("the gRPC server aborts the handler's signal when the client resets the stream", async (t) => {
   const began = deferred<AbortSignal>();
   const connection = open(t, {
     Put(_request, { signal }) {
@@ -370,8 +394,8 @@ t.test('a client that resets its stream aborts the handler', async (t) => {
   t.same(connection.of(1), []);
 });
 
-t.test('a deadline is kept by the server itself', async (t) => {
-  // No socket keeps this process alive meanwhile.
+t.test('the gRPC server enforces the deadline in grpc-timeout without help from the client', async (t) => {
+  // This timer keeps the test process alive, because the connection has no real socket that would.
   const alive = setInterval(() => undefined, 1000);
   t.teardown(() => clearInterval(alive));
   const began = deferred<AbortSignal>();
@@ -393,7 +417,10 @@ function pieces(bytes: Buffer): readonly Buffer[] {
   );
 }
 
-/** How much the server has added to a window. */
+/**
+ * Returns the total number of bytes that the server has added to a stream's flow control window with WINDOW_UPDATE
+ * frames.
+ */
 function given(connection: RawConnection, streamId: number): number {
   const updates = connection.of(streamId).filter(({ type }) => type === FrameType.WINDOW_UPDATE);
   return updates.reduce((sum, { payload }) => sum + payload.readUInt32BE(0), 0);

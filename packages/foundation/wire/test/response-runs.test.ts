@@ -1,13 +1,19 @@
-/** Responses that differ only in a few bytes arrive as if each had been sent by itself, however they are cut into frames. */
+/**
+ * Tests `writeRun`, which sends a run: a series of responses that differ only in a few bytes. The responses must arrive
+ * as if each had been sent separately, however they are split into frames.
+ */
 import t from 'tap';
 import { type EncodedRun, etcdserverpb, pushStreamHandler, toSafeInteger } from '@flotilla/wire';
 import { iterate, serve } from './support/rpc-fixture.ts';
 
 const { WatchResponse } = etcdserverpb;
-/** The ids of watches: none on the wire, one byte, two. */
+/** Watch IDs whose protobuf encodings take zero, one and two bytes. */
 const ids = Array.from({ length: 200 }, (_, i) => i);
 
-/** Responses whose reason has so many characters, one for each id. */
+/**
+ * Returns a run with one watch response for each ID in `ids`. The `cancel_reason` of each response has `reasonChars`
+ * characters.
+ */
 function runOf(reasonChars: number): EncodedRun {
   return {
     head: WatchResponse.encode({ header: { revision: 7 } }).finish(),
@@ -18,13 +24,13 @@ function runOf(reasonChars: number): EncodedRun {
 
 const sizes = [
   { name: 'of a few bytes', reasonChars: 10 },
-  { name: 'of which some fill a frame', reasonChars: 3_000 },
-  { name: 'that together exceed every window', reasonChars: 12_000 },
-  { name: 'that are larger than a frame', reasonChars: 20_000 },
+  { name: 'of which only a few fit in one frame', reasonChars: 3_000 },
+  { name: 'that together exceed the flow control windows', reasonChars: 12_000 },
+  { name: 'that are each larger than a frame', reasonChars: 20_000 },
 ];
 
 for (const { name, reasonChars } of sizes) {
-  t.test(`a run of responses ${name}`, async (t) => {
+  t.test(`writeRun delivers, intact and in order, a series of responses ${name}`, async (t) => {
     const { watch, bugs } = await serve(t, 'flotilla', {
       watch: {
         Watch: pushStreamHandler((_requests, sink) => {

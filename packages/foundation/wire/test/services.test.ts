@@ -1,3 +1,4 @@
+/** Tests that the tables that describe our gRPC services match the `.proto` files. */
 import { readFileSync, readdirSync } from 'node:fs';
 import t from 'tap';
 import * as wire from '@flotilla/wire';
@@ -7,7 +8,9 @@ import * as devices from '@flotilla/wire/device-plugin';
 
 const protoRoot = new URL('../../../../proto/', import.meta.url);
 
-/** `package.Service/Method kind` of every rpc line under proto/. */
+/**
+ * Returns a sorted list with one string `/package.Service/Method kind` for each `rpc` line in the files under `proto/`.
+ */
 function methodsOfProtoFiles(): string[] {
   const methods: string[] = [];
   for (const folder of readdirSync(protoRoot)) {
@@ -32,7 +35,7 @@ function methodsOf(proto: string): string[] {
   return methods;
 }
 
-t.test('the service tables hold exactly the methods of the .proto files', (t) => {
+t.test('the gRPC service tables list exactly the methods of the .proto files', (t) => {
   const tables: Record<string, { path: string; kind: string }>[] = [
     wire.authService,
     wire.clusterService,

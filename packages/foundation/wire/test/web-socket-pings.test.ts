@@ -1,8 +1,9 @@
+/** Tests that `answerPings` buffers only a bounded number of WebSocket pongs. */
 import { EventEmitter } from 'node:events';
 import t from 'tap';
 import { answerPings } from '@flotilla/wire';
 
-t.test('while a peer reads no pongs, only its newest ping is kept', async (t) => {
+t.test('answerPings keeps only the newest WebSocket ping while the peer is not reading pongs', async (t) => {
   const pongs: string[] = [];
   const unsent: (() => void)[] = [];
   const pong = (data: Buffer, _mask: undefined, onSent: () => void): void => {

@@ -1,11 +1,12 @@
 /**
- * A client connection on `@grpc/grpc-js`. Each connection is one grpc-js channel, which is closed as soon as it is no
- * longer ready. Reconnecting is left to our channel (`grpc/channel.ts`), which therefore knows when a call was never
- * sent. grpc-js's retries, service configs and proxy variables are not used. This file relies on grpc-js's
- * `experimental` API and on some of its error texts, so the version is pinned; `test/channel.test.ts` checks both.
+ * Implements a client connection with `@grpc/grpc-js`. Each connection is one grpc-js channel, which is closed as soon
+ * as it leaves the READY state. Flotilla's own channel (`grpc/channel.ts`) handles reconnecting, which lets it tell
+ * when a call was never sent. grpc-js's retries, service configs and proxy environment variables are not used. This
+ * file depends on grpc-js's `experimental` API and on some of its error messages, so the version is pinned and
+ * `test/channel.test.ts` checks both.
  *
- * One difference from the built-in engine: when a stream ends with an error, grpc-js discards the messages that it has
- * not handed over yet. The caller sees a prefix of the stream, as after a lost connection.
+ * There is one difference from the built-in engine: when a stream ends with an error, grpc-js discards the messages
+ * that it has not yet delivered. The caller then sees only a prefix of the stream, as it would after a lost connection.
  */
 import type { Socket } from 'node:net';
 import { type ConnectionOptions, connect as connectTls } from 'node:tls';
@@ -30,21 +31,24 @@ import { library } from './library.cts';
 export interface GrpcJsConnectionOptions extends KeepaliveOptions {
   readonly address: SocketAddress;
   readonly authority: string;
-  /** Undefined: plaintext. */
+  /** The TLS options, or undefined for a plaintext connection. */
   readonly tls: ConnectionOptions | undefined;
   readonly maxReceiveBytes: number;
 }
 
-/** HTTP/2's default of 64 KiB would cost a large list many round trips. */
+/** The HTTP/2 flow-control window. With the default of 64 KiB, a large list response would need many round trips. */
 const flowControlWindowBytes = 1024 * 1024;
 
 export class GrpcJsConnection implements CallConnection {
-  /** Node's `http2` queues the calls that exceed the server's limit. */
+  /**
+   * Always true, because Node's `http2` module itself queues calls that exceed the server's limit on concurrent
+   * streams.
+   */
   readonly hasCapacity = true;
   readonly #grpc = library();
   readonly #channel: grpcjs.Channel;
   readonly #user: ConnectionUser;
-  /** Also keeps the process alive while connecting. */
+  /** The timer for the connect timeout. It also keeps the process alive while connecting. */
   readonly #connectTimer: Timer;
   readonly #dial = new AbortController();
   #socket: Socket | undefined;
@@ -57,7 +61,8 @@ export class GrpcJsConnection implements CallConnection {
     grpc.experimental.registerResolver(resolverScheme, FixedResolver);
     this.#user = user;
     this.#channel = new grpc.Channel(`${resolverScheme}:${authority}`, this.#credentials(tls), {
-      // grpc-js hands the address to `net.connect`. The signal is the only way to abort a pending TCP handshake.
+      // grpc-js passes this address object to `net.connect`. Adding a signal to it is the only way to abort a pending
+      // TCP handshake.
       [addressOption]: { ...address, signal: this.#dial.signal },
       'grpc.enable_http_proxy': 0,
       'grpc.enable_retries': 0,
@@ -68,7 +73,7 @@ export class GrpcJsConnection implements CallConnection {
       'grpc.max_receive_message_length': maxReceiveBytes,
       'grpc-node.flow_control_window': flowControlWindowBytes,
     });
-    // grpc-js has no connect timeout of its own.
+    // Enforce a connect timeout here, because grpc-js does not have one.
     this.#connectTimer = startTimer(handshakeTimeoutMs, () => this.destroy(new Error('timed out while connecting')));
     this.#watch(this.#channel.getConnectivityState(true));
   }
@@ -78,7 +83,8 @@ export class GrpcJsConnection implements CallConnection {
     for (const [key, value] of Object.entries(metadata)) {
       headers.set(key, key.endsWith('-bin') ? Buffer.from(value, 'base64') : value);
     }
-    // Our channel enforces the deadline, so grpc-js needs no timer for it.
+    // Send the timeout only as a header. Flotilla's channel enforces the deadline, so grpc-js does not need a timer for
+    // it.
     if (timeoutMs !== undefined) headers.set('grpc-timeout', timeoutText(timeoutMs));
     const call = this.#createCall(path);
     this.#calls++;
@@ -110,9 +116,11 @@ export class GrpcJsConnection implements CallConnection {
     this.#state = 'closed';
     this.#connectTimer.cancel();
     this.#channel.close();
-    // grpc-js would leave a connection attempt running, and wait forever for a dead peer to close its side.
+    // Destroy the socket or abort the dial explicitly. grpc-js would leave a connection attempt running, and would wait
+    // forever for a dead peer to close its side.
     if (this.#socket) return void this.#socket.destroy();
-    // grpc-js may be about to call `net.connect`, which connects in spite of a signal that is already aborted.
+    // Abort in the next event loop iteration. grpc-js may be about to call `net.connect`, which ignores a signal that
+    // is already aborted.
     setImmediate(() => this.#dial.abort());
   }
 
@@ -120,7 +128,10 @@ export class GrpcJsConnection implements CallConnection {
     return this.#channel.createCall(path, Infinity, undefined, null, 0);
   }
 
-  /** Follows the channel from IDLE or CONNECTING to READY, and drains the connection on any other transition. */
+  /**
+   * Watches the grpc-js channel's state as it moves from IDLE or CONNECTING to READY. Any other transition drains or
+   * fails the connection.
+   */
   #watch(previous: grpcjs.connectivityState): void {
     const { CONNECTING, READY, TRANSIENT_FAILURE } = this.#grpc.connectivityState;
     this.#channel.watchConnectivityState(previous, Infinity, () => {
@@ -138,7 +149,10 @@ export class GrpcJsConnection implements CallConnection {
     });
   }
 
-  /** grpc-js reveals why it could not connect only in the status of a call, which in this state fails locally. */
+  /**
+   * Destroys the connection with the reason why connecting failed. grpc-js exposes that reason only in the status of a
+   * call, so this starts a dummy call, which fails locally.
+   */
   #reportFailure(): void {
     this.#createCall('/').start(new this.#grpc.Metadata(), {
       onReceiveMetadata: () => undefined,
@@ -147,13 +161,16 @@ export class GrpcJsConnection implements CallConnection {
     });
   }
 
-  /** grpc-js's own TLS credentials send an IP address as the server name (SNI), which Node deprecates. */
+  /**
+   * Creates custom channel credentials that set up TLS directly. grpc-js's built-in TLS credentials would send an IP
+   * address as the server name (SNI), which Node has deprecated.
+   */
   #credentials(tls: ConnectionOptions | undefined): grpcjs.ChannelCredentials {
     const { CallCredentials, ChannelCredentials } = this.#grpc;
     const connector: grpcjs.experimental.SecureConnector = {
       connect: (tcp) =>
         new Promise((resolve, reject) => {
-          // On a rejection grpc-js destroys the socket.
+          // The socket needs no cleanup here, because grpc-js destroys it when this promise rejects.
           if (this.#state === 'closed') return reject(closedError());
           const secure = tls !== undefined;
           const socket = secure ? connectTls({ ...tls, socket: tcp }) : tcp;
@@ -162,7 +179,8 @@ export class GrpcJsConnection implements CallConnection {
           if (secure) socket.once('secureConnect', () => resolve({ socket, secure }));
           else resolve({ socket, secure });
         }),
-      // After a failed attempt grpc-js dials once more when its backoff ends, even if the channel was closed meanwhile.
+      // Reject once the connection is closed. After a failed attempt, grpc-js would otherwise dial again when its
+      // backoff ends, even on a closed channel.
       waitForReady: () => (this.#state === 'closed' ? Promise.reject(closedError()) : Promise.resolve()),
       getCallCredentials: () => CallCredentials.createEmpty(),
       destroy: () => undefined,
@@ -175,7 +193,10 @@ export class GrpcJsConnection implements CallConnection {
   }
 }
 
-/** grpc-js reads and writes one message at a time, so its flow control is by messages instead of bytes. */
+/**
+ * Adapts a grpc-js call to the `CallStream` interface. grpc-js reads and writes one message at a time, so flow control
+ * counts messages instead of bytes.
+ */
 class GrpcJsStream implements CallStream {
   writable = true;
   readonly #call: grpcjs.experimental.CallStream;
@@ -227,10 +248,13 @@ function deliver(message: Buffer, taker: AnswerTaker): void {
   taker.taken(bytes);
 }
 
-/** The text that grpc-js puts around the cause of a failed connection attempt. */
+/** Matches the boilerplate that grpc-js adds before and after the cause of a failed connection attempt. */
 const connectFailurePadding = /^No connection established\. Last error: (Error: )?|\.? Resolution note: $/g;
 
-/** grpc-js tells these cases apart only by its wording, and reports a broken connection as INTERNAL. */
+/**
+ * Patterns for the grpc-js error messages that mean "the call was never sent" and "the connection broke". Only the
+ * wording identifies these cases, and grpc-js reports a broken connection as INTERNAL.
+ */
 const neverSentText = /^(Stream refused by server$|Failed to start HTTP\/2 stream)/;
 const brokenConnectionText = /^Received RST_STREAM with code 2 triggered by internal client error/;
 
@@ -246,10 +270,16 @@ function errorOf({ code, details, metadata }: grpcjs.StatusObject): RpcError | u
 const resolverScheme = 'flotilla';
 const addressOption = 'flotilla.address';
 
-/** Yields the one address in the channel's options. Node looks up a hostname when it connects. */
+/**
+ * A grpc-js resolver that returns the single address given in the channel's options. If that is a host name, Node
+ * resolves it when connecting.
+ */
 class FixedResolver implements grpcjs.experimental.Resolver {
   readonly #listener: grpcjs.experimental.ResolverListener;
-  /** Undefined once it has been delivered, or the channel is closed. */
+  /**
+   * The address that has yet to be passed to the listener. It becomes undefined after delivery, or when the channel is
+   * closed.
+   */
   #pending: grpcjs.experimental.SubchannelAddress | undefined;
 
   constructor(_: unknown, listener: grpcjs.experimental.ResolverListener, options: grpcjs.ChannelOptions) {
@@ -270,7 +300,7 @@ class FixedResolver implements grpcjs.experimental.Resolver {
     });
   }
 
-  /** A late result would make the closed channel connect. */
+  /** Cancels the pending resolution, because delivering the address late would make the closed channel connect. */
   destroy(): void {
     this.#pending = undefined;
   }

@@ -1,6 +1,6 @@
 /**
- * Loads `@grpc/grpc-js` on first use. Together with Node's `http2` it is slow to load, and most processes never need
- * it.
+ * Loads `@grpc/grpc-js` on first use, because it and Node's `http2` module are slow to load and most processes never
+ * need them.
  */
 type Library = typeof import('@grpc/grpc-js', { with: { 'resolution-mode': 'require' } });
 

@@ -1,8 +1,8 @@
 /**
- * Mounts service tables on a grpc-js server. The only place where a handler meets a transport: it turns
- * calls into `(request, context)`, answers and iterables into messages, and errors into a status.
+ * Registers the handlers of a service table on a grpc-js server. This file adapts between the two: it turns grpc-js
+ * calls into `(request, context)` arguments, handler results into response messages, and errors into gRPC statuses.
  *
- * A thrown RpcError becomes its status; anything else is a bug and becomes INTERNAL, and is reported to
+ * A thrown RpcError is sent with its own status. Any other error is a bug, which is sent as INTERNAL and reported to
  * `onBug`.
  */
 import type { EventEmitter } from 'node:events';
@@ -28,7 +28,7 @@ import type { CallObserver, RpcServerOptions } from '../rpc/server.ts';
 import { RpcError, StatusCode, type Trailers, cancelledError } from '../rpc/status.ts';
 import { library } from './library.cts';
 
-/** A request together with the bytes it came as. */
+/** A decoded request together with its original encoded bytes. */
 interface Received {
   readonly message: unknown;
   readonly bytes: Uint8Array;
@@ -41,7 +41,7 @@ type ServerCall = grpcjs.ServerUnaryCall<unknown, unknown> | WritableCall;
 
 const noBytes = new Uint8Array(0);
 
-/** Adds the implementation of a service to a server. Methods without a handler answer UNIMPLEMENTED. */
+/** Adds a service implementation to a grpc-js server. Calls to a method without a handler fail with UNIMPLEMENTED. */
 export function mountService<T extends ServiceTable>(
   server: grpcjs.Server,
   table: T,
@@ -173,14 +173,17 @@ function requestStreamOf(
   };
 }
 
-/** The requests of a stream; a call that ends early just ends them (the context's signal tells why). */
+/**
+ * Yields the requests of a streaming call. If the call is canceled, the iteration ends without an error, and the
+ * handler can check the context's signal.
+ */
 async function* requestsOf(
   call: grpcjs.ServerDuplexStream<unknown, unknown>,
   context: CallContext,
   observer: CallObserver | undefined,
 ): AsyncGenerator<unknown, void> {
   try {
-    // The default iterator would destroy the call at the end of the requests, before it is answered.
+    // The default iterator would destroy the call when the requests end, before the responses have been sent.
     for await (const request of call.iterator({ destroyOnReturn: false })) {
       observer?.received();
       yield request;
@@ -234,7 +237,7 @@ function sinkOf(call: WritableCall, context: CallContext, { observer, toStatus }
     end(error) {
       if (ended) return;
       ended = true;
-      // An error after the client has left is no bug.
+      // An error that occurs after the client has canceled is reported as CANCELLED, not as a bug.
       const status = signal.aborted ? statusOf(cancelledError(error)) : error && toStatus(error);
       observer?.ended((status?.code ?? StatusCode.OK) as StatusCode, started);
       if (signal.aborted) return;
@@ -257,7 +260,10 @@ function drained(call: WritableCall, signal: AbortSignal): Promise<void> {
   });
 }
 
-/** The signal is made on first use: most unary calls never ask for it. */
+/**
+ * The `CallContext` for a grpc-js call. Its abort signal is created on first use, because most unary handlers never
+ * read it.
+ */
 class ServerCallContext implements CallContext {
   readonly requestBytes: Uint8Array;
   readonly #call: ServerCall;
@@ -311,7 +317,7 @@ function metadataOf(trailers: Trailers): grpcjs.Metadata {
   return metadata;
 }
 
-/** The same bytes as a Buffer, without a copy. grpc-js accepts only Buffers. */
+/** Wraps the bytes in a Buffer without copying them, because grpc-js accepts only Buffers. */
 function toBuffer(bytes: Uint8Array): Buffer {
   return Buffer.isBuffer(bytes) ? bytes : Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength);
 }

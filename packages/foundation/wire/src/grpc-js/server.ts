@@ -1,4 +1,4 @@
-/** The server of `@grpc/grpc-js` behind the interface that our own has. */
+/** Implements the `RpcServer` interface with `@grpc/grpc-js`, as an alternative to the built-in gRPC server. */
 import type { Duplex } from 'node:stream';
 import type * as grpcjs from '@grpc/grpc-js';
 import type { RpcServer, RpcServerOptions } from '../rpc/server.ts';

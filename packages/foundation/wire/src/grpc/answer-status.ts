@@ -1,11 +1,14 @@
-/** Reads the end of an answer: a status out of header fields, HTTP's status or a reset. */
+/**
+ * Determines the final gRPC status of a call on the client, from the response trailers, the HTTP status or an HTTP/2
+ * stream reset.
+ */
 import type { HeaderField } from '../http2/static-table.ts';
 import { RpcError, StatusCode, type Trailers } from '../rpc/status.ts';
 
-/** The fields of an answer that are no trailers of ours. */
+/** The header fields that belong to the gRPC protocol itself. They are not passed to the caller as custom trailers. */
 const ownNames: ReadonlySet<string> = new Set(['grpc-status', 'grpc-message', 'content-type']);
 
-/** The status that trailers tell; undefined for OK. */
+/** Returns the error that a response's trailers describe, or undefined if the status is OK. */
 export function statusOfTrailers(fields: readonly HeaderField[], httpStatus: string): RpcError | undefined {
   const text = findHeaderValue(fields, 'grpc-status');
   if (text === undefined) return withoutStatus(httpStatus);
@@ -15,14 +18,14 @@ export function statusOfTrailers(fields: readonly HeaderField[], httpStatus: str
   });
 }
 
-/** An answer that ended without a gRPC status, for example from a proxy that knows only HTTP. */
+/** Returns the error for a response that ended without a gRPC status, such as one from a plain HTTP proxy. */
 export function withoutStatus(httpStatus: string): RpcError {
   if (httpStatus === '200') return new RpcError(StatusCode.INTERNAL, 'grpc: the response ended without a status');
   const status = statusesOfHttp[httpStatus] ?? StatusCode.UNKNOWN;
   return new RpcError(status, `grpc: unexpected HTTP status ${httpStatus}`);
 }
 
-/** The server gave up the stream with an error code of HTTP/2. */
+/** Returns the error for a stream that the server reset with the given HTTP/2 error code. */
 export function statusOfReset(code: number): RpcError {
   return new RpcError(statusesOfResets[code] ?? StatusCode.INTERNAL, `grpc: the server reset the stream (${code})`);
 }
@@ -42,7 +45,10 @@ const statusesOfHttp: Readonly<Record<string, StatusCode>> = {
   504: StatusCode.UNAVAILABLE,
 };
 
-/** REFUSED_STREAM, CANCEL, ENHANCE_YOUR_CALM, INADEQUATE_SECURITY. */
+/**
+ * Maps HTTP/2 error codes to gRPC statuses. The keys are REFUSED_STREAM (7), CANCEL (8), ENHANCE_YOUR_CALM (11) and
+ * INADEQUATE_SECURITY (12).
+ */
 const statusesOfResets: Readonly<Record<number, StatusCode>> = {
   7: StatusCode.UNAVAILABLE,
   8: StatusCode.CANCELLED,
@@ -52,7 +58,7 @@ const statusesOfResets: Readonly<Record<number, StatusCode>> = {
 
 const knownStatuses: ReadonlySet<number> = new Set(Object.values(StatusCode));
 
-/** UNKNOWN for a code that gRPC does not define. */
+/** Converts a number to a gRPC status code. Returns UNKNOWN for a code that gRPC does not define. */
 export function toStatusCode(code: number): StatusCode {
   return knownStatuses.has(code) ? (code as StatusCode) : StatusCode.UNKNOWN;
 }
@@ -66,7 +72,7 @@ function trailersOf(fields: readonly HeaderField[]): Trailers {
   return trailers;
 }
 
-/** The inverse of what servers do to their texts; a text that nobody encoded stays as it is. */
+/** Decodes a percent-encoded `grpc-message` value. A value that is not validly encoded is returned unchanged. */
 function percentDecode(text: string): string {
   try {
     return decodeURIComponent(text);

@@ -1,4 +1,4 @@
-/** How a client reads the answer to a call: its messages, and the one status with which it ends. */
+/** Reads the response to a gRPC call on the client: the response messages, followed by exactly one final status. */
 import type { Duplex } from 'node:stream';
 import { errorMessageOf } from '@flotilla/base';
 import type { AnswerReceiver, ClientConnection, OpenRequest } from '../http2/client-connection.ts';
@@ -9,28 +9,31 @@ import { statusOfReset, statusOfTrailers, findHeaderValue, withoutStatus } from 
 import { type Encoding, isEncoding } from './compression.ts';
 import { MessageReader, wholeMessage } from './message-reader.ts';
 
-/** The caller's side of a call. */
+/** The callbacks through which the client side of a call receives the response. */
 export interface AnswerTaker {
-  /** Largest message accepted. */
+  /** The maximum size of a response message, in bytes. */
   readonly maxReceiveBytes: number;
   readonly maxFieldBytes?: number | undefined;
-  /** A message, and the bytes of the body that it came in. What this throws ends the call. */
+  /**
+   * Receives one response message. `bodyBytes` is its size on the wire. If this method throws, the call ends with that
+   * error.
+   */
   take(message: Buffer, bodyBytes: number): void;
   /**
-   * Called when this many bytes of the body were read. The server may send as many more once they are credited to the
-   * stream.
+   * Called after `bytes` bytes of the response body were read. The server can send that many more once they are
+   * returned to the stream's flow-control window.
    */
   taken(bytes: number): void;
   /**
-   * The answer is over, or can't be read any further; without an error when its status is OK. It may be called more
-   * than once; only the first call counts.
+   * Called when the response has ended or cannot be read any further. `error` is undefined if the status is OK. It may
+   * be called more than once, and only the first call is relevant.
    */
   ended(error: unknown): void;
-  /** The server takes requests again. */
+  /** Called when backpressure has eased and more request messages can be sent. */
   onWritable(): void;
 }
 
-/** Begins a call; its messages are to follow on the stream. */
+/** Starts a call by sending its request headers. The caller then sends the request messages on the returned stream. */
 export function openCall(connection: ClientConnection, head: Uint8Array, taker: AnswerTaker): OpenRequest {
   const answer = new Answer(taker, connection.socket);
   const stream = connection.open(head, answer);
@@ -38,7 +41,7 @@ export function openCall(connection: ClientConnection, head: Uint8Array, taker: 
   return stream;
 }
 
-/** The error of a call that its caller cancelled. */
+/** Returns the CANCELLED error for a call that the caller canceled. */
 export function cancelledByCaller(): RpcError {
   return new RpcError(StatusCode.CANCELLED, 'call was cancelled');
 }
@@ -48,9 +51,9 @@ class Answer implements AnswerReceiver {
   readonly #taker: AnswerTaker;
   readonly #socket: Duplex;
   #httpStatus = '';
-  /** From the head of the answer on. */
+  /** The response's `grpc-encoding`. It is undefined until the response headers have arrived. */
   #encoding: Encoding | undefined;
-  /** Only for messages that do not come in one piece. */
+  /** Reassembles messages. It is created only when a data chunk is not exactly one whole message. */
   #reader: MessageReader | undefined;
 
   constructor(taker: AnswerTaker, socket: Duplex) {
@@ -65,7 +68,7 @@ class Answer implements AnswerReceiver {
       return this.#endWith(fields);
     }
     const status = findHeaderValue(fields, ':status') ?? '';
-    // An informational (1xx) response. The real headers are still to come.
+    // Ignore an informational (1xx) response, because the final response headers follow later.
     if (status.startsWith('1') && !ends) return;
     this.#httpStatus = status;
     if (ends) return taker.ended(statusOfTrailers(fields, status));
@@ -143,8 +146,8 @@ function errorOf(ending: Ending): RpcError {
 }
 
 /**
- * Connecting to a name with several addresses fails with an error that has no message of its own, only those of each
- * address.
+ * Returns the message of a connection error. Connecting to a host with several addresses fails with an AggregateError
+ * that has an empty message, so the messages for the individual addresses are joined instead.
  */
 export function textOfLoss(error: Error): string {
   return error instanceof AggregateError ? error.errors.map(errorMessageOf).join(', ') : error.message;

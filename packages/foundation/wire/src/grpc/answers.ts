@@ -1,4 +1,4 @@
-/** The header blocks of answers: encoded once where they are always the same. */
+/** Encodes the HTTP/2 header blocks of gRPC responses on the server. Blocks that never vary are encoded only once. */
 import { encodeHeaderBlock } from '../http2/header-writer.ts';
 import type { Trailers } from '../rpc/status.ts';
 import { RpcError, StatusCode } from '../rpc/status.ts';
@@ -9,29 +9,32 @@ type Field = readonly [name: string, value: string];
 const contentType: Field = ['content-type', 'application/grpc'];
 const acceptEncoding: Field = ['grpc-accept-encoding', 'identity,deflate,gzip'];
 
-/** Before the first message. */
+/** The response headers, which are sent before the first response message. */
 export const responseHead = encodeHeaderBlock([[':status', '200'], contentType]);
 export const okTrailers = encodeHeaderBlock([['grpc-status', '0']]);
-/** A call that ends well without a message. */
+/** The trailers-only response for a call that succeeds without sending any message. */
 export const okAlone = encodeHeaderBlock([[':status', '200'], contentType, ['grpc-status', '0']]);
 
-/** Clients refuse much larger blocks. */
+/** The length at which the encoded `grpc-message` is truncated, because clients reject very large header blocks. */
 const maxMessageChars = 4096;
 const maxTrailersBytes = 8192;
 
-/** A failure after the first message, or in place of any. */
+/**
+ * Encodes the trailers of a failed call. If `alone` is true, no response headers were sent yet, so it encodes a
+ * trailers-only response.
+ */
 export function failureBlock(error: RpcError, { alone }: { readonly alone: boolean }): Buffer {
   const start: Field[] = alone ? [[':status', '200'], contentType] : [];
   if (error.status === StatusCode.UNIMPLEMENTED) start.push(acceptEncoding);
   return encodeHeaderBlock([...start, ...statusFields(error), ...trailerFields(error.trailers)]);
 }
 
-/** The answer to a request that is not a gRPC call. */
+/** Encodes the HTTP error response for a request that is not a valid gRPC call. */
 export function httpRejection(httpStatus: number, error: RpcError): Buffer {
   return encodeHeaderBlock([[':status', String(httpStatus)], contentType, ...statusFields(error)]);
 }
 
-/** Returns the status for an error of a handler; anything but an RpcError is INTERNAL. */
+/** Converts an error from a handler to an RpcError. Any other kind of error gets the status INTERNAL. */
 export function toRpcError(error: unknown): RpcError {
   return error instanceof RpcError ? error : new RpcError(StatusCode.INTERNAL, errorMessageOf(error), { cause: error });
 }
@@ -39,7 +42,7 @@ export function toRpcError(error: unknown): RpcError {
 function statusFields({ status, message }: RpcError): readonly Field[] {
   return [
     ['grpc-status', String(status)],
-    // HTTP/2 allows no space at either end of a value.
+    // Encode a leading or trailing space too, because HTTP/2 does not allow whitespace at either end of a header value.
     ['grpc-message', percentEncode(message).replaceAll(/^ | $/g, '%20')],
   ];
 }
@@ -56,7 +59,10 @@ function trailerFields(trailers: Trailers): readonly Field[] {
   return fields;
 }
 
-/** Printable ASCII but for `%` stays; every other byte of the UTF-8 text becomes `%XX`. A long text ends behind a whole character. */
+/**
+ * Percent-encodes a `grpc-message` value. Printable ASCII except `%` is kept, and every other UTF-8 byte becomes `%XX`.
+ * A long text is truncated at a character boundary.
+ */
 function percentEncode(text: string): string {
   if (text.length <= maxMessageChars && /^[ -$&-~]*$/.test(text)) return text;
   let encoded = '';

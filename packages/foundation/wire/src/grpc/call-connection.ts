@@ -1,7 +1,8 @@
 /**
- * The seam between a channel and its gRPC engine: one connection that carries calls. Reconnecting, deadlines,
- * cancellation and stream backpressure live above it, so they are the same on every engine. The built-in engine's
- * implementation is here; the other is in `grpc-js/connection.ts`.
+ * Defines the interface between a channel and its gRPC engine: a single connection that carries calls. Reconnecting,
+ * deadlines, cancellation and stream backpressure are implemented above this interface, so they behave the same on
+ * every engine. This file also contains the built-in engine's implementation. The grpc-js implementation is in
+ * `grpc-js/connection.ts`.
  */
 import type { Socket } from 'node:net';
 import { ClientConnection, type ConnectionUser } from '../http2/client-connection.ts';
@@ -10,7 +11,7 @@ import type { ErrorCode } from '../http2/protocol.ts';
 import { type AnswerTaker, openCall } from './answer.ts';
 import type { CallHead } from './call-head.ts';
 
-/** The connection must be established, and the server's first SETTINGS received, within this time. */
+/** The time within which a connection must be established and the server's first SETTINGS frame received. */
 export const handshakeTimeoutMs = 20_000;
 
 export interface KeepaliveOptions {
@@ -35,7 +36,9 @@ export interface CallStream {
   reset(code: typeof ErrorCode.CANCEL): void;
 }
 
-/** It keeps the process alive while it connects or carries a call. */
+/**
+ * One connection that carries gRPC calls. It keeps the process alive only while it is connecting or has an active call.
+ */
 export interface CallConnection {
   /** Whether the server's limit on concurrent streams allows another call. */
   readonly hasCapacity: boolean;

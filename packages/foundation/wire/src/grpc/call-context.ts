@@ -1,4 +1,7 @@
-/** The context that our own server gives a handler about its call. Each part is computed when it is first used: most calls need little. */
+/**
+ * Implements the `CallContext` that the built-in gRPC server passes to handlers. Each property is computed on first
+ * use, because most handlers need few of them.
+ */
 import { Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
 import { type ClientCertificate, isTlsSocket, shownCertificate } from '../sockets/tls-socket.ts';
@@ -8,8 +11,8 @@ import { type Route, readMetadataValue } from './route.ts';
 
 const noBytes = new Uint8Array(0);
 /**
- * The shared abort reason of all calls. Creating an error with a stack for each call would cost more than the rest of
- * the call.
+ * The abort reason that all calls share. Creating a new error with a stack trace for each call would cost more than the
+ * rest of the call.
  */
 const callOver = new DOMException('This operation was aborted', 'AbortError');
 

@@ -1,4 +1,4 @@
-/** The header block with which a client's call begins. */
+/** Encodes the HTTP/2 request headers with which a client starts a gRPC call. */
 import { encodeHeaderBlock } from '../http2/header-writer.ts';
 import { defaultMaxFrameBytes } from '../http2/protocol.ts';
 import { RpcError, StatusCode } from '../rpc/status.ts';
@@ -6,17 +6,23 @@ import { timeoutText } from './deadlines.ts';
 
 export interface CallHead {
   readonly scheme: 'http' | 'https';
-  /** `host:port` of the server. */
+  /** The server's `host:port`, which is sent as `:authority`. */
   readonly authority: string;
   readonly path: string;
   readonly timeoutMs?: number | undefined;
   readonly metadata?: Readonly<Record<string, string>> | undefined;
 }
 
-/** Leaves room in the frame for the byte that the sender may put before a header block. */
+/**
+ * The maximum size of the encoded request headers. It is one byte less than a frame, because the sender may prepend one
+ * byte to a header block.
+ */
 const maxHeadBytes = defaultMaxFrameBytes - 1;
 
-/** @throws RpcError INTERNAL for metadata that no header field can hold: nothing was sent then. */
+/**
+ * Encodes the request headers of a call as an HPACK block.
+ * @throws RpcError INTERNAL, marked as never sent, if the metadata is invalid or too large
+ */
 export function callHead({ scheme, authority, path, timeoutMs, metadata = {} }: CallHead): Buffer {
   const block = encodeHeaderBlock([
     [':method', 'POST'],
@@ -35,7 +41,7 @@ export function callHead({ scheme, authority, path, timeoutMs, metadata = {} }: 
 function metadataField([key, value]: readonly [string, string]): readonly [string, string] {
   const name = key.toLowerCase();
   if (!/^[0-9a-z_.-]+$/.test(name)) throw unfit(`the metadata key ${JSON.stringify(key)}`);
-  // gRPC allows only printable ASCII.
+  // gRPC allows only printable ASCII in metadata values.
   if (!/^[ -~]*$/.test(value)) throw unfit(`the value of ${name}`);
   return [name, value];
 }

@@ -1,10 +1,10 @@
-/** The limits of a client's call: its time-out and its signal can end the call from outside. */
+/** Ends a client call early when its timeout expires or its abort signal fires. */
 import { StatusCode } from '../rpc/status.ts';
 import type { Deadlines, Expiring } from './deadlines.ts';
 
 export interface CallLimits {
   readonly signal: AbortSignal | undefined;
-  /** From now on. */
+  /** The call's timeout in milliseconds, measured from now, or undefined for no timeout. */
   readonly timeoutMs: number | undefined;
 }
 
@@ -14,7 +14,10 @@ export class CallEnd implements Expiring {
   readonly #signal: AbortSignal | undefined;
   readonly #end: (status: StatusCode, text: string) => void;
 
-  /** @param end called at most once, and never after {@link forget} */
+  /**
+   * @param end called when the timeout expires or the signal is aborted. It is called at most once, and never after
+   *   {@link forget}.
+   */
   constructor(
     deadlines: Deadlines,
     { signal, timeoutMs }: CallLimits,

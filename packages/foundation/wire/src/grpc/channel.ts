@@ -1,9 +1,9 @@
 /**
- * A client's connection to one server, shared by all calls. The first call opens it, and after a loss the next call
- * opens it again.
+ * Manages a client's connection to one gRPC server, which all calls share. The first call opens the connection. After
+ * it is lost, the next call reopens it.
  *
- * Invariants: a call waits here only before it has begun, and ends its wait by exactly one of `begin` and `refuse`,
- * unless it is withdrawn. After a failed connection attempt, calls fail at once until the next attempt is due.
+ * Invariants: a call is queued here only before it has started, and it leaves the queue through exactly one of `begin`,
+ * `refuse` or `withdraw`. After a failed connection attempt, calls fail immediately until the next attempt is due.
  */
 import { type Backoff, type Timer, createBackoff, startTimer, systemRandomness } from '@flotilla/base';
 import type { ConnectionUser } from '../http2/client-connection.ts';
@@ -12,20 +12,20 @@ import { textOfLoss } from './answer.ts';
 import type { CallConnection } from './call-connection.ts';
 import { Deadlines } from './deadlines.ts';
 
-/** A call that has not begun. */
+/** A call that is queued on a channel and has not been sent yet. */
 export interface WaitingCall {
-  /** Whether it waits for a connection where there is none. */
+  /** If true, the call stays queued when a connection attempt fails, instead of being rejected. */
   readonly waitForReady: boolean;
-  /** Called when the connection has room for the call. */
+  /** Called to start the call once the connection is ready and can accept another stream. */
   begin(connection: CallConnection): void;
-  /** Called when the call cannot begin. */
+  /** Called if the call cannot be started, because connecting failed or the channel is closed. */
   refuse(error: RpcError): void;
 }
 
 export interface CallChannelOptions {
   readonly scheme: 'http' | 'https';
   readonly authority: string;
-  /** Starts a connection attempt. `user` is never called synchronously. */
+  /** Starts a connection attempt. It must not call the callbacks of `user` synchronously. */
   readonly open: (user: ConnectionUser) => CallConnection;
   readonly maxReceiveBytes: number;
   readonly maxFieldBytes: number | undefined;
@@ -35,7 +35,9 @@ export interface CallChannelOptions {
 type State =
   | { readonly kind: 'idle' | 'closed' }
   | { readonly kind: 'connecting' | 'ready'; readonly connection: CallConnection }
-  /** `untilMs` on the clock of `performance.now()`. */
+  /**
+   * The last connection attempt failed. `untilMs` is the `performance.now()` time at which the next attempt is allowed.
+   */
   | { readonly kind: 'failed'; readonly reason: string; readonly untilMs: number };
 
 export class CallChannel {
@@ -46,7 +48,7 @@ export class CallChannel {
   #state: State = { kind: 'idle' };
   #attempts: (() => void)[] = [];
   #retry: Timer | undefined;
-  /** Whether a later turn is scheduled to refuse the waiting calls. */
+  /** True if a `setImmediate` callback is already scheduled to reject the queued calls. */
   #isRefusing = false;
 
   constructor(options: CallChannelOptions) {
@@ -58,7 +60,9 @@ export class CallChannel {
     return this.#state.kind === 'ready';
   }
 
-  /** Begins the call, now or once there is room for it. */
+  /**
+   * Starts a call immediately if the connection has capacity. Otherwise it queues the call, and connects if necessary.
+   */
   submit(call: WaitingCall): void {
     const state = this.#state;
     if (state.kind === 'ready' && this.#waiting.size === 0 && state.connection.hasCapacity) {
@@ -69,12 +73,12 @@ export class CallChannel {
     this.#connect();
   }
 
-  /** Removes a call that has ended, in case it is still waiting. */
+  /** Removes a call from the queue, if it is still there, after it was canceled or timed out. */
   withdraw(call: WaitingCall): void {
     if (this.#waiting.size > 0) this.#waiting.delete(call);
   }
 
-  /** Connects, unless that is done. Calls back when the server has taken or refused the connection. */
+  /** Connects if not already connected. Calls `onSettled` once the server has accepted or refused the connection. */
   attempt(onSettled: () => void): void {
     this.#connect();
     const { kind } = this.#state;
@@ -82,12 +86,12 @@ export class CallChannel {
     else onSettled();
   }
 
-  /** Ends the connection as if it were lost: the calls on it fail, and the next call opens another. */
+  /** Drops the connection as if it had been lost. Its active calls fail, and the next call reconnects. */
   disconnect(reason: string): void {
     if ('connection' in this.#state) this.#state.connection.destroy(new Error(reason));
   }
 
-  /** Accepts no more calls. Running calls may finish. */
+  /** Closes the channel. New and queued calls are rejected, and calls in progress are allowed to finish. */
   close(): void {
     const state = this.#state;
     this.#state = { kind: 'closed' };
@@ -110,7 +114,10 @@ export class CallChannel {
     });
   }
 
-  /** Refuses the waiting calls in a later turn, so that a caller that retries in a loop does not block the process. */
+  /**
+   * Rejects the queued calls in a later event loop iteration, so that a caller that retries in a tight loop cannot
+   * block the process.
+   */
   #refuseSoon(): void {
     if (this.#isRefusing) return;
     this.#isRefusing = true;
@@ -147,7 +154,10 @@ export class CallChannel {
     }
   }
 
-  /** Called when the connection takes no more calls. If it had worked, the next call opens a new one at once. */
+  /**
+   * Called when the connection stops accepting calls. If it had been ready, the next call reconnects immediately. If it
+   * never became ready, the channel backs off first.
+   */
   #left(connection: CallConnection, reason: Error): void {
     if (!this.#isCurrent(connection)) return;
     if (this.#state.kind === 'ready') {

@@ -1,7 +1,8 @@
 /**
- * A call with a stream each way, on a connection of its own, in push style: incoming messages are delivered at once,
- * outgoing ones are sent at the end of the turn, and neither creates a promise. For streams between members, which live
- * long and carry many small messages; everything else calls over a channel (`client.ts`).
+ * A push-style client for a bidirectional streaming call on a dedicated connection. Incoming messages are passed to a
+ * callback immediately, outgoing messages are sent at the end of the event loop iteration, and neither allocates a
+ * promise. It is meant for the long-lived streams between store members, which carry many small messages. All other
+ * calls use a channel (`client.ts`).
  */
 import net from 'node:net';
 import type { Duplex } from 'node:stream';
@@ -25,39 +26,43 @@ export interface StreamOptions<ReqIn, Res> {
   readonly socket?: Duplex;
   readonly method: BidiMethod<ReqIn, unknown, unknown, Res>;
   readonly metadata?: Readonly<Record<string, string>>;
-  /** Ends the stream with CANCELLED. */
+  /** Aborting this signal ends the stream with CANCELLED. */
   readonly signal?: AbortSignal;
-  /** Largest message accepted, in bytes, also after decompression. Default: 4 MiB. */
+  /** The maximum size of a received message in bytes, both before and after decompression. Default: 4 MiB. */
   readonly maxReceiveBytes?: number;
   /** Idle time before the server is pinged, in milliseconds. Default: 10,000. */
   readonly keepaliveMs?: number;
   /** Timeout of a ping, in milliseconds. Default: 10,000. */
   readonly keepaliveTimeoutMs?: number;
-  /** Handles a response. An exception ends the stream. */
+  /** Called with each response message. If it throws, the stream ends. */
   readonly onMessage: (message: Res) => void;
   /**
-   * The stream is over: called once, never before {@link openStream} returns, and not after {@link ClientStream.close}. Without
-   * an error when the server ended it with OK; with what `onMessage` threw, or an {@link RpcError}.
+   * Called once when the stream ends. The error is undefined if the server sent OK, and is otherwise an {@link
+   * RpcError} or the exception from `onMessage`. It is never called before {@link openStream} returns or after {@link
+   * ClientStream.close}.
    */
   readonly onEnd: (error: Error | undefined) => void;
 }
 
-/** After the stream is over, these methods do nothing and do not throw. */
+/**
+ * The client's handle for a bidirectional stream. After the stream has ended, its methods do nothing and do not throw.
+ */
 export interface ClientStream<ReqIn> {
-  /** Bytes that were written and not yet flushed to the kernel. */
+  /** The number of bytes that were written but not yet flushed to the kernel. */
   readonly waitingBytes: number;
   /**
-   * Sends a message at the end of the turn. Returns false when the server is not reading fast enough. The caller must then wait
-   * for {@link drained}, because further writes are kept in memory. Encoded bytes must not be modified afterwards.
+   * Queues a message to be sent at the end of the event loop iteration. Returns false if the server is not reading fast
+   * enough. The caller must then wait for {@link drained}, because further writes are buffered in memory. A message
+   * that is passed as encoded bytes must not be modified afterwards.
    */
   write(message: ReqIn): boolean;
-  /** Like `write`, but sends at once, together with all earlier writes. */
+  /** Sends a message like `write`, but flushes it immediately, together with all earlier writes. */
   writeNow(message: ReqIn): boolean;
-  /** Resolves when the backlog is small again, or when the stream is over. */
+  /** Resolves when the write buffer has drained enough to write again, or when the stream has ended. */
   drained(): Promise<void>;
   /**
-   * Sends an HTTP/2 ping, which measures the round-trip time. Servers allow at most one in five seconds. If several are
-   * in flight, only the last one is called back.
+   * Sends an HTTP/2 ping and calls `onAnswer` when it is acknowledged, to measure the round-trip time. Servers allow at
+   * most one ping every five seconds. If several pings are in flight, only the last one's callback is called.
    */
   ping(onAnswer: () => void): void;
   /** Half-closes the stream. Responses may still arrive. */

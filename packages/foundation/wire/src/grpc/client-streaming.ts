@@ -1,6 +1,6 @@
 /**
- * A call with a stream of responses, at its client, for callers that iterate. Responses are read only as fast as they are taken:
- * what waits is bounded by the window of the stream.
+ * Implements the client side of a streaming call, with the responses as an async iterable. Responses are read only as
+ * fast as the caller consumes them, so the buffered data is limited by the stream's flow-control window.
  */
 import { errorMessageOf } from '@flotilla/base';
 import { ErrorCode } from '../http2/protocol.ts';
@@ -13,14 +13,17 @@ import { MessageQueue, maxWaitingBytes, waitingCost } from './message-queue.ts';
 
 export interface StreamingRequest extends CallLimits {
   readonly head: EncodedHead;
-  /** The only message, or several in order; when they fail, the call is over. */
+  /** The request: either one encoded message or a stream of messages. If the stream throws, the call is canceled. */
   readonly messages: Uint8Array | AsyncIterable<unknown>;
   readonly encode: (message: unknown) => Uint8Array;
   readonly decode: (response: Uint8Array) => unknown;
   readonly waitForReady: boolean;
 }
 
-/** The responses. Leaving the loop early cancels the call. @throws RpcError. */
+/**
+ * Makes a streaming call and yields its responses. Ending the iteration early cancels the call.
+ * @throws RpcError if the call fails
+ */
 export async function* callStreaming(channel: CallChannel, request: StreamingRequest): AsyncGenerator<unknown, void> {
   const call = new StreamingCall(channel, request);
   channel.submit(call);
@@ -38,7 +41,7 @@ class StreamingCall implements WaitingCall, AnswerTaker {
   readonly #request: StreamingRequest;
   readonly #end: CallEnd;
   #stream: CallStream | undefined;
-  /** Bytes that were read but not yet credited to the server's window. */
+  /** The number of response bytes that were read but not yet returned to the flow-control window. */
   #owedBytes = 0;
   #isOver = false;
   #stopRequests = (): void => undefined;
@@ -62,7 +65,7 @@ class StreamingCall implements WaitingCall, AnswerTaker {
     const stream = connection.startCall(head, this);
     this.#stream = stream;
     if (messages instanceof Uint8Array) return stream.sendLastMessage(messages);
-    // The consumer of a call whose requests fail sees the call cancelled.
+    // If the request iterable throws, cancel the call. The consumer of the responses then gets a CANCELLED error.
     this.#send(stream, messages).catch(() => this.#end.cancel());
   }
 
@@ -90,7 +93,7 @@ class StreamingCall implements WaitingCall, AnswerTaker {
     this.responses.end(error === undefined || error instanceof Error ? error : new Error(errorMessageOf(error)));
   }
 
-  /** The caller no longer wants the answer. */
+  /** Cancels the call, unless it has already ended. */
   cancel(): void {
     if (!this.#isOver) this.#end.cancel();
   }
@@ -99,7 +102,7 @@ class StreamingCall implements WaitingCall, AnswerTaker {
     this.#onWritable();
   }
 
-  /** Writes requests as the server takes them, until the call is over. */
+  /** Sends the request messages, respecting backpressure, until they are exhausted or the call ends. */
   async #send(stream: CallStream, messages: AsyncIterable<unknown>): Promise<void> {
     const iterator = messages[Symbol.asyncIterator]();
     this.#stopRequests = () => void iterator.return?.();
@@ -115,7 +118,10 @@ class StreamingCall implements WaitingCall, AnswerTaker {
     }
   }
 
-  /** Lets the server send more, unless too much waits. */
+  /**
+   * Returns the consumed bytes to the flow-control window so that the server can send more, unless too many responses
+   * are still unread.
+   */
   #credit(): void {
     if (this.#owedBytes === 0 || this.responses.waitingBytes > maxWaitingBytes) return;
     this.#stream?.consumed(this.#owedBytes);

@@ -1,4 +1,4 @@
-/** A call with one request and one response, at its client. */
+/** Implements the client side of a unary call, which has one request and one response. */
 import { ErrorCode } from '../http2/protocol.ts';
 import { RpcError, StatusCode } from '../rpc/status.ts';
 import type { AnswerTaker } from './answer.ts';
@@ -13,7 +13,7 @@ export interface UnaryRequest extends CallLimits {
   readonly waitForReady: boolean;
 }
 
-/** Resolves with the response. @throws RpcError (as a rejection). */
+/** Makes a unary call and resolves to the decoded response. Rejects with an RpcError if the call fails. */
 export function callUnary(channel: CallChannel, request: UnaryRequest): Promise<unknown> {
   return new Promise((resolve, reject) => {
     channel.submit(new UnaryCall(channel, request, { resolve, reject }));

@@ -12,25 +12,32 @@ export function isEncoding(name: string): name is Encoding {
   return name === 'identity' || name === 'gzip' || name === 'deflate';
 }
 
-/** Ordinary data shrinks by less than this factor. */
+/**
+ * The compression ratio that ordinary data stays below. Output up to this ratio is not charged to the connection's
+ * decompression budget.
+ */
 const freeRatio = 20;
-/** Deflate can't shrink anything by more. */
+/** The highest compression ratio that deflate can achieve. */
 const highestRatio = 1032;
 
 /**
- * Connection → the bytes that its messages may still grow beyond `freeRatio`. A limit on each message is not enough: one
- * read of a socket can hold dozens of small messages that each grow to that limit.
+ * Each connection's decompression budget, which limits the bytes that its messages may expand beyond `freeRatio`. A
+ * per-message limit is not enough, because one socket read can contain dozens of small messages that each expand to
+ * that limit.
  */
 const budgets = new WeakMap<Duplex, RateLimit>();
 
 export interface DecompressOptions {
   readonly encoding: Encoding;
   readonly maxBytes: number;
-  /** The connection on which the message came. */
+  /** The connection on which the message was received, whose decompression budget is charged. */
   readonly socket: Duplex;
 }
 
-/** @throws RpcError. */
+/**
+ * Decompresses a received message.
+ * @throws RpcError if the message is malformed or too large, or if the connection has used up its decompression budget
+ */
 export function decompress(bytes: Buffer, { encoding, maxBytes, socket }: DecompressOptions): Buffer {
   if (encoding === 'identity') {
     throw new RpcError(StatusCode.INTERNAL, 'grpc: compressed flag set with identity or empty encoding');
@@ -48,7 +55,8 @@ export function decompress(bytes: Buffer, { encoding, maxBytes, socket }: Decomp
     budget.take(Math.max(0, message.length - freeRatio * bytes.length));
     return message;
   } catch (error) {
-    // A message can fail at its very end, after all the work.
+    // Charge the worst case to the budget, because decompression may have failed at the very end, after doing all the
+    // work.
     budget.take(Math.min(maxBytes, highestRatio * bytes.length));
     if (errorCodeOf(error) === 'ERR_BUFFER_TOO_LARGE') {
       const text = `grpc: received message after decompression larger than max ${maxBytes}`;

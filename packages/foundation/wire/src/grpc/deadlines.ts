@@ -1,13 +1,16 @@
-/** The deadlines of all calls of a server, behind one timer, because most calls end long before theirs. */
+/**
+ * Tracks the deadlines of all calls of a server or channel with a single timer. That is cheaper than one timer per
+ * call, because most calls finish long before their deadline.
+ */
 import { InFlightMap, startTimer, type Timer } from '@flotilla/base';
 
 export interface Expiring {
-  /** On the clock of `performance.now()`. */
+  /** The deadline, as a `performance.now()` time. */
   readonly deadlineAt: number;
   expire(): void;
 }
 
-/** A timer is not set for less. */
+/** The minimum delay for the deadline timer. */
 const leastDelayMs = 1;
 
 export class Deadlines {
@@ -52,18 +55,24 @@ export class Deadlines {
   }
 }
 
-/** The header `grpc-timeout`: up to eight digits and a unit. */
+/**
+ * The length in milliseconds of each unit of the `grpc-timeout` header, whose value is up to eight digits followed by a
+ * unit.
+ */
 const unitMs: Readonly<Record<string, number>> = { H: 3_600_000, M: 60_000, S: 1000, m: 1, u: 1e-3, n: 1e-6 };
 const maxDigits = 8;
 
-/** In milliseconds; NaN for what is no time-out. */
+/** Parses a `grpc-timeout` header value into milliseconds. Returns NaN if the value is malformed. */
 export function parseTimeoutMs(text: string): number {
   const unit = unitMs[text.charAt(text.length - 1)];
   const digits = text.slice(0, -1);
   return unit === undefined || !/^\d{1,8}$/.test(digits) ? Number.NaN : Number(digits) * unit;
 }
 
-/** Formats a timeout, rounded up to a value that the header can express. The maximum is 11,000 years. */
+/**
+ * Formats a timeout for the `grpc-timeout` header, rounding up to a value that the header can express. The maximum is
+ * 11,000 years.
+ */
 export function timeoutText(timeoutMs: number): string {
   for (const unit of ['m', 'S', 'M']) {
     const count = Math.max(1, Math.ceil(timeoutMs / (unitMs[unit] ?? 1)));

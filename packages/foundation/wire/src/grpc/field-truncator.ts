@@ -1,6 +1,7 @@
 /**
- * Shortens the `bytes` fields of a protobuf message while it arrives, so that the rest of them is never in memory. It suits
- * only messages without nested ones, which look the same on the wire and would be cut too.
+ * Truncates the `bytes` fields of a protobuf message while it is being received, so that the excess is never held in
+ * memory. It works only for messages without nested messages, because those have the same wire type and would be
+ * truncated too.
  */
 import { ByteCollector } from '@flotilla/base';
 import { RpcError, StatusCode } from '../rpc/status.ts';
@@ -11,10 +12,12 @@ const WireType = { varint: 0, fixed64: 1, bytes: 2, fixed32: 5 } as const;
 export class FieldTruncator {
   readonly #maxFieldBytes: number;
   readonly #kept = new ByteCollector();
-  /** The meaning of the next varint, and its bytes so far. */
+  /** What the varint that is currently being read represents. `#varint` holds the bytes of it that were read so far. */
   #expected: 'tag' | 'value' | 'length' = 'tag';
   #varint: number[] = [];
-  /** The bytes of the current field that are still to be kept, and those to be dropped after them. */
+  /**
+   * The number of bytes of the current field that remain to be kept. `#dropBytes` is the number to discard after those.
+   */
   #keepBytes = 0;
   #dropBytes = 0;
 
@@ -22,7 +25,10 @@ export class FieldTruncator {
     this.#maxFieldBytes = maxFieldBytes;
   }
 
-  /** @throws RpcError for bytes that are no message. */
+  /**
+   * Processes the next chunk of the message.
+   * @throws RpcError if the bytes are not valid protobuf
+   */
   add(bytes: Buffer): void {
     for (let at = 0; at < bytes.length;) {
       const kept = Math.min(this.#keepBytes, bytes.length - at);
@@ -35,7 +41,10 @@ export class FieldTruncator {
     }
   }
 
-  /** Returns the shortened message. @throws RpcError if it ends within a field. */
+  /**
+   * Returns the message with its fields truncated.
+   * @throws RpcError if the message ended in the middle of a field
+   */
   finish(): Buffer {
     if (this.#expected !== 'tag' || this.#varint.length + this.#keepBytes + this.#dropBytes > 0) throw malformed();
     return this.#kept.take();

@@ -1,4 +1,4 @@
-/** The state that all calls of one server share. */
+/** Holds the state and settings that all calls on one built-in gRPC server share. */
 import type { RpcServerOptions } from '../rpc/server.ts';
 import { RpcError, StatusCode } from '../rpc/status.ts';
 import { toRpcError } from './answers.ts';
@@ -20,14 +20,19 @@ export class CallHost {
     this.#onBug = options.onBug;
   }
 
-  /** The status of what a handler threw; a bug is reported. */
+  /**
+   * Converts an error from a handler to an RpcError. Any other kind of error is a bug, and is also reported to `onBug`.
+   */
   statusOf({ method }: MountedMethod, error: unknown): RpcError {
     if (!(error instanceof RpcError)) this.#onBug?.(method.path, error);
     return toRpcError(error);
   }
 }
 
-/** @throws RpcError for bytes that are no such message. */
+/**
+ * Decodes a request message for a method.
+ * @throws RpcError INTERNAL if the bytes are not a valid request
+ */
 export function decodeRequest({ method }: MountedMethod, bytes: Uint8Array): unknown {
   try {
     return method.request.decode(bytes);

@@ -1,23 +1,27 @@
 /**
- * The messages of a stream that have arrived and wait to be read: requests at a server, responses at a client. How many
- * may wait is the window of the stream: `consumed` is called as they are taken.
+ * Buffers the received messages of a stream until they are read: requests on a server, and responses on a client. The
+ * stream's flow-control window limits the size of the buffer, because the `consumed` callback is called only as
+ * messages are read.
  *
- * Invariant: a message and a reader never both wait.
+ * Invariant: the reader is never waiting while a message is buffered.
  */
 import type { RequestStream } from '../rpc/service.ts';
 
-/** Beyond this many waiting bytes, the sender is paused. */
+/** The number of buffered bytes above which the sender is paused. */
 export const maxWaitingBytes = 256 * 1024;
 
-/** About the memory of the objects of a small decoded message. */
+/** The approximate memory overhead of the JavaScript objects for a small decoded message. */
 const messageOverheadBytes = 128;
 
-/** The bytes that a message counts as while it waits, given those of the body that it came in. */
+/**
+ * Returns the size that a buffered message counts toward `maxWaitingBytes`: the largest of its decompressed size, its
+ * size on the wire (`bodyBytes`) and a fixed minimum.
+ */
 export function waitingCost(message: Buffer, bodyBytes: number): number {
   return Math.max(message.length, bodyBytes, messageOverheadBytes);
 }
 
-/** A linked list, because `shift` takes linear time on a large array. */
+/** An entry in the queue. The queue is a linked list, because `Array.shift` takes linear time on a large array. */
 interface Item {
   readonly message: unknown;
   readonly bytes: number;
@@ -32,7 +36,7 @@ interface Waiter {
 const over: IteratorResult<unknown, undefined> = { value: undefined, done: true };
 
 export class MessageQueue implements RequestStream<unknown> {
-  /** Bytes that wait. */
+  /** The total size of the buffered messages, in bytes. */
   waitingBytes = 0;
   readonly #consumed: (bytes: number) => void;
   #first: Item | undefined;
@@ -64,7 +68,7 @@ export class MessageQueue implements RequestStream<unknown> {
     this.waitingBytes += bytes;
   }
 
-  /** No more messages come, because of an error or not. The first end counts. */
+  /** Marks the end of the stream, with an error if `failure` is given. Only the first call has an effect. */
   end(failure?: Error): void {
     if (this.#ended) return;
     this.#ended = true;
@@ -115,7 +119,7 @@ export class MessageQueue implements RequestStream<unknown> {
     };
   }
 
-  /** Drops what waits and what still comes. */
+  /** Discards all buffered messages and any that arrive later. */
   abandon(): void {
     this.#abandoned = true;
     while (this.#shift());

@@ -1,6 +1,7 @@
 /**
- * Puts messages together from the fragments of a body, however it was cut. Memory grows with what has arrived, not with
- * what a prefix announces: the buffer grows by a constant factor, so that little is copied twice.
+ * Reassembles length-prefixed gRPC messages from body chunks with arbitrary boundaries. The buffer grows with the bytes
+ * actually received, not with the length that the prefix declares. It grows by a constant factor, so that few bytes are
+ * copied more than once.
  */
 import { RpcError, StatusCode } from '../rpc/status.ts';
 import { type DecompressOptions, decompress } from './compression.ts';
@@ -8,13 +9,16 @@ import { FieldTruncator } from './field-truncator.ts';
 
 const prefixBytes = 5;
 const firstBufferBytes = 16 * 1024;
-/** Larger steps leave less garbage for V8. The buffer never exceeds the announced length. */
+/**
+ * The factor by which the message buffer grows, up to the declared message length. A large factor leaves fewer
+ * discarded buffers for the garbage collector.
+ */
 const growthFactor = 8;
 
 export interface MessageReaderOptions extends DecompressOptions {
-  /** If set, the longer fields of an uncompressed message are cut to this length. */
+  /** If set, fields of an uncompressed message that are longer than this many bytes are truncated. */
   readonly maxFieldBytes?: number | undefined;
-  /** Takes a message, and the bytes of the body that it came in. */
+  /** Called with each complete message and its size on the wire. */
   readonly deliver: (message: Buffer, bodyBytes: number) => void;
 }
 
@@ -22,23 +26,26 @@ export class MessageReader {
   readonly #options: MessageReaderOptions;
   readonly #prefix = Buffer.alloc(prefixBytes);
   #prefixFilled = 0;
-  /** Undefined until the prefix is complete. */
+  /** The length of the current message, or undefined until its prefix has been fully read. */
   #length: number | undefined;
   #message: Buffer = Buffer.alloc(0);
   #filled = 0;
-  /** Takes the bytes in place of `#message`, if its fields are to be cut. */
+  /** Receives the current message's bytes instead of `#message` when its fields need to be truncated. */
   #truncator: FieldTruncator | undefined;
 
   constructor(options: MessageReaderOptions) {
     this.#options = options;
   }
 
-  /** Whether a message has begun and is not complete. */
+  /** True if a message has been partly received. */
   get within(): boolean {
     return this.#prefixFilled > 0;
   }
 
-  /** @throws RpcError for a message that is too large or can't be decompressed; nothing more can be read then. */
+  /**
+   * Reads a chunk of the body, and delivers each message that the chunk completes.
+   * @throws RpcError if a message is too large or cannot be decompressed. The reader is unusable afterwards.
+   */
   read(bytes: Buffer, start: number, end: number): void {
     let at = start;
     while (at < end) {
@@ -64,7 +71,7 @@ export class MessageReader {
   }
 
   #fill(bytes: Buffer, start: number, end: number, length: number): number {
-    // Whole messages are not copied.
+    // If the chunk contains the whole message, use a view of it instead of copying.
     if (this.#filled === 0 && end - start >= length && !this.#truncator) {
       this.#message = bytes.subarray(start, start + length);
       this.#filled = length;
@@ -101,7 +108,10 @@ export class MessageReader {
   }
 }
 
-/** The message that is exactly `bytes[start, end)`, or undefined when it takes more to read it. */
+/**
+ * A fast path that returns the message if `bytes[start, end)` is exactly one uncompressed message within the size
+ * limit. Otherwise it returns undefined, and the caller must use a `MessageReader`.
+ */
 export function wholeMessage(bytes: Buffer, start: number, end: number, maxBytes: number): Buffer | undefined {
   if (end - start < prefixBytes || bytes[start] !== 0) return undefined;
   const length = end - start - prefixBytes;

@@ -1,4 +1,4 @@
-/** The methods that are mounted on a server, by path. */
+/** Keeps the methods that are registered on the built-in gRPC server, and looks them up by request path. */
 import { toPushHandler } from '../rpc/push-form.ts';
 import type { CallObserver, RpcServerOptions } from '../rpc/server.ts';
 import {
@@ -11,7 +11,7 @@ import {
 } from '../rpc/service.ts';
 import { RpcError, StatusCode } from '../rpc/status.ts';
 
-/** A method with what implements it. */
+/** A gRPC method together with its handler and its optional observer. */
 export type MountedMethod = {
   readonly method: Method;
   readonly observer: CallObserver | undefined;
@@ -24,7 +24,7 @@ export class MethodTable {
   readonly #observe: RpcServerOptions['observe'];
   readonly #methods = new Map<string, MountedMethod>();
   readonly #services = new Set<string>();
-  /** Paths of methods that a service has and nobody implements. */
+  /** The paths of the methods that a registered service declares but that have no handler. */
   readonly #missing = new Set<string>();
 
   constructor({ observe }: Pick<RpcServerOptions, 'observe'>) {
@@ -43,7 +43,7 @@ export class MethodTable {
     }
   }
 
-  /** The method, or why there is none. */
+  /** Returns the method for a request path, or an UNIMPLEMENTED error that explains why there is none. */
   find(path: string): MountedMethod | RpcError {
     return this.#methods.get(path) ?? new RpcError(StatusCode.UNIMPLEMENTED, this.#whyNot(path));
   }

@@ -1,4 +1,7 @@
-/** Reads the head of a request for a gRPC server: its method and conditions, or the reason to refuse it. */
+/**
+ * Routes a request on the gRPC server. It parses the request headers into the method, encoding and timeout, or into a
+ * rejection if they are invalid.
+ */
 import type { RequestHead } from '../http2/request-head.ts';
 import type { HeaderField } from '../http2/static-table.ts';
 import { RpcError, StatusCode } from '../rpc/status.ts';
@@ -8,19 +11,19 @@ import type { MethodTable, MountedMethod } from './methods.ts';
 import { parseTimeoutMs } from './deadlines.ts';
 
 export interface Route {
-  /** Undefined when the call is refused. */
+  /** The method to call, or undefined if the request is rejected. */
   readonly mounted: MountedMethod | undefined;
-  /** The answer to a call that is refused. */
+  /** The encoded header block to send if the request is rejected. */
   readonly rejection: Buffer;
   readonly encoding: Encoding;
-  /** Infinity: none. */
+  /** The call's timeout from the `grpc-timeout` header, or Infinity if there is none. */
   readonly timeoutMs: number;
   readonly fields: readonly HeaderField[];
 }
 
 const none = Buffer.alloc(0);
 
-/** Whether a request is a gRPC call, well-formed or not. */
+/** Returns true if the request has a gRPC content type, even if it is otherwise malformed. */
 export function isCall({ fields }: RequestHead): boolean {
   return isGrpc(valueOf(fields, 'content-type') ?? '');
 }
@@ -58,7 +61,10 @@ export function readRoute(head: RequestHead, methods: MethodTable): Route {
   return { mounted, rejection: none, encoding, timeoutMs, fields };
 }
 
-/** The first value of a metadata key, bytes as UTF-8 text. */
+/**
+ * Returns the first value of a request metadata key. The value of a binary (`-bin`) key is decoded from base64 to UTF-8
+ * text.
+ */
 export function readMetadataValue({ fields }: Route, key: string): string | undefined {
   const value = valueOf(fields, key);
   return value !== undefined && key.endsWith('-bin') ? Buffer.from(value, 'base64').toString() : value;

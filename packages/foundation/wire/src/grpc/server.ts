@@ -1,4 +1,4 @@
-/** Our own gRPC server: service tables on the HTTP/2 engine of `http2/`. */
+/** The built-in gRPC server. It serves service tables on top of the HTTP/2 implementation in `http2/`. */
 import type { Duplex } from 'node:stream';
 import { behindPromises } from '@flotilla/base';
 import { openHttpCall } from '../http/call.ts';
@@ -21,7 +21,7 @@ import { type Route, isCall, readRoute } from './route.ts';
 import { StreamCall } from './stream-call.ts';
 import { UnaryCall } from './unary-call.ts';
 
-/** A request's destination: a gRPC method, or the server of plain HTTP. */
+/** The parsed headers of a request: a `Route` for a gRPC call, or an `HttpHead` for a plain HTTP request. */
 type Asked = Route | HttpHead;
 type Connection = ServerConnection<Asked>;
 
@@ -30,10 +30,10 @@ const headersTooLarge = failureBlock(
   { alone: true },
 );
 
-/** How often connections are checked within the time after which they count as stale. */
+/** The number of times that connections are checked for progress during each `staleMs` period. */
 const looksPerStaleTime = 4;
 
-/** The receiver of a call that is refused: it drops everything. */
+/** The stream receiver for a rejected call. It ignores all further data and events. */
 const deaf: StreamReceiver = {
   onData: () => undefined,
   onEnd: () => undefined,
@@ -128,7 +128,10 @@ export class FlotillaServer implements RpcServer, Application<Asked> {
     stream.sendTrailers(headersTooLarge);
   }
 
-  /** Whether the call is admitted. If not, it is answered with the rejection. */
+  /**
+   * Runs the `admit` hook and returns true if it accepts the call. If the hook throws, the error is sent to the client
+   * and the result is false.
+   */
   #isAdmitted(
     admit: NonNullable<RpcServerOptions['admit']>,
     stream: Http2Stream,

@@ -1,4 +1,7 @@
-/** A call with a stream of responses. Its handler runs in the push form; the call is the sink that it writes to. */
+/**
+ * Implements the server side of a call with streaming responses. The handler runs in push style, and this object is the
+ * sink to which it writes the responses.
+ */
 import { messagePrefixBytes } from '../http2/protocol.ts';
 import { runSize } from '../http2/message-run.ts';
 import type { Http2Stream, StreamReceiver } from '../http2/stream.ts';
@@ -26,16 +29,22 @@ export class StreamCall implements StreamReceiver, ResponseSink<unknown>, Expiri
   readonly #mounted: MountedStream;
   readonly #context: ServerCallContext;
   readonly #reader: MessageReader;
-  /** Absent for a call with one request. */
+  /**
+   * The queue of received requests for a bidirectional call. It is undefined for a server-streaming call, which has
+   * only one request.
+   */
   readonly #requests: MessageQueue | undefined;
   #uncreditedBytes = 0;
   #running = false;
-  /** The value that the observer gave at the start, and gets back at the end. */
+  /** The value that `observer.started` returned, which is passed back to `observer.ended`. */
   #started: number | undefined;
-  /** The request of a server stream, until it runs. */
+  /** The single request of a server-streaming call. It is kept until the request stream ends and the handler starts. */
   #request: Buffer | undefined;
   #ended = false;
-  /** Why the call ended before its handler did: the client left, or the deadline passed. */
+  /**
+   * The error that ended the call before its handler finished, for example because the client disconnected or the
+   * deadline passed.
+   */
   #cutBy: RpcError | undefined;
   #capacityWaiters: (() => void)[] = [];
 
@@ -69,8 +78,8 @@ export class StreamCall implements StreamReceiver, ResponseSink<unknown>, Expiri
   }
 
   /**
-   * Runs the handler of a call with a stream of requests. Any other call's handler runs when its one request has
-   * arrived.
+   * Starts the handler of a bidirectional call. For a server-streaming call it does nothing, because that handler
+   * starts once the request has arrived.
    */
   begin(): void {
     if (this.#requests) this.#run(this.#requests);
@@ -151,7 +160,8 @@ export class StreamCall implements StreamReceiver, ResponseSink<unknown>, Expiri
   end(error?: Error): void {
     if (this.#ended) return;
     this.#ended = true;
-    // An error after the end of the call is no bug.
+    // If the call was already canceled or timed out, use that status. A later error from the handler is then not
+    // reported as a bug.
     const status = this.#cutBy ?? (error && this.#host.statusOf(this.#mounted, error));
     if (this.#running) this.#mounted.observer?.ended(status?.status ?? StatusCode.OK, this.#started);
     this.#answer(status);
@@ -184,21 +194,24 @@ export class StreamCall implements StreamReceiver, ResponseSink<unknown>, Expiri
     this.#credit();
   }
 
-  /** Lets the client send more, unless too much waits. */
+  /**
+   * Returns the received bytes to the flow-control window so that the client can send more, unless too many requests
+   * are still unread.
+   */
   #credit(): void {
     if (this.#uncreditedBytes === 0 || (this.#requests && this.#requests.waitingBytes > maxWaitingBytes)) return;
     this.#stream.credit(this.#uncreditedBytes);
     this.#uncreditedBytes = 0;
   }
 
-  /** Ends the call with an error, whatever its handler does: the request could not be read, or the deadline passed. */
+  /** Fails the call without waiting for the handler, because the request could not be read or the deadline passed. */
   #breakOff(error: unknown): void {
     const status = this.#host.statusOf(this.#mounted, error);
     this.#answer(status);
     this.#cut(status);
   }
 
-  /** The call is over for its client; the handler is told. */
+  /** Notifies the handler that the call has ended, by aborting its signal and ending its request stream. */
   #cut(status: RpcError): void {
     this.#cutBy ??= status;
     this.#forgetDeadline();

@@ -1,4 +1,7 @@
-/** A call with one request and one response: no promise and no closure unless its handler makes one. */
+/**
+ * Implements the server side of a unary call. For performance, it allocates no promises or closures unless the handler
+ * returns a promise.
+ */
 import type { Http2Stream, StreamReceiver } from '../http2/stream.ts';
 import { Encoded } from '../rpc/service.ts';
 import { RpcError, StatusCode, cancelledError } from '../rpc/status.ts';
@@ -12,7 +15,7 @@ import type { Route } from './route.ts';
 
 export type MountedUnary = MountedMethod & { readonly kind: 'unary' };
 
-/** An answer up to this size is sent in one piece. */
+/** The maximum size of a multi-part response that is copied into one buffer before it is sent. */
 const gatheredBytes = 64 * 1024;
 
 export class UnaryCall implements StreamReceiver, Expiring {
@@ -23,9 +26,9 @@ export class UnaryCall implements StreamReceiver, Expiring {
   readonly #mounted: MountedUnary;
   readonly #context: ServerCallContext;
   #message: Buffer | undefined;
-  /** The value that the observer gave at the start, and gets back at the end. */
+  /** The value that `observer.started` returned, which is passed back to `observer.ended`. */
   #started: number | undefined;
-  /** Only for a request that does not come in one piece. */
+  /** Reassembles the request. It is created only if the request does not arrive as one uncompressed chunk. */
   #reader: MessageReader | undefined;
 
   constructor(
@@ -68,7 +71,7 @@ export class UnaryCall implements StreamReceiver, Expiring {
   }
 
   onWritable(): void {
-    // One answer is all there is to write.
+    // There is nothing to resume, because a unary call writes only one response.
   }
 
   expire(): void {
@@ -134,7 +137,10 @@ export class UnaryCall implements StreamReceiver, Expiring {
     this.#send(encoded);
   }
 
-  /** A response in several parts is usually large, so the parts are not copied into one buffer. */
+  /**
+   * Sends the response. A large response that consists of several parts is sent without copying the parts into one
+   * buffer.
+   */
   #send(encoded: Encoded): void {
     const stream = this.#stream;
     const { parts } = encoded;
@@ -149,7 +155,7 @@ export class UnaryCall implements StreamReceiver, Expiring {
     stream.sendTrailers(okTrailers);
   }
 
-  /** Ends the call with what its handler threw. */
+  /** Fails the call with the error that the handler threw. */
   #refuse(thrown: unknown): void {
     const error = this.#context.aborted ? cancelledError(thrown) : this.#host.statusOf(this.#mounted, thrown);
     this.#mounted.observer?.ended(error.status, this.#started);

@@ -1,4 +1,4 @@
-/** A request that is no gRPC call, on its stream. */
+/** Connects an HTTP/2 stream that carries a plain HTTP request (not a gRPC call) to an HTTP handler. */
 import type { Http2Stream, StreamReceiver } from '../http2/stream.ts';
 import type { HttpHandler } from '../rpc/http-exchange.ts';
 import { type HttpHead, Http2Request } from './request.ts';

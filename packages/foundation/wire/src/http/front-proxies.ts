@@ -1,7 +1,7 @@
 /**
- * Request header authentication by front proxies. Proxies and clients connect to the same port with certificates from
- * different CAs. TLS accepts both, so the CA is identified here, once per connection. A client's certificate must never
- * count as a proxy's, or vice versa.
+ * Implements request header authentication for front proxies. Proxies and ordinary clients connect to the same port
+ * with certificates from different CAs. TLS accepts both, so this module determines, once per connection, which CA
+ * signed the certificate. A client certificate must never be accepted as a proxy certificate, or vice versa.
  */
 import { X509Certificate } from 'node:crypto';
 import type { TLSSocket } from 'node:tls';
@@ -10,14 +10,14 @@ import { type DistinctHeaders, headerExtra } from './header-extra.ts';
 
 /** Settings for authenticating proxies, which pass the user in request headers. Header names are in lower case. */
 export interface FrontProxySettings {
-  /** PEM: the CA bundle for the proxies' client certificates. */
+  /** The PEM-encoded CA bundle that verifies the proxies' client certificates. */
   readonly ca: string;
-  /** Allowed common names of these certificates. Empty allows any. */
+  /** The common names that a proxy's certificate may have. An empty list allows any name. */
   readonly allowedNames: readonly string[];
-  /** The first of these headers that has a value gives the user name. */
+  /** The headers that may contain the user name. The first one with a non-empty value is used. */
   readonly usernameHeaders: readonly string[];
   readonly uidHeaders: readonly string[];
-  /** Each value of each of these headers is a group. */
+  /** The headers that contain the user's groups. Every value of every such header is one group. */
   readonly groupHeaders: readonly string[];
   readonly extraHeaderPrefixes: readonly string[];
 }
@@ -43,7 +43,7 @@ export const frontProxyOptionTable = {
   },
 } as const satisfies OptionTable;
 
-/** The settings that the flags give, beside the CA. */
+/** Converts the `--requestheader-*` flags to front proxy settings, except for the CA bundle. */
 export function frontProxyNames(
   flags: Omit<OptionValues<typeof frontProxyOptionTable>, 'requestheader-client-ca-file'>,
 ): Omit<FrontProxySettings, 'ca'> {
@@ -66,18 +66,25 @@ export interface ProxiedUser {
 
 export interface FrontProxies {
   /**
-   * Must be called for each connection before its first request. Afterwards `socket.authorized` means that a client CA
-   * signed the certificate.
+   * Classifies a connection as coming from a front proxy or not. It must be called before the connection's first
+   * request. Afterwards, `socket.authorized` is true only if a client CA signed the certificate.
    */
   onConnection(socket: TLSSocket): void;
-  /** The user asserted by a front proxy; undefined if the request is not from one, or names no user. */
+  /**
+   * Returns the user that a front proxy asserts in the request headers. Returns undefined if the request did not come
+   * from a front proxy or names no user.
+   */
   userOf(request: { readonly socket: unknown; readonly headersDistinct: DistinctHeaders }): ProxiedUser | undefined;
 }
 
 /** Maximum length of a certificate chain. */
 const longestChain = 10;
 
-/** @param clientCa PEM: the client CA bundle. @throws OperatingError `INVALID_OPTIONS` */
+/**
+ * Creates the front proxy authenticator.
+ * @param clientCa the PEM-encoded CA bundle for ordinary client certificates
+ * @throws OperatingError `INVALID_OPTIONS` if a CA bundle is empty or malformed
+ */
 export function frontProxies(settings: FrontProxySettings, clientCa: string | undefined): FrontProxies {
   const clientAuthorities = clientCa === undefined ? [] : certificatesOf(clientCa, 'client-ca-file');
   const proxyAuthorities = certificatesOf(settings.ca, 'requestheader-client-ca-file');
@@ -105,8 +112,8 @@ function certificatesOf(pem: string, flag: string): readonly X509Certificate[] {
 }
 
 /**
- * True if the certificate chains to one of the CAs, directly or through the client's intermediates. TLS has checked the
- * rest.
+ * Returns true if the certificate chains to one of the CAs, either directly or through intermediates that the client
+ * sent. The TLS handshake has already done all other validation.
  */
 function isSignedBy(authorities: readonly X509Certificate[], certificate: X509Certificate): boolean {
   let current: X509Certificate | undefined = certificate;
@@ -134,7 +141,8 @@ function namedUser(headers: DistinctHeaders, settings: FrontProxySettings): Prox
   const groups = values(settings.groupHeaders);
   const extra = headerExtra(headers, settings.extraHeaderPrefixes);
   const more = { ...(uid !== undefined && { uid }), ...(Object.keys(extra).length > 0 && { extra }) };
-  // A proxy may also forward anonymous requests.
+  // Add the group `system:authenticated` only if the user is not anonymous, because a proxy may also forward anonymous
+  // requests.
   const isAnonymous = name === 'system:anonymous' || groups.includes('system:unauthenticated');
   const added = isAnonymous || groups.includes('system:authenticated') ? [] : ['system:authenticated'];
   return { name, groups: [...groups, ...added], ...more };

@@ -1,10 +1,13 @@
 /**
- * A user's extra fields in headers. The key is the rest of the header name after a prefix, in lower case and
- * percent-encoded.
+ * Reads a user's `extra` attributes from request headers such as `X-Remote-Extra-*`. The part of the header name after
+ * the prefix is the attribute's key, in lower case and percent-encoded.
  */
 export type DistinctHeaders = Readonly<Record<string, readonly string[] | undefined>>;
 
-/** @param prefixes in lower case */
+/**
+ * Returns the `extra` attributes from all headers whose names start with one of the prefixes.
+ * @param prefixes the header name prefixes, in lower case
+ */
 export function headerExtra(
   headers: DistinctHeaders,
   prefixes: readonly string[],
@@ -24,7 +27,7 @@ function unescaped(key: string): string {
   try {
     return decodeURIComponent(key);
   } catch {
-    // An invalid escape is taken literally.
+    // A key with invalid percent-encoding is used as it is.
     return key;
   }
 }

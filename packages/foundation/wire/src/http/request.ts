@@ -1,4 +1,7 @@
-/** A request over HTTP/2, as a stream of its body. Unread data makes the client pause. */
+/**
+ * Exposes a plain HTTP/2 request as a readable stream of its body. Flow control pauses the client while the data is not
+ * being read.
+ */
 import type { IncomingHttpHeaders } from 'node:http';
 import type { Socket } from 'node:net';
 import { Readable } from 'node:stream';
@@ -7,7 +10,7 @@ import type { RequestHead } from '../http2/request-head.ts';
 import type { Http2Stream } from '../http2/stream.ts';
 import type { HttpRequest } from '../rpc/http-exchange.ts';
 
-/** The part of a request that is the same for all with the same head. */
+/** The parsed headers of a plain HTTP request. Requests with identical header blocks can share one such object. */
 export interface HttpHead {
   readonly method: string;
   readonly url: string;
@@ -15,7 +18,10 @@ export interface HttpHead {
   readonly fields: RequestHead['fields'];
 }
 
-/** Fields that come several times are joined, as Node does for HTTP/1.1. */
+/**
+ * Converts HTTP/2 request headers to the form that Node's HTTP/1.1 server uses, including joining the values of
+ * repeated headers.
+ */
 export function readHttpHead({ method, path, authority, fields }: RequestHead): HttpHead {
   const headers: Record<string, string> = { host: authority };
   for (const { name, value } of fields) {
@@ -33,9 +39,14 @@ export class Http2Request extends Readable implements HttpRequest {
   complete = false;
   readonly #stream: Http2Stream;
   readonly #fields: RequestHead['fields'];
-  /** Bytes that are buffered here and still count against the client's window. */
+  /**
+   * The number of received bytes that are buffered here and have not been returned to the client's flow-control window.
+   */
   #untakenBytes = 0;
-  /** The body that has arrived while no reader waits. `Readable` would keep an object for each frame, however small. */
+  /**
+   * Collects the body data that arrives while no reader is waiting. Pushing it to the `Readable` would keep one object
+   * per frame, however small the frame.
+   */
   #unwanted: ByteCollector | undefined;
   #isWanted = false;
 
@@ -49,7 +60,10 @@ export class Http2Request extends Readable implements HttpRequest {
     this.socket = stream.connection.socket as Socket;
   }
 
-  /** Computed on demand, because few handlers use it. */
+  /**
+   * The headers with a separate array entry for each value. They are computed on demand, because few handlers need
+   * them.
+   */
   get headersDistinct(): Record<string, string[]> {
     const values = Object.create(null) as Record<string, string[]>;
     for (const { name, value } of this.#fields) (values[name] ??= []).push(value);

@@ -1,4 +1,4 @@
-/** An answer over HTTP/2. */
+/** Exposes the response to a plain HTTP/2 request as a writable stream. */
 import { Writable } from 'node:stream';
 import { encodeHeaderBlock } from '../http2/header-writer.ts';
 import { ErrorCode } from '../http2/protocol.ts';
@@ -12,21 +12,24 @@ const goOn = encodeHeaderBlock([[':status', '100']]);
 export class Http2Response extends Writable implements HttpResponse {
   readonly #stream: Http2Stream;
   readonly #hasBody: boolean;
-  /** The header block; undefined once it was sent. */
+  /** The encoded response headers, or undefined once they have been sent. */
   #head: Buffer | undefined = encodeHeaderBlock([[':status', '200']]);
-  /** The callback that waits for room to write. */
+  /** The callback of the pending write, which is called when the stream can accept more data. */
   #onCapacity: Done | undefined;
-  /** The callback that waits until everything was sent. */
+  /** The callback of `_final`, which is called once the whole response has been sent. */
   #onLeft: Done | undefined;
 
-  /** The answer to HEAD drops its body, as in Node's HTTP/1.1: a client would end the whole connection for it. */
+  /**
+   * Creates the response for a stream. As in Node's HTTP/1.1 server, the body of a response to HEAD is discarded. A
+   * client would close the whole connection if it received one.
+   */
   constructor(stream: Http2Stream, method: string) {
     super();
     this.#hasBody = method !== 'HEAD';
     this.#stream = stream;
   }
 
-  /** HTTP/2 has no `connection` header. */
+  /** Sets the response status and headers. It drops the `connection` header, which HTTP/2 forbids. */
   writeHead(code: number, headers: Readonly<Record<string, string | number | string[]>>): this {
     const fields = Object.entries(headers)
       .filter(([name]) => name !== 'connection')
@@ -50,7 +53,7 @@ export class Http2Response extends Writable implements HttpResponse {
     onCapacity?.();
   }
 
-  /** Called when everything was sent, or the client has gone. */
+  /** Called when the whole response has been sent or the client has disconnected. */
   leave(): void {
     this.#onLeft?.();
   }

@@ -1,17 +1,17 @@
-/** Requests that ask to go on in another protocol. */
+/** Handles HTTP/1.1 upgrade requests, which ask to switch the connection to another protocol such as WebSocket. */
 import type { IncomingMessage, Server } from 'node:http';
 import type { Http2SecureServer } from 'node:http2';
 import type { Duplex } from 'node:stream';
 
 /**
- * Handles an upgrade request, with the bytes of the new protocol that have already arrived. Returns false to decline
- * it.
+ * Handles an upgrade request. `head` holds the bytes that have already arrived after the request headers. Returns false
+ * to decline the upgrade.
  */
 export type UpgradeListener = (request: IncomingMessage, socket: Duplex, head: Buffer) => boolean;
 
 /**
- * Passes upgrade requests to `listener`. A declined request is served as if it had no Upgrade header.
- * @param serve serves a connection from its first byte.
+ * Passes upgrade requests to `listener`. A request that the listener declines is served as if it had no Upgrade header.
+ * @param serve handles a connection as if it were new, parsing it from the first unread byte
  */
 export function listenForUpgrades(
   server: Server | Http2SecureServer,
@@ -31,9 +31,9 @@ export function asksForWebSocket({ method, headers }: IncomingMessage): boolean 
 }
 
 /**
- * Rebuilds a request's head without the upgrade offer, which a server may ignore (RFC 9110, section 7.8). Node has
- * detached the connection with the body unread, so the request is parsed again from this head. `curl --http2` and
- * Java's client send their bodies together with the offer.
+ * Serializes a request's headers again without the Upgrade header, which a server may ignore (RFC 9110, section 7.8).
+ * Node has already detached the connection without reading the body, so the request must be parsed again from these
+ * bytes. This matters because `curl --http2` and Java's client send an Upgrade header on requests that have a body.
  */
 function headWithoutUpgrade({ method, url, httpVersion, rawHeaders }: IncomingMessage): Buffer {
   const lines = [`${method} ${url} HTTP/${httpVersion}`];

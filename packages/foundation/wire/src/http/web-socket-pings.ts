@@ -1,14 +1,17 @@
-/** Answers a WebSocket's pings in bounded memory. `ws` itself queues a pong for each ping, even if the peer reads none. */
+/**
+ * Responds to WebSocket pings using bounded memory. By default, the `ws` library queues a pong for every ping, even if
+ * the peer never reads them.
+ */
 
-/** The part of a WebSocket of `ws` that is needed here. */
+/** The subset of the `ws` library's WebSocket interface that `answerPings` uses. */
 interface PingedSocket {
   on(event: 'ping', listener: (data: Buffer) => void): unknown;
   pong(data: Buffer, mask: undefined, onSent: () => void): void;
 }
 
 /**
- * While a pong waits to be sent, only the newest ping is remembered, which RFC 6455 allows (section 5.5.3).
- * Create the socket with `autoPong: false`. Returns the same socket.
+ * Responds to the socket's pings, and returns the same socket. While a pong is waiting to be sent, only the most recent
+ * ping is remembered, as RFC 6455 allows (section 5.5.3). The socket must be created with `autoPong: false`.
  */
 export function answerPings<Socket extends PingedSocket>(socket: Socket): Socket {
   let isSending = false;

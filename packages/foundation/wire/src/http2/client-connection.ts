@@ -1,9 +1,11 @@
 /**
- * One HTTP/2 connection of a client, with any number of requests on it. The rules of RFC 9113 that concern the
- * connection, its beginning and its end; the receivers interpret the answers.
+ * Implements the client side of one HTTP/2 connection, which multiplexes any number of requests. It handles the
+ * connection-level rules of RFC 9113, including setup and shutdown. Interpreting each response is left to the stream's
+ * receiver.
  *
- * Invariants: a receiver hears nothing more after `onClosed`, nor after {@link ClientConnection.close}, and no socket
- * or timer is left then; whatever a server can make us keep or write has a limit (`limits.ts`).
+ * Invariants: a receiver gets no more callbacks after `onClosed` or after {@link ClientConnection.close}, and a closed
+ * connection leaves no socket or timer behind. Everything that a server can make the client buffer or write is limited
+ * (see `limits.ts`).
  */
 import type { Duplex } from 'node:stream';
 import { InFlightMap, atTurnEnd } from '@flotilla/base';
@@ -39,39 +41,42 @@ import type { HeaderField } from './static-table.ts';
 import { type Ending, Http2Stream, type StreamOwner, type StreamReceiver } from './stream.ts';
 
 /**
- * The answer's receiver: it gets headers and bytes as they arrive. `onEnd` ends an answer without trailers; at `onClosed`,
- * `stream.ending` holds the reason.
+ * Receives the headers and body of a response as they arrive. `onEnd` is called if the response ends without trailers.
+ * When `onClosed` is called, `stream.ending` holds the reason.
  */
 export interface AnswerReceiver extends StreamReceiver {
-  /** The head of the answer, or its trailers; `ends` when nothing follows. */
+  /** Called with the response headers or trailers. `ends` is true if they are the last frame of the stream. */
   onHeaders(fields: readonly HeaderField[], options: { readonly ends: boolean }): void;
 }
 
-/** A request that was sent, and its answer. */
+/** The HTTP/2 stream of a request that was sent, on which its response arrives. */
 export type OpenRequest = Http2Stream<AnswerReceiver>;
 
-/** The connection's user: it opens requests on the connection. */
+/** Callbacks that notify the owner of a client connection about when it can open requests. */
 export interface ConnectionUser {
   /** Called when the server's first SETTINGS have arrived. */
   onReady(): void;
-  /** A request has come to its end: there is room for another. */
+  /** Called when the connection may have capacity for another request, for example because one has finished. */
   onCapacity(): void;
-  /** Called when no more requests can be opened. Running ones continue, unless the connection is lost. */
+  /**
+   * Called when the connection stops accepting new requests. Requests in progress continue, unless the connection was
+   * lost.
+   */
   onLeaving(reason: Error): void;
 }
 
 export interface ClientConnectionOptions {
-  /** A socket that is connected or connecting. The connection owns it from now on. */
+  /** A socket that is connected or still connecting. The `ClientConnection` takes ownership of it. */
   readonly socket: Duplex;
   readonly limits: ConnectionLimits;
   readonly user?: ConnectionUser;
 }
 
 /**
- * The states of a connection, in this order; `leaving` may be skipped.
- * - `open`: takes requests
- * - `leaving`: takes no more requests, and ends with the last answer
- * - `closed`
+ * The states of a client connection, in order. `leaving` may be skipped.
+ * - `open`: accepts new requests.
+ * - `leaving`: accepts no new requests, and closes after the last response.
+ * - `closed`: the socket has been destroyed.
  */
 type State = 'open' | 'leaving' | 'closed';
 
@@ -82,19 +87,19 @@ export class ClientConnection implements FrameTaker, StreamOwner {
   heldBytes = 0;
   readonly #user: ConnectionUser | undefined;
   readonly #streams = new InFlightMap<number, OpenRequest>();
-  /** The streams whose writers are paused. */
+  /** The streams whose writers are paused by backpressure. */
   readonly #paused = new Set<Http2Stream>();
   readonly #sender: Sender;
   readonly #inbound: Inbound;
   readonly #reader = new FrameReader(this);
   readonly #blocks: HeaderBlocks<undefined>;
   #nextStreamId = 1;
-  /** The acknowledgements that were written since the socket became congested. */
+  /** The number of PING and SETTINGS acknowledgments that were written since the socket became congested. */
   #unreadAcks = 0;
-  /** How many requests the server takes at a time. */
+  /** The server's limit on concurrent streams. */
   #maxStreams: number;
   #state: State = 'open';
-  /** The text of the server's GOAWAY. */
+  /** The error code and text of the server's GOAWAY frame, formatted as a suffix for error messages. */
   #farewell = '';
 
   constructor({ socket, limits, user }: ClientConnectionOptions) {
@@ -105,9 +110,10 @@ export class ClientConnection implements FrameTaker, StreamOwner {
     const sender = new Sender({
       socket,
       slabs: new SlabPool(),
-      // A server makes a call for each request that it reads in a turn. Calls that arrive together share a round of the store's log.
+      // Flush at the end of the event loop iteration, so that requests are sent together. The server then reads them in
+      // one iteration, and the store can commit them in one batch of its log.
       flusher: new Flusher(atTurnEnd),
-      // Keep reading: if both ends stopped reading, they would wait for each other.
+      // The client keeps reading when its writes are congested. If both ends stopped reading, they would deadlock.
       onCongested: () => undefined,
       onDrained: () => {
         this.#unreadAcks = 0;
@@ -130,7 +136,7 @@ export class ClientConnection implements FrameTaker, StreamOwner {
     return this.#state !== 'closed';
   }
 
-  /** Whether no request is under way. */
+  /** True if no request is in progress. */
   get isIdle(): boolean {
     return this.#streams.size === 0;
   }
@@ -140,12 +146,15 @@ export class ClientConnection implements FrameTaker, StreamOwner {
     return this.#state === 'open' && this.#streams.size < this.#maxStreams;
   }
 
-  /** Bytes that wait to be written to the socket, not counting those that are queued at their streams. */
+  /**
+   * The number of bytes waiting to be written to the socket. Data that is still queued on individual streams is not
+   * included.
+   */
   get waitingBytes(): number {
     return this.#sender.out.size + this.socket.writableLength;
   }
 
-  /** Sends a request's header block. The caller has seen that there is room. */
+  /** Opens a stream and sends the request headers. The caller must check `hasCapacity` first. */
   open(head: Uint8Array, receiver: AnswerReceiver): OpenRequest {
     const stream: OpenRequest = new Http2Stream(this.#nextStreamId, this, this.#sender);
     this.#nextStreamId += 2;
@@ -156,25 +165,28 @@ export class ClientConnection implements FrameTaker, StreamOwner {
     return stream;
   }
 
-  /** Sends a message, and what waits, at once and not at the end of the turn. */
+  /** Sends a message and flushes all buffered output immediately, instead of at the end of the event loop iteration. */
   sendNow(stream: OpenRequest, message: Uint8Array): void {
     this.#sender.hold();
     stream.sendMessage(message);
     this.#sender.flush();
   }
 
-  /** Calls back when the server has answered, which it does at once; the last one asked for counts. */
+  /**
+   * Sends a PING and calls `onAnswer` when the server acknowledges it. If several pings are outstanding, only the last
+   * one's callback is called.
+   */
   ping(onAnswer: () => void): void {
     if (this.#state !== 'closed') this.#inbound.keepAlive.ask(onAnswer);
   }
 
-  /** Ends the connection once the requests that are under way have their answers. */
+  /** Stops accepting new requests, and closes the connection once the requests in progress have finished. */
   closeWhenIdle(): void {
     if (this.#state === 'open') this.#state = 'leaving';
     if (this.#streams.size === 0) this.close();
   }
 
-  /** Ends the connection; requests that are under way are given up. */
+  /** Closes the connection immediately and cancels the requests in progress. */
   close(): void {
     if (this.#state === 'closed') return;
     this.#state = 'closed';
@@ -217,7 +229,7 @@ export class ClientConnection implements FrameTaker, StreamOwner {
     }
   }
 
-  /** Called by a stream that is over. */
+  /** Removes a stream from the connection after the stream has ended. */
   forget(stream: Http2Stream): void {
     if (!this.#streams.delete(stream.id)) return;
     this.#paused.delete(stream);
@@ -226,7 +238,10 @@ export class ClientConnection implements FrameTaker, StreamOwner {
     else this.#user?.onCapacity();
   }
 
-  /** The connection ignores frames that still arrive for a stream that is over, whichever side ended the stream. */
+  /**
+   * Does nothing. The client need not track streams that it ended early, because it ignores late frames for any closed
+   * stream.
+   */
   endedEarly(): void {}
 
   waitForCapacity(stream: Http2Stream): void {
@@ -260,7 +275,10 @@ export class ClientConnection implements FrameTaker, StreamOwner {
     }
   }
 
-  /** Returns undefined for a stream that is over. */
+  /**
+   * Returns the open stream with this ID, or undefined if the stream has already closed.
+   * @throws ConnectionError if the client never opened that stream
+   */
   #streamOf(streamId: number): OpenRequest | undefined {
     const stream = this.#streams.get(streamId);
     if (stream || (streamId < this.#nextStreamId && streamId % 2 === 1)) return stream;
@@ -292,16 +310,19 @@ export class ClientConnection implements FrameTaker, StreamOwner {
     throw new ConnectionError(ErrorCode.FLOW_CONTROL_ERROR, 'stream flow-control window exceeded');
   }
 
-  /** @param whole undefined while the block is incomplete. */
+  /**
+   * Decodes a response's header block and passes it to the stream's receiver.
+   * @param whole the complete block, or undefined if CONTINUATION frames are still expected
+   */
   #block(whole: WholeBlock | undefined): void {
     if (!whole) return;
     const { streamId, endStream, bytes, start, end } = whole;
     const stream = this.#streamOf(streamId);
-    // Decode the block even if its stream is over, to keep the HPACK table in step.
+    // Decode the block even if its stream is closed, to keep the HPACK dynamic table in sync with the server's.
     const { fields, tooLarge } = this.#blocks.read(bytes, start, end);
     if (tooLarge) throw new ConnectionError(ErrorCode.ENHANCE_YOUR_CALM, 'header list too large');
     if (!fields.every(({ sound }) => sound)) throw protocolError('invalid header field');
-    // Informational responses may come in any number.
+    // Count informational (1xx) responses toward the flood limit, because a server could otherwise send them endlessly.
     if (fields[0]?.name === ':status' && fields[0].value.startsWith('1')) this.#inbound.flood.count();
     if (!stream) return;
     if (endStream) this.#answered(stream);
@@ -315,7 +336,10 @@ export class ClientConnection implements FrameTaker, StreamOwner {
     stream.receiver?.onEnd();
   }
 
-  /** The answer is complete, so the rest of the request is not needed. */
+  /**
+   * Closes a stream whose response is complete. If the request is still being sent, the stream is reset, because the
+   * server no longer needs the rest.
+   */
   #answered(stream: OpenRequest): void {
     stream.remoteEnded = true;
     if (stream.open) stream.reset(ErrorCode.NO_ERROR);
@@ -329,7 +353,7 @@ export class ClientConnection implements FrameTaker, StreamOwner {
     this.#fail(stream, isRefused ? { kind: 'refused', reason: 'REFUSED_STREAM' } : { kind: 'reset', code });
   }
 
-  /** A request will not be answered. */
+  /** Fails a request that will get no response, and notifies its receiver. */
   #fail(stream: OpenRequest, ending: Ending): void {
     stream.ending = ending;
     this.forget(stream);
@@ -360,7 +384,10 @@ export class ClientConnection implements FrameTaker, StreamOwner {
     answerPing(this.#sender, payload);
   }
 
-  /** Counts a frame that we must acknowledge. A client never stops reading, so it limits what a server leaves unread. */
+  /**
+   * Counts a received frame that requires an acknowledgment. The client never stops reading, so it must limit the
+   * acknowledgments that pile up when the server does not read them.
+   */
   #countAnswered(visitedStreams: number): void {
     this.#inbound.flood.count(visitedStreams);
     if (this.#sender.congested && ++this.#unreadAcks > maxUnreadAcks) {
@@ -368,13 +395,16 @@ export class ClientConnection implements FrameTaker, StreamOwner {
     }
   }
 
-  /** Handles GOAWAY. Requests continue, except those that the server says it has not processed. */
+  /**
+   * Handles a GOAWAY frame. Requests that the server has not processed fail as refused, and all other requests
+   * continue.
+   */
   #goAway(header: FrameHeader, payload: Buffer): void {
     const { lastStreamId, code, text } = takeGoAway(header, payload);
     this.#inbound.flood.count(this.#streams.size);
     this.#farewell = ` (GOAWAY ${code}${text === '' ? '' : `: ${text}`})`;
     this.#leave(new Error(`the server sent GOAWAY${this.#farewell}`));
-    const ending: Ending = { kind: 'refused', reason: `it goes${this.#farewell}` };
+    const ending: Ending = { kind: 'refused', reason: `it is closing the connection${this.#farewell}` };
     for (const stream of this.#streams.values()) if (stream.id > lastStreamId) this.#fail(stream, ending);
   }
 

@@ -1,10 +1,11 @@
 /**
- * One HTTP/2 connection of a server, over a socket of any kind: frames in, the rules of RFC 9113 that concern the connection, its
- * beginning and its end. Requests are in `requests.ts`, what is written in `sender.ts`. Server push, priorities and extensions are
- * not here: what a peer says about them is ignored.
+ * Implements the server side of one HTTP/2 connection over any kind of socket. It dispatches incoming frames and
+ * handles the connection-level rules of RFC 9113, including setup and shutdown. Streams are handled in `requests.ts`
+ * and output in `sender.ts`. Server push, priorities and extensions are not implemented, and the peer's frames and
+ * settings for them are ignored.
  *
- * Invariants: a broken rule ends its stream or the connection and never throws out of here; whatever a peer can make us keep or
- * write has a limit (`limits.ts`).
+ * Invariants: a protocol violation ends the stream or the connection, and is never thrown to the caller. Everything
+ * that a peer can make the server buffer or write is limited (see `limits.ts`).
  */
 import type { Duplex } from 'node:stream';
 import {
@@ -41,16 +42,16 @@ export interface ConnectionOptions<Route> {
   readonly slabs: SlabPool;
   readonly flusher: Flusher;
   readonly onClosed: () => void;
-  /** Called with errors that no peer can cause. */
+  /** Called with unexpected errors, which indicate a bug in the server rather than a misbehaving peer. */
   readonly onBug: (error: unknown) => void;
 }
 
 /**
- * The states of a connection, in this order; some steps are skipped.
- * - `open`: serves
- * - `draining`: told the peer that it ends, serves what is on its way
- * - `refusing`: serves what it has, takes nothing new, ends when idle
- * - `closed`
+ * The states of a server connection, in order. Some may be skipped.
+ * - `open`: serves requests normally.
+ * - `draining`: has sent a first GOAWAY, but still accepts the streams that are already in flight.
+ * - `refusing`: finishes its existing streams, rejects new ones, and closes when idle.
+ * - `closed`: serves nothing.
  */
 type State = 'open' | 'draining' | 'refusing' | 'closed';
 
@@ -63,7 +64,9 @@ export class ServerConnection<Route> implements FrameTaker {
   readonly #inbound: Inbound;
   readonly #requests: Requests<Route>;
   readonly #reader = new FrameReader(this);
-  /** Measures how long there have been no requests, and how long the socket has taken nothing. */
+  /**
+   * Measures how long the connection has had no requests. `#unread` measures how long the peer has not read any output.
+   */
   readonly #idleness = new StallCounter();
   readonly #unread = new StallCounter();
   #state: State = 'open';
@@ -79,7 +82,8 @@ export class ServerConnection<Route> implements FrameTaker {
       socket,
       slabs,
       flusher,
-      // A client that doesn't read answers can't ask for more.
+      // Stop reading while the output is congested, so that a client that does not read its responses cannot send more
+      // requests.
       onCongested: () => socket.pause(),
       onDrained: () => {
         socket.resume();
@@ -103,18 +107,23 @@ export class ServerConnection<Route> implements FrameTaker {
     return this.#state !== 'closed';
   }
 
-  /** Serves no new streams, and ends the connection when the present ones are answered. */
+  /**
+   * Starts a graceful shutdown. The connection stops accepting new streams, and closes when the existing ones have
+   * finished.
+   */
   shutDown(): void {
     if (this.#state !== 'open') return;
     this.#state = 'draining';
-    // Streams that are on their way are still served; the answer to the ping comes behind them.
+    // The first GOAWAY still allows the streams that are in flight. They arrive before the acknowledgment of the ping,
+    // and only then are new streams refused.
     this.#sendGoAway(maxStreamId, ErrorCode.NO_ERROR, '');
     this.#inbound.keepAlive.ask(() => this.#refuseNew());
   }
 
   /**
-   * Called at regular intervals. Ends whatever has made no progress for `maxLooks` calls. An idle connection first gets
-   * a GOAWAY, and is closed after the same time again.
+   * Ends the streams, or the whole connection, if they have made no progress during the last `maxLooks` calls. The
+   * server calls this at regular intervals. An idle connection first gets a GOAWAY, and is closed after another
+   * `maxLooks` calls.
    */
   endStale(maxLooks: number): void {
     try {
@@ -129,7 +138,7 @@ export class ServerConnection<Route> implements FrameTaker {
     else if (this.#requests.idle && idleLooks >= maxLooks) this.shutDown();
   }
 
-  /** Ends the connection now. */
+  /** Closes the connection immediately. */
   destroy(): void {
     this.#sender.flush();
     this.#socket.destroy();
@@ -249,14 +258,14 @@ export class ServerConnection<Route> implements FrameTaker {
     this.#socket.end();
   }
 
-  /** The peer broke a rule of the connection, or we have a bug. */
+  /** Sends GOAWAY and closes the connection, after a protocol violation by the peer or an internal error. */
   #fail(error: unknown): void {
     const known = error instanceof ConnectionError;
     const code = known ? error.code : ErrorCode.INTERNAL_ERROR;
     this.#sendGoAway(this.#requests.lastStreamId, code, known ? error.message : '');
     this.#sender.flush();
     this.#close();
-    // Give the peer a short time to read the reason.
+    // Keep the socket open for a short time, so that the peer can read the error in the GOAWAY frame.
     const socket = this.#socket;
     socket.end();
     socket.resume();

@@ -1,11 +1,14 @@
-/** The frames of a connection itself, as both sides read and write them. What is malformed throws a ConnectionError. */
+/**
+ * Reads and writes the HTTP/2 control frames (SETTINGS, PING, GOAWAY, WINDOW_UPDATE and RST_STREAM) for both client and
+ * server. A malformed frame causes a ConnectionError.
+ */
 import type { FrameHeader } from './frame-reader.ts';
 import { readWord } from './header-assembly.ts';
 import { ConnectionError, ErrorCode, Flag, FrameType, protocolError } from './protocol.ts';
 import type { Sender } from './sender.ts';
 import { type PeerSettings, readSettings } from './settings.ts';
 
-/** Larger frames than this gain nothing. */
+/** The largest frame that is sent, even if the peer allows more. Larger frames would not improve performance. */
 const largestFrameBytes = 64 * 1024;
 
 export function writeSettings(sender: Sender, settings: readonly (readonly [id: number, value: number])[]): void {
@@ -17,7 +20,7 @@ export function writeSettings(sender: Sender, settings: readonly (readonly [id: 
   }
 }
 
-/** The settings of the peer, or undefined for its acknowledgement of ours. */
+/** Parses a SETTINGS frame. Returns the peer's settings, or undefined if the frame is an acknowledgment. */
 export function takeSettings({ flags, streamId }: FrameHeader, payload: Buffer): PeerSettings | undefined {
   if (streamId !== 0) throw protocolError('SETTINGS with a nonzero stream ID');
   const isAck = (flags & Flag.ACK) !== 0;
@@ -25,14 +28,20 @@ export function takeSettings({ flags, streamId }: FrameHeader, payload: Buffer):
   return isAck ? undefined : readSettings(payload);
 }
 
-/** Applies and acknowledges settings. The caller adjusts the windows of the streams. */
+/**
+ * Applies the peer's settings to the sender and acknowledges them. The caller must adjust the streams' flow-control
+ * windows.
+ */
 export function obeySettings(sender: Sender, { tableBytes, maxFrameBytes }: PeerSettings): void {
   if (tableBytes !== undefined) sender.setTableBytes(tableBytes);
   if (maxFrameBytes !== undefined) sender.maxFrameBytes = Math.min(maxFrameBytes, largestFrameBytes);
   sender.words(FrameType.SETTINGS, Flag.ACK, 0);
 }
 
-/** Reads a PING: either the answer to our PING with that number, or the peer's own PING. */
+/**
+ * Parses a PING frame. For an acknowledgment, `answerTo` is the number of the ping that it acknowledges. For a new ping
+ * from the peer, it is undefined.
+ */
 export function takePing({ flags, streamId }: FrameHeader, payload: Buffer): { readonly answerTo: number | undefined } {
   if (streamId !== 0) throw protocolError('PING with a nonzero stream ID');
   if (payload.length !== 8) throw frameSizeError('PING');
@@ -65,7 +74,10 @@ export function takeGoAway({ streamId }: FrameHeader, payload: Buffer): GoAway {
   return { lastStreamId: readWord(payload, 0), code: payload.readUInt32BE(4), text: payload.toString('utf8', 8) };
 }
 
-/** Returns the increment of a WINDOW_UPDATE. For the connection's window, the increment must not be 0. */
+/**
+ * Parses a WINDOW_UPDATE frame and returns its increment. An increment of 0 for the connection's window is a protocol
+ * error.
+ */
 export function takeWindowUpdate({ streamId }: FrameHeader, bytes: Buffer, start: number, end: number): number {
   if (end - start !== 4) throw frameSizeError('WINDOW_UPDATE');
   const increment = readWord(bytes, start);
@@ -73,7 +85,9 @@ export function takeWindowUpdate({ streamId }: FrameHeader, bytes: Buffer, start
   return increment;
 }
 
-/** The padding of a padded DATA frame `bytes[start, end)`, without the byte that tells it. */
+/**
+ * Returns the padding length of the padded DATA frame in `bytes[start, end)`, not counting the Pad Length byte itself.
+ */
 export function readPaddingLength(bytes: Buffer, start: number, end: number): number {
   if (end === start) throw frameSizeError('padded DATA');
   const padding = bytes[start] ?? 0;

@@ -9,12 +9,15 @@ export class Flusher {
   #waiting: Flushable[] = [];
   #scheduled = false;
 
-  /** @param schedule calls back when the gathering is over. */
+  /** @param schedule arranges for `flush` to be called later, once the current batch of output has been buffered */
   constructor(schedule: (flush: () => void) => void) {
     this.#schedule = schedule;
   }
 
-  /** Add each connection only once. The caller remembers that it was added. */
+  /**
+   * Schedules a connection to be flushed. There is no check for duplicates, so the caller must not add it again before
+   * the flush.
+   */
   add(flushable: Flushable): void {
     this.#waiting.push(flushable);
     if (this.#scheduled) return;

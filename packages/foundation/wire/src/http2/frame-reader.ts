@@ -1,7 +1,7 @@
 /**
- * Cuts what a socket delivers into frames, without copying: a frame is handed on as a place in the chunk in which it
- * came. A frame that is split over chunks is reassembled, except for DATA, whose fragments are passed on as they
- * arrive.
+ * Splits the bytes from a socket into HTTP/2 frames without copying. Each frame is passed on as a range within the
+ * received chunk. A frame that spans several chunks is reassembled, except for DATA frames, whose fragments are passed
+ * on as they arrive.
  */
 import { ConnectionError, ErrorCode, Flag, FrameType, defaultMaxFrameBytes, frameHeaderBytes } from './protocol.ts';
 
@@ -12,21 +12,21 @@ export interface FrameHeader {
 }
 
 export interface FrameTaker {
-  /** False once nothing more is to be handed on. */
+  /** True while the connection accepts frames. The reader stops when it becomes false. */
   readonly taking: boolean;
-  /** A whole frame: its payload is `bytes[start, end)`. */
+  /** Receives a complete frame, whose payload is `bytes[start, end)`. */
   takeFrame(header: FrameHeader, bytes: Buffer, start: number, end: number): void;
-  /** A fragment of an unpadded DATA frame; `whole` when it is the last one of its frame. */
+  /** Receives a fragment of an unpadded DATA frame. `whole` is true for the frame's last fragment. */
   takeData(header: FrameHeader, bytes: Buffer, start: number, end: number, whole: boolean): void;
 }
 
 export class FrameReader {
   readonly #taker: FrameTaker;
-  /** The header of the frame at hand; one object for all frames. */
+  /** The header of the current frame. The same object is reused for every frame. */
   readonly #header = { type: 0, flags: 0, streamId: 0 };
-  /** Bytes of the DATA frame at hand that are still to come. */
+  /** The number of payload bytes of the current DATA frame that have not arrived yet. */
   #dataBytes = 0;
-  /** A frame of which not all has come, `#filled` bytes so far. */
+  /** The buffer for a frame that has arrived only partly. Its first `#filled` bytes are valid. */
   #partial: Buffer | undefined;
   #filled = 0;
 
@@ -34,13 +34,16 @@ export class FrameReader {
     this.#taker = taker;
   }
 
-  /** @throws ConnectionError FRAME_SIZE_ERROR, and what the taker throws. */
+  /**
+   * Parses a chunk from the socket and passes its frames to the `FrameTaker`.
+   * @throws ConnectionError FRAME_SIZE_ERROR if a frame is too large, or any error that the `FrameTaker` throws
+   */
   read(chunk: Buffer): void {
     let at = this.#partial ? this.#complete(chunk) : 0;
     while (at < chunk.length && this.#taker.taking) at = this.#readOne(chunk, at);
   }
 
-  /** Reads one frame, or what there is of it; returns the offset after it. */
+  /** Reads one frame, or as much of it as the chunk contains. Returns the offset after the bytes that were read. */
   #readOne(chunk: Buffer, at: number): number {
     if (this.#dataBytes > 0) return this.#readData(chunk, at);
     const available = chunk.length - at;
@@ -82,7 +85,10 @@ export class FrameReader {
     return end;
   }
 
-  /** Keeps the beginning of a frame of `size` bytes (as far as is known). */
+  /**
+   * Saves the start of an incomplete frame until the next chunk arrives. `size` is the size of the whole frame, or of
+   * the frame header if the length is not known yet.
+   */
   #keep(chunk: Buffer, at: number, size: number): number {
     const partial = Buffer.allocUnsafe(size);
     this.#filled = chunk.copy(partial, 0, at);
@@ -90,7 +96,7 @@ export class FrameReader {
     return chunk.length;
   }
 
-  /** Continues an incomplete frame. Returns how many bytes of the chunk it used. */
+  /** Appends bytes from `chunk` to the saved incomplete frame, and returns the number of bytes that it consumed. */
   #complete(chunk: Buffer): number {
     let at = 0;
     for (;;) {
@@ -112,7 +118,10 @@ export class FrameReader {
     }
   }
 
-  /** Only the header of a DATA frame is ever kept. */
+  /**
+   * Starts reading the payload of a DATA frame whose header was split across chunks. The payload itself is never
+   * buffered.
+   */
   #beginKeptData(chunk: Buffer, at: number, length: number): number {
     return this.#taker.taking ? this.#beginData(chunk, at, length) : chunk.length;
   }

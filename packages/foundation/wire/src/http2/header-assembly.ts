@@ -1,9 +1,9 @@
-/** Puts header blocks together from HEADERS and CONTINUATION frames; padding and priorities are left out. */
+/** Assembles header blocks from HEADERS and CONTINUATION frames, discarding padding and priority fields. */
 import type { FrameHeader } from './frame-reader.ts';
 import type { ConnectionLimits } from './limits.ts';
 import { ConnectionError, ErrorCode, Flag, protocolError } from './protocol.ts';
 
-/** A header block: `bytes[start, end)`. */
+/** A complete, still HPACK-encoded header block, located at `bytes[start, end)`. */
 export interface WholeBlock {
   readonly streamId: number;
   readonly endStream: boolean;
@@ -27,12 +27,18 @@ export class HeaderAssembly {
     this.#limits = limits;
   }
 
-  /** The stream whose block is to be continued before anything else may come. */
+  /**
+   * The ID of the stream whose header block is incomplete, if any. The next frame must be a CONTINUATION for that
+   * stream.
+   */
   get unfinishedStreamId(): number | undefined {
     return this.#unfinished?.streamId;
   }
 
-  /** @returns undefined while the block is incomplete. */
+  /**
+   * Processes a HEADERS frame.
+   * @returns the complete header block, or undefined if CONTINUATION frames must follow
+   */
   headers({ flags, streamId }: FrameHeader, bytes: Buffer, start: number, end: number): WholeBlock | undefined {
     let from = start;
     let padding = 0;
@@ -50,7 +56,10 @@ export class HeaderAssembly {
     return undefined;
   }
 
-  /** @returns undefined while the block is incomplete. */
+  /**
+   * Processes a CONTINUATION frame.
+   * @returns the complete header block, or undefined if more CONTINUATION frames must follow
+   */
   continuation({ flags }: FrameHeader, bytes: Buffer, start: number, end: number): WholeBlock | undefined {
     const unfinished = this.#unfinished;
     if (!unfinished) throw protocolError('unexpected CONTINUATION');
@@ -68,7 +77,7 @@ export class HeaderAssembly {
   }
 }
 
-/** A number of 31 bits: a stream id or a window increment. */
+/** Reads a 31-bit big-endian number, such as a stream ID or a window increment, ignoring the reserved top bit. */
 export function readWord(bytes: Buffer, at: number): number {
   return bytes.readUInt32BE(at) & 0x7fff_ffff;
 }

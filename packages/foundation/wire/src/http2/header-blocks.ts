@@ -1,10 +1,11 @@
 /**
- * Reads header blocks, and remembers the last few: a client that makes the same call again and again sends the same bytes,
- * which mean the same while the decoder's table stands still. A block that changed the table is not remembered.
+ * Decodes header blocks and caches the last few results. A client that repeats a call sends identical bytes, and these
+ * decode to the same headers as long as the HPACK dynamic table has not changed. A block that modifies the table is not
+ * cached.
  */
 import { type HeaderList, HpackDecoder } from './hpack-decoder.ts';
 
-/** A decoded block. The request reader caches its parsed result in `reading`. */
+/** A decoded header block. The code that parses request headers can cache its result in `reading`. */
 export interface HeaderBlock<Reading> extends HeaderList {
   reading: Reading | undefined;
 }
@@ -27,7 +28,10 @@ export class HeaderBlocks<Reading> {
     this.#decoder = new HpackDecoder(maxListBytes);
   }
 
-  /** @throws ConnectionError COMPRESSION_ERROR. */
+  /**
+   * Decodes the header block in `bytes[start, end)`, or returns the cached result for identical bytes.
+   * @throws ConnectionError COMPRESSION_ERROR if the block is not valid HPACK
+   */
   read(bytes: Buffer, start: number, end: number): HeaderBlock<Reading> {
     const { version } = this.#decoder;
     for (const known of this.#remembered) {

@@ -1,12 +1,18 @@
-/** Encodes header blocks that touch no dynamic table: every field is a literal or an entry of the static table. */
+/**
+ * Encodes HPACK header blocks without using the dynamic table. Every field is either a literal or a reference to the
+ * static table.
+ */
 import { staticTable } from './static-table.ts';
 
-/** Fields in order; values hold a character a byte. */
+/** Encodes header fields, in order, as an HPACK block. Values are encoded as Latin-1, with one byte per character. */
 export function encodeHeaderBlock(fields: readonly (readonly [name: string, value: string])[]): Buffer {
   return Buffer.concat(fields.map(([name, value]) => encodeField(name, value)));
 }
 
-/** Says that the dynamic table is empty from now on; due before the next block after a peer made its table smaller. */
+/**
+ * The HPACK instruction that sets the dynamic table size to 0. It must precede the next header block after the peer has
+ * reduced its table size.
+ */
 export const emptyTable = 0x20;
 
 function encodeField(name: string, value: string): Buffer {

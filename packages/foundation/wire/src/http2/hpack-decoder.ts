@@ -1,30 +1,31 @@
 /**
- * Decodes header blocks (RFC 7541). Each connection has one decoder: blocks must come in the order in which they were
- * sent, and every one of them must be decoded, also for streams that are refused.
+ * Decodes HPACK header blocks (RFC 7541). Each connection has one decoder. Every block must be decoded, in the order in
+ * which it was sent, even if its stream is refused.
  *
- * Invariant: the sizes of the dynamic table's entries add up to at most its capacity, which is at most the setting.
- * `version` changes with every change of the table: blocks of the same bytes mean the same while it stays.
+ * Invariants: the total size of the dynamic table's entries never exceeds its capacity, and the capacity never exceeds
+ * the announced maximum. `version` changes whenever the table does, so identical bytes decode to the same headers as
+ * long as `version` is unchanged.
  */
 import { decodeHuffman } from './huffman.ts';
 import { ConnectionError, ErrorCode } from './protocol.ts';
 import { type HeaderField, fieldOverheadBytes, staticTable } from './static-table.ts';
 
-/** The default size of the dynamic table. We never announce another. */
+/** The maximum size of the dynamic table. This is HPACK's default, and Flotilla never announces a different size. */
 const maxTableBytes = 4096;
 
 export interface HeaderList {
   readonly fields: readonly HeaderField[];
-  /** The size of the list, as SETTINGS_MAX_HEADER_LIST_SIZE counts it. */
+  /** The size of the header list in bytes, calculated as for SETTINGS_MAX_HEADER_LIST_SIZE. */
   readonly listBytes: number;
-  /** The list is longer than allowed; what went beyond was dropped. */
+  /** True if the header list exceeded the size limit. The fields beyond the limit were dropped. */
   readonly tooLarge: boolean;
 }
 
 export class HpackDecoder {
-  /** Counts the changes of the dynamic table. */
+  /** A counter that increases whenever the dynamic table changes. */
   version = 0;
   readonly #maxListBytes: number;
-  /** Oldest first. */
+  /** The entries of the dynamic table, oldest first. */
   readonly #table: HeaderField[] = [];
   #tableBytes = 0;
   #capacityBytes = maxTableBytes;
@@ -32,12 +33,15 @@ export class HpackDecoder {
   #at = 0;
   #end = 0;
 
-  /** @param maxListBytes the longest list accepted, counted as in SETTINGS_MAX_HEADER_LIST_SIZE. */
+  /** @param maxListBytes the maximum size of a header list, calculated as for SETTINGS_MAX_HEADER_LIST_SIZE */
   constructor(maxListBytes: number) {
     this.#maxListBytes = maxListBytes;
   }
 
-  /** @throws ConnectionError COMPRESSION_ERROR; the connection can't go on then. */
+  /**
+   * Decodes the header block in `bytes[start, end)`.
+   * @throws ConnectionError COMPRESSION_ERROR if the block is invalid. The connection must then be closed.
+   */
   decode(bytes: Buffer, start: number, end: number): HeaderList {
     this.#bytes = bytes;
     this.#at = start;
@@ -105,7 +109,7 @@ export class HpackDecoder {
     }
   }
 
-  /** An integer whose first byte shares `prefixBits` bits with something else. */
+  /** Reads an HPACK integer that starts in the low `prefixBits` bits of the current byte. */
   #integer(prefixBits: number): number {
     const mask = (1 << prefixBits) - 1;
     let value = (this.#bytes[this.#at++] ?? 0) & mask;

@@ -1,11 +1,14 @@
 /**
- * The Huffman code of HPACK (RFC 7541, appendix B), decoding only. The code is canonical: symbols in the order of (length,
- * symbol) get consecutive codes, so the lengths alone define it. Decoding walks a tree of 256-way tables, a byte of input a
- * step.
+ * Decodes HPACK's Huffman code (RFC 7541, appendix B). The code is canonical: symbols sorted by code length and then by
+ * value have consecutive codes, so the code lengths alone define it. The decoder walks a tree of 256-entry lookup
+ * tables, consuming one byte of input per step.
  */
 import { ConnectionError, ErrorCode } from './protocol.ts';
 
-/** Code length in bits of each symbol 0 to 255, 16 a row; the end-of-string symbol has 30. */
+/**
+ * The code length in bits for each of the symbols 0 to 255, written 16 per row. The end-of-string symbol, which is not
+ * listed, has 30 bits.
+ */
 // oxfmt-ignore
 const codeLengths: readonly number[] = [
   13, 23, 28, 28, 28, 28, 28, 28, 28, 24, 30, 28, 28, 30, 28, 28,
@@ -31,8 +34,10 @@ const endOfStringBits = 30;
 const invalid = 0;
 
 /**
- * Pages of 256 entries. An entry is 0 (no symbol begins so), a symbol with the bits of its code that lie in this page
- * (`bits << 8 | symbol`), or the negative number of the page that decides by the next byte.
+ * The lookup tables for decoding, stored as consecutive pages of 256 entries. Each entry is one of:
+ * - 0: no code starts with these bits.
+ * - `bits << 8 | symbol`: a decoded symbol, and the number of bits of its code that this page consumes.
+ * - A negative number: the negated index of the page in which to look up the next byte.
  */
 const pages = buildPages();
 
@@ -77,18 +82,18 @@ function enter(
 let scratch = Buffer.allocUnsafeSlow(4096);
 
 /**
- * The text in `bytes[start, end)`, a character a byte.
- * @throws ConnectionError COMPRESSION_ERROR for invalid input.
+ * Decodes the Huffman-coded string in `bytes[start, end)`. Each decoded byte becomes one character (Latin-1).
+ * @throws ConnectionError COMPRESSION_ERROR if the input is invalid
  */
 export function decodeHuffman(bytes: Uint8Array, start: number, end: number): string {
-  // No code is shorter than five bits.
+  // The shortest code has five bits, which gives an upper bound for the decoded length.
   const most = Math.ceil(((end - start) * 8) / 5);
   if (scratch.length < most) scratch = Buffer.allocUnsafeSlow(most);
   let length = 0;
   let page = 0;
   let current = 0;
   let bits = 0;
-  /** Bits since the last whole symbol: the padding, in the end. */
+  /** The number of bits read since the last complete symbol. At the end of the input, these bits are the padding. */
   let unused = 0;
   for (let i = start; i < end; i++) {
     current = (current << 8) | (bytes[i] ?? 0);

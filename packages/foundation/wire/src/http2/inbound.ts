@@ -1,6 +1,7 @@
 /**
- * The rules for arriving frames that are the same for a client and a server: their order, the connection's window, pings, and the signs
- * of life of the peer. A broken rule throws a ConnectionError. The frames of streams mean different things to the two sides, and are not here.
+ * Implements the handling of incoming HTTP/2 frames that client and server have in common: frame order, the
+ * connection's flow-control window, pings and keepalive. A protocol violation throws a ConnectionError. Stream-level
+ * frames are handled elsewhere, because they differ between client and server.
  */
 import { readPaddingLength, takePing, writeSettings } from './control-frames.ts';
 import type { FrameHeader } from './frame-reader.ts';
@@ -43,7 +44,10 @@ export class Inbound {
     return this.#hasPeerSettings;
   }
 
-  /** Tells the peer how much it may send. `own` is the setting that only this side has. */
+  /**
+   * Sends the initial SETTINGS and the connection's flow-control window. `own` is one additional setting that is
+   * specific to the client or the server.
+   */
   announce(own: readonly [id: number, value: number]): void {
     writeSettings(this.#sender, [
       own,
@@ -53,13 +57,16 @@ export class Inbound {
     this.#window.announce();
   }
 
-  /** Notes that the peer has sent SETTINGS. */
+  /** Records that the peer's SETTINGS have arrived, which completes the handshake. */
   connected(): void {
     this.#hasPeerSettings = true;
     this.keepAlive.connected();
   }
 
-  /** SETTINGS come first, and nothing comes between the frames of a header block. */
+  /**
+   * Checks that a frame is allowed at this point. The first frame must be SETTINGS, and no other frame may interrupt a
+   * header block.
+   */
   checkOrder(type: number, streamId: number): void {
     if (!this.#hasPeerSettings && type !== FrameType.SETTINGS) throw protocolError('the first frame is not SETTINGS');
     const { unfinishedStreamId } = this.headers;
@@ -69,20 +76,26 @@ export class Inbound {
     }
   }
 
-  /** Counts a piece of a DATA frame without padding. */
+  /** Charges a fragment of an unpadded DATA frame to the connection's flow-control window. */
   data(streamId: number, length: number): void {
     this.checkOrder(FrameType.DATA, streamId);
     this.#window.arrived(length);
   }
 
-  /** Counts the padded DATA frame `bytes[start, end)`. @returns the length of its padding */
+  /**
+   * Charges the padded DATA frame in `bytes[start, end)` to the connection's flow-control window.
+   * @returns the length of the frame's padding
+   */
   paddedData(bytes: Buffer, start: number, end: number): number {
     const padding = readPaddingLength(bytes, start, end);
     this.#window.arrived(end - start);
     return padding;
   }
 
-  /** Reads a PING. If it is the peer's own (`question`), the caller must answer it. */
+  /**
+   * Processes a PING frame. Returns `answer` for an acknowledgment, or `question` for a new ping from the peer, which
+   * the caller must acknowledge.
+   */
   ping(header: FrameHeader, payload: Buffer): 'question' | 'answer' {
     const { answerTo } = takePing(header, payload);
     if (answerTo === undefined) return 'question';
@@ -92,13 +105,14 @@ export class Inbound {
 }
 
 /**
- * The flow control of a connection's incoming data. Its window is given back as data is used: only the windows of streams hold a peer up.
+ * The connection-level flow-control window for incoming data. It is replenished as data arrives, so only the per-stream
+ * windows apply backpressure to the peer.
  */
 const connectionWindowBytes = 16 * 1024 * 1024;
 
 class ReceiveWindow {
   readonly #sender: Sender;
-  /** How much was used since it was last given back. */
+  /** The number of bytes received since the last WINDOW_UPDATE was sent. */
   #owedBytes = 0;
 
   constructor(sender: Sender) {
@@ -110,7 +124,10 @@ class ReceiveWindow {
     this.#sender.words(FrameType.WINDOW_UPDATE, 0, 0, connectionWindowBytes - defaultWindowBytes);
   }
 
-  /** @throws ConnectionError FLOW_CONTROL_ERROR. */
+  /**
+   * Charges received bytes to the window, and sends a WINDOW_UPDATE once half of the window is used.
+   * @throws ConnectionError FLOW_CONTROL_ERROR if the peer exceeded the window
+   */
   arrived(length: number): void {
     this.#owedBytes += length;
     if (this.#owedBytes > connectionWindowBytes) {

@@ -1,6 +1,7 @@
 /**
- * Detects a dead peer: a silent peer is pinged, and dropped if it does not answer. Each connection has one timer, which
- * is reset at most once an interval, so a busy connection costs nothing.
+ * Detects a dead HTTP/2 peer. A peer that has sent nothing for a while is pinged, and is disconnected if it does not
+ * respond. Each connection has one timer, which is reset at most once per interval, so keepalive adds no overhead on a
+ * busy connection.
  */
 import { startTimer, type Timer } from '@flotilla/base';
 
@@ -10,7 +11,10 @@ export interface KeepAliveOptions {
   readonly handshakeTimeoutMs: number;
   readonly ping: (payload: number) => void;
   readonly giveUp: () => void;
-  /** Whether no call is running. Silence is normal then, and servers object to pings. Default: never idle. */
+  /**
+   * Returns true if no call is in progress. No pings are sent then, because silence is normal and servers reject pings
+   * on idle connections. Default: never idle.
+   */
   readonly isIdle?: () => boolean;
 }
 
@@ -19,7 +23,7 @@ export class KeepAlive {
   #timer: Timer;
   #connected = false;
   #heard = true;
-  /** Whether a ping is waiting for the answer that shows that the peer is alive. */
+  /** True while a keepalive ping is outstanding and nothing has been received from the peer since. */
   #doubting = false;
   #pings = 0;
   #asked: { readonly payload: number; readonly onAnswer: () => void } | undefined;
@@ -29,20 +33,25 @@ export class KeepAlive {
     this.#timer = startTimer(options.handshakeTimeoutMs, options.giveUp, { unref: true });
   }
 
-  /** Call this when the peer's first SETTINGS have arrived. */
+  /**
+   * Ends the handshake timeout and starts the keepalive checks. Call it when the peer's first SETTINGS have arrived.
+   */
   connected(): void {
     if (this.#connected) return;
     this.#connected = true;
     this.#watch();
   }
 
-  /** Call this whenever data has arrived. */
+  /** Records that the peer is alive. Call it whenever data arrives. */
   heard(): void {
     this.#heard = true;
     if (this.#doubting) this.#watch();
   }
 
-  /** Pings, and calls back when the peer has answered; what it sent before has been read then. */
+  /**
+   * Sends a ping and calls `onAnswer` when it is acknowledged. At that point, everything that the peer sent earlier has
+   * been read.
+   */
   ask(onAnswer: () => void): void {
     this.#pings++;
     this.#asked = { payload: this.#pings, onAnswer };

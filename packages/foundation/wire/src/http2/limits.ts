@@ -1,9 +1,9 @@
-/** Limits on what a peer can make a connection keep or do. */
+/** Limits the memory and the work that an HTTP/2 peer can cause on a connection, and detects floods. */
 import { ConnectionError, ErrorCode } from './protocol.ts';
 
 /**
- * A token bucket against floods: it allows a burst, and a rate for each second. The clock is read only when the bucket
- * is used.
+ * A token bucket rate limiter that allows a burst and then a steady rate per second. It reads the clock only when
+ * tokens are taken and the bucket is less than half full.
  */
 export class RateLimit {
   readonly #burst: number;
@@ -17,7 +17,10 @@ export class RateLimit {
     this.#tokens = burst;
   }
 
-  /** False when the tokens did not suffice. They are taken even then. */
+  /**
+   * Takes tokens from the bucket, and returns false if there were not enough. The tokens are deducted even then, so the
+   * balance can become negative.
+   */
   take(tokens = 1): boolean {
     if (this.#tokens - tokens < this.#burst >> 1) {
       const now = performance.now();
@@ -31,20 +34,29 @@ export class RateLimit {
 
 export interface ConnectionLimits {
   readonly maxConcurrentStreams: number;
-  /** The largest list of header fields, as in SETTINGS_MAX_HEADER_LIST_SIZE; also the largest block. */
+  /**
+   * The maximum size of a decoded header list, as in SETTINGS_MAX_HEADER_LIST_SIZE. It also limits the size of an
+   * encoded header block.
+   */
   readonly maxHeaderListBytes: number;
-  /** Most frames by which a header block may go on. */
+  /** The maximum number of CONTINUATION frames in one header block. */
   readonly maxContinuations: number;
-  /** Most bytes of requests that wait for their handlers, after decompression; a stream that brings more is ended. */
+  /**
+   * The maximum number of request bytes, after decompression, that a connection buffers for its handlers. A stream that
+   * exceeds the limit is reset.
+   */
   readonly maxHeldBytes: number;
-  /** Least time between pings of a client that gets no answers meanwhile. */
+  /** The minimum interval between a client's pings while no responses are being sent to it. */
   readonly minPingIntervalMs: number;
-  /** A client that is silent for this time is pinged, and given up when it does not answer in time. */
+  /**
+   * The time without data from the peer after which it is pinged. The connection is closed if there is no response
+   * within `keepaliveTimeoutMs`.
+   */
   readonly keepaliveMs: number;
   readonly keepaliveTimeoutMs: number;
-  /** The preface and the first SETTINGS are due within this time. */
+  /** The time within which the peer must send the connection preface and its first SETTINGS. */
   readonly handshakeTimeoutMs: number;
-  /** How long the peer gets to read the reason when a connection is closed for an error. */
+  /** How long the socket stays open after a connection error, so that the peer can read the GOAWAY frame. */
   readonly lingerMs: number;
 }
 
@@ -63,17 +75,23 @@ export const defaultLimits: ConnectionLimits = {
 /** The number of excess pings that are tolerated, as in gRPC's own servers. */
 const maxPingStrikes = 2;
 const maxRememberedResets = 1024;
-/** Visiting this many streams counts as much as one useless frame. */
+/** The number of streams that a frame must affect to count as one additional useless frame in flood detection. */
 const streamsPerNuisance = 256;
 
-/** Counts frames that cost work and achieve nothing, to detect floods. */
+/** Detects floods by rate-limiting frames that cause work but make no progress on any request. */
 export class FloodGuard {
   readonly #minPingIntervalMs: number;
-  /** Frames that are answered or ignored without anything being done for the client. */
+  /** The rate limit for frames that are only acknowledged or ignored, and that do not advance any request. */
   readonly #nuisances = new RateLimit({ burst: 5000, perSecond: 500 });
-  /** Streams that a client resets, or makes us reset, before they are answered: each may have started work. */
+  /**
+   * The rate limit for streams that are reset before a response is sent, either by the client or by the server because
+   * of a client error. Each such stream may already have started work.
+   */
   readonly #resets = new RateLimit({ burst: 2000, perSecond: 200 });
-  /** Streams that we ended with an error, whose client may not know yet. */
+  /**
+   * The IDs of streams that this side recently reset. Frames may still arrive for them, because the peer may not have
+   * seen the reset yet.
+   */
   readonly #endedByUs = new Set<number>();
   #lastPingAt = 0;
   #pingStrikes = 0;
@@ -82,21 +100,29 @@ export class FloodGuard {
     this.#minPingIntervalMs = minPingIntervalMs;
   }
 
-  /** @param streams how many streams the frame makes us visit. @throws ConnectionError ENHANCE_YOUR_CALM. */
+  /**
+   * Counts a useless frame against the flood limit.
+   * @param streams the number of streams that had to be visited to process the frame
+   * @throws ConnectionError ENHANCE_YOUR_CALM if the limit is exceeded
+   */
   count(streams = 0): void {
     if (this.#nuisances.take(1 + streams / streamsPerNuisance)) return;
     throw new ConnectionError(ErrorCode.ENHANCE_YOUR_CALM, 'too many empty frames');
   }
 
-  /** @throws ConnectionError ENHANCE_YOUR_CALM. */
+  /**
+   * Counts a stream that was reset before its response was sent.
+   * @throws ConnectionError ENHANCE_YOUR_CALM if there are too many resets
+   */
   countReset(): void {
     if (!this.#resets.take()) throw new ConnectionError(ErrorCode.ENHANCE_YOUR_CALM, 'too many resets');
   }
 
   /**
-   * A ping is excused when answers were written since the last one: clients use such pings to measure bandwidth. A ping
-   * after the minimum interval resets the count.
-   * @throws ConnectionError ENHANCE_YOUR_CALM.
+   * Counts a ping from the client. A ping that follows the previous one too soon is a strike, and any other ping resets
+   * the strikes. `excused` means that response data was sent since the last ping. Such a ping is always allowed,
+   * because clients use it to estimate bandwidth.
+   * @throws ConnectionError ENHANCE_YOUR_CALM after too many strikes
    */
   countPing({ excused }: { readonly excused: boolean }): void {
     this.count();
@@ -122,14 +148,16 @@ export class FloodGuard {
 }
 
 /**
- * Counts for how many checks a number has not changed. With checks at regular intervals, no timer is needed for each
- * item.
+ * Detects a stall by counting the consecutive checks in which a progress value has not changed. If the checks run at
+ * regular intervals, no timer per stream or connection is needed.
  */
 export class StallCounter {
   #seen: number | undefined;
   #looks = 0;
 
-  /** @returns how many looks in a row before this one have found the same number. */
+  /**
+   * Records the current progress value, and returns the number of consecutive earlier checks that saw the same value.
+   */
   look(progress: number): number {
     this.#looks = progress === this.#seen ? this.#looks + 1 : 0;
     this.#seen = progress;

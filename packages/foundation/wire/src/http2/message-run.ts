@@ -1,20 +1,21 @@
 /**
- * Messages of one stream that differ only in a few bytes, laid out in as few frames as they fit in: each is a copy of the one
- * before it with those bytes written over.
+ * Writes a "run", which is a sequence of gRPC messages on one stream that differ only in a few bytes. The messages are
+ * packed into as few frames as possible. Each message is produced by copying the previous one and overwriting the bytes
+ * that differ.
  */
 import type { EncodedRun } from '../rpc/service.ts';
 import { messagePrefixBytes, writePrefix } from './protocol.ts';
 
-/** A part of a run that fills one frame. */
+/** A range of a run's messages that is sent in one frame. */
 export interface RunPart {
-  /** Place of its first message, and of the one after its last. */
+  /** The index of the first message in the part. `to` is the index after its last message. */
   readonly from: number;
   readonly to: number;
-  /** Bytes of its messages with their prefixes. */
+  /** The total size of the part's messages, including their gRPC prefixes. */
   readonly bytes: number;
 }
 
-/** Bytes of a run's messages with their prefixes, and of the largest of them. */
+/** Returns the total size of a run's messages and the size of its largest message, both including gRPC prefixes. */
 export function runSize({ head, middles, tail }: EncodedRun): { readonly bytes: number; readonly largest: number } {
   const shared = messagePrefixBytes + head.length + tail.length;
   let bytes = shared * middles.length;
@@ -26,7 +27,10 @@ export function runSize({ head, middles, tail }: EncodedRun): { readonly bytes: 
   return { bytes, largest: shared + longest };
 }
 
-/** Whole messages from `from` on, as many as fit, at least one; empty behind the last. */
+/**
+ * Returns the longest range of whole messages that starts at `from` and fits in `maxBytes`. It always includes at least
+ * one message, unless `from` is past the end of the run.
+ */
 export function nextPart({ head, middles, tail }: EncodedRun, from: number, maxBytes: number): RunPart {
   const shared = messagePrefixBytes + head.length + tail.length;
   let bytes = 0;
@@ -40,7 +44,7 @@ export function nextPart({ head, middles, tail }: EncodedRun, from: number, maxB
   return { from, to, bytes };
 }
 
-/** Writes the messages of a part at `at`, where there is room for them. */
+/** Writes the messages of a part into `target` at offset `at`. The caller must have reserved enough space. */
 export function writePart(
   target: Buffer,
   at: number,

@@ -1,14 +1,15 @@
 /**
- * The bytes that a connection is about to write. Small pieces are gathered in slabs, large ones are kept as they are; the whole goes to
- * the socket in one write. Slabs are shared: a connection holds one only while it has something to write.
+ * Buffers the bytes that a connection is about to write, so that they reach the socket in one write. Small pieces are
+ * copied into preallocated buffers (slabs), and large pieces are kept by reference. Connections share a pool of slabs,
+ * and hold one only while they have pending output.
  *
- * Invariant: no byte of a slab is given out twice, so that what went to a socket never changes.
+ * Invariant: no byte of a slab is ever reused, so data that was passed to a socket never changes.
  */
 
 const slabBytes = 64 * 1024;
-/** Pieces of this size are not copied. */
+/** The size at or above which a piece is kept by reference instead of being copied into a slab. */
 const largeBytes = 8 * 1024;
-/** A slab with less than this left is dropped. */
+/** The minimum free space that a slab needs in order to be returned to the pool. */
 const leastBytes = 1024;
 const maxIdleSlabs = 16;
 
@@ -17,7 +18,7 @@ interface Slab {
   used: number;
 }
 
-/** The slabs that no connection holds. */
+/** A pool of the output buffers (slabs) that no connection is currently using. */
 export class SlabPool {
   readonly #idle: Slab[] = [];
 
@@ -31,9 +32,9 @@ export class SlabPool {
 }
 
 export class Output {
-  /** The place of the next byte, after {@link reserve}. */
+  /** The offset in `bytes` at which to write the next byte. It is valid after {@link reserve}. */
   at = 0;
-  /** The current slab; valid after {@link reserve}. */
+  /** The buffer of the current slab. It is valid after {@link reserve}. */
   bytes: Buffer = Buffer.alloc(0);
   readonly #pool: SlabPool;
   #slab: Slab | undefined;
@@ -45,12 +46,15 @@ export class Output {
     this.#pool = pool;
   }
 
-  /** Bytes that wait to be taken. */
+  /** The number of buffered bytes that `take` would return. */
   get size(): number {
     return this.#slab ? this.#partBytes + this.at - this.#start : this.#partBytes;
   }
 
-  /** Makes room for `size` bytes (fewer than a slab has) in {@link bytes} from {@link at} on. */
+  /**
+   * Ensures that `size` bytes can be written to {@link bytes}, starting at {@link at}. `size` must be smaller than a
+   * slab.
+   */
   reserve(size: number): void {
     if (this.#slab && this.at + size <= slabBytes) return;
     this.#endPart();
@@ -63,7 +67,7 @@ export class Output {
     this.#start = slab.used;
   }
 
-  /** Adds bytes; those of a large piece must not change any more. */
+  /** Appends bytes to the output. A large piece is not copied, so the caller must not modify it afterwards. */
   append(piece: Uint8Array): void {
     const { length } = piece;
     if (length >= largeBytes) {
@@ -76,7 +80,7 @@ export class Output {
     this.copy(piece);
   }
 
-  /** Copies into reserved room. */
+  /** Copies bytes into space that was already reserved with `reserve`. */
   copy(piece: Uint8Array): void {
     const { length } = piece;
     if (length <= 48) {
@@ -88,7 +92,7 @@ export class Output {
     this.at += length;
   }
 
-  /** Everything that waits, in order. */
+  /** Returns all buffered output, in order, and empties the buffer. */
   take(): readonly Uint8Array[] {
     this.#endPart();
     this.#release();

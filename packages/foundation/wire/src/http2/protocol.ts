@@ -1,4 +1,4 @@
-/** The HTTP/2 constants of RFC 9113, and the two ways in which a peer can be told that it broke the rules. */
+/** Defines the HTTP/2 constants from RFC 9113, the error class for connection errors, and gRPC's message prefix. */
 
 export const FrameType = {
   DATA: 0,
@@ -42,14 +42,14 @@ export const SettingId = {
 export const frameHeaderBytes = 9;
 /** The bytes that a client sends before its first frame. */
 export const clientPreface = Buffer.from('PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n', 'latin1');
-/** The largest frame that both sides take by default. We never ask for more. */
+/** HTTP/2's default maximum frame size. Flotilla never announces a larger one. */
 export const defaultMaxFrameBytes = 16_384;
-/** The window of a connection, and of a stream by default. */
+/** HTTP/2's initial flow-control window for a connection, which is also the default window for a stream. */
 export const defaultWindowBytes = 65_535;
 export const maxWindowBytes = 0x7fff_ffff;
 export const maxStreamId = 0x7fff_ffff;
 
-/** The connection can't go on: GOAWAY with this code, then the end. */
+/** A fatal HTTP/2 connection error. The connection sends a GOAWAY frame with `code` and then closes. */
 export class ConnectionError extends Error {
   override readonly name = 'ConnectionError';
   readonly code: ErrorCode;
@@ -64,7 +64,10 @@ export function protocolError(text: string): ConnectionError {
   return new ConnectionError(ErrorCode.PROTOCOL_ERROR, text);
 }
 
-/** The prefix of a message in gRPC's body: whether it is compressed, and its length. We never compress. */
+/**
+ * The size of the prefix in front of each gRPC message: a compression flag and a four-byte length. Flotilla always
+ * sends the flag as 0.
+ */
 export const messagePrefixBytes = 5;
 
 export function writePrefix(bytes: Buffer, at: number, length: number): void {

@@ -1,18 +1,18 @@
-/** The head of a request, checked as RFC 9113 (section 8) demands. */
+/** Parses and validates the headers of an HTTP/2 request, as RFC 9113 (section 8) requires. */
 import type { HeaderField } from './static-table.ts';
 
 export interface RequestHead {
   readonly method: string;
   readonly path: string;
   readonly authority: string;
-  /** The length of the body that the client announced. */
+  /** The value of the `content-length` header, if the client sent one. */
   readonly contentLength: number | undefined;
-  /** Without the pseudo-header fields; in order. */
+  /** The regular header fields, in order, without the pseudo-headers. */
   readonly fields: readonly HeaderField[];
 }
 
 const pseudoNames: ReadonlySet<string> = new Set([':method', ':scheme', ':path', ':authority']);
-/** Headers that describe a connection. HTTP/2 forbids them. */
+/** The connection-specific headers of HTTP/1.1, which HTTP/2 forbids. */
 const connectionNames: ReadonlySet<string> = new Set([
   'connection',
   'keep-alive',
@@ -21,7 +21,7 @@ const connectionNames: ReadonlySet<string> = new Set([
   'upgrade',
 ]);
 
-/** Reads a list of header fields, or returns undefined when it is malformed. */
+/** Parses the header fields of a request. Returns undefined if the request is malformed. */
 export function readRequestHead(list: readonly HeaderField[]): RequestHead | undefined {
   const pseudo: Record<string, string> = {};
   let at = 0;
@@ -45,7 +45,7 @@ export function readRequestHead(list: readonly HeaderField[]): RequestHead | und
   };
 }
 
-/** Whether these may stand after a body. */
+/** Returns true if the header fields are valid as trailers. */
 export function areTrailers(list: readonly HeaderField[]): boolean {
   return list.every(isSoundRegular);
 }

@@ -1,7 +1,9 @@
 /**
- * The requests of a connection: opens streams, brings them what arrives, and ends those that break a rule.
+ * Manages the streams of one server-side HTTP/2 connection. It opens a stream for each request, routes incoming frames
+ * to it, and resets streams that violate the protocol.
  *
- * Invariant: a stream is in `#streams` exactly from its HEADERS until both sides have ended it.
+ * Invariant: a stream is in `#streams` from the arrival of its HEADERS until both sides have ended it, and at no other
+ * time.
  */
 import { InFlightMap } from '@flotilla/base';
 import type { Duplex } from 'node:stream';
@@ -13,13 +15,19 @@ import { type RequestHead, areTrailers, readRequestHead } from './request-head.t
 import type { Sender } from './sender.ts';
 import { Http2Stream, type StreamOwner, type StreamReceiver } from './stream.ts';
 
-/** Serves the requests of a connection. */
+/** The layer above HTTP/2, such as the gRPC server, that routes and serves a connection's requests. */
 export interface Application<Route> {
-  /** Reads a head; the result is used again for requests with the same header block. */
+  /**
+   * Determines the route for a request's headers. The result is cached and reused for requests with an identical header
+   * block.
+   */
   route(head: RequestHead): Route;
-  /** A request begins. */
+  /** Starts serving a request, and returns the receiver for the stream's data and events. */
   open(stream: Http2Stream, route: Route): StreamReceiver;
-  /** Called for a request whose headers are too large. It must answer the stream; no further events come for it. */
+  /**
+   * Called for a request whose headers are too large. It must send a response on the stream, and receives no further
+   * events for it.
+   */
   refuseHeaders(stream: Http2Stream): void;
 }
 
@@ -34,12 +42,14 @@ export interface RequestsOptions<Route> {
 }
 
 interface Reading<Route> {
-  /** Undefined for a malformed request. */
+  /** The parsed request headers, or undefined if the request is malformed. */
   readonly head: RequestHead | undefined;
   readonly route: Route | undefined;
 }
 
-/** Headers up to this size, which is enough for a token, do not count as held bytes. */
+/**
+ * The size up to which a request's headers do not count toward `maxHeldBytes`. It is large enough for a bearer token.
+ */
 const freeHeaderListBytes = 4096;
 
 export class Requests<Route> implements StreamOwner {
@@ -53,11 +63,14 @@ export class Requests<Route> implements StreamOwner {
   readonly #onIdle: () => void;
   readonly #blocks: HeaderBlocks<Reading<Route>>;
   readonly #streams = new InFlightMap<number, Http2Stream>();
-  /** Streams whose writers wait. */
+  /** The streams whose writers are paused by backpressure. */
   readonly #waiting = new Set<Http2Stream>();
-  /** The streams that made no progress at the last look. */
+  /**
+   * The stall counters of the streams that had an incomplete request or unsent response data at the last `endStale`
+   * check.
+   */
   #standstills = new Map<Http2Stream, StallCounter>();
-  /** No stream above this is served. */
+  /** The highest stream ID that is still served. Streams with higher IDs are ignored during shutdown. */
   #acceptedStreamId = maxStreamId;
 
   constructor({ socket, application, limits, sender, flood, onIdle }: RequestsOptions<Route>) {
@@ -99,14 +112,14 @@ export class Requests<Route> implements StreamOwner {
     for (const stream of this.#waiting) this.offerCapacity(stream);
   }
 
-  /** Streams that are opened from now on are ignored. */
+  /** Ignores all streams that the client opens from now on. */
   refuseNew(): void {
     this.#acceptedStreamId = this.lastStreamId;
   }
 
   /**
-   * Ends requests that are still incomplete after `maxLooks` checks, and answers of which the client has read nothing
-   * during that many checks.
+   * Resets stale streams: those whose request is still incomplete after `maxLooks` checks, and those whose response the
+   * client has not read any of for that many checks.
    */
   endStale(maxLooks: number): void {
     const standstills = new Map<Http2Stream, StallCounter>();
@@ -115,7 +128,8 @@ export class Requests<Route> implements StreamOwner {
       if (!isIncomplete && stream.queuedBytes === 0) continue;
       const standstill = this.#standstills.get(stream) ?? new StallCounter();
       standstills.set(stream, standstill);
-      // A request that trickles in does not count as progress: it must be complete in time.
+      // Partial request data does not count as progress, so a client cannot keep a stream open by sending its request
+      // very slowly.
       if (standstill.look(isIncomplete ? -1 : stream.sentFrames) >= maxLooks) this.#fail(stream, ErrorCode.CANCEL);
     }
     this.#standstills = standstills;
@@ -125,9 +139,9 @@ export class Requests<Route> implements StreamOwner {
     for (const stream of this.#streams.values()) this.#end(stream);
   }
 
-  /** A request, or the trailers of one. */
+  /** Handles a complete header block, which either opens a new request or holds the trailers of an existing one. */
   block({ streamId, endStream, bytes, start, end }: WholeBlock): void {
-    // Decode the block even if its stream is refused, to keep the HPACK table in step.
+    // Decode the block even if its stream is refused, to keep the HPACK dynamic table in sync with the client's.
     const block = this.#blocks.read(bytes, start, end);
     const stream = this.#streams.get(streamId);
     if (stream) return this.#trailers(stream, block, endStream);
@@ -143,7 +157,9 @@ export class Requests<Route> implements StreamOwner {
     this.#open(opened, block, endStream);
   }
 
-  /** A fragment of a body; the connection's window has been counted. */
+  /**
+   * Handles a fragment of a request body. The caller has already charged it to the connection's flow-control window.
+   */
   data(streamId: number, bytes: Buffer, start: number, end: number, ends: boolean): void {
     const length = end - start;
     if (length === 0 && !ends) this.#flood.count();
@@ -163,7 +179,7 @@ export class Requests<Route> implements StreamOwner {
     else if (this.heldBytes > this.#limits.maxHeldBytes) this.#fail(stream, ErrorCode.ENHANCE_YOUR_CALM);
   }
 
-  /** Padding uses the stream's window and is taken at once. */
+  /** Charges a DATA frame's padding to the stream's flow-control window, and immediately marks it as consumed. */
   padding(streamId: number, length: number): void {
     const stream = this.#streams.get(streamId);
     if (!stream || stream.remoteEnded) return;
@@ -179,12 +195,13 @@ export class Requests<Route> implements StreamOwner {
     else if (readWord(bytes, start) === streamId) this.#resetById(streamId, ErrorCode.PROTOCOL_ERROR);
   }
 
-  /** The client gives up a stream. */
+  /** Handles an RST_STREAM frame, with which the client cancels a stream. */
   reset(streamId: number): void {
     if (this.#isIdle(streamId)) throw protocolError('RST_STREAM on an idle stream');
     const stream = this.#streams.get(streamId);
     if (!stream) return;
-    // A client that has its answer and resets the stream gives up no work. Clients that renew a lease once do so.
+    // Count the reset only if no response was sent yet, because only then was work wasted. Clients that renew a lease
+    // once normally reset the stream after the response.
     if (!stream.headersSent) this.#flood.countReset();
     this.#end(stream);
   }
@@ -213,7 +230,8 @@ export class Requests<Route> implements StreamOwner {
   #open(stream: Http2Stream, block: HeaderBlock<Reading<Route>>, endStream: boolean): void {
     stream.remoteEnded = endStream;
     if (block.tooLarge) return this.#application.refuseHeaders(stream);
-    // With HPACK, a few bytes can stand for a large list of fields, which is kept as long as the stream.
+    // Count large headers toward the memory limit. A few HPACK bytes can expand to a large header list, which stays in
+    // memory as long as the stream.
     stream.hold(Math.max(0, block.listBytes - freeHeaderListBytes));
     if (this.heldBytes > this.#limits.maxHeldBytes && stream.heldBytes > 0) {
       return this.#fail(stream, ErrorCode.ENHANCE_YOUR_CALM);
@@ -250,7 +268,7 @@ export class Requests<Route> implements StreamOwner {
   #dataOfClosed(streamId: number): void {
     if (this.#isIdle(streamId)) throw protocolError('DATA on an idle stream');
     this.#flood.count();
-    // These frames were on their way when we ended the stream.
+    // Ignore frames for a stream that the server has reset, because they were probably already in flight.
     if (this.#flood.wasReset(streamId)) return;
     this.#sender.words(FrameType.RST_STREAM, 0, streamId, ErrorCode.STREAM_CLOSED);
   }
@@ -267,10 +285,11 @@ export class Requests<Route> implements StreamOwner {
     else this.#sender.words(FrameType.RST_STREAM, 0, streamId, code);
   }
 
-  /** The peer broke a rule of one stream. */
+  /** Resets a stream because the peer violated the protocol or a limit on it. */
   #fail(stream: Http2Stream, code: ErrorCode): void {
     this.#flood.count();
-    // Provoking our reset must gain a client no more than its own reset would (CVE-2025-8671).
+    // Count this reset like one from the client. Otherwise a client could bypass the reset limit by provoking
+    // server-side resets (CVE-2025-8671).
     if (stream.receiver && !stream.headersSent) this.#flood.countReset();
     stream.reset(code);
     this.#end(stream);

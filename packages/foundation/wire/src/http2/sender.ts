@@ -1,9 +1,11 @@
 /**
- * The writing half of a connection: frames out, within what the peer's windows and the socket take.
+ * Writes the outgoing frames of an HTTP/2 connection, subject to the peer's flow-control windows and to socket
+ * backpressure.
  *
- * Everything written in a turn of the event loop leaves in one write at its end, or sooner when the caller flushes. DATA that the
- * windows don't allow waits at its stream, in order, and goes out in turns with that of other streams once they open. A socket
- * that takes too little makes the connection `congested`; the owner is told, and what waits goes on waiting until it has drained.
+ * All frames produced in one event loop iteration are sent in a single write at its end, or earlier if the caller
+ * flushes. DATA that exceeds a window is queued on its stream. When the windows open, the blocked streams send in
+ * round-robin order. If the socket buffers too much, the connection becomes `congested`: its owner is notified, and
+ * queued data is held back until the socket drains.
  */
 import type { Duplex } from 'node:stream';
 import type { Flusher } from './flusher.ts';
@@ -23,34 +25,40 @@ import {
 import { Output, type SlabPool } from './output.ts';
 import type { Http2Stream } from './stream.ts';
 
-/** A socket that holds more than this is congested. */
+/** The number of bytes buffered in the socket above which the connection is congested. */
 const congestedBytes = 1024 * 1024;
-/** More than this is not gathered before it is written: the peer reads the first part while the next one is made. */
+/**
+ * The amount of buffered output above which it is flushed early, so that the peer can read the first part while the
+ * rest is being produced.
+ */
 const eagerBytes = 8 * 1024;
 
 export interface SenderOptions {
   readonly socket: Duplex;
   readonly slabs: SlabPool;
   readonly flusher: Flusher;
-  /** Called when the socket holds too much, and when it has drained again. */
+  /** Called when the socket has buffered too much. `onDrained` is called when it has drained again. */
   readonly onCongested: () => void;
   readonly onDrained: () => void;
 }
 
 export class Sender {
   readonly out: Output;
-  /** The peer's windows: for the connection, and for a new stream. */
+  /**
+   * The peer's remaining flow-control window for the connection. `initialWindowBytes` is the window with which each new
+   * stream starts.
+   */
   windowBytes = defaultWindowBytes;
   initialWindowBytes = defaultWindowBytes;
   maxFrameBytes = defaultMaxFrameBytes;
   congested = false;
-  /** Whether anything but answers to control frames was written since this was last set to false. */
+  /** True if a HEADERS or DATA frame was written since this flag was last reset. The ping flood check uses it. */
   wroteAnswers = false;
   readonly #socket: Duplex;
   readonly #flusher: Flusher;
   readonly #onCongested: () => void;
   readonly #onDrained: () => void;
-  /** Streams with DATA that waits for the connection's window or for the socket. */
+  /** The streams with queued DATA that is waiting for the connection's window to open or the socket to drain. */
   readonly #blocked = new Set<Http2Stream>();
   #tableBytes = 4096;
   #emptyTableDue = false;
@@ -64,7 +72,9 @@ export class Sender {
     this.#onDrained = onDrained;
   }
 
-  /** Begins a frame: makes room for it and writes its header; the payload is to follow at `out.at`. */
+  /**
+   * Starts a frame by reserving space for it and writing its header. The caller then writes the payload at `out.at`.
+   */
   begin(type: number, flags: number, streamId: number, length: number): void {
     if (!this.#scheduled) this.#schedule();
     this.out.reserve(frameHeaderBytes + length);
@@ -91,7 +101,8 @@ export class Sender {
     const prefix = this.#emptyTableDue ? 1 : 0;
     const flags = Flag.END_HEADERS | (end ? Flag.END_STREAM : 0);
     const length = prefix + block.length;
-    if (length > defaultMaxFrameBytes) throw new RangeError(`a header block of ${length} bytes`);
+    if (length > defaultMaxFrameBytes)
+      throw new RangeError(`a header block of ${length} bytes does not fit in one frame`);
     this.wroteAnswers = true;
     this.begin(FrameType.HEADERS, flags, streamId, length);
     if (prefix === 1) this.out.bytes[this.out.at++] = emptyTable;
@@ -99,7 +110,10 @@ export class Sender {
     this.out.copy(block);
   }
 
-  /** HEADERS, DATA of one message, and trailers in one go; the caller has seen that the window allows it. */
+  /**
+   * Writes a complete unary response in one step: HEADERS, a DATA frame with one message, and trailers. The caller must
+   * have checked the flow-control windows.
+   */
   answer(
     streamId: number,
     parts: { readonly head: Uint8Array; readonly message: Uint8Array; readonly trailers: Uint8Array },
@@ -119,7 +133,7 @@ export class Sender {
     out.copy(trailers);
   }
 
-  /** The beginning of a DATA frame, whose payload the caller appends. */
+  /** Writes the header of a DATA frame. The caller then appends the payload. */
   data(streamId: number, length: number, flags = 0): void {
     if (!this.#scheduled) this.#schedule();
     this.wroteAnswers = true;
@@ -127,19 +141,25 @@ export class Sender {
     this.#header(FrameType.DATA, flags, streamId, length);
   }
 
-  /** A frame whose payload is numbers of 32 bits. */
+  /** Writes a frame whose payload consists of 32-bit integers. */
   words(type: number, flags: number, streamId: number, ...words: readonly number[]): void {
     this.begin(type, flags, streamId, 4 * words.length);
     for (const word of words) this.out.at = this.out.bytes.writeUInt32BE(word >>> 0, this.out.at);
   }
 
-  /** Takes a setting of the peer. */
+  /**
+   * Applies the peer's SETTINGS_HEADER_TABLE_SIZE. If the size shrinks, the next header block starts with a table size
+   * update.
+   */
   setTableBytes(bytes: number): void {
     if (bytes < this.#tableBytes) this.#emptyTableDue = true;
     this.#tableBytes = bytes;
   }
 
-  /** @throws ConnectionError FLOW_CONTROL_ERROR. */
+  /**
+   * Increases the connection's send window after a WINDOW_UPDATE, and sends queued data.
+   * @throws ConnectionError FLOW_CONTROL_ERROR if the window exceeds the maximum size
+   */
   widen(bytes: number): void {
     this.windowBytes += bytes;
     if (this.windowBytes > maxWindowBytes) {
@@ -148,7 +168,7 @@ export class Sender {
     this.sendQueued();
   }
 
-  /** The stream has DATA that waits. */
+  /** Registers a stream that has queued DATA, so that `sendQueued` serves it. */
   block(stream: Http2Stream): void {
     this.#blocked.add(stream);
   }
@@ -157,7 +177,7 @@ export class Sender {
     this.#blocked.delete(stream);
   }
 
-  /** Sends what waits as far as the windows go, a frame of each stream in turn. */
+  /** Sends as much queued DATA as the windows allow, taking one frame from each stream in round-robin order. */
   sendQueued(): void {
     for (let sent = true; sent;) {
       sent = false;
@@ -168,7 +188,10 @@ export class Sender {
     }
   }
 
-  /** Tells the sender that the caller will flush in this turn, so no flush at the turn's end is needed. */
+  /**
+   * Prevents a flush from being scheduled for the end of the event loop iteration. The caller must call `flush` itself
+   * in this iteration.
+   */
   hold(): void {
     this.#scheduled = true;
   }
@@ -185,8 +208,9 @@ export class Sender {
   }
 
   /**
-   * Flushes if enough is buffered. Call it when writing much in one turn. @param bytes the threshold. Default:
-   * `eagerBytes`
+   * Flushes the output if more than `bytes` are buffered. Call it when writing a lot of data in one event loop
+   * iteration.
+   * @param bytes the threshold. Default: `eagerBytes`.
    */
   flushIfLarge(bytes = eagerBytes): void {
     if (this.out.size > bytes) this.flush();

@@ -1,4 +1,4 @@
-/** The settings of a peer that matter to us. */
+/** Parses the payload of an HTTP/2 SETTINGS frame into the settings that this implementation uses. */
 import { ConnectionError, ErrorCode, SettingId, defaultMaxFrameBytes, maxWindowBytes } from './protocol.ts';
 
 export interface PeerSettings {
@@ -10,7 +10,10 @@ export interface PeerSettings {
 
 const largestFrameBytes = 0xff_ffff;
 
-/** @throws ConnectionError for values that are not allowed. */
+/**
+ * Parses and validates a SETTINGS payload.
+ * @throws ConnectionError if a setting has an invalid value
+ */
 export function readSettings(payload: Buffer): PeerSettings {
   const values = new Map<number, number>();
   for (let at = 0; at < payload.length; at += 6) {

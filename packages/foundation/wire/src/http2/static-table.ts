@@ -1,14 +1,14 @@
-/** The static table of HPACK (RFC 7541, appendix A), and what a field of a header list is here. */
+/** Defines HPACK's static table (RFC 7541, appendix A) and the type that represents a header field. */
 
-/** A name and a value, a character a byte. */
+/** A header name and value. Both are Latin-1 strings, with one character per byte. */
 export interface HeaderField {
   readonly name: string;
   readonly value: string;
-  /** False for a name or a value that HTTP/2 forbids: a request with such a field is malformed. */
+  /** False if the name or value contains characters that HTTP/2 forbids. A request with such a field is malformed. */
   readonly sound: boolean;
 }
 
-/** In order; `name: value`, or a name alone. */
+/** The entries of the static table in index order, each written as `name: value` or as a name alone. */
 const rows = `
 :authority
 :method: GET
@@ -72,7 +72,7 @@ vary
 via
 www-authenticate`;
 
-/** The field with index `i` stands at `i - 1`. */
+/** The HPACK static table. HPACK indexes start at 1, so the field with index `i` is at array position `i - 1`. */
 export const staticTable: readonly HeaderField[] = rows
   .trim()
   .split('\n')
@@ -81,5 +81,5 @@ export const staticTable: readonly HeaderField[] = rows
     return { name, value, sound: true };
   });
 
-/** The size that an entry counts beside its name and value. */
+/** The fixed overhead that HPACK adds to the lengths of a field's name and value when calculating its size. */
 export const fieldOverheadBytes = 32;

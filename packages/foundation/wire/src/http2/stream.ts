@@ -1,9 +1,9 @@
 /**
- * One HTTP/2 stream, on a server or a client. Incoming data goes to the stream's receiver. Outgoing data is sent at
- * once as far as the windows allow, and is queued here otherwise.
+ * Implements one HTTP/2 stream, for both server and client. Incoming data is passed to the stream's receiver. Outgoing
+ * data is sent immediately as far as the flow-control windows allow, and the rest is queued here.
  *
- * Invariant: a stream with queued data and an open window is among the sender's blocked streams. The end of the stream is
- * sent after all DATA.
+ * Invariants: a stream that has queued data and an open window is in the sender's set of blocked streams. END_STREAM is
+ * sent only after all queued DATA.
  */
 import type { Duplex } from 'node:stream';
 import {
@@ -20,36 +20,42 @@ import type { EncodedRun } from '../rpc/service.ts';
 import { nextPart, runSize, writePart } from './message-run.ts';
 import type { Sender } from './sender.ts';
 
-/** Bytes that a peer may send on a stream before they are taken. */
+/** The receive window of each stream: the number of bytes that a peer may send before the receiver has consumed any. */
 export const streamWindowBytes = 1024 * 1024;
-/** Above this, a stream's writer is to pause. */
+/** The number of queued bytes above which a stream's writer must pause. It resumes at `lowWaterBytes`. */
 const highWaterBytes = 256 * 1024;
 const lowWaterBytes = 64 * 1024;
-/** Frames that exist already are written in pieces of about this size. */
+/** The amount of buffered output at which the sender is flushed while a stream's queued data is being sent. */
 const queuedWriteBytes = 256 * 1024;
-/** A frame of a run; every peer takes one of this size. */
+/** The maximum frame size for a run of messages. It is HTTP/2's default, which every peer accepts. */
 const runFrameBytes = defaultMaxFrameBytes;
 
-/** The receiver of a request: it gets the message's bytes as they arrive. */
+/** Receives the body and the events of a stream as they arrive. */
 export interface StreamReceiver {
-  /** A fragment of the body: `bytes[start, end)`. It counts against the stream's window until `stream.consumed`. */
+  /**
+   * Called with a fragment of the body, `bytes[start, end)`. The fragment counts against the stream's flow-control
+   * window until `stream.consumed` is called.
+   */
   onData(bytes: Buffer, start: number, end: number): void;
-  /** The request has arrived whole. */
+  /** Called when the peer has sent the whole body. */
   onEnd(): void;
-  /** Called when the stream ends before its answer is complete: the peer reset it, or the connection was lost. */
+  /** Called if the stream ends before its response is complete, because it was reset or the connection was lost. */
   onClosed(): void;
-  /** Called when the stream can take data again, after {@link Http2Stream.writable} was false. */
+  /** Called when the stream can accept data again, after {@link Http2Stream.writable} was false. */
   onWritable(): void;
-  /** Whether the request is a stream that may take any time. Otherwise it must be complete soon. */
+  /**
+   * True if the request is a stream that may stay open indefinitely. Any other request is reset if it is not complete
+   * in time.
+   */
   readonly takesStream?: boolean;
 }
 
 /**
- * Why an answer did not come to its end.
- * - `refused`: the server has not looked at the request
- * - `reset`: the server gave up the stream
- * - `lost`: the connection ended, or never came to be
- * - `broken`: the server broke a rule
+ * The reason why a client did not receive a complete response.
+ * - `refused`: the server did not process the request.
+ * - `reset`: the server reset the stream.
+ * - `lost`: the connection was closed, or could not be established.
+ * - `broken`: the server violated the protocol.
  */
 export type Ending =
   | { readonly kind: 'refused'; readonly reason: string }
@@ -57,18 +63,18 @@ export type Ending =
   | { readonly kind: 'lost'; readonly error: Error }
   | { readonly kind: 'broken'; readonly error: ConnectionError };
 
-/** The connection, as far as a stream needs it. */
+/** The part of a connection's interface that its streams use. */
 export interface StreamOwner {
   readonly socket: Duplex;
-  /** Bytes that arrived and that nobody has taken yet, over all streams. */
+  /** The number of bytes that were received but not yet consumed, summed over all streams. */
   heldBytes: number;
-  /** The stream is over. */
+  /** Removes a stream from the connection after the stream has ended. */
   forget(stream: Http2Stream): void;
-  /** We ended a stream that its client may still send on. */
+  /** Records that this side reset a stream, for which the peer may still send frames. */
   endedEarly(stream: Http2Stream): void;
   /** Registers a stream to be notified when it may write again. */
   waitForCapacity(stream: Http2Stream): void;
-  /** Notifies the stream if it may write again. */
+  /** Resumes a paused stream if it can write again. */
   offerCapacity(stream: Http2Stream): void;
 }
 
@@ -76,30 +82,36 @@ export class Http2Stream<Receiver extends StreamReceiver = StreamReceiver> {
   readonly id: number;
   readonly connection: StreamOwner;
   receiver: Receiver | undefined;
-  /** The peer's window for this stream. */
+  /** The peer's remaining flow-control window for this stream. */
   windowBytes: number;
-  /** Whether the peer, and whether this side, has sent everything. The stream is over when both have. */
+  /**
+   * True once the peer has finished sending. `localEnded` is the same for this side, and the stream is closed when both
+   * are true.
+   */
   remoteEnded = false;
   localEnded = false;
-  /** Bytes of the body that are still to come, when the client said how many. */
+  /** The number of body bytes still expected, if the client sent a `content-length` header. */
   expectedBytes: number | undefined;
-  /** Bytes that arrived and that nobody has taken yet. */
+  /** The number of bytes that were received on this stream but not yet consumed. */
   heldBytes = 0;
   headersSent = false;
-  /** Called once when the stream is over: its answer has left, or nobody waits for it any more. */
+  /** Called once when the stream closes, either because its response was sent or because it was canceled. */
   onOver: (() => void) | undefined;
-  /** Why a request did not come to its end; set before `onClosed`, at a client. */
+  /** On a client, the reason why the request failed. It is set before the receiver's `onClosed` is called. */
   ending: Ending | undefined;
   /** The number of queued frames that were sent so far. */
   sentFrames = 0;
   readonly #sender: Sender;
-  /** The bytes that the peer may still send, and those of its window that are to be given back. */
+  /**
+   * The number of bytes that the peer may still send on this stream. `#owedBytes` were consumed but not yet returned in
+   * a WINDOW_UPDATE.
+   */
   #creditBytes = streamWindowBytes;
   #owedBytes = 0;
   #queue: Uint8Array[] | undefined;
   #queueOffset = 0;
   #queuedBytes = 0;
-  /** Sends the end once nothing waits. */
+  /** The deferred action that ends the stream once all queued data has been sent. */
   #sendDueEnd: (() => void) | undefined;
   #paused = false;
 
@@ -115,35 +127,40 @@ export class Http2Stream<Receiver extends StreamReceiver = StreamReceiver> {
     return !this.localEnded;
   }
 
-  /** Counts bytes that arrive; false when they are more than allowed. */
+  /** Charges received bytes to the stream's flow-control window. Returns false if the peer exceeded the window. */
   arrived(bytes: number): boolean {
     this.#creditBytes -= bytes;
     this.heldBytes += bytes;
     return this.#creditBytes >= 0;
   }
 
-  /** Counts memory that a request takes beyond the bytes that arrived. It is held until `released`. */
+  /**
+   * Counts additional memory that a request uses beyond its received bytes, for example after decompression. It is
+   * counted until `released` is called.
+   */
   hold(bytes: number): void {
     if (this.localEnded && this.remoteEnded) return;
     this.heldBytes += bytes;
     this.connection.heldBytes += bytes;
   }
 
-  /** The receiver has taken bytes, and more may come. */
+  /** Marks received bytes as consumed. This releases them from the memory limit and lets the peer send more. */
   consumed(bytes: number): void {
     this.released(bytes);
     this.credit(bytes);
   }
 
-  /** Bytes no longer count as held. */
+  /** Stops counting bytes toward the connection's memory limit. */
   released(bytes: number): void {
-    // The bytes of a closed stream were already released when it closed.
+    // Release at most `heldBytes`, because a closed stream's bytes were already released when it closed.
     const held = Math.min(bytes, this.heldBytes);
     this.heldBytes -= held;
     this.connection.heldBytes -= held;
   }
 
-  /** Lets the peer send as many bytes more. */
+  /**
+   * Returns bytes to the stream's receive window. A WINDOW_UPDATE is sent once half of the window has been returned.
+   */
   credit(bytes: number): void {
     this.#owedBytes += bytes;
     if (this.#owedBytes < streamWindowBytes >> 1 || this.remoteEnded) return;
@@ -158,14 +175,14 @@ export class Http2Stream<Receiver extends StreamReceiver = StreamReceiver> {
     this.#sender.headers(this.id, block, { end: false });
   }
 
-  /** A message with gRPC's prefix of five bytes. */
+  /** Sends a gRPC message, adding the five-byte prefix. */
   sendMessage(message: Uint8Array): void {
     if (this.localEnded) return;
     if (this.#takes(message)) this.#writeMessage(message, 0);
     else this.#enqueue(prefixOf(message.length), message);
   }
 
-  /** The last message of a request, and its end: in one frame, if it fits. */
+  /** Sends the last message of a request and ends the request. Both go in a single frame if the message fits. */
   sendLastMessage(message: Uint8Array): void {
     if (this.localEnded) return;
     if (this.#takes(message)) {
@@ -177,7 +194,7 @@ export class Http2Stream<Receiver extends StreamReceiver = StreamReceiver> {
     this.endRequest();
   }
 
-  /** Whether a message can leave now, in one frame. */
+  /** Returns true if a message can be sent immediately in a single frame. */
   #takes({ length }: Uint8Array): boolean {
     const { windowBytes, maxFrameBytes } = this.#sender;
     return !this.#queue && messagePrefixBytes + length <= Math.min(this.windowBytes, windowBytes, maxFrameBytes);
@@ -197,17 +214,20 @@ export class Http2Stream<Receiver extends StreamReceiver = StreamReceiver> {
     sender.flushIfLarge();
   }
 
-  /** Bytes of an answer that is no gRPC message. */
+  /** Sends raw body bytes of a plain HTTP response, without a gRPC prefix. */
   sendBody(pieces: readonly Uint8Array[]): void {
     if (!this.localEnded) this.#enqueue(...pieces);
   }
 
-  /** One message that is made of several pieces. @param length of all of them */
+  /**
+   * Sends one gRPC message that consists of several buffers.
+   * @param length the total size of all parts
+   */
   sendParts(parts: readonly Uint8Array[], length: number): void {
     if (!this.localEnded) this.#enqueue(prefixOf(length), ...parts);
   }
 
-  /** Messages that are alike, each with gRPC's prefix. */
+  /** Sends a run of gRPC messages that differ only in a few bytes, adding the prefix to each. */
   sendRun(run: EncodedRun): void {
     if (this.localEnded) return;
     const sender = this.#sender;
@@ -229,7 +249,7 @@ export class Http2Stream<Receiver extends StreamReceiver = StreamReceiver> {
     sender.flushIfLarge();
   }
 
-  /** A whole answer of one message. */
+  /** Sends a complete response that consists of headers, one message and trailers. */
   sendAnswer(head: Uint8Array, message: Uint8Array, trailers: Uint8Array): void {
     const length = messagePrefixBytes + message.length;
     const sender = this.#sender;
@@ -245,14 +265,17 @@ export class Http2Stream<Receiver extends StreamReceiver = StreamReceiver> {
     this.connection.forget(this);
   }
 
-  /** The end of the answer. Without a message before, the block is all of it. */
+  /**
+   * Sends the trailers and ends the response, after any queued data. If no headers were sent yet, `block` is the entire
+   * response.
+   */
   sendTrailers(block: Uint8Array): void {
     if (this.localEnded) return;
     if (this.#queue) this.#sendDueEnd = () => this.#sendEnd(block);
     else this.#sendEnd(block);
   }
 
-  /** The end of an answer without trailers. */
+  /** Ends a response that has no trailers, after any queued data. */
   endAnswer(): void {
     if (this.localEnded) return;
     if (this.#queue) {
@@ -263,7 +286,7 @@ export class Http2Stream<Receiver extends StreamReceiver = StreamReceiver> {
     this.#answered();
   }
 
-  /** The end of a request; its answer may go on. */
+  /** Half-closes the stream on a client, after any queued data. The response can still be received. */
   endRequest(): void {
     if (this.localEnded) return;
     if (this.#queue) {
@@ -274,7 +297,7 @@ export class Http2Stream<Receiver extends StreamReceiver = StreamReceiver> {
     this.#sender.begin(FrameType.DATA, Flag.END_STREAM, this.id, 0);
   }
 
-  /** Ends the stream at once, both ways. */
+  /** Sends RST_STREAM and closes the stream immediately in both directions. */
   reset(code: ErrorCode): void {
     if (this.localEnded && this.remoteEnded) return;
     this.#sender.words(FrameType.RST_STREAM, 0, this.id, code);
@@ -282,12 +305,12 @@ export class Http2Stream<Receiver extends StreamReceiver = StreamReceiver> {
     this.connection.forget(this);
   }
 
-  /** Bytes that wait for a window. */
+  /** The number of outgoing bytes that are queued because of flow control or a congested socket. */
   get queuedBytes(): number {
     return this.#queuedBytes;
   }
 
-  /** False when the writer is to pause until `onWritable`. */
+  /** False if the writer must pause. The receiver's `onWritable` is then called when it can continue. */
   get writable(): boolean {
     if (this.#queuedBytes <= highWaterBytes && !this.#sender.congested) return true;
     if (!this.#paused) this.connection.waitForCapacity(this);
@@ -295,7 +318,7 @@ export class Http2Stream<Receiver extends StreamReceiver = StreamReceiver> {
     return false;
   }
 
-  /** Notifies the receiver if it may write again. Returns whether it did. */
+  /** Calls the receiver's `onWritable` if the stream can accept data again. Returns true if it did so. */
   resumeIfWritable(): boolean {
     if (this.#queuedBytes > lowWaterBytes || this.#sender.congested) return false;
     this.#paused = false;
@@ -303,10 +326,11 @@ export class Http2Stream<Receiver extends StreamReceiver = StreamReceiver> {
     return true;
   }
 
-  /** Sends one frame of what waits; false when the window or the socket takes none. */
+  /** Sends one frame of the queued data. Returns false if a closed window or a congested socket prevents it. */
   sendQueuedFrame(): boolean {
     const sender = this.#sender;
-    // Otherwise each update of the connection's window would visit all streams that can't send (CVE-2019-9511).
+    // Remove a stream whose own window is closed from the blocked set. Otherwise every update of the connection's
+    // window would visit all streams that cannot send (CVE-2019-9511).
     if (this.windowBytes <= 0) sender.unblock(this);
     if (sender.congested) return false;
     const length = Math.min(this.#queuedBytes, this.windowBytes, sender.windowBytes, sender.maxFrameBytes);
@@ -323,7 +347,10 @@ export class Http2Stream<Receiver extends StreamReceiver = StreamReceiver> {
     return true;
   }
 
-  /** @returns false for a window that is too large. */
+  /**
+   * Adjusts the stream's send window by `bytes`, and sends queued data.
+   * @returns false if the window now exceeds the maximum size
+   */
   widen(bytes: number): boolean {
     this.windowBytes += bytes;
     if (this.windowBytes > maxWindowBytes) return false;
@@ -332,7 +359,7 @@ export class Http2Stream<Receiver extends StreamReceiver = StreamReceiver> {
     return true;
   }
 
-  /** Nothing more is sent or heard. */
+  /** Marks the stream as ended in both directions, and discards its queued data. */
   close(): void {
     this.localEnded = true;
     this.remoteEnded = true;
@@ -351,7 +378,7 @@ export class Http2Stream<Receiver extends StreamReceiver = StreamReceiver> {
 
   #answered(): void {
     this.localEnded = true;
-    // The client need not send the rest of its request.
+    // If the request is still incomplete, reset the stream with NO_ERROR, so that the client stops sending it.
     if (!this.remoteEnded) {
       this.#sender.words(FrameType.RST_STREAM, 0, this.id, ErrorCode.NO_ERROR);
       this.connection.endedEarly(this);
@@ -395,7 +422,7 @@ export class Http2Stream<Receiver extends StreamReceiver = StreamReceiver> {
   }
 }
 
-/** Larger ones are not written in one go. */
+/** The maximum message size for the fast path of `sendAnswer`, which writes a whole response in one step. */
 const maxAnswerBytes = 8 * 1024;
 
 function prefixOf(length: number): Buffer {

@@ -1,4 +1,7 @@
-/** Servers run every streaming handler in the push form, in which it writes to a sink. */
+/**
+ * Adapts streaming handlers to the push form, in which a handler writes its responses to a sink instead of yielding
+ * them. The servers run every streaming handler in this form.
+ */
 import {
   type BidiHandler,
   type PushHandler,
@@ -19,7 +22,7 @@ type IterableHandler = (
   context: Parameters<PushHandler<unknown, unknown>>[2],
 ) => AsyncIterable<unknown>;
 
-/** Adapts any streaming handler to the push form. */
+/** Converts any streaming handler to a push handler, which writes its responses to a sink. */
 export function toPushHandler(handler: StreamHandler): PushHandler<unknown, unknown> {
   if (handler instanceof Pushed) return handler.handler as PushHandler<unknown, unknown>;
   const iterate = handler as IterableHandler;
@@ -32,7 +35,7 @@ export function toPushHandler(handler: StreamHandler): PushHandler<unknown, unkn
   };
 }
 
-/** Runs a handler. An exception ends its call. */
+/** Runs a push handler. If the handler throws or rejects, the call ends with that error. */
 export function runPushed(
   handler: PushHandler<unknown, unknown>,
   call: {

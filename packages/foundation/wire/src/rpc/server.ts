@@ -1,4 +1,4 @@
-/** The interface of a gRPC server for service tables. */
+/** Defines the interface and options that both gRPC server implementations (built-in and grpc-js) share. */
 import type { Duplex } from 'node:stream';
 import type { HttpHandler } from './http-exchange.ts';
 import type { CallContext, Handlers, Method, ServiceTable } from './service.ts';
@@ -17,15 +17,18 @@ export interface CallObserver {
 }
 
 export interface RpcServerOptions {
-  /** Largest message accepted, in bytes, also after decompression. Default: 4 MiB. */
+  /** The maximum size of a received message in bytes, both before and after decompression. Default: 4 MiB. */
   readonly maxReceiveBytes?: number;
   /** Maximum number of concurrent calls per connection. Default: 100,000. */
   readonly maxConcurrentStreams?: number | undefined;
   /** Idle time before a client is pinged. Default: two hours. */
   readonly keepaliveMs?: number;
-  /** Timeout of a ping. Default: 20 seconds. */
+  /** The time to wait for the acknowledgment of a keepalive ping. Default: 20 seconds. */
   readonly keepaliveTimeoutMs?: number;
-  /** A client that repeatedly pings more often than this is disconnected. Default: five seconds. Ignored by grpc-js. */
+  /**
+   * The minimum interval between a client's pings. A client that repeatedly pings more often is disconnected. Default:
+   * five seconds. Ignored by grpc-js.
+   */
   readonly minPingIntervalMs?: number;
   /**
    * Approximate timeout for an idle connection, an incomplete request or an unread response. Default: none. Ignored by
@@ -33,8 +36,9 @@ export interface RpcServerOptions {
    */
   readonly staleMs?: number;
   /**
-   * Called with a call's headers, before its body is read; throws an RpcError to reject it. The returned function is
-   * called when the response was sent or the call was cancelled. Ignored by grpc-js.
+   * An admission hook that is called with each call's headers, before the body is read. It throws an RpcError to reject
+   * the call. The function that it returns is called when the response has been sent or the call is canceled. Ignored
+   * by grpc-js.
    */
   readonly admit?: (
     context: CallContext,
@@ -43,12 +47,14 @@ export interface RpcServerOptions {
   ) => () => void;
   /** Handles non-gRPC requests, which are otherwise rejected. Ignored by grpc-js. */
   readonly onRequest?: HttpHandler;
-  /** Called with every error that is not an RpcError, and with the method's path. */
+  /** Called with the method's path and the error whenever a handler throws something other than an RpcError. */
   readonly onBug?: (path: string, error: unknown) => void;
-  /** Called with the length of each message, without its framing. */
+  /**
+   * Called with the size of each received message, excluding the gRPC prefix. `onSent` does the same for sent messages.
+   */
   readonly onReceived?: (bytes: number) => void;
   readonly onSent?: (bytes: number) => void;
-  /** Called once for each implemented method. */
+  /** Creates the observer for a method's calls. It is called once for each method that has a handler. */
   readonly observe?: (method: Method) => CallObserver;
 }
 
@@ -56,10 +62,10 @@ export interface RpcServer {
   /** Adds the implementation of a service. Methods without a handler return UNIMPLEMENTED. */
   add<T extends ServiceTable>(table: T, handlers: Handlers<T>): void;
   /**
-   * Serves an HTTP/2 connection from its first byte, and takes ownership of the socket.
-   * @param limits replace the server's own for this connection. Ignored by grpc-js.
+   * Serves an HTTP/2 connection, starting with its preface, and takes ownership of the socket.
+   * @param limits overrides the server's limits for this connection. Ignored by grpc-js.
    */
   accept(socket: Duplex, limits?: { readonly maxConcurrentStreams: number }): void;
-  /** Stops accepting calls, gives running ones `graceMs` to finish, and then closes all connections. */
+  /** Stops accepting calls, gives the calls in progress `graceMs` to finish, and then closes all connections. */
   close(graceMs: number): Promise<void>;
 }

@@ -1,9 +1,10 @@
 /**
- * Service tables and their handlers. A service is data (paths and codecs); its implementation is a table of plain,
- * transport-independent functions. `server.ts` mounts a table, and `client.ts` calls one.
+ * Defines service tables and the types of their handlers. A service table is plain data that lists the path and codecs
+ * of each gRPC method. A service's implementation is a matching table of functions that do not depend on the transport.
+ * `server.ts` serves a table, and `client.ts` makes calls to it.
  */
 
-/** Bytes ↔ message of one direction of a method. */
+/** Encodes and decodes either the request or the response message of a method. */
 export interface Codec<In, Out> {
   encode(message: In): Uint8Array;
   decode(bytes: Uint8Array): Out;
@@ -19,17 +20,18 @@ export interface UnaryMethod<ReqIn, Req, ResIn, Res> extends MethodBase<ReqIn, R
   readonly kind: 'unary';
 }
 
-/** One request, a stream of responses. */
+/** A server-streaming method, which takes one request and returns a stream of responses. */
 export interface ServerStreamMethod<ReqIn, Req, ResIn, Res> extends MethodBase<ReqIn, Req, ResIn, Res> {
   readonly kind: 'serverStream';
 }
 
-/** Bidirectional streaming. */
+/** A bidirectional streaming method, which takes a stream of requests and returns a stream of responses. */
 export interface BidiMethod<ReqIn, Req, ResIn, Res> extends MethodBase<ReqIn, Req, ResIn, Res> {
   readonly kind: 'bidi';
 }
 
-// A table holds methods of many message types: only `any` is assignable both ways here.
+// A table mixes methods with different message types. Those types are both inputs and outputs, so only `any` fits all
+// of them.
 /* oxlint-disable typescript/no-explicit-any */
 export type Method =
   | UnaryMethod<any, any, any, any>
@@ -37,54 +39,64 @@ export type Method =
   | BidiMethod<any, any, any, any>;
 /* oxlint-enable typescript/no-explicit-any */
 
-/** Method name → method. */
+/** The methods of a gRPC service, keyed by method name. */
 export type ServiceTable = Readonly<Record<string, Method>>;
 
-/** A pre-encoded response, for messages that are sent on many calls. */
+/** A response that is already encoded, so that the same message can be sent on many calls without encoding it again. */
 export class Encoded {
-  /** The pieces of the response, in order. */
+  /** The buffers that make up the encoded response, in order. */
   readonly parts: readonly Uint8Array[];
 
   constructor(...parts: readonly Uint8Array[]) {
     this.parts = parts;
   }
 
-  /** The whole response. Several parts are copied into one buffer. */
+  /** The whole encoded response as one buffer. This makes a copy if there are several parts. */
   get bytes(): Uint8Array {
     const [first] = this.parts;
     return first && this.parts.length === 1 ? first : Buffer.concat(this.parts);
   }
 }
 
-/** Consecutive pre-encoded responses that share a prefix and a suffix. */
+/**
+ * A sequence of encoded responses that share a prefix and a suffix. Response `i` is `head`, then `middles[i]`, then
+ * `tail`.
+ */
 export interface EncodedRun {
   readonly head: Uint8Array;
-  /** The few bytes that differ between the responses. */
+  /** One entry per response, with the few bytes in which the responses differ. */
   readonly middles: readonly Uint8Array[];
   readonly tail: Uint8Array;
 }
 
-/** The identity that a TLS client certificate proved. */
+/** The identity from a verified TLS client certificate. */
 export interface ClientCertificate {
   readonly commonName: string;
   readonly organizations: readonly string[];
-  /** Expiry in milliseconds since the epoch. A connection may outlive its client's certificate. */
+  /** The certificate's expiry time, in milliseconds since the epoch. A connection can stay open beyond it. */
   readonly validUntilMs: number;
-  /** The whole certificate. Absent where there is no TLS, as in a simulation. */
+  /** The DER-encoded certificate. It is absent when no real TLS is used, as in a simulation. */
   readonly der?: Uint8Array;
 }
 
-/** The context of a call, for its handler. */
+/** Information about a call, which is passed to the call's handler. */
 export interface CallContext {
-  /** Aborted when the client cancelled, the deadline passed, the connection ended or the server stops. */
+  /**
+   * A signal that is aborted when the client cancels, the deadline passes, the connection closes or the server stops.
+   */
   readonly signal: AbortSignal;
-  /** The first value of a metadata key (lower case), or undefined. */
+  /**
+   * Returns the first value of a request metadata key, or undefined if there is none. The key must be in lower case.
+   */
   metadata(key: string): string | undefined;
-  /** The encoded request; empty for client-streaming methods. Valid for the whole call. */
+  /**
+   * The encoded request message, which stays valid for the whole call. It is empty for a method with streaming
+   * requests.
+   */
   readonly requestBytes: Uint8Array;
-  /** Remote address, for logs. */
+  /** The client's address, for logging. */
   readonly peer: string;
-  /** Set on a TLS connection whose client certificate was verified. */
+  /** The client's identity if the connection uses TLS with a verified client certificate, and undefined otherwise. */
   readonly clientCertificate: ClientCertificate | undefined;
 }
 
@@ -99,13 +111,13 @@ export type BidiHandler<Req, ResIn> = (
 ) => AsyncIterable<ResIn | Encoded>;
 
 /**
- * The requests of a pushed stream: iterate them, or take each as it arrives without a promise for each. Use only one of
- * the two ways, and only once.
+ * The incoming requests of a bidirectional call with a push handler. Read them either by async iteration or with
+ * `forEach`, which avoids a promise per request. Use only one of the two, and only once.
  */
 export interface RequestStream<Req> extends AsyncIterable<Req> {
   /**
-   * Calls `take` with each request, in order and possibly before it returns. Resolves at the end of the requests or of
-   * the call; rejects with what `take` throws, or when a request can't be read.
+   * Calls `take` with each request in order, possibly before `forEach` returns. Resolves when the requests or the call
+   * end. Rejects if `take` throws or a request cannot be read.
    */
   forEach(take: (request: Req) => void): Promise<void>;
 }
@@ -113,24 +125,27 @@ export interface RequestStream<Req> extends AsyncIterable<Req> {
 /** The sink for a push handler's responses. The methods never throw, and do nothing after the call has ended. */
 export interface ResponseSink<ResIn> {
   /**
-   * Sends a response. Returns false when the client reads too slowly. The caller must then wait for {@link drained},
-   * because further writes are kept in memory. The bytes of an {@link Encoded} must not be modified afterwards.
+   * Sends a response. Returns false if the client is reading too slowly. The caller must then wait for {@link drained},
+   * because further writes are buffered in memory. The bytes of an {@link Encoded} must not be modified afterwards.
    */
   write(response: ResIn | Encoded): boolean;
   /**
-   * Writes several similar responses. Present where that is cheaper than separate calls of {@link write}. Pass at most
-   * a few tens of KiB.
+   * Sends several similar responses together. A sink implements it only if that is cheaper than separate {@link write}
+   * calls. Pass at most a few tens of KiB.
    */
   writeRun?(run: EncodedRun): boolean;
-  /** Resolves when the backlog is small again, or when the call is over. */
+  /** Resolves when the write buffer has drained enough to write again, or when the call has ended. */
   drained(): Promise<void>;
-  /** Ends the call after the pending writes, with OK or the status of `error`. Only the first call counts. */
+  /**
+   * Ends the call after the pending writes, with the status OK or the status of `error`. Only the first call to `end`
+   * has an effect.
+   */
   end(error?: Error): void;
 }
 
 /**
- * A streaming handler that writes to a sink, without a promise per message. The call lasts until `sink.end`, which must
- * follow soon after `context.signal` is aborted. An exception or a rejected promise also ends it.
+ * A streaming handler that writes its responses to a sink, which avoids a promise per message. The call lasts until the
+ * handler calls `sink.end`, throws or rejects. The handler must end the call soon after `context.signal` is aborted.
  */
 export type PushHandler<Input, ResIn> = (
   input: Input,
@@ -138,7 +153,7 @@ export type PushHandler<Input, ResIn> = (
   context: CallContext,
 ) => Promise<void> | void;
 
-/** A handler in the push form; created by {@link pushStreamHandler}. */
+/** A wrapper that marks a handler as a {@link PushHandler}. Create it with {@link pushStreamHandler}. */
 export class Pushed<Input, ResIn> {
   readonly handler: PushHandler<Input, ResIn>;
 
@@ -148,14 +163,18 @@ export class Pushed<Input, ResIn> {
 }
 
 /**
- * Registers a stream's handler in the push form: `Watch: pushStreamHandler((requests, sink, context) => …)`. The input is the request
- * of a server stream and the {@link RequestStream} of a bidirectional one.
+ * Marks a streaming handler as one that writes to a sink: `Watch: pushStreamHandler((requests, sink, context) => …)`.
+ * The first argument is the request for a server-streaming method, or the {@link RequestStream} for a bidirectional
+ * method.
  */
 export function pushStreamHandler<Input, ResIn>(handler: PushHandler<Input, ResIn>): Pushed<Input, ResIn> {
   return new Pushed(handler);
 }
 
-/** The function that implements a method. A stream's handler must end soon after `context.signal` is aborted. */
+/**
+ * The type of the handler that implements method `M`. A streaming handler must finish soon after `context.signal` is
+ * aborted.
+ */
 export type HandlerOf<M> =
   M extends UnaryMethod<infer _ReqIn, infer Req, infer ResIn, infer _Res>
     ? UnaryHandler<Req, ResIn>
@@ -174,7 +193,7 @@ interface MessageClass<In, Out> {
   decode(bytes: Uint8Array): Out;
 }
 
-/** The codec of a generated message class. */
+/** Creates a codec from a generated protobufjs message class. */
 export function messageCodec<In, Out>(type: MessageClass<In, Out>): Codec<In, Out> {
   return {
     encode: (message) => type.encode(message).finish(),

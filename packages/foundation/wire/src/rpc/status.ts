@@ -1,4 +1,4 @@
-/** gRPC status codes, and the one error that carries a status over a call. */
+/** Defines the gRPC status codes, and `RpcError`, which carries a status from a handler to the client. */
 
 export const StatusCode = {
   OK: 0,
@@ -22,15 +22,18 @@ export const StatusCode = {
 
 export type StatusCode = (typeof StatusCode)[keyof typeof StatusCode];
 
-/** Trailers of a failed call; a key that ends in `-bin` holds bytes. */
+/** The trailing metadata of a failed call. A key that ends in `-bin` has a binary value. */
 export type Trailers = Readonly<Record<string, string | Uint8Array>>;
 
-/** A call that ended with a status other than OK: thrown by handlers, and by clients' calls. */
+/**
+ * The error for a call that ends with a status other than OK. Handlers throw it to set the status, and client calls
+ * throw it on failure.
+ */
 export class RpcError extends Error {
   override readonly name = 'RpcError';
   readonly status: StatusCode;
   readonly trailers: Trailers;
-  /** True if the call certainly reached no handler: it is safe to retry, even if it is not idempotent. */
+  /** True if the call definitely did not reach a handler, so it is safe to retry even if it is not idempotent. */
   readonly wasNeverSent: boolean;
 
   constructor(
@@ -45,12 +48,15 @@ export class RpcError extends Error {
   }
 }
 
-/** Whether something thrown is an {@link RpcError} with that status (or with any). */
+/** Returns true if `thrown` is an {@link RpcError} and, if `status` is given, has that status. */
 export function isRpcError(thrown: unknown, status?: StatusCode): thrown is RpcError {
   return thrown instanceof RpcError && (status === undefined || thrown.status === status);
 }
 
-/** The error of a cancelled call. @param error what its handler threw, if anything; that is never treated as a bug */
+/**
+ * Returns the error to record for a canceled call: `error` itself if it is an RpcError, and CANCELLED otherwise.
+ * @param error the error that the call's handler threw, if any. It is never treated as a bug.
+ */
 export function cancelledError(error?: unknown): RpcError {
   return error instanceof RpcError ? error : new RpcError(StatusCode.CANCELLED, 'context canceled', { cause: error });
 }

@@ -1,4 +1,4 @@
-/** Dials a channel's connection: over TCP or a Unix socket, in plaintext or with TLS. */
+/** Opens the socket for a gRPC channel, over TCP or a Unix socket, with or without TLS. */
 import { type Socket, connect as connectPlain, isIP } from 'node:net';
 import {
   type ConnectionOptions,
@@ -8,29 +8,29 @@ import {
   checkServerIdentity as defaultCheck,
 } from 'node:tls';
 
-/** TLS material, PEM. */
+/** The PEM-encoded CA bundle, client certificate and key for a channel's TLS connection. */
 export interface ChannelTls {
   readonly ca: string | Uint8Array;
   readonly cert?: string | Uint8Array;
   readonly key?: string | Uint8Array;
-  /** The name to verify instead of the target's host. */
+  /** The name to verify the server's certificate against, instead of the target's host. */
   readonly serverName?: string;
 }
 
-/** An existing TLS context. */
+/** TLS settings for a channel that use an existing `SecureContext` instead of PEM data. */
 export interface ChannelContext {
   readonly context: SecureContext;
   /** Returns an error if the server's certificate is not valid for `host`. Default: Node's own check. */
   readonly checkServerIdentity?: NonNullable<ConnectionOptions['checkServerIdentity']>;
-  /** Whether a CA of the context must have signed the server's certificate. Default: true. */
+  /** If true, the server's certificate must be signed by one of the context's CAs. Default: true. */
   readonly verifies?: boolean;
 }
 
 export type SocketAddress = { readonly host: string; readonly port: number } | { readonly path: string };
 
 /**
- * Returns a function that opens connections to a target.
- * @param target `host:port`, or `unix:PATH`
+ * Returns a function that opens a new connection to a target each time it is called.
+ * @param target the server's address, as `host:port` or `unix:PATH`
  */
 export function connectorTo(target: string, tls: ChannelTls | ChannelContext | undefined): () => Socket {
   const address = parseSocketAddress(target);
@@ -42,7 +42,7 @@ export function connectorTo(target: string, tls: ChannelTls | ChannelContext | u
   };
 }
 
-/** The options of `tls.connect` for a channel to `address`, without the address itself. */
+/** Returns the `tls.connect` options for a channel to `address`. The host and port are not included. */
 export function channelTlsOptions(address: SocketAddress, tls: ChannelTls | ChannelContext): ConnectionOptions {
   const { context, check, serverName, verifies } = 'context' in tls ? ofContext(tls) : ofMaterial(tls);
   const host = serverName ?? ('host' in address ? address.host : 'localhost');

@@ -1,4 +1,4 @@
-/** Server-side TLS: safe handshake options, and the identity in a client's certificate. */
+/** Helpers for TLS servers: safe handshake options, and reading the identity from a client certificate. */
 import { constants } from 'node:crypto';
 import type { Duplex } from 'node:stream';
 import type { TLSSocket } from 'node:tls';
@@ -7,24 +7,28 @@ import type { ClientCertificate } from '../rpc/service.ts';
 export type { ClientCertificate };
 
 /**
- * The `secureOptions` of every server that asks clients for certificates: exactly one full handshake for each
- * connection. A resumed session would reuse the verification of an old certificate. In a second handshake of TLS 1.2 a
- * client may show another certificate, while `socket.authorized` keeps its verdict on the first: the client could then
- * take any name.
+ * The `secureOptions` for every server that requests client certificates. They allow exactly one full handshake per
+ * connection. A resumed session would reuse the verification result of an old certificate. With TLS 1.2 renegotiation,
+ * a client could present a different certificate while `socket.authorized` still reflects the first, and so could claim
+ * any name.
  */
 export const oneHandshake: number = constants.SSL_OP_NO_TICKET | constants.SSL_OP_NO_RENEGOTIATION;
 
 const known = new WeakMap<TLSSocket, ClientCertificate | undefined>();
 
 /**
- * The subject of the client's certificate, whether or not it was verified (`socket.authorized`). Cached per connection.
+ * Returns the identity in the client's certificate, even if the certificate was not verified (check `socket.authorized`
+ * for that). The result is cached per connection.
  */
 export function shownCertificate(socket: TLSSocket): ClientCertificate | undefined {
   if (!known.has(socket)) known.set(socket, readClientCertificate(socket.getPeerCertificate()));
   return known.get(socket);
 }
 
-/** The names in the subject of a peer certificate, as Node reports it; undefined when there is none. */
+/**
+ * Extracts the subject names and expiry time from a peer certificate object of Node. Returns undefined if the client
+ * sent no certificate.
+ */
 export function readClientCertificate(
   certificate: ReturnType<TLSSocket['getPeerCertificate']>,
 ): ClientCertificate | undefined {
@@ -43,7 +47,10 @@ export function readClientCertificate(
   };
 }
 
-/** Checks a property, because `instanceof` would load `node:tls` in processes that use only plaintext. */
+/**
+ * Returns true for a TLS socket. It checks a property instead of using `instanceof`, which would load `node:tls` in
+ * processes that use only plaintext.
+ */
 export function isTlsSocket(socket: Duplex): socket is TLSSocket {
   return 'encrypted' in socket && socket.encrypted === true;
 }

@@ -1,4 +1,6 @@
-/** The certificates of a cluster as files in a directory of their own, which ends with the test. */
+/**
+ * Creates the certificates of a test cluster as files in a temporary directory, which is removed when the test ends.
+ */
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -7,9 +9,9 @@ import { type Authority, type CertificateRequest, type PairFiles, createAuthorit
 export interface CertificateFiles {
   readonly directory: string;
   readonly authority: Authority;
-  /** The CA's certificate, as a file. */
+  /** The path of the CA's certificate file. */
   readonly ca: string;
-  /** Makes a pair, or another one in its place. */
+  /** Issues a certificate and writes it and its key to files named after `name`. Existing files are overwritten. */
   make(name: string, request?: CertificateRequest): Promise<PairFiles>;
 }
 

@@ -1,5 +1,5 @@
-/** Throw-away certificates of throw-away CAs, PEM. */
-// The certificate library expects it to be there first.
+/** Creates throwaway CAs and certificates for tests, in PEM format. */
+// This import must come first, because the certificate library needs it when it loads.
 import 'reflect-metadata';
 import { webcrypto } from 'node:crypto';
 import { writeFile } from 'node:fs/promises';
@@ -15,20 +15,20 @@ export interface KeyPair {
 export interface CertificateRequest {
   readonly commonName?: string;
   readonly organization?: string;
-  /** Names and addresses that it is for. Default: 127.0.0.1. */
+  /** The DNS names and IP addresses that the certificate is valid for. Default: 127.0.0.1. */
   readonly hosts?: readonly string[];
-  /** When it ends, milliseconds from now. Default: a day. */
+  /** Milliseconds from now until the certificate expires. Default: one day. */
   readonly lifeMs?: number;
 }
 
 export interface Authority {
   readonly ca: string;
   issue(request: CertificateRequest): Promise<KeyPair>;
-  /** A list that takes back those certificates, PEM. */
+  /** Returns a certificate revocation list, in PEM format, that revokes the given certificates. */
   revoke(certificates: readonly string[]): Promise<string>;
 }
 
-/** A certificate and its key as files. */
+/** The paths of a certificate file and its key file. */
 export interface PairFiles {
   readonly cert: string;
   readonly key: string;
@@ -82,13 +82,13 @@ export async function createAuthority(commonName = 'test authority'): Promise<Au
           revocationDate: new Date(),
         })),
       });
-      // As Go and OpenSSL name it.
+      // `X509 CRL` is the PEM label that Go and OpenSSL expect.
       return x509.PemConverter.encode(list.rawData, 'X509 CRL');
     },
   };
 }
 
-/** Writes a pair as `<name>.crt` and `<name>.key`. */
+/** Writes a certificate and its key to `<name>.crt` and `<name>.key` in the directory, and returns the paths. */
 export async function writePair(directory: string, name: string, pair: KeyPair): Promise<PairFiles> {
   const files = { cert: join(directory, `${name}.crt`), key: join(directory, `${name}.key`) };
   await writeFile(files.key, pair.key, { mode: 0o600 });

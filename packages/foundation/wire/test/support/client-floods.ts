@@ -1,4 +1,7 @@
-/** The published attacks of an HTTP/2 client on a server, for any implementation and any listener. */
+/**
+ * Implements the published denial-of-service attacks of an HTTP/2 client on a server. They can be run against any
+ * server implementation and any listener.
+ */
 import { once } from 'node:events';
 import type { Socket } from 'node:net';
 import { hpackBomb } from './hostile-server.ts';
@@ -18,9 +21,12 @@ import {
 } from './raw-client.ts';
 
 export interface Flood {
-  /** The frames after the preface. `request` holds the header fields of a valid request to this listener. */
+  /**
+   * Returns the first frames to send after the connection preface. `request` holds the header fields of a valid request
+   * to the server under attack.
+   */
   readonly opening: (request: Fields) => readonly Buffer[];
-  /** The frames of one round. `id` is a new stream ID. */
+  /** Returns the frames to send in one round of the flood. `id` is an unused stream ID. */
   readonly round: (id: number, request: Fields) => readonly Buffer[];
   readonly rounds: number;
 }
@@ -34,7 +40,7 @@ const hundredRequests = (request: Fields): readonly Buffer[] =>
   Array.from({ length: 100 }, (_, i) => headers(2 * i + 1, request, whole));
 const field = block({ x: 'v'.repeat(100) });
 const malformed = { ':method': 'GET' };
-/** A flood stops sooner when the server disconnects. */
+/** The number of rounds of a long flood. The flood stops earlier if the server disconnects. */
 const many = 30_000;
 
 export const floodsOfClients = {
@@ -117,7 +123,8 @@ export async function sendFlood(socket: Socket, flood: Flood, request: Fields): 
   });
   const [first, ...opening] = flood.opening(request);
   socket.write(Buffer.concat([preface, first ?? settings()]));
-  // The server's limits bind a client once it has acknowledged them.
+  // Wait for the server's SETTINGS frame and acknowledge it, because the server's limits apply only after the
+  // acknowledgment.
   await once(socket, 'data');
   socket.write(Buffer.concat([frame(FrameType.SETTINGS, Flag.ACK, 0), ...opening]));
   const stop = { isOver: false };

@@ -1,4 +1,4 @@
-/** Servers that attack an HTTP/2 client, as a pod can when the kubelet probes it. */
+/** Implements servers that attack an HTTP/2 client, as a malicious pod could when the kubelet probes it. */
 import { once } from 'node:events';
 import { type AddressInfo, type Socket, createServer } from 'node:net';
 import { gzipSync } from 'node:zlib';
@@ -8,7 +8,7 @@ import type { Teardown } from './rpc-fixture.ts';
 /** The bytes that a server sends after the first call has arrived. */
 export interface HostileAnswer {
   readonly opening?: Buffer;
-  /** Sent again and again until the client closes the connection. */
+  /** Bytes that the server sends repeatedly until the client closes the connection. */
   readonly repeated?: Buffer;
 }
 
@@ -16,7 +16,10 @@ const responseFields = { ':status': '200', 'content-type': 'application/grpc' };
 const head = headers(1, responseFields);
 const trailers = headers(1, { 'grpc-status': '0' }, Flag.END_HEADERS | Flag.END_STREAM);
 
-/** A health response with the status SERVING, whose only field is repeated up to this size, compressed with gzip. */
+/**
+ * Returns a gzip-compressed gRPC health response with the status SERVING. Its only field is repeated until the
+ * uncompressed size is `bytes`.
+ */
 export function compressedHealthAnswer(bytes: number): HostileAnswer {
   const zipped = gzipSync(Buffer.alloc(bytes, Buffer.of(8, 1)));
   const body = message(zipped).fill(1, 0, 1);
@@ -25,10 +28,13 @@ export function compressedHealthAnswer(bytes: number): HostileAnswer {
   return { opening: Buffer.concat([...frames, trailers]) };
 }
 
-/** Adds a field of 4,000 bytes to the HPACK table, and then refers to it 10,000 times with one byte each. */
+/**
+ * A header block that adds a field of 4,000 bytes to the HPACK table, and then references the field 10,000 times with
+ * one byte each.
+ */
 export const hpackBomb = Buffer.concat([block({ x: 'v'.repeat(4000) }).fill(0x40, 0, 1), Buffer.alloc(10_000, 0xbe)]);
 
-/** The known floods, as far as a server can direct them at a client. */
+/** The known HTTP/2 flood attacks that a server can direct at a client. */
 export const floodsOfServers: Readonly<Record<string, HostileAnswer>> = {
   'pings (CVE-2019-9512)': { repeated: frame(FrameType.PING, 0, 0, Buffer.alloc(8)) },
   'priority changes (CVE-2019-9513)': { repeated: frame(FrameType.PRIORITY, 0, 1, Buffer.alloc(5)) },
@@ -48,7 +54,10 @@ export const floodsOfServers: Readonly<Record<string, HostileAnswer>> = {
   'informational responses': { repeated: headers(1, { ':status': '103' }) },
 };
 
-/** Listens on loopback, and gives each connection the answer. Returns the port. */
+/**
+ * Starts a server on loopback that sends `answer` in response to the first gRPC call on each connection. Returns the
+ * port.
+ */
 export async function serveHostileAnswer(t: Teardown, answer: HostileAnswer): Promise<number> {
   const sockets = new Set<Socket>();
   const server = createServer((socket) => {
@@ -69,7 +78,7 @@ export async function serveHostileAnswer(t: Teardown, answer: HostileAnswer): Pr
   return (server.address() as AddressInfo).port;
 }
 
-/** Writes the opening, and then the repeated bytes as fast as the socket takes them. */
+/** Writes `opening` once, and then writes `repeated` in a loop as fast as the socket accepts data. */
 export function sendAnswer(socket: Socket, { opening, repeated }: HostileAnswer): void {
   if (opening) socket.write(opening);
   if (!repeated) return;

@@ -1,4 +1,7 @@
-/** Decoded messages as data that compares: 64-bit numbers as text, bytes in base64, the defaults of what was not sent. */
+/**
+ * Converts a decoded protobuf message to plain data that tests can compare. 64-bit numbers become strings, bytes become
+ * base64, and fields that were not sent get their default values.
+ */
 import Long from 'long';
 
 export function plain(value: unknown): unknown {
@@ -7,7 +10,8 @@ export function plain(value: unknown): unknown {
   if (Array.isArray(value)) return value.map(plain);
   if (typeof value !== 'object' || value === null) return value;
   const names: string[] = [];
-  // Not the own ones alone: a message has its defaults from its prototype.
+  // `for … in` includes inherited properties, which is needed because a message inherits its default values from its
+  // prototype.
   for (const name in value) names.push(name);
   return Object.fromEntries(names.sort().map((name) => [name, plain(value[name as keyof typeof value])]));
 }

@@ -1,6 +1,8 @@
 /**
- * HTTP/2 by hand, for tests that say every byte: frames out of literals, and a connection to a server without a network between.
- * Reads only the header blocks that our server writes (literals and entries of the static table).
+ * A minimal HTTP/2 client for tests that control every byte. It builds frames from literal values, and connects to a
+ * server in memory, without a network.
+ *
+ * It decodes only the kinds of header block that our server writes (literals and entries of the static HPACK table).
  */
 import { Duplex } from 'node:stream';
 import type { RpcServer } from '@flotilla/wire';
@@ -64,10 +66,10 @@ export function settings(values: Readonly<Record<number, number>> = {}): Buffer 
 
 export type Fields = Readonly<Record<string, string>>;
 
-/** Floods send the same fields many thousand times. */
+/** A cache of encoded header blocks, because flood tests send the same fields many thousands of times. */
 const blocks = new WeakMap<Fields, Buffer>();
 
-/** Literals that are not indexed. */
+/** Encodes header fields as an HPACK block of literals without indexing. */
 export function block(fields: Fields): Buffer {
   const text = (value: string): Buffer => {
     if (value.length < 127) return Buffer.concat([Buffer.of(value.length), Buffer.from(value, 'latin1')]);
@@ -86,7 +88,7 @@ export const putFields: Fields = {
   te: 'trailers',
 };
 
-/** With gRPC's prefix. */
+/** Prepends gRPC's five-byte prefix (compression flag and length) to an encoded message. */
 export function message(bytes: Uint8Array): Buffer {
   return Buffer.concat([Buffer.of(0), words(bytes.length), bytes]);
 }
@@ -102,19 +104,25 @@ export function data(streamId: number, bytes: Uint8Array, flags: number = Flag.E
 }
 
 export interface RawConnection {
-  /** All that the server wrote. */
+  /** All frames that the server has written so far. */
   readonly frames: readonly Frame[];
   /** Whether the server has ended the connection. */
   readonly ended: boolean;
   send(...bytes: readonly Uint8Array[]): void;
-  /** Resolves when the condition holds; looks whenever the server writes. */
+  /**
+   * Resolves when the condition is true. The condition is checked again whenever the server writes or closes the
+   * connection.
+   */
   until(condition: (connection: RawConnection) => boolean): Promise<void>;
-  /** The frames of a stream. */
+  /** Returns the frames that the server has written on one stream. */
   of(streamId: number): readonly Frame[];
   close(): void;
 }
 
-/** @param stalled the server's writes are never taken. */
+/**
+ * Connects to the server through an in-memory socket.
+ * @param stalled if true, the client never reads, so the server's writes never complete
+ */
 export function connectRaw(server: RpcServer, { stalled = false }: { readonly stalled?: boolean } = {}): RawConnection {
   const frames: Frame[] = [];
   const lookers = new Set<() => void>();
@@ -180,12 +188,12 @@ export function readFrames(bytes: Buffer, frames: Frame[]): Buffer {
   return rest;
 }
 
-/** An answer, as far as it has come. */
+/** The part of a response that has arrived so far. */
 export interface Answer {
   readonly fields: Fields;
   readonly body: Buffer;
   readonly ended: boolean;
-  /** The code of RST_STREAM. */
+  /** The error code of the RST_STREAM frame, or undefined if the server has not reset the stream. */
   readonly reset: number | undefined;
 }
 
@@ -200,7 +208,7 @@ export function framesToAnswer(frames: readonly Frame[]): Answer {
   };
 }
 
-/** The code of the last GOAWAY. */
+/** Returns the error code of the last GOAWAY frame, or undefined if there is no such frame. */
 export function goAwayCode(frames: readonly Frame[]): number | undefined {
   return frames.findLast(({ type }) => type === FrameType.GOAWAY)?.payload.readUInt32BE(4);
 }

@@ -1,6 +1,7 @@
 /**
- * Ports for programs that must be told theirs before they listen. They lie below those that systems give to outgoing connections, so none
- * of these takes one meanwhile. No port is given out twice: the program that got it may not listen yet, or may be away for a while.
+ * Reserves ports for programs that must be configured with a port before they listen. The ports are below the ephemeral
+ * range, so no outgoing connection can take one in the meantime. No port is returned twice, because the program that
+ * got it may not be listening yet, or may be temporarily stopped.
  */
 import net from 'node:net';
 
@@ -23,7 +24,10 @@ export async function reservePort(): Promise<number> {
   }
 }
 
-/** Tests in other processes keep off a port while its name is taken. Linux frees such a name when this process ends. */
+/**
+ * Locks a port against tests in other processes, and returns false if another process holds the lock. The lock is an
+ * abstract Unix socket named after the port, which Linux releases when this process exits.
+ */
 async function claim(port: number): Promise<boolean> {
   if (process.platform !== 'linux') return true;
   return (await listening({ path: `\0flotilla-test-port-${port}` }))?.unref() !== undefined;
@@ -35,7 +39,7 @@ async function isFree(port: number): Promise<boolean> {
   return server !== undefined;
 }
 
-/** Undefined when somebody has the address. */
+/** Starts a server that listens on the address. Returns undefined if that fails because the address is in use. */
 function listening(address: net.ListenOptions): Promise<net.Server | undefined> {
   const server = net.createServer();
   return new Promise((resolve) => {

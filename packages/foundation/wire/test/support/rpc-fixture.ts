@@ -1,4 +1,7 @@
-/** A server of either kind with handlers for two services, and a client to it. */
+/**
+ * A test fixture that starts either gRPC server implementation with handlers for the KV and Watch services, and
+ * connects a client to it.
+ */
 import { type AddressInfo, type Server, createServer } from 'node:net';
 import {
   type Channel,
@@ -17,7 +20,7 @@ import {
   largestMessageBytes,
 } from '@flotilla/wire';
 
-/** As much of a test as a fixture needs. */
+/** The part of a tap test object that a fixture needs in order to register its cleanup. */
 export interface Teardown {
   teardown(callback: () => void | Promise<void>): void;
 }
@@ -34,7 +37,7 @@ export interface Bug {
 
 export interface Fixture {
   readonly server: RpcServer;
-  /** Takes connections, until it is closed. */
+  /** The TCP listener that accepts connections and passes them to `server`. */
   readonly listener: Server;
   readonly port: number;
   readonly channel: Channel;
@@ -43,7 +46,7 @@ export interface Fixture {
   readonly bugs: Bug[];
 }
 
-/** Everything ends with the test. */
+/** Starts a gRPC server with the given handlers and connects a client to it. Both are closed when the test ends. */
 export async function serve(
   test: Teardown,
   kind: RpcServerKind,
@@ -71,7 +74,7 @@ export async function serve(
   return { server, listener, port, channel, kv, watch, bugs };
 }
 
-/** Returns the status of a failed call, or the call's other outcome. */
+/** Awaits a call. Returns its gRPC status code if it fails with an RpcError, and otherwise its result or error. */
 export async function awaitCallStatus(call: Promise<unknown>): Promise<unknown> {
   try {
     return await call;
@@ -105,7 +108,7 @@ export async function collect<T>(responses: AsyncIterable<T>): Promise<T[]> {
   return all;
 }
 
-/** A promise with its switch. */
+/** Returns a promise together with the function that resolves it. */
 export function deferred<T = void>(): { readonly promise: Promise<T>; resolve(value: T): void } {
   let resolve: (value: T) => void = () => undefined;
   const promise = new Promise<T>((given) => {
