@@ -1,11 +1,14 @@
 /**
- * CRI v1's ImageService, with the standard's names. As in `cri.ts`, 64-bit counts that fit a `number` are numbers, and
- * nanoseconds are `bigint`.
+ * Declares the ImageService of CRI v1, with the names that the standard uses. As in `cri.ts`, 64-bit counts that fit a
+ * `number` are numbers, and nanoseconds are `bigint`.
  */
 import type { TargetCheck } from '@flotilla/base';
 import type { CallOptions, PodSandboxConfig } from './cri.ts';
 
-/** The name that stands for no image: the container runs the host's programs. This is our addition to CRI. */
+/**
+ * The image name that means "no image": the container runs programs from the host's filesystem. This is our addition to
+ * CRI.
+ */
 export const hostImage = 'none';
 
 export interface ImageSpec {
@@ -17,22 +20,27 @@ export interface Image {
   readonly id: string;
   readonly repo_tags: readonly string[];
   readonly repo_digests: readonly string[];
-  /** Bytes. */
+  /** The size of the image in bytes. */
   readonly size: number;
-  /** The image's default user: a uid, or else a name. */
+  /** The numeric ID of the image's default user. If the image gives a user name instead, `username` is set. */
   readonly uid?: { readonly value: number };
   readonly username: string;
-  /** Exempt from image garbage collection. */
+  /** True if the image is exempt from image garbage collection. */
   readonly pinned: boolean;
-  /** Not in CRI. True if it has a tag that was built or loaded, so that no registry may have it. Set by `listImages`. */
+  /**
+   * True if the image has a tag that was built or loaded locally, and so might not exist in any registry. Set by
+   * `listImages`. This is our addition to CRI.
+   */
   readonly isLocal?: boolean;
-  /** Not in CRI. */
+  /** The image's HEALTHCHECK instruction. This is our addition to CRI. */
   readonly healthcheck?: ImageHealthcheck | undefined;
-  /** Not in CRI: the VOLUME directories, as the image spells them. */
+  /**
+   * The directories of the image's VOLUME instructions, exactly as written in the image. This is our addition to CRI.
+   */
   readonly volumes?: readonly string[] | undefined;
 }
 
-/** Docker's HEALTHCHECK. 0 stands for the default. */
+/** The settings of Docker's HEALTHCHECK instruction. A value of 0 means that the default applies. */
 export interface ImageHealthcheck {
   readonly test: readonly string[];
   readonly intervalSeconds: number;
@@ -51,15 +59,18 @@ export interface AuthConfig {
   readonly registry_token?: string;
 }
 
-/** The API servers that serve a cluster's shared images, and a credential for them. This is our addition to CRI. */
+/**
+ * The API servers from which a node can pull the images shared within the cluster, and the credentials for those
+ * servers. This is our addition to CRI.
+ */
 export interface ImageServers {
-  /** `host:port`, in the order in which they are tried. */
+  /** The `host:port` addresses of the API servers, in the order in which they are tried. */
   readonly addresses: readonly string[];
-  /** PEM. */
+  /** The CA certificate, client certificate and client key, in PEM format. */
   readonly tls: { readonly ca: string; readonly cert: string; readonly key: string };
 }
 
-/** A source of an image other than its registry. */
+/** Identifies an image that is pulled from the cluster's API servers instead of from its registry. */
 export interface SharedSource {
   /** Digest of the image's manifest. */
   readonly digest: string;
@@ -71,12 +82,15 @@ export interface PullImageRequest {
   readonly auth?: AuthConfig;
   readonly sandbox_config?: PodSandboxConfig;
   readonly shared?: SharedSource;
-  /** Beyond CRI: each address that the pull dials must pass this check, except those of the registries that an administrator allows. */
+  /**
+   * A check that every address must pass before the pull connects to it. Registries that an administrator has allowed
+   * are exempt. This is our addition to CRI.
+   */
   readonly check?: TargetCheck | undefined;
 }
 
 export interface FilesystemUsage {
-  /** Nanoseconds since the epoch. */
+  /** The time of the measurement, in nanoseconds since the epoch. */
   readonly timestamp: bigint;
   readonly fs_id: { readonly mountpoint: string };
   readonly used_bytes: { readonly value: number };
@@ -87,14 +101,17 @@ export interface ImageService {
   listImages(request: { readonly filter?: { readonly image?: ImageSpec } }): Promise<{
     readonly images: readonly Image[];
   }>;
-  /** `image` is absent if the image is not present on the node. Without `verbose` it may lack its `healthcheck`. */
+  /**
+   * Returns the status of an image. `image` is absent if the image is not on the node. Unless `verbose` is set, the
+   * `healthcheck` field may be omitted.
+   */
   imageStatus(request: { readonly image: ImageSpec; readonly verbose?: boolean }): Promise<{ readonly image?: Image }>;
   /**
-   * Pulls an image. `image_ref` identifies it exactly, for `createContainer`.
+   * Pulls an image. The returned `image_ref` identifies the exact image, and can be passed to `createContainer`.
    * @throws OperatingError `IMAGE_NAME_INVALID`, `IMAGE_PULL_FAILED`, `REGISTRY_UNAVAILABLE`
    */
   pullImage(request: PullImageRequest, options?: CallOptions): Promise<{ readonly image_ref: string }>;
-  /** Succeeds if the image is not present. */
+  /** Removes an image. Also succeeds if the image is not present. */
   removeImage(request: { readonly image: ImageSpec }): Promise<void>;
   imageFsInfo(): Promise<{ readonly image_filesystems: readonly FilesystemUsage[] }>;
 }

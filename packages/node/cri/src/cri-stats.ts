@@ -1,21 +1,23 @@
 /**
- * Container resource usage, as in the statistics of CRI v1's RuntimeService. Counters are monotonic while a container
- * runs.
+ * Declares the types for container resource usage, modeled on the statistics of CRI v1's RuntimeService. Counters never
+ * decrease while a container runs.
  */
 import type { DirectoryUsage, NetworkInterfaceUsage } from '@flotilla/linux';
 import type { ContainerFilter, ContainerMetadata } from './cri.ts';
 
 export interface CpuUsage {
-  /** Nanoseconds since the epoch. */
+  /** The time of the measurement, in nanoseconds since the epoch. */
   readonly timestamp: bigint;
   /** Cumulative CPU time since the container started. */
   readonly usage_core_nano_seconds: { readonly value: bigint };
 }
 
 export interface MemoryUsage {
-  /** Nanoseconds since the epoch. */
+  /** The time of the measurement, in nanoseconds since the epoch. */
   readonly timestamp: bigint;
-  /** The memory that cannot be reclaimed without harm. Limits are compared with this. */
+  /**
+   * The bytes of memory that the kernel cannot easily reclaim. This is the value that is compared with memory limits.
+   */
   readonly working_set_bytes: { readonly value: number };
   readonly rss_bytes: { readonly value: number };
 }
@@ -29,11 +31,14 @@ export interface ContainerStats {
   };
   readonly cpu: CpuUsage;
   readonly memory: MemoryUsage;
-  /** The number of processes; 0 if the runtime does not count them. CRI reports this per pod. */
+  /**
+   * The number of processes in the container, or 0 if the runtime does not count them. Standard CRI reports this number
+   * per pod.
+   */
   readonly process_count: { readonly value: number };
   /**
-   * The pod's network interfaces, the same for all its containers. Absent if unknown or if pods share a network. CRI
-   * reports this per pod.
+   * The usage of the pod's network interfaces, which is the same for all containers of the pod. Absent if it is unknown
+   * or if pods share a network. Standard CRI reports this usage per pod.
    */
   readonly interfaces?: readonly NetworkInterfaceUsage[];
 }
@@ -44,10 +49,10 @@ export interface StatsService {
     readonly stats: readonly ContainerStats[];
   }>;
   /**
-   * Disk usage of the container's writable layer. CRI includes it in the statistics; here it is a separate call,
-   * because some runtimes must walk every file.
+   * Returns the disk usage of a container's writable layer. Standard CRI includes it in the container statistics. Here
+   * it is a separate call, because some runtimes must walk every file to measure it.
    */
   writableLayer(request: { readonly container_id: string }): Promise<DirectoryUsage>;
-  /** Not in CRI: the pids of a container's processes, as far as they are known. */
+  /** Returns the known PIDs of a container's processes. This is our addition to CRI. */
   processesOf(request: { readonly container_id: string }): readonly number[];
 }

@@ -1,9 +1,11 @@
 /**
- * The part of CRI v1's RuntimeService that the kubelet needs. Field names are the wire's, so that a gRPC client of
- * containerd has to map only enums and 64-bit numbers. Enum values are their names, and nanoseconds are `bigint`.
+ * Declares the part of CRI v1's RuntimeService that the kubelet needs. Fields have the same names as in the protocol,
+ * so a gRPC client of containerd has to convert only enums and 64-bit numbers. Enum values are represented by their
+ * names, and nanoseconds are `bigint`.
  *
- * Contract (tested by `runtimeCompliance`): stop and remove are idempotent; remove stops first; a container is EXITED
- * only when all its processes have exited and its log is complete.
+ * Every implementation keeps this contract, which `runtimeCompliance` tests: stop and remove calls are idempotent; a
+ * remove call stops the container or sandbox first; a container is EXITED only when all its processes have exited and
+ * its log is complete.
  */
 
 export interface KeyValue {
@@ -22,14 +24,20 @@ export interface PodSandboxMetadata {
 export type NamespaceMode = 'POD' | 'CONTAINER' | 'NODE' | 'TARGET';
 
 export interface NamespaceOption {
-  /** `POD` or `NODE`. */
+  /** The network namespace to use: `POD` or `NODE`. */
   readonly network?: NamespaceMode;
-  /** The PID namespace. `TARGET` means that of the container `target_id`. Default: the container's own. */
+  /**
+   * The PID namespace to use. `TARGET` means the PID namespace of the container `target_id`. Default: a new one for the
+   * container.
+   */
   readonly pid?: NamespaceMode;
-  /** `POD` or `NODE`. */
+  /** The IPC namespace to use: `POD` or `NODE`. */
   readonly ipc?: NamespaceMode;
   readonly target_id?: string;
-  /** The pod's own user namespace. Only for a runtime whose `userNamespaceProblem` finds none. Default: the node's. */
+  /**
+   * The ID mappings of a separate user namespace for the pod. Allowed only if the runtime's `userNamespaceProblem`
+   * returns undefined. Default: the pod uses the node's user namespace.
+   */
   readonly userns_options?: UserNamespaceOption;
 }
 
@@ -39,32 +47,50 @@ export interface IDMapping {
   readonly length: number;
 }
 
-/** CRI's `UserNamespace` with the mode `POD`. All of a container's mounts get these mappings too. */
+/**
+ * The ID mappings of a pod's user namespace (CRI's `UserNamespace` with the mode `POD`). They also apply to all mounts
+ * of the pod's containers.
+ */
 export interface UserNamespaceOption {
   readonly uids: readonly IDMapping[];
   readonly gids: readonly IDMapping[];
 }
 
-/** The paths by which a runtime with `ownUser` decides whether a container keeps the user's ids. */
+/**
+ * The input from which a rootless runtime (one with `ownUser`) decides whether a container runs in keep-id mode. In
+ * that mode, the host user's uid and gid map to the same numbers inside the container.
+ */
 export interface UserFiles {
-  /** The hostPaths of the whole pod. */
+  /** The paths of the hostPath volumes of all containers of the pod. */
   readonly host_paths: readonly string[];
-  /** The container's emptyDirs and provisioned volumes. The runtime may change the owners of their files. */
+  /**
+   * The paths of the container's emptyDir and provisioned volumes. The runtime may change the owners of the files in
+   * them.
+   */
   readonly volumes: readonly string[];
-  /** Those of `volumes` whose owners must not change while they have files or another container uses them. Default: none. */
+  /**
+   * The subset of `volumes` whose file owners must not be changed while the volume contains files or another container
+   * uses it. Default: none.
+   */
   readonly protected_volumes?: readonly string[] | undefined;
-  /** True if the pod asks for it for all its containers. */
+  /**
+   * True if the pod explicitly requests keep-id mode (the host user's uid and gid are the same inside the container)
+   * for all its containers.
+   */
   readonly is_requested: boolean;
   readonly fs_group?: number | undefined;
 }
 
 export interface SecurityProfile {
   readonly profile_type: 'RuntimeDefault' | 'Unconfined' | 'Localhost';
-  /** For `Localhost`: the profile's file below the node's directory of profiles (seccomp), or its name (AppArmor). */
+  /**
+   * Names the profile if `profile_type` is `Localhost`. For seccomp, this is a path relative to the node's profile
+   * directory. For AppArmor, it is the profile's name.
+   */
   readonly localhost_ref: string;
 }
 
-/** A container port. `host_port` is 0 if it is not exposed on the node. */
+/** A container port and its mapping to a port of the node. `host_port` is 0 if the port is not exposed on the node. */
 export interface PortMapping {
   readonly protocol: 'TCP' | 'UDP' | 'SCTP';
   readonly container_port: number;
@@ -72,7 +98,7 @@ export interface PortMapping {
   readonly host_ip: string;
 }
 
-/** For /etc/resolv.conf. */
+/** The DNS settings that are written to a pod's /etc/resolv.conf. */
 export interface DNSConfig {
   readonly servers: readonly string[];
   readonly searches: readonly string[];
@@ -82,35 +108,42 @@ export interface DNSConfig {
 export interface PodSandboxConfig {
   readonly metadata: PodSandboxMetadata;
   readonly hostname: string;
-  /** Directory of the logs of all containers of the pod; `log_path` of a container is relative to it. */
+  /**
+   * The directory for the logs of all containers of the pod. Each container's `log_path` is relative to this directory.
+   */
   readonly log_directory: string;
-  /** Default: the runtime's own. */
+  /** The pod's DNS settings. Default: the runtime's DNS settings. */
   readonly dns_config?: DNSConfig;
   readonly port_mappings: readonly PortMapping[];
   /**
-   * Not in CRI: true if the pod starts with several containers. Otherwise a runtime may skip what containers would
-   * share.
+   * True if the pod starts with more than one container. If it does not, a runtime may skip setting up the resources
+   * that containers would share. This is our addition to CRI.
    */
   readonly has_several_containers?: boolean;
-  /** Not in CRI: true if a container may keep the user's ids although it starts as root, and then needs its rights over the network. */
+  /**
+   * True if a container that starts as root may run in keep-id mode (the host user's uid and gid are the same inside
+   * the container). The pod's network namespace must then belong to the keep-id user namespace, so that the container's
+   * network capabilities are effective. This is our addition to CRI.
+   */
   readonly may_keep_ids?: boolean;
   readonly labels: Readonly<Record<string, string>>;
   readonly annotations: Readonly<Record<string, string>>;
   readonly linux?: {
     readonly security_context?: {
       readonly namespace_options?: NamespaceOption;
-      /** The sandbox may hold privileged containers. */
+      /** True if the sandbox may contain privileged containers. */
       readonly privileged?: boolean;
     };
     readonly sysctls?: Readonly<Record<string, string>>;
-    /** The limits of all containers together. */
+    /** The pod-level resource limits, which apply to all containers together. */
     readonly resources?: LinuxContainerResources;
   };
 }
 
 /**
- * Not in CRI: a sandbox has this annotation, with the value `true`, if its containers share its memory limit. Otherwise that
- * limit is the sum of theirs, and grows with them.
+ * An annotation that a sandbox has, with the value `true`, if its containers share a pod-level memory limit. Without
+ * the annotation, the sandbox's limit is the sum of the containers' limits, and is raised when those are raised. This
+ * is our addition to CRI.
  */
 export const sharedLimitsAnnotation = 'flotilla.pod.shares-limits';
 
@@ -120,7 +153,7 @@ export interface PodSandbox {
   readonly id: string;
   readonly metadata: PodSandboxMetadata;
   readonly state: PodSandboxState;
-  /** Nanoseconds since the epoch. */
+  /** The creation time, in nanoseconds since the epoch. */
   readonly created_at: bigint;
   readonly labels: Readonly<Record<string, string>>;
   readonly annotations: Readonly<Record<string, string>>;
@@ -149,34 +182,40 @@ export interface Mount {
   /** Mount propagation between host and container. Default: private. */
   readonly propagation?: MountPropagation;
   /**
-   * Not in CRI: `host_path` is a resolved path within a volume, which a container may replace with a symlink at any
-   * moment.
+   * True if `host_path` is a resolved subPath of a volume. A container could replace such a path with a symlink at any
+   * moment. This is our addition to CRI.
    */
   readonly is_sub_path?: boolean;
-  /** Not in CRI: if the volume is empty, it first gets what the container's image has at `container_path`. */
+  /**
+   * If true, an empty volume is first populated with the files that the container's image has at `container_path`. This
+   * is our addition to CRI.
+   */
   readonly fills_from_image?: boolean;
-  /** Not in CRI: `host_path` is a device node that the container may open. The sandbox turns `devices` into such mounts. */
+  /**
+   * True if `host_path` is a device node that the container may open. The sandbox runtime converts `devices` to such
+   * mounts. This is our addition to CRI.
+   */
   readonly is_device?: boolean;
-  /** Not in CRI: further flags of the mount. */
+  /** Additional mount flags. This is our addition to CRI. */
   readonly flags?: readonly ('noexec' | 'nosuid')[];
-  /** Instead of `host_path`: an image that is present on the node, mounted read-only. */
+  /** An image to mount read-only instead of `host_path`. The image must be present on the node. */
   readonly image?: { readonly image: string };
-  /** A directory of that image. Default: the whole image. */
+  /** The directory within `image` to mount. Default: the whole image. */
   readonly image_sub_path?: string;
 }
 
 /** A device node of the machine that a container may open. */
 export interface Device {
   readonly container_path: string;
-  /** A directory stands for all device nodes below it. */
+  /** The path of the device node on the host. A directory means all device nodes below that directory. */
   readonly host_path: string;
-  /** Some of the letters `r` (read), `w` (write) and `m` (create the node). */
+  /** The allowed access, as any combination of `r` (read), `w` (write) and `m` (mknod). */
   readonly permissions: string;
 }
 
 export type MountPropagation = 'PROPAGATION_PRIVATE' | 'PROPAGATION_HOST_TO_CONTAINER' | 'PROPAGATION_BIDIRECTIONAL';
 
-/** 0 or absent: no limit. */
+/** The CPU and memory settings of a container. A limit that is 0 or absent means unlimited. */
 export interface LinuxContainerResources {
   readonly memory_limit_in_bytes?: number;
   /** CFS quota: microseconds of CPU time per period. */
@@ -184,7 +223,10 @@ export interface LinuxContainerResources {
   readonly cpu_period?: number;
   /** Relative weight under CPU contention. */
   readonly cpu_shares?: number;
-  /** From -1000 to 1000; the OOM killer picks the highest first. Set at the start, if permitted. */
+  /**
+   * The OOM score adjustment, from -1000 to 1000. The OOM killer picks processes with higher values first. The runtime
+   * sets it when the container starts, if it has the permission.
+   */
   readonly oom_score_adj?: number;
 }
 
@@ -198,35 +240,45 @@ export interface ContainerConfig {
   readonly envs: readonly KeyValue[];
   readonly mounts: readonly Mount[];
   readonly devices?: readonly Device[];
-  /** Names such as `vendor.com/gpu=0`. Only for a runtime with `injectsCdiDevices`. */
+  /**
+   * The CDI devices to inject, with names such as `vendor.com/gpu=0`. Used only if the runtime has `injectsCdiDevices`.
+   */
   readonly CDI_devices?: readonly { readonly name: string }[];
   readonly labels: Readonly<Record<string, string>>;
   readonly annotations: Readonly<Record<string, string>>;
   /**
-   * Not in CRI, and honored only by the sandbox runtime: a directory of the caller's that holds the container's writable layer. A later
-   * container of the same image continues with its files. Default: the layer is removed with the container.
+   * A directory, owned by the caller, that stores the container's writable layer, so that a later container of the same
+   * image can reuse the files. Default: the layer is removed with the container. This is our addition to CRI, and only
+   * the sandbox runtime supports it.
    */
   readonly kept_layer?: string;
-  /** Not in CRI. Default: the container does not keep the user's ids. */
+  /**
+   * The paths from which the runtime decides whether to use keep-id mode (the host user's uid and gid are the same
+   * inside the container). Default: the mode is not used. This is our addition to CRI.
+   */
   readonly user_files?: UserFiles;
-  /** Relative to the sandbox's `log_directory`. */
+  /** The path of the container's log file, relative to the sandbox's `log_directory`. */
   readonly log_path: string;
   /** Keeps stdin open for attach. Default: false. */
   readonly stdin?: boolean;
   /** Closes stdin when the first attached client disconnects. */
   readonly stdin_once?: boolean;
   /**
-   * Not in CRI: once the container runs, its program waits for a newline on stdin, or for Ctrl-D on a terminal, which it does not get.
-   * So a client can attach before the first output. The process runtime ignores it, and containerd needs `/bin/sh` in the image.
+   * If true, the started container delays its program until a newline arrives on stdin (or Ctrl-D on a terminal), so
+   * that a client can attach before the first output. The program does not receive that character. The process runtime
+   * ignores this field, and containerd needs `/bin/sh` in the image for it. This is our addition to CRI.
    */
   readonly start_gate?: boolean;
   /** Allocates a terminal. All output then goes to `stdout`. */
   readonly tty?: boolean;
   readonly linux?: {
     readonly security_context?: {
-      /** Default: the image's user, even if `run_as_group` is set. */
+      /** The uid to run as. Default: the image's user, even if `run_as_group` is set. */
       readonly run_as_user?: { readonly value: number };
-      /** Instead of `run_as_user`: `USER[:GROUP]`, looked up in the image. */
+      /**
+       * The user to run as, in the form `USER[:GROUP]`, which is looked up in the image. An alternative to
+       * `run_as_user`.
+       */
       readonly run_as_username?: string;
       readonly run_as_group?: { readonly value: number };
       /** Supplementary groups. */
@@ -238,37 +290,46 @@ export interface ContainerConfig {
         readonly add_capabilities: readonly string[];
         readonly drop_capabilities: readonly string[];
       };
-      /** Only volumes can be written to. */
+      /** If true, the root filesystem is read-only, so the container can write only to its volumes. */
       readonly readonly_rootfs?: boolean;
       /** Sets `no_new_privs`, which prevents privilege escalation. Default: depends on the runtime. */
       readonly no_new_privs?: boolean;
-      /** Default: `Unconfined`. */
+      /** The container's seccomp profile. Default: `Unconfined`. */
       readonly seccomp?: SecurityProfile;
       readonly apparmor?: SecurityProfile;
-      /** Leaves `/proc` unmasked and writable. */
+      /** If true, no paths under `/proc` are masked or made read-only. */
       readonly unmasked_proc?: boolean;
-      /** Default: those of the sandbox. */
+      /** The Linux namespaces that the container uses. Default: the sandbox's namespace options. */
       readonly namespace_options?: NamespaceOption;
     };
     readonly resources?: LinuxContainerResources;
   };
   /** The stop signal, e.g. `SIGQUIT`. Default: the image's, or else `SIGTERM`. */
   readonly stop_signal?: string;
-  /** Not in CRI: the program is not PID 1, but runs below a process that reaps orphans. */
+  /**
+   * If true, PID 1 is an init process that reaps orphans, and the container's program runs as its child. This is our
+   * addition to CRI.
+   */
   readonly has_init?: boolean;
-  /** Not in CRI: resource limits, also for the commands that are executed in the container. Default: the runtime's own. */
+  /**
+   * The rlimits of the container, which also apply to commands that are executed in it. Default: the rlimits of the
+   * runtime's process. This is our addition to CRI.
+   */
   readonly rlimits?: readonly Rlimit[];
-  /** Not in CRI: the most processes and threads of the container. Default: only its pod has a limit. */
+  /**
+   * The maximum number of processes and threads in the container. Default: only the pod's limit applies. This is our
+   * addition to CRI.
+   */
   readonly max_pids?: number;
-  /** Not in CRI: takes the place of the sandbox's network namespace. */
+  /** A network namespace that the container uses instead of the sandbox's. This is our addition to CRI. */
   readonly network?: ContainerNetwork;
 }
 
-/** -1 means unlimited. */
+/** A process resource limit, as for setrlimit(2). A soft or hard limit of -1 means unlimited. */
 export interface Rlimit {
-  /** E.g. `RLIMIT_NOFILE`. */
+  /** The name of the limit, e.g. `RLIMIT_NOFILE`. */
   readonly type: string;
-  /** The number of `type` in Linux. */
+  /** The numeric value of the constant `type` on Linux. */
   readonly resource: number;
   readonly soft: number;
   readonly hard: number;
@@ -277,7 +338,10 @@ export interface Rlimit {
 export type ContainerNetwork =
   /** A new network namespace, which has only a loopback interface. */
   | { readonly type: 'loopback' }
-  /** The network namespace and the /etc/resolv.conf of a running container, whose sandbox has a network namespace of its own. */
+  /**
+   * Shares the network namespace and /etc/resolv.conf of another running container. That container's sandbox must have
+   * its own network namespace.
+   */
   | { readonly type: 'container'; readonly container_id: string };
 
 export type ContainerState = 'CONTAINER_CREATED' | 'CONTAINER_RUNNING' | 'CONTAINER_EXITED' | 'CONTAINER_UNKNOWN';
@@ -295,17 +359,18 @@ export interface Container {
 }
 
 export interface ContainerStatus extends Container {
-  /** Nanoseconds since the epoch; 0 before the start. */
+  /** The start time in nanoseconds since the epoch, or 0 if the container has not started. */
   readonly started_at: bigint;
-  /** Nanoseconds since the epoch; 0 until it exits. */
+  /** The exit time in nanoseconds since the epoch, or 0 if the container has not exited. */
   readonly finished_at: bigint;
   readonly exit_code: number;
   /**
-   * `Completed`, `Error`, `OOMKilled`, `StartError`, or `ContainerStatusUnknown` for a process that exited unobserved.
+   * Why the container exited: `Completed`, `Error`, `OOMKilled` or `StartError`. It is `ContainerStatusUnknown` if the
+   * runtime did not observe the exit.
    */
   readonly reason: string;
   readonly message: string;
-  /** Absolute. */
+  /** The absolute path of the container's log file. */
   readonly log_path: string;
 }
 
@@ -350,7 +415,7 @@ export interface ExecSyncResponse {
 }
 
 export interface CallOptions {
-  /** Aborts the wait. The requested operation continues. */
+  /** Aborting this signal only stops the caller's wait. The requested operation continues in the runtime. */
   readonly signal?: AbortSignal;
 }
 
@@ -359,7 +424,8 @@ export interface RuntimeService {
   status(): Promise<{ readonly status: { readonly conditions: readonly RuntimeCondition[] } }>;
 
   /**
-   * `runtime_handler` is the RuntimeClass's handler; empty for the default.
+   * Creates and starts a pod sandbox. `runtime_handler` is the handler of the pod's RuntimeClass, or empty for the
+   * default handler.
    * @throws OperatingError `RUNTIME_HANDLER_UNKNOWN`
    */
   runPodSandbox(request: {
@@ -370,18 +436,27 @@ export interface RuntimeService {
   stopPodSandbox(request: { readonly pod_sandbox_id: string }): Promise<void>;
   /** Stops and removes the sandbox and its containers, and frees its IP. Logs are kept. */
   removePodSandbox(request: { readonly pod_sandbox_id: string }): Promise<void>;
-  /** @throws OperatingError `SANDBOX_NOT_FOUND` */
+  /**
+   * Returns the status of a pod sandbox.
+   * @throws OperatingError `SANDBOX_NOT_FOUND`
+   */
   podSandboxStatus(request: { readonly pod_sandbox_id: string }): Promise<{ readonly status: PodSandboxStatus }>;
   listPodSandbox(request: { readonly filter?: PodSandboxFilter }): Promise<{ readonly items: readonly PodSandbox[] }>;
 
-  /** @throws OperatingError `SANDBOX_NOT_FOUND`, `SANDBOX_NOT_READY`, `INVALID_CONTAINER` */
+  /**
+   * Creates a container in a pod sandbox, without starting it.
+   * @throws OperatingError `SANDBOX_NOT_FOUND`, `SANDBOX_NOT_READY`, `INVALID_CONTAINER`
+   */
   createContainer(request: {
     readonly pod_sandbox_id: string;
     readonly config: ContainerConfig;
-    /** The config with which the sandbox was run. */
+    /** The config that was passed to `runPodSandbox` for this sandbox. */
     readonly sandbox_config: PodSandboxConfig;
   }): Promise<{ readonly container_id: string }>;
-  /** @throws OperatingError `CONTAINER_NOT_FOUND`, `CONTAINER_START_FAILED` (the container is then EXITED with code 128) */
+  /**
+   * Starts a created container.
+   * @throws OperatingError `CONTAINER_NOT_FOUND`, `CONTAINER_START_FAILED` (the container is then EXITED with code 128)
+   */
   startContainer(request: { readonly container_id: string }): Promise<void>;
   /**
    * Sends the stop signal, and kills the container after `timeout` seconds. A later call can shorten the timeout.
@@ -395,7 +470,10 @@ export interface RuntimeService {
   listContainers(request: {
     readonly filter?: ContainerFilter;
   }): Promise<{ readonly containers: readonly Container[] }>;
-  /** @throws OperatingError `CONTAINER_NOT_FOUND` */
+  /**
+   * Returns the status of a container.
+   * @throws OperatingError `CONTAINER_NOT_FOUND`
+   */
   containerStatus(request: { readonly container_id: string }): Promise<{ readonly status: ContainerStatus }>;
   /**
    * Updates the resource limits of a running container.
@@ -407,13 +485,16 @@ export interface RuntimeService {
   }): Promise<void>;
   /**
    * Runs a command with the container's user, groups, working directory, environment and namespaces. `timeout` is in
-   * seconds, 0 for none. Each stream may be cut after 64 KiB.
+   * seconds, and 0 means no timeout. Stdout and stderr may each be truncated after 64 KiB.
    * @throws OperatingError `CONTAINER_NOT_RUNNING`, `EXEC_FAILED`, `EXEC_TIMEOUT`
    */
   execSync(
     request: { readonly container_id: string; readonly cmd: readonly string[]; readonly timeout: number },
     options?: CallOptions,
   ): Promise<ExecSyncResponse>;
-  /** Streams events from now on, until the signal is aborted. A slow consumer may miss some, so relist periodically. */
+  /**
+   * Streams container events from now until the signal is aborted. A slow consumer may miss events, so callers should
+   * also relist containers periodically.
+   */
   getContainerEvents(options: { readonly signal: AbortSignal }): AsyncIterable<ContainerEventResponse>;
 }

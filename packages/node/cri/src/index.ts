@@ -1,4 +1,7 @@
-/** The container runtime interface: services, log format, streaming. */
+/**
+ * This package defines the container runtime interface (CRI): its services, the container log format, and streaming for
+ * exec, attach and port forwarding.
+ */
 export {
   type AuthConfig,
   type FilesystemUsage,

@@ -1,6 +1,6 @@
 /**
- * Exec, attach and port forwarding. CRI answers these calls with the URL of a SPDY server; here they return plain
- * streams, and the kubelet speaks the clients' protocols.
+ * Declares the runtime's interface for exec, attach and port forwarding. In standard CRI, these calls return the URL of
+ * a SPDY server. Here they return plain streams, and the kubelet implements the protocols that clients use.
  */
 import type { Duplex, Readable, Writable } from 'node:stream';
 import type { CallOptions } from './cri.ts';
@@ -10,34 +10,44 @@ export interface TerminalSize {
   readonly height: number;
 }
 
-/** A program with a client connected to its streams. */
+/** The standard streams and controls of a program in a container, as returned by `exec` and `attach`. */
 export interface ConnectedProgram {
-  /** Undefined if the program has no stdin. */
+  /** The program's stdin, or undefined if it has none. */
   readonly stdin: Writable | undefined;
   readonly stdout: Readable;
-  /** Undefined on a terminal, which has only one output. */
+  /** The program's stderr. Undefined if the program runs on a terminal, where all output goes to `stdout`. */
   readonly stderr: Readable | undefined;
-  /** Does nothing without a terminal. */
+  /** Resizes the program's terminal. Does nothing if the program has no terminal. */
   resize(size: TerminalSize): void;
-  /** Resolves with its exit code, once all of its output is in the streams. Rejects with `EXEC_FAILED`. */
+  /**
+   * Resolves with the program's exit code, after all its output has been written to the streams. Rejects with
+   * `EXEC_FAILED`.
+   */
   readonly ended: Promise<number>;
-  /** Call this when the client has disconnected. */
+  /** Detaches from the program. Call this when the client has disconnected. */
   leave(): void;
 }
 
 export interface StreamingService {
   /**
-   * Runs a command in the container, like `execSync`.
-   * @throws OperatingError `CONTAINER_NOT_FOUND`, `CONTAINER_NOT_RUNNING`; `INVALID_CONTAINER` for an unusable user
+   * Runs a command in the container with the same settings as `execSync`, and returns the command's streams.
+   * @throws OperatingError `CONTAINER_NOT_FOUND`, `CONTAINER_NOT_RUNNING`, or `INVALID_CONTAINER` if the command cannot
+   *   run as `user`
    */
   exec(request: {
     readonly container_id: string;
     readonly cmd: readonly string[];
     readonly tty: boolean;
     readonly stdin: boolean;
-    /** Not in CRI: `USER[:GROUP]`, each a name in the container or a number. Default: the container's user. */
+    /**
+     * The user to run the command as, in the form `USER[:GROUP]`. Each part is a name in the container or a number.
+     * Default: the container's user. This is our addition to CRI.
+     */
     readonly user?: string | undefined;
-    /** Not in CRI, and only with `user`: the sandbox adds the capabilities by which root reads and changes all files. */
+    /**
+     * If true, the sandbox runtime gives the command the capabilities that let root read and modify all files. Applies
+     * only if `user` is set. This is our addition to CRI.
+     */
     readonly has_file_rights?: boolean;
   }): Promise<ConnectedProgram>;
   /**
@@ -47,14 +57,20 @@ export interface StreamingService {
   attach(request: {
     readonly container_id: string;
     readonly stdin: boolean;
-    /** If true, a slow reader slows the container down. Default: it may miss output instead. */
+    /**
+     * If true, a slow reader applies backpressure to the container's output. Default: false, and a slow reader may miss
+     * output.
+     */
     readonly lossless?: boolean;
   }): Promise<ConnectedProgram>;
   /**
-   * Not in CRI: sends a signal to the container's main process.
+   * Sends a signal to the container's main process. This is our addition to CRI.
    * @throws OperatingError `CONTAINER_NOT_FOUND`, `CONTAINER_NOT_RUNNING`, `EXEC_FAILED`
    */
   signal(request: { readonly container_id: string; readonly signal: NodeJS.Signals | number }): Promise<void>;
-  /** Connects to a port from inside the pod. Rejects with Node's own errors, e.g. `ECONNREFUSED`. */
+  /**
+   * Connects to a port from inside the pod's network namespace. Rejects with Node.js system errors, e.g.
+   * `ECONNREFUSED`.
+   */
   dialPod(request: { readonly pod_sandbox_id: string; readonly port: number }, options?: CallOptions): Promise<Duplex>;
 }

@@ -1,6 +1,12 @@
-/** The sysctls of `PodSandboxConfig`. The kubelet decides which a pod may set, and a runtime writes them in the pod's namespaces. */
+/**
+ * Classifies the sysctls of `PodSandboxConfig` by Linux namespace. The kubelet decides which sysctls a pod may set, and
+ * the runtime writes them in the pod's namespaces.
+ */
 
-/** The kind of namespace that has its own value of a sysctl, whose name has dots. Undefined if the whole machine has one value. */
+/**
+ * Returns the kind of Linux namespace that a sysctl belongs to, or undefined if the sysctl is not namespaced. `name`
+ * must use dots as separators.
+ */
 export function sysctlNamespaceOf(name: string): 'net' | 'ipc' | undefined {
   if (name.startsWith('net.')) return 'net';
   return /^(kernel\.(shm|msg|sem$)|fs\.mqueue\.)/.test(name) ? 'ipc' : undefined;

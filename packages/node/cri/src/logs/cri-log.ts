@@ -1,14 +1,14 @@
 /**
- * The CRI log format: `<RFC 3339 time> <stdout|stderr> <F|P> <text>\n`. `P` marks a partial line, `F` the end of a
- * line. Text stays bytes: programs may write anything.
+ * Parses the CRI log format: `<RFC 3339 time> <stdout|stderr> <F|P> <text>\n`. `P` marks a partial line, and `F` the
+ * end of a line. The text is not decoded, because programs may write arbitrary bytes.
  */
 
 export type LogStream = 'stdout' | 'stderr';
 
 export interface LogEntry {
-  /** Milliseconds since the epoch. */
+  /** The entry's timestamp, in milliseconds since the epoch. */
   readonly timeMs: number;
-  /** As written. */
+  /** The entry's timestamp, exactly as written in the log file. */
   readonly time: string;
   readonly stream: LogStream;
   /** True for a full line, false for a partial one. */

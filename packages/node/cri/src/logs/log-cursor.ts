@@ -1,31 +1,41 @@
 /**
- * A reader's position in the files of a container's log.
+ * Tracks a reader's position in the rotated files of a container's log.
  *
- * Rotation deletes the oldest file whether or not somebody has read it. A deleted file stays readable while it is open,
- * so the cursor opens each file as soon as it learns of it, and a slow follower loses nothing at first. That keeps disk
- * space in use, so it is limited. Where the cursor does lose a file, it reports a gap.
+ * Rotation deletes the oldest file even if a reader has not read it yet. A deleted file stays readable while it is
+ * open, so the cursor opens each file as soon as the file appears. That lets a slow follower fall behind without losing
+ * lines. Open deleted files still use disk space, so their number is limited. When the cursor does lose a file, it
+ * reports a gap.
  */
 import { closeSync, fstatSync, openSync, read, statSync } from 'node:fs';
 import { promisify } from 'node:util';
 import { errorCodeOf } from '@flotilla/base';
 import { closedLogFiles, defaultLogLimits } from './log-files.ts';
 
-/** `possible`: the log was rotated several times unobserved, and nothing tells how often. */
+/**
+ * Says whether lines are missing from a log. `possible` means that the log was rotated an unknown number of times
+ * before the cursor noticed, so a file may have been missed.
+ */
 export type Gap = 'certain' | 'possible';
 
-/** Some entries without their newlines, or a gap between the entries before and after. */
+/**
+ * One result of reading a log: either a batch of entries without their newlines, or a marker that entries are missing
+ * at this point.
+ */
 export type LogPart = { readonly lines: readonly Buffer[] } | { readonly gap: Gap };
 
 interface OpenFile {
   readonly fd: number;
   readonly inode: bigint;
   position: number;
-  /** The bytes before `position` that are not a whole line yet. */
+  /** The incomplete last line of the bytes that have been read up to `position`. */
   rest: Buffer;
   gapBefore?: Gap;
 }
 
-/** The number of deleted files that a cursor keeps open for later. All slow followers of a log keep the same ones. */
+/**
+ * The maximum number of deleted log files that a cursor keeps open in order to read them later. All slow followers of a
+ * log hold the same files, so more followers do not use more disk space.
+ */
 const maxDeletedFiles = 5;
 const blockBytes = 64 * 1024;
 const newline = 0x0a;
@@ -33,13 +43,16 @@ const readAt = promisify(read);
 
 export class LogCursor {
   readonly #path: string;
-  /** containerd writes its last buffer to a rotated file after it has created the next one, so this file is still read. */
+  /**
+   * The file before the current one. The cursor keeps reading it, because containerd flushes its last buffer to a
+   * rotated file after it has created the next file.
+   */
   #previous: OpenFile | undefined;
   #current: OpenFile | undefined;
-  /** The files after the current one, oldest first. */
+  /** The open files that follow the current file and have not been read yet, oldest first. */
   readonly #waiting: OpenFile[];
 
-  /** Opens the files that the log has now. The caller must call `close`. */
+  /** Opens all existing files of the log. The caller must call `close`. */
   constructor(path: string) {
     this.#path = path;
     this.#waiting = openFilesAfter(path, undefined).files;
@@ -76,7 +89,8 @@ export class LogCursor {
   /** Returns the next part of the log, or undefined at the end of the open files. */
   async read(): Promise<LogPart | undefined> {
     for (;;) {
-      // Decided before the reads: the file may grow and be rotated while they run.
+      // Check for a newer file before reading. Otherwise the current file could grow and be rotated during the reads,
+      // and its last lines would be skipped.
       const isRotated = this.#waiting.length > 0;
       const block = await readBlock(this.#current);
       const lateBlock = await readBlock(this.#previous);
@@ -96,15 +110,15 @@ export class LogCursor {
 }
 
 interface NewFiles {
-  /** Oldest first. */
+  /** The newly opened files, oldest first. */
   readonly files: OpenFile[];
-  /** The number of files that the log has, the older ones included. */
+  /** The total number of the log's files on disk, including those that were known before. */
   readonly filesOnDisk: number;
-  /** True if the known file still exists, which proves that no later one was deleted. */
+  /** True if the last known file still exists on disk, which proves that rotation has not deleted any newer file. */
   readonly followsOn: boolean;
 }
 
-/** Opens the files of a log that are newer than `known`. It starts again if the log is rotated meanwhile. */
+/** Opens the files of a log that are newer than `known`. Retries if the log is rotated while they are being opened. */
 function openFilesAfter(path: string, known: OpenFile | undefined): NewFiles {
   for (;;) {
     const opened: OpenFile[] = [];
@@ -117,7 +131,8 @@ function openFilesAfter(path: string, known: OpenFile | undefined): NewFiles {
     try {
       const growing = open(path);
       const rotated = closedLogFiles(path);
-      // Files are deleted oldest first. Opening them newest first leaves no hole between two of them.
+      // Rotation deletes the oldest files first, so opening the files newest first guarantees that none is missing
+      // between two opened files.
       const newestFirst = [growing, ...rotated.toReversed().map(open)].filter((file) => file !== undefined);
       if (inodeAt(path) !== growing?.inode) continue;
       const distinct = [...new Map(newestFirst.map((file) => [file.inode, file])).values()].toReversed();
@@ -168,7 +183,10 @@ function consume(file: OpenFile, block: Buffer): Buffer[] {
   return lines;
 }
 
-/** Finds the start of the last `count` lines of a file, and counts those lines. */
+/**
+ * Returns the offset at which the last `count` lines of a file start, and the number of lines found, which is smaller
+ * if the file is short.
+ */
 async function findTail({ fd }: OpenFile, count: number): Promise<Record<'position' | 'lines', number>> {
   let lines = 0;
   for (let end = fstatSync(fd).size; end > 0;) {

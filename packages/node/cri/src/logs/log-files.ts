@@ -1,6 +1,7 @@
 /**
- * The files of a container's log: the current `0.log`, and rotated ones such as `0.log.20261120-230822.123`, named by
- * the time of rotation. They sort by age even if the clock was set back.
+ * Names, lists, removes and watches the files of a container's log: the current `0.log`, and rotated files such as
+ * `0.log.20261120-230822.123`, which are named after the time of rotation. The names sort by age even if the clock was
+ * set back.
  */
 import { existsSync, readdirSync, rmSync, watch } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
@@ -13,10 +14,10 @@ export interface LogLimits {
   readonly logMaxFiles: number;
 }
 
-/** The kubelet's defaults: 10 MiB, 5 files. */
+/** The default limits for log rotation, the same as in Kubernetes' kubelet: 5 files of 10 MiB. */
 export const defaultLogLimits: LogLimits = { logMaxBytes: 10 << 20, logMaxFiles: 5 };
 
-/** Paths of the rotated files, oldest first. */
+/** Returns the paths of a log's rotated files, oldest first. */
 export function closedLogFiles(logPath: string): string[] {
   const directory = dirname(logPath);
   if (!existsSync(directory)) return [];
@@ -25,12 +26,16 @@ export function closedLogFiles(logPath: string): string[] {
   return names.sort().map((name) => join(directory, name));
 }
 
-/** The path to rotate the current file to. */
+/**
+ * Returns the path to which the current log file should be renamed when it is rotated. The name sorts after the newest
+ * rotated file.
+ */
 export function closedLogPath(logPath: string, wallMs: number): string {
   const newest = closedLogFiles(logPath).at(-1);
   const [, year, month, day, hour, minute, second] =
     /\.(\d{4})(\d\d)(\d\d)-(\d\d)(\d\d)([\d.]{6})$/.exec(newest ?? '') ?? [];
-  // Kubernetes' kubelet leaves files with other names, such as `0.log.20261120-230822.gz`.
+  // The name may not match the pattern, because Kubernetes' kubelet names rotated files differently, e.g.
+  // `0.log.20261120-230822.gz`.
   const newestMs = second === undefined ? 0 : Date.parse(`${year}-${month}-${day}T${hour}:${minute}:${second}Z`);
   const time = new Date(Math.max(wallMs, newestMs + 1)).toISOString();
   return `${logPath}.${time.replaceAll(/[-:Z]/g, '').replace('T', '-')}`;
@@ -42,7 +47,7 @@ export function removeLog(logPath: string): void {
 
 /** A watch on a directory. The system may be out of inotify watches, so the caller must also poll. */
 export interface DirectoryWatch {
-  /** False when the system could not provide a watch. */
+  /** False if the operating system could not create the watch, so that no changes are reported. */
   readonly works: boolean;
   close(): void;
 }
@@ -52,11 +57,12 @@ const noWatch: DirectoryWatch = { works: false, close: () => undefined };
 export function watchDirectory(directory: string, changed: (file: string | null) => void): DirectoryWatch {
   try {
     const watcher = watch(directory, { persistent: false }, (_event, file) => changed(file));
-    // The directory may be removed before its watcher is closed.
+    // The watcher emits an error if the directory is removed before the watcher is closed.
     watcher.on('error', () => watcher.close());
     return { works: true, close: () => watcher.close() };
   } catch (error) {
-    // The system's limit of watches (ENOSPC, EMFILE), or a directory that is already gone.
+    // System errors are expected here: the limit of watches is reached (ENOSPC, EMFILE), or the directory has been
+    // removed.
     if (errorCodeOf(error) === undefined) throw error;
     return noWatch;
   }

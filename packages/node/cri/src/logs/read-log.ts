@@ -1,6 +1,7 @@
 /**
  * Reads a container's log with the options of `kubectl logs`: tail, since, timestamps, a byte limit, and following
- * across rotations until the container exits. Where rotation has deleted lines before a follower got them, a line says so.
+ * across rotations until the container exits. If rotation deletes lines before a follower has read them, a notice line
+ * is inserted in their place.
  */
 import { basename, dirname } from 'node:path';
 import type { Clock } from '@flotilla/base';
@@ -10,25 +11,25 @@ import { watchDirectory } from './log-files.ts';
 
 export interface LogRequest {
   readonly follow: boolean;
-  /** Lines from the end; undefined for all. */
+  /** The number of lines to return from the end of the log. Undefined means the whole log. */
   readonly tailLines: number | undefined;
-  /** Milliseconds since the epoch. */
+  /** Entries older than this time, in milliseconds since the epoch, are skipped. */
   readonly sinceMs: number | undefined;
   readonly timestamps: boolean;
   readonly limitBytes: number | undefined;
-  /** Undefined for both. */
+  /** The stream to return. Undefined means both stdout and stderr. */
   readonly stream?: LogStream | undefined;
 }
 
 export interface LogSource {
   readonly path: string;
-  /** True while the container may still write. */
+  /** Returns true while the container is running, and so may still write to the log. */
   running(): boolean | Promise<boolean>;
   readonly clock: Clock;
   readonly signal: AbortSignal;
 }
 
-/** Without notifications from the file system, the file is checked this often. */
+/** The interval at which a followed log is polled if no filesystem notification arrives. */
 const pollMs = 500;
 const lineBreak = Buffer.from('\n');
 
@@ -50,8 +51,9 @@ export async function* readLog(source: LogSource, request: LogRequest): AsyncGen
 }
 
 /**
- * As in Kubernetes, a line that is stored as several entries gets only the timestamp of the first. The notice of a gap is
- * a line of its own, with the time of the next entry, so that a client's timestamps stay in order.
+ * Returns a function that converts log entries to the output for the client. As in Kubernetes, a line that is stored as
+ * several entries gets only the timestamp of the first entry. The notice about missing lines is a separate line with
+ * the timestamp of the next entry, so that timestamps stay in order.
  */
 function createRenderer({ sinceMs, timestamps, stream }: LogRequest): (part: LogPart) => Buffer[] {
   let isNewLine = true;
@@ -84,7 +86,10 @@ function createRenderer({ sinceMs, timestamps, stream }: LogRequest): (part: Log
   };
 }
 
-/** containerd omits the trailing zeros of a time. Kubernetes' kubelet prints them, so that timestamps sort as text. */
+/**
+ * Pads the fractional seconds of a timestamp to nine digits. containerd omits trailing zeros, but Kubernetes' kubelet
+ * prints them so that timestamps sort as text.
+ */
 function withNineDigits(time: string): string {
   return time.replace(
     /^(.{19})\.?(\d*)/,
@@ -97,7 +102,8 @@ async function* readParts(source: LogSource, { follow, tailLines }: LogRequest):
   let changes: Changes | undefined;
   try {
     if (tailLines !== undefined) await cursor.seekToTail(tailLines);
-    // A client that is slow suspends this generator. The cursor must keep opening files meanwhile.
+    // A slow client suspends this generator. The watch keeps opening new log files in the meantime, before rotation
+    // deletes them.
     if (follow) changes = watchLog(source, () => cursor.openNewFiles());
     let mayGrow = follow;
     while (!source.signal.aborted) {
@@ -108,7 +114,8 @@ async function* readParts(source: LogSource, { follow, tailLines }: LogRequest):
         continue;
       }
       if (!mayGrow) return;
-      // The container may write until it exits, so the log is read to its end once more after that.
+      // After the container has exited, the loop reads to the end of the log once more, to get the lines written just
+      // before the exit.
       mayGrow = await source.running();
       if (mayGrow) await changes?.next();
     }

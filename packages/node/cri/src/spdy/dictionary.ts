@@ -1,4 +1,4 @@
-/** The SPDY/3 header compression dictionary. */
+/** Contains the zlib dictionary that SPDY/3 specifies for header compression. */
 import { uint32 } from './frames.ts';
 
 const words = [

@@ -1,6 +1,6 @@
 /**
- * The frames of SPDY/3.1, as far as streams of kubectl need them. `header-codec.ts` compresses the headers, because
- * that needs the connection's history.
+ * Encodes and parses the SPDY/3.1 frames that kubectl's streams need. Header compression is in `header-codec.ts`,
+ * because it depends on the earlier headers of the connection.
  */
 
 export const FrameType = { synStream: 1, synReply: 2, rstStream: 3, settings: 4, ping: 6, goAway: 7 } as const;
@@ -22,14 +22,17 @@ const controlBit = 0x8000_0000;
 const lastFlag = 1;
 const headBytes = 8;
 
-/** Maximum size of a control frame and of a decompressed header block. Clients send a few hundred bytes. */
+/**
+ * The maximum size of a control frame and of a decompressed header block. Real clients send only a few hundred bytes.
+ */
 export const controlMaxBytes = 16 * 1024;
 
 /**
- * Parses the frames in `bytes`; prepend `rest` to the next chunk. A data frame may be 16 MiB, so the part that has
- * arrived is returned as a frame of its own, and `rest` is a header for the remainder.
+ * Parses the frames in `bytes`. The caller must prepend the returned `rest` to the next chunk. A data frame can be up
+ * to 16 MiB long, so an incomplete one is not buffered: the part that has arrived is returned as a separate frame, and
+ * `rest` is a synthetic header for the remainder.
  *
- * @throws RangeError for an oversized control frame
+ * @throws RangeError if a control frame is too large
  */
 export function readFrames(bytes: Buffer): {
   readonly frames: readonly (ControlFrame | DataFrame)[];
@@ -70,7 +73,7 @@ function head(first: number, { isLast, length }: { readonly isLast: boolean; rea
   return bytes;
 }
 
-/** Names are lower case. Multiple values of one name are joined by NUL bytes. */
+/** The headers of a SPDY stream. Names are in lower case. Multiple values of one name are joined by NUL bytes. */
 export type HeaderFields = ReadonlyMap<string, string>;
 
 export function encodeHeaders(fields: HeaderFields): Buffer {
@@ -78,7 +81,10 @@ export function encodeHeaders(fields: HeaderFields): Buffer {
   return Buffer.concat([uint32(fields.size), ...texts.flatMap((text) => [uint32(text.length), text])]);
 }
 
-/** @throws RangeError if the block is truncated */
+/**
+ * Parses a decompressed SPDY header block.
+ * @throws RangeError if the block is truncated
+ */
 export function decodeHeaders(block: Buffer): HeaderFields {
   let position = 0;
   const next = (): number => block.readUInt32BE((position += 4) - 4);

@@ -1,5 +1,6 @@
 /**
- * Compresses and decompresses the headers of one connection. Each block depends on all earlier ones, so order matters.
+ * Compresses and decompresses the SPDY headers of one connection. Each header block depends on all earlier blocks, so
+ * blocks must be processed in order.
  */
 import { constants, createDeflate, createInflate, type Deflate, type Inflate } from 'node:zlib';
 import { headerDictionary } from './dictionary.ts';
@@ -7,7 +8,7 @@ import { controlMaxBytes, decodeHeaders, encodeHeaders, type HeaderFields } from
 
 export interface HeaderCodec {
   encode(fields: HeaderFields): Promise<Buffer>;
-  /** Rejects for a malformed header block. */
+  /** Decompresses and parses a header block. Rejects if the block is malformed. */
   decode(block: Buffer): Promise<HeaderFields>;
   close(): void;
 }
@@ -31,7 +32,8 @@ function pass(stream: Deflate | Inflate, block: Buffer): Promise<Buffer> {
     const chunks: Buffer[] = [];
     let size = 0;
     const finish = (): void => {
-      // A stream that has failed calls back before it emits its error, which must still find a listener.
+      // A failed zlib stream calls the flush callback before it emits `error`. Return early, so that the error listener
+      // is still attached then.
       if (stream.errored) return;
       stream.off('data', collect);
       stream.off('error', reject);

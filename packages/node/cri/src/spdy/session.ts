@@ -1,7 +1,7 @@
 /**
- * A SPDY/3.1 session, which multiplexes streams over one connection. kubectl uses it for port forwarding, and older
- * versions for exec. As in Kubernetes' implementation there is no per-stream flow control, so an unread stream blocks
- * the connection.
+ * Implements a SPDY/3.1 session, which multiplexes streams over one connection. kubectl uses SPDY for port forwarding,
+ * and older versions also use it for exec. As in Kubernetes' implementation, there is no per-stream flow control, so a
+ * stream that is not read blocks the whole connection.
  */
 import { Duplex } from 'node:stream';
 import { countSpentBytes, createAsyncQueue } from '@flotilla/base';
@@ -20,12 +20,15 @@ import { createHeaderCodec } from './header-codec.ts';
 
 type Done = (error?: Error | null) => void;
 
-/** A duplex stream. Each side can half-close it. */
+/** One bidirectional stream of a SPDY session. Each side can half-close it. */
 export class SpdyStream extends Duplex {
   readonly headers: HeaderFields;
   readonly #send: (bytes: Buffer, isLast: boolean) => Promise<void>;
   #onRead: (() => void) | undefined;
-  /** The peer has sent FIN, though its data may still be unread. Anything that it sends later is dropped. */
+  /**
+   * True once the peer has sent FIN, even if its data has not been read yet. Any data that arrives afterwards is
+   * dropped.
+   */
   #isWhole = false;
 
   constructor(headers: HeaderFields, send: (bytes: Buffer, isLast: boolean) => Promise<void>) {
@@ -34,7 +37,7 @@ export class SpdyStream extends Duplex {
     this.#send = send;
   }
 
-  /** Resolves when the read buffer can take more. */
+  /** Adds the payload of a data frame to the read buffer. Resolves when the buffer has room for more data. */
   async receive({ bytes, isLast }: Pick<DataFrame, 'bytes' | 'isLast'>): Promise<void> {
     if (this.destroyed || this.#isWhole) return;
     this.#isWhole = isLast;
@@ -46,7 +49,9 @@ export class SpdyStream extends Duplex {
     });
   }
 
-  /** Called when the peer is gone. The reader still gets everything that has arrived. */
+  /**
+   * Ends the stream after the peer has reset it or disconnected. An active reader still gets all data that has arrived.
+   */
   leave(): void {
     const isRead = this.readableFlowing !== null && !this.readableEnded;
     if (!isRead) return void this.destroy();
@@ -75,23 +80,27 @@ export class SpdyStream extends Duplex {
 }
 
 export interface SpdySession {
-  /** The streams that the peer opens, until the connection closes. */
+  /** Yields each stream that the peer opens, until the connection closes. */
   readonly streams: AsyncIterable<SpdyStream>;
-  /** Opens a stream. Only the client may do so. */
+  /** Opens a new stream. Only the client side of a session may call this method. */
   open(headers: HeaderFields): Promise<SpdyStream>;
   /** Closes the connection once all writes are flushed. */
   close(): void;
 }
 
-/** Maximum size of the status on an `error` stream. Its message may quote the whole command. */
+/**
+ * The maximum size of the Status object that is sent on an `error` stream. It is large because the message may quote
+ * the whole command.
+ */
 export const errorStreamMaxBytes = 4 << 20;
 
-/** Maximum number of streams that are not yet accepted. */
+/** The maximum number of incoming streams that can wait to be accepted. */
 const waitingMax = 1024;
 
 /**
- * @param openMax Maximum number of open streams; a peer that exceeds it is disconnected. A forwarded connection takes
- * two.
+ * Starts a SPDY session on a connection.
+ * @param openMax the maximum number of open streams. A peer that exceeds it is disconnected. Each forwarded connection
+ *   uses two streams.
  */
 export function spdySession(connection: Duplex, openMax = 8192): SpdySession {
   const codec = createHeaderCodec();
@@ -127,17 +136,19 @@ export function spdySession(connection: Duplex, openMax = 8192): SpdySession {
       case FrameType.synStream:
         return accept(frame);
       case FrameType.synReply:
-        // These headers are not needed, but must be decoded because later ones build on them.
+        // The reply's headers are not needed, but they must be decompressed, because later header blocks depend on the
+        // zlib state.
         await codec.decode(payload.subarray(4));
         return;
       case FrameType.rstStream:
         streams.get(payload.readUInt32BE(0))?.leave();
         return;
       case FrameType.ping:
-        // This side sends no pings, so each ping is a request and is echoed.
+        // This side never sends pings, so every incoming ping is a request and must be echoed.
         return send(controlFrame(frame));
       default:
-        // Settings, window updates and GOAWAY are ignored. The end of the connection is signal enough.
+        // SETTINGS, WINDOW_UPDATE and GOAWAY frames are ignored. The session ends when the connection closes, so GOAWAY
+        // is not needed.
         return undefined;
     }
   };
@@ -158,7 +169,7 @@ export function spdySession(connection: Duplex, openMax = 8192): SpdySession {
     flush();
     connection.destroy();
   };
-  // A connection that breaks, or that speaks another protocol, ends like any other.
+  // A connection error or input that is not SPDY ends the session in the same way as a normal close.
   connection.on('error', end);
   serve().then(end, end);
 

@@ -1,3 +1,4 @@
+/** Tests `readLog`: the options of `kubectl logs`, and following a log across rotations. */
 import { getEventListeners } from 'node:events';
 import {
   appendFileSync,
@@ -28,7 +29,7 @@ const time = '2026-11-20T23:08:22.123000000Z';
 const missing = '[flotilla] Lines are missing here: the log was rotated faster than it was read.\n';
 const mayBeMissing = missing.replace('are', 'may be');
 
-/** A log that is rotated after every `linesPerFile` writes. */
+/** Creates a test log that is rotated after every `linesPerFile` writes. */
 function bench(t: Test, { linesPerFile = Infinity, maxFiles = 5 } = {}) {
   const logPath = join(t.testdir(), '0.log');
   let writes = 0;
@@ -56,7 +57,7 @@ async function collectText(chunks: AsyncIterable<Buffer>): Promise<string> {
   return text;
 }
 
-t.test('a log is read over its closed files, whole or its tail', async (t) => {
+t.test('readLog reads a whole log, or its tail, across rotated files', async (t) => {
   const { write, source, logPath } = bench(t, { linesPerFile: 25 });
   for (let i = 0; i < 60; i++) write(`line ${i}\n`);
   t.ok(readdirSync(join(logPath, '..')).length > 1);
@@ -75,7 +76,7 @@ t.test('a log is read over its closed files, whole or its tail', async (t) => {
   for (const count of [0, 1, 50, 59, 60, 100]) t.same(await read(count), count === 0 ? [] : lines.slice(-count));
 });
 
-t.test('a follower sees what comes, over rotations, until the container ends', async (t) => {
+t.test('readLog with follow returns new lines across rotations until the container exits', async (t) => {
   const { write, source } = bench(t, { linesPerFile: 6, maxFiles: 2 });
   let running = true;
   let text = '';
@@ -96,7 +97,7 @@ t.test('a follower sees what comes, over rotations, until the container ends', a
   t.equal(text, `${Array.from({ length: 20 }, (_, i) => `line ${i}\n`).join('')}end`);
 });
 
-t.test('the tail is found from the end, in files larger than a block', async (t) => {
+t.test('readLog finds the tail of a file that is larger than one read block', async (t) => {
   const { write, source } = bench(t);
   write(Array.from({ length: 5000 }, (_, i) => `line ${i} ${'x'.repeat(30)}\n`).join(''));
   const tail = (tailLines: number) =>
@@ -121,21 +122,21 @@ function readAll(path: string, request: Partial<LogRequest> = {}, running = fals
   return readLog(source, { ...everything, ...request });
 }
 
-/** The files below a directory that this process has open. */
+/** Returns the files below a directory that this process has open. Always empty on systems other than Linux. */
 function openFilesIn(directory: string): readonly string[] {
   if (process.platform !== 'linux') return [];
   const targets = readdirSync('/proc/self/fd').flatMap((fd) => {
     try {
       return readlinkSync(`/proc/self/fd/${fd}`);
     } catch {
-      // This was the descriptor of the listing itself.
+      // The descriptor that `readdirSync` itself used is in the list, but has been closed by now.
       return [];
     }
   });
   return targets.filter((target) => target.startsWith(`${directory}/`));
 }
 
-t.test('the options of kubectl logs choose what is shown', async (t) => {
+t.test('readLog filters and formats its output according to the options of kubectl logs', async (t) => {
   const lines = [
     `${at(1)} stdout F one`,
     'not an entry',
@@ -169,7 +170,7 @@ t.test('the options of kubectl logs choose what is shown', async (t) => {
   t.equal((await readAll(path, { sinceMs: Date.parse(at(9)) }).next()).done, true, 'no chunk is empty');
 });
 
-t.test('limits and tails count across files, and no file stays open', async (t) => {
+t.test('readLog applies limitBytes and tailLines across rotated files, and leaves no file open', async (t) => {
   const directory = t.testdir({
     '0.log.20260101-000000.000': entries('a', 'b'),
     '0.log.20260102-000000.000': '',
@@ -195,10 +196,11 @@ t.test('limits and tails count across files, and no file stays open', async (t) 
   t.equal(await collectText(reached), 'a\nb\nc\nd\ne\n', 'a follower ends as soon as it has reached its limit');
 });
 
-t.test('a log that is read in the middle of a rotation has each line once', async (t) => {
+t.test('readLog returns each line exactly once if it starts in the middle of a rotation', async (t) => {
   const directory = t.testdir({ '0.log.20260101-000000.000': entries('a'), '0.log': entries('b') });
   const path = join(directory, '0.log');
-  // The reader sees the current file under both names, and a file that is removed before it can be opened.
+  // Simulate a rotation in progress: the current file appears under two names, and another file is listed but cannot be
+  // opened anymore.
   linkSync(path, `${path}.20260103-000000.000`);
   symlinkSync('removed', `${path}.20260102-000000.000`);
   t.equal(await collectText(readAll(path)), 'a\nb\n');
@@ -208,7 +210,7 @@ t.test('a log that is read in the middle of a rotation has each line once', asyn
     t.equal(await collectText(readAll(path, { follow })), 'a\nb\n', 'the next file does not exist yet');
 });
 
-t.test('a log without files is empty, and one that cannot be opened is an error', async (t) => {
+t.test('readLog returns nothing for a log without files, and fails if a log file cannot be opened', async (t) => {
   const directory = t.testdir({ file: '' });
   for (const request of [{}, { tailLines: 5 }, { follow: true }])
     t.equal(await collectText(readAll(join(directory, '0.log'), request)), '');
@@ -216,7 +218,7 @@ t.test('a log without files is empty, and one that cannot be opened is an error'
   await t.rejects(collectText(readAll(join(directory, 'loop.log'))), { code: 'ELOOP' });
 });
 
-t.test('a reader that does not follow ignores a rotation that comes after its start', async (t) => {
+t.test('readLog without follow ignores a rotation that happens after it has started', async (t) => {
   const path = join(t.testdir({ '0.log': entries('a') }), '0.log');
   const reader = readAll(path, {}, true);
   t.equal(String((await reader.next()).value), 'a\n');
@@ -225,9 +227,9 @@ t.test('a reader that does not follow ignores a rotation that comes after its st
   t.equal(await collectText(reader), '');
 });
 
-/** Follows a log on a clock that stands still, so that only the file system or the test wakes the reader. */
+/** Follows a log with a manual clock, so that only a filesystem notification or the test can wake the reader. */
 function follow(t: Test, path: string, request: Partial<LogRequest> = {}) {
-  // Neither the watch nor the clock keeps the process alive.
+  // This timer keeps the process alive, because neither the directory watch nor the manual clock does.
   const alive = setInterval(() => undefined, 1 << 30);
   t.teardown(() => clearInterval(alive));
   const [clock, stop] = [createManualClock(), new AbortController()];
@@ -246,32 +248,35 @@ function follow(t: Test, path: string, request: Partial<LogRequest> = {}) {
   };
 }
 
-t.test('a follower is woken by changes of its own file, and by nothing else', async (t) => {
-  const directory = t.testdir();
-  const path = join(directory, '0.log');
-  const { next, waits, state, stop, clock } = follow(t, path);
-  const first = next();
-  await waits();
-  writeFileSync(join(directory, '1.log'), entries('of another container'));
-  await clock.advance(499);
-  t.equal(state.looks, 1);
-  writeFileSync(path, entries('a'));
-  t.equal(await first, 'a\n');
+t.test(
+  'readLog with follow wakes up when its own log file changes, but not when another file in the directory does',
+  async (t) => {
+    const directory = t.testdir();
+    const path = join(directory, '0.log');
+    const { next, waits, state, stop, clock } = follow(t, path);
+    const first = next();
+    await waits();
+    writeFileSync(join(directory, '1.log'), entries('of another container'));
+    await clock.advance(499);
+    t.equal(state.looks, 1);
+    writeFileSync(path, entries('a'));
+    t.equal(await first, 'a\n');
 
-  const second = next();
-  await waits();
-  appendFileSync(path, entries('b'));
-  t.equal(await second, 'b\n');
+    const second = next();
+    await waits();
+    appendFileSync(path, entries('b'));
+    t.equal(await second, 'b\n');
 
-  const last = next();
-  await waits();
-  stop.abort();
-  t.equal(await last, 'the end');
-  t.equal(clock.pending, 0);
-  t.strictSame(openFilesIn(directory), []);
-});
+    const last = next();
+    await waits();
+    stop.abort();
+    t.equal(await last, 'the end');
+    t.equal(clock.pending, 0);
+    t.strictSame(openFilesIn(directory), []);
+  },
+);
 
-t.test('a follower that has fallen behind reads every file that is left, in order', async (t) => {
+t.test('readLog with follow reads all remaining files in order after it has fallen behind the rotation', async (t) => {
   const directory = t.testdir({ '0.log.20260101-000000.000': entries('a'), '0.log': entries('b') });
   const path = join(directory, '0.log');
   const { next, state, stop } = follow(t, path);
@@ -297,7 +302,10 @@ t.test('a follower that has fallen behind reads every file that is left, in orde
   t.strictSame(getEventListeners(stop.signal, 'abort'), []);
 });
 
-/** Follows a log of two files whose client reads the first line, and reads on only after some rotations. */
+/**
+ * Simulates a slow follower of a log that keeps two files. The follower reads the first line, and continues only after
+ * `rotations` rotations. Returns the text that it read and the number of files that it held open.
+ */
 async function readAfterRotations(t: Test, rotations: number, request: Partial<LogRequest> = {}) {
   const directory = t.testdir({ '0.log': `${time} stdout P start\n` });
   const path = join(directory, '0.log');
@@ -318,16 +326,20 @@ async function readAfterRotations(t: Test, rotations: number, request: Partial<L
 
 const onLinux = { skip: process.platform !== 'linux' && 'needs /proc' };
 
-t.test('a slow follower gets five files that rotation has deleted meanwhile', onLinux, async (t) => {
+t.test('a slow log follower can still read five files that rotation has already deleted', onLinux, async (t) => {
   t.strictSame(await readAfterRotations(t, 7), { text: 'start1\n2\n3\n4\n5\n6\n7\n', heldFiles: 8 });
 });
 
-t.test('a slower follower holds no more files, and gets a line where others are missing', onLinux, async (t) => {
-  const lines = ['start', missing.trimEnd(), 3, 4, 5, 6, 7, 8, 9].map((line) => `${time} ${line}\n`);
-  t.strictSame(await readAfterRotations(t, 9, { timestamps: true }), { text: lines.join(''), heldFiles: 8 });
-});
+t.test(
+  'a log follower holds at most five deleted files open, and gets a notice in place of the lost lines',
+  onLinux,
+  async (t) => {
+    const lines = ['start', missing.trimEnd(), 3, 4, 5, 6, 7, 8, 9].map((line) => `${time} ${line}\n`);
+    t.strictSame(await readAfterRotations(t, 9, { timestamps: true }), { text: lines.join(''), heldFiles: 8 });
+  },
+);
 
-t.test('a follower gets what containerd writes to a file after its rotation', async (t) => {
+t.test('a log follower gets the lines that containerd writes to a file after the file was rotated', async (t) => {
   const path = join(t.testdir({ '0.log': entries('a') }), '0.log');
   const { next, waits, stop } = follow(t, path);
   t.equal(await next(), 'a\n');
@@ -342,19 +354,22 @@ t.test('a follower gets what containerd writes to a file after its rotation', as
   t.equal(await next(), 'the end');
 });
 
-t.test('each line has one timestamp with nine digits, however its entries are split and mixed', async (t) => {
-  const second = '2026-11-20T23:08:01';
-  const directory = t.testdir({
-    '0.log.20260101-000000.000': `${second}.5Z stdout P a\n${at(2)} stdout P b\n`,
-    '0.log': `${at(3)} stderr F c\n${second}Z stdout F d\n${second}.25+02:00 stdout F e\n`,
-  });
-  t.equal(
-    await collectText(readAll(join(directory, '0.log'), { timestamps: true })),
-    `${second}.500000000Z abc\n${second}.000000000Z d\n${second}.250000000+02:00 e\n`,
-  );
-});
+t.test(
+  'readLog gives each line one timestamp with nine fractional digits, even if its entries are split across files and streams',
+  async (t) => {
+    const second = '2026-11-20T23:08:01';
+    const directory = t.testdir({
+      '0.log.20260101-000000.000': `${second}.5Z stdout P a\n${at(2)} stdout P b\n`,
+      '0.log': `${at(3)} stderr F c\n${second}Z stdout F d\n${second}.25+02:00 stdout F e\n`,
+    });
+    t.equal(
+      await collectText(readAll(join(directory, '0.log'), { timestamps: true })),
+      `${second}.500000000Z abc\n${second}.000000000Z d\n${second}.250000000+02:00 e\n`,
+    );
+  },
+);
 
-t.test('without a watch, a follower looks twice a second', async (t) => {
+t.test('readLog with follow polls twice a second if the log directory cannot be watched', async (t) => {
   const directory = join(t.testdir(), 'not yet');
   const { next, waits, clock, state } = follow(t, join(directory, '0.log'));
   const first = next();

@@ -1,3 +1,4 @@
+/** Tests the SPDY session frame by frame, with the test acting as the peer. */
 import { once } from 'node:events';
 import { Duplex } from 'node:stream';
 import { text } from 'node:stream/consumers';
@@ -11,7 +12,9 @@ import { until } from '../support/compliance-bench.ts';
 const [synStream, synReply, rstStream, settings, ping, goAway] = [1, 2, 3, 4, 6, 7];
 const none = Buffer.alloc(0);
 
-/** A session whose peer is the test, which sends and reads single frames. */
+/**
+ * Opens a SPDY session on an in-memory connection. The test acts as the peer, and sends and reads individual frames.
+ */
 function openSession(t: Test, openMax?: number) {
   const written: Buffer[] = [];
   const stalled: (() => void)[] = [];
@@ -56,7 +59,7 @@ function openSession(t: Test, openMax?: number) {
     },
     data: (streamId: number, content: string, isLast = false): void =>
       void connection.push(dataFrame({ streamId, isLast, bytes: Buffer.from(content) })),
-    /** Resolves when the session has handled all that was sent before. */
+    /** Sends a ping and waits for the echo, which proves that the session has handled all earlier frames. */
     async handled(): Promise<void> {
       const pings = (): number => received().filter((frame) => 'type' in frame && frame.type === ping).length;
       const before = pings();
@@ -66,30 +69,33 @@ function openSession(t: Test, openMax?: number) {
   };
 }
 
-t.test("a peer's stream is answered, and carries data both ways until each side has ended", async (t) => {
-  const { open, data, received, codec } = openSession(t);
-  const stream = await open(7);
-  t.strictSame(stream.headers, new Map([['id', '7']]));
-  const [reply] = received();
-  t.match(reply, { type: synReply, isLast: false });
-  const payload = reply && 'payload' in reply ? reply.payload : none;
-  t.strictSame([payload.readUInt32BE(0), await codec.decode(payload.subarray(4))], [7, new Map()]);
+t.test(
+  'a SPDY session replies to a stream that the peer opens, and carries data both ways until each side has sent FIN',
+  async (t) => {
+    const { open, data, received, codec } = openSession(t);
+    const stream = await open(7);
+    t.strictSame(stream.headers, new Map([['id', '7']]));
+    const [reply] = received();
+    t.match(reply, { type: synReply, isLast: false });
+    const payload = reply && 'payload' in reply ? reply.payload : none;
+    t.strictSame([payload.readUInt32BE(0), await codec.decode(payload.subarray(4))], [7, new Map()]);
 
-  let heard = '';
-  stream.on('data', (chunk: Buffer) => (heard += chunk.toString()));
-  data(7, 'one ');
-  data(7, '');
-  data(9, 'for a stream that does not exist');
-  data(7, 'two', true);
-  data(7, 'after the end');
-  await once(stream, 'end');
-  t.equal(heard, 'one two');
-  await once(stream.end('answer'), 'close');
-  t.strictSame(received().slice(1), [
-    { streamId: 7, isLast: false, bytes: Buffer.from('answer') },
-    { streamId: 7, isLast: true, bytes: none },
-  ]);
-});
+    let heard = '';
+    stream.on('data', (chunk: Buffer) => (heard += chunk.toString()));
+    data(7, 'one ');
+    data(7, '');
+    data(9, 'for a stream that does not exist');
+    data(7, 'two', true);
+    data(7, 'after the end');
+    await once(stream, 'end');
+    t.equal(heard, 'one two');
+    await once(stream.end('answer'), 'close');
+    t.strictSame(received().slice(1), [
+      { streamId: 7, isLast: false, bytes: Buffer.from('answer') },
+      { streamId: 7, isLast: true, bytes: none },
+    ]);
+  },
+);
 
 t.test(
   'the small frames of one turn of the event loop are written together, and before the session closes',
@@ -107,62 +113,71 @@ t.test(
   },
 );
 
-t.test('a stream that is opened with FIN has nothing to read', async (t) => {
+t.test('a SPDY stream that the peer opens with FIN has no data to read', async (t) => {
   t.equal(await text(await openSession(t).open(1, true)), '');
 });
 
-t.test("a client's streams have odd ids, and the headers of replies count for later ones", async (t) => {
-  const { session, received, codec, control, data, open } = openSession(t);
-  const streams = [await session.open(new Map([['n', 'first']])), await session.open(new Map([['n', 'second']]))];
-  const opened: unknown[] = [];
-  for (const frame of received()) {
-    if (!('type' in frame)) continue;
-    const { type, isLast, payload } = frame;
-    opened.push([type, isLast, payload.toString('hex', 0, 10), (await codec.decode(payload.subarray(10))).get('n')]);
-  }
-  t.strictSame(opened, [
-    [synStream, false, '00000001000000000000', 'first'],
-    [synStream, false, '00000003000000000000', 'second'],
-  ]);
-  control(synReply, Buffer.concat([uint32(1), await codec.encode(new Map([['id', '2']]))]));
-  data(3, 'b', true);
-  data(1, 'a', true);
-  t.strictSame(await Promise.all(streams.map((stream) => text(stream))), ['a', 'b']);
-  t.strictSame((await open(2)).headers, new Map([['id', '2']]));
-});
+t.test(
+  'a SPDY client opens streams with odd IDs, and decompresses reply headers so that later header blocks decode',
+  async (t) => {
+    const { session, received, codec, control, data, open } = openSession(t);
+    const streams = [await session.open(new Map([['n', 'first']])), await session.open(new Map([['n', 'second']]))];
+    const opened: unknown[] = [];
+    for (const frame of received()) {
+      if (!('type' in frame)) continue;
+      const { type, isLast, payload } = frame;
+      opened.push([type, isLast, payload.toString('hex', 0, 10), (await codec.decode(payload.subarray(10))).get('n')]);
+    }
+    t.strictSame(opened, [
+      [synStream, false, '00000001000000000000', 'first'],
+      [synStream, false, '00000003000000000000', 'second'],
+    ]);
+    control(synReply, Buffer.concat([uint32(1), await codec.encode(new Map([['id', '2']]))]));
+    data(3, 'b', true);
+    data(1, 'a', true);
+    t.strictSame(await Promise.all(streams.map((stream) => text(stream))), ['a', 'b']);
+    t.strictSame((await open(2)).headers, new Map([['id', '2']]));
+  },
+);
 
-t.test('pings are echoed, also byte by byte, and other control frames are ignored', async (t) => {
-  const { connection, control, received } = openSession(t);
-  for (const type of [settings, goAway, 9]) control(type, Buffer.alloc(8));
-  control(rstStream, Buffer.concat([uint32(99), uint32(5)]));
-  const frame = { type: ping, isLast: false, payload: uint32(42) };
-  for (const byte of controlFrame(frame)) {
-    connection.push(Buffer.of(byte));
-    await nextTurn();
-  }
-  await until(async () => received().length > 0);
-  t.strictSame(received(), [frame]);
-});
+t.test(
+  'a SPDY session echoes a ping, even one that arrives byte by byte, and ignores other control frames',
+  async (t) => {
+    const { connection, control, received } = openSession(t);
+    for (const type of [settings, goAway, 9]) control(type, Buffer.alloc(8));
+    control(rstStream, Buffer.concat([uint32(99), uint32(5)]));
+    const frame = { type: ping, isLast: false, payload: uint32(42) };
+    for (const byte of controlFrame(frame)) {
+      connection.push(Buffer.of(byte));
+      await nextTurn();
+    }
+    await until(async () => received().length > 0);
+    t.strictSame(received(), [frame]);
+  },
+);
 
-t.test('after a reset, a reader gets what has arrived, and a stream that nobody reads is closed', async (t) => {
-  const { open, data, control, handled } = openSession(t);
-  const [paused, unread, finished, other] = [await open(1), await open(3), await open(5), await open(7)];
-  paused.pause();
-  finished.resume();
-  data(1, 'last words');
-  data(5, '', true);
-  await once(finished, 'end');
-  for (const streamId of [1, 3, 5]) control(rstStream, Buffer.concat([uint32(streamId), uint32(5)]));
-  data(1, 'too late');
-  await handled();
-  t.strictSame(
-    [paused, unread, finished, other].map((stream) => stream.destroyed),
-    [false, true, true, false],
-  );
-  let heard = '';
-  await once(paused.on('data', (chunk: Buffer) => (heard += chunk.toString())).resume(), 'close');
-  t.equal(heard, 'last words');
-});
+t.test(
+  'after a SPDY stream is reset, its reader gets the buffered data, and a stream without a reader is closed',
+  async (t) => {
+    const { open, data, control, handled } = openSession(t);
+    const [paused, unread, finished, other] = [await open(1), await open(3), await open(5), await open(7)];
+    paused.pause();
+    finished.resume();
+    data(1, 'last words');
+    data(5, '', true);
+    await once(finished, 'end');
+    for (const streamId of [1, 3, 5]) control(rstStream, Buffer.concat([uint32(streamId), uint32(5)]));
+    data(1, 'too late');
+    await handled();
+    t.strictSame(
+      [paused, unread, finished, other].map((stream) => stream.destroyed),
+      [false, true, true, false],
+    );
+    let heard = '';
+    await once(paused.on('data', (chunk: Buffer) => (heard += chunk.toString())).resume(), 'close');
+    t.equal(heard, 'last words');
+  },
+);
 
 const big = 'x'.repeat(100_000);
 const releases = {
@@ -170,7 +185,7 @@ const releases = {
   destroyed: (stream: SpdyStream) => stream.destroy(new Error('nobody handles this')),
 };
 for (const [name, release] of Object.entries(releases)) {
-  t.test(`a full stream holds up the connection until it is ${name}`, async (t) => {
+  t.test(`a SPDY stream with a full read buffer blocks the connection until the stream is ${name}`, async (t) => {
     const { open, data, handled } = openSession(t);
     const [full, other] = [await open(1), await open(3)];
     data(1, big);
@@ -185,7 +200,7 @@ for (const [name, release] of Object.entries(releases)) {
   });
 }
 
-t.test('a full stream that has ended holds up nothing', async (t) => {
+t.test('a SPDY stream with a full read buffer does not block the connection once it has received FIN', async (t) => {
   const { open, data, handled } = openSession(t);
   const stream = await open(1);
   data(1, big, true);
@@ -194,7 +209,7 @@ t.test('a full stream that has ended holds up nothing', async (t) => {
 });
 
 for (const ending of ['reads again', 'is gone'] as const) {
-  t.test(`a write to a peer that does not read is done when the peer ${ending}`, async (t) => {
+  t.test(`a write to a SPDY stream whose peer has stopped reading completes when the peer ${ending}`, async (t) => {
     const { open, peer, stalled, connection } = openSession(t);
     const stream = (await open(1)).pause();
     peer.isReading = false;
@@ -208,7 +223,7 @@ for (const ending of ['reads again', 'is gone'] as const) {
   });
 }
 
-t.test('a closed session ends its connection, and drops what is written later', async (t) => {
+t.test('closing a SPDY session ends its connection and drops later writes', async (t) => {
   const { session, open, connection, received } = openSession(t);
   const stream = await open(1);
   session.close();
@@ -224,14 +239,14 @@ const endings: Readonly<Record<string, (bench: Bench) => unknown>> = {
   'a stream id is used twice': ({ offer }) => offer(1),
   'too many streams are open': async ({ open, offer }) => [await open(3), await offer(5)],
   'headers are malformed': ({ control }) => control(synStream, Buffer.concat([uint32(3), Buffer.alloc(16, 0xff)])),
-  'headers inflate beyond their limit': async ({ control, codec }) => {
+  'headers decompress to more than the limit': async ({ control, codec }) => {
     const headers = await codec.encode(new Map([['a', 'x'.repeat(20_000)]]));
     control(synStream, Buffer.concat([uint32(3), Buffer.alloc(6), headers]));
   },
   'a control frame is too long': ({ control }) => control(settings, Buffer.alloc(20_000)),
 };
 for (const [title, end] of Object.entries(endings)) {
-  t.test(`the session and its streams end when ${title}`, async (t) => {
+  t.test(`a SPDY session and its streams end when ${title}`, async (t) => {
     const bench = openSession(t, 2);
     const stream = await bench.open(1);
     await end(bench);
@@ -240,13 +255,13 @@ for (const [title, end] of Object.entries(endings)) {
   });
 }
 
-t.test('a closed stream no longer counts against the limit', async (t) => {
+t.test('a closed SPDY stream no longer counts against the limit of open streams', async (t) => {
   const { open } = openSession(t, 1);
   await once((await open(1)).destroy(), 'close');
   t.equal((await open(3)).headers.get('id'), '3');
 });
 
-t.test('at most 1024 streams wait to be accepted, and further ones are closed', async (t) => {
+t.test('a SPDY session queues at most 1024 streams that wait to be accepted, and closes further ones', async (t) => {
   const { offer, handled, accepted, connection } = openSession(t);
   for (let count = 0; count < 1025; count++) await offer(2 * count + 1);
   await handled();

@@ -1,6 +1,6 @@
 /**
- * The fixtures of the suite in `compliance.ts`: a runtime under test, its pods and containers, and functions that wait
- * for them.
+ * Contains the fixtures of the suite in `compliance.ts`: the runtime under test, functions that create pods and
+ * containers, and functions that wait for them.
  */
 import { readFile } from 'node:fs/promises';
 import { text } from 'node:stream/consumers';
@@ -16,32 +16,39 @@ import type {
 
 export interface ComplianceOptions {
   register(sentence: string, run: () => Promise<void>): void;
-  /** A fresh runtime and a directory for logs. */
+  /** Opens a fresh runtime, with a directory for logs. */
   open(): Promise<OpenedRuntime>;
-  /** A command that runs this shell script. */
+  /** Returns a command line that runs the given shell script. */
   shell(program: string): readonly string[];
-  /** A command that listens on a port of its pod's address and sends `hello` to whoever connects. */
+  /** Returns a command line that listens on the port at the pod's IP address, and sends `hello` to each client. */
   greeter(port: number): readonly string[];
-  /** A non-root uid that containers can run as. Undefined if there is only the runtime's own. */
+  /** A non-root user that containers can run as. Undefined if containers can run only as the runtime's own user. */
   readonly otherUser: { readonly uid: number; readonly gid: number } | undefined;
-  /** True if containers have their own file system, pids and capabilities. */
+  /** True if each container has its own filesystem, PID namespace and capabilities. */
   readonly isolates: boolean;
-  /** The image of containers, whose programs `shell` and `greeter` name. Default: none, and the machine's programs run. */
+  /**
+   * The image for test containers, which must contain the programs that `shell` and `greeter` use. Default: no image,
+   * so containers run the host's programs.
+   */
   readonly image?: string;
   /**
-   * Maximum size of a log file. Default: 10 MiB. A runtime that does not write the logs itself may exceed it briefly.
+   * The maximum size of a log file. Default: 10 MiB. A runtime that does not write the logs itself may briefly exceed
+   * 10 MiB, and sets a higher value.
    */
   readonly logFileMaxBytes?: number;
-  /** True if a container's reason may become `OOMKilled` only after its exit. Default: false. */
+  /**
+   * True if the runtime may set a container's reason to `OOMKilled` some time after it has reported the exit. Default:
+   * false.
+   */
   readonly reportsOomLate?: boolean;
 }
 
 export interface OpenedRuntime {
   readonly node: NodeRuntime;
   readonly logDirectory: string;
-  /** Opens another runtime on the state that `node` left when it was closed. */
+  /** Opens a new runtime on the state directory of `node`, which must have been closed. */
   reopen(): Promise<NodeRuntime>;
-  /** Cleans up everything. */
+  /** Closes the runtime and removes everything that the test has created. */
   close(): Promise<void>;
 }
 
@@ -78,7 +85,7 @@ export function createBench(options: ComplianceOptions, opened: OpenedRuntime): 
     sandboxConfig,
     stateOf,
     async runPod() {
-      // Two sandboxes of a pod differ in their attempt.
+      // Each sandbox of the same pod needs a different attempt number.
       const metadata = { ...sandboxConfig.metadata, attempt: attempts++ };
       return (await runtime.runPodSandbox({ config: { ...sandboxConfig, metadata } })).pod_sandbox_id;
     },
@@ -114,7 +121,7 @@ export function containerConfig({ shell, image = 'none' }: ComplianceOptions, pr
   };
 }
 
-/** The lines of a running container, once it has written `text`. */
+/** Waits until a container's log contains `text`, and returns all lines of the log. */
 export async function logHolds({ runtime }: Bench, containerId: string, text: string): Promise<readonly string[]> {
   const { status } = await runtime.containerStatus({ container_id: containerId });
   return until(async () => {
@@ -124,7 +131,7 @@ export async function logHolds({ runtime }: Bench, containerId: string, text: st
   });
 }
 
-/** Returns the first bytes of a server, once it listens. */
+/** Connects to a server, retrying until it listens, and returns the text that it sends. */
 export function greeting(node: NodeRuntime, target: DialTarget): Promise<string> {
   return until(async () => {
     try {
@@ -136,7 +143,9 @@ export function greeting(node: NodeRuntime, target: DialTarget): Promise<string>
   });
 }
 
-/** Polls until `probe` returns a value, for changes that cause no event. */
+/**
+ * Polls until `probe` returns something other than undefined or false. Use it to wait for changes that emit no event.
+ */
 export async function until<T>(probe: () => Promise<T | undefined | false>): Promise<T> {
   for (;;) {
     const result = await probe();
@@ -145,13 +154,14 @@ export async function until<T>(probe: () => Promise<T | undefined | false>): Pro
   }
 }
 
-/** A script that calls out until it has read a line, and then repeats that line. */
+/** A shell script that prints `waiting` repeatedly until it has read a line from stdin, and then echoes that line. */
 export const echoScript =
   '(while :; do echo waiting; sleep 0.1; done) & read -r line; kill -9 $!; wait; echo "heard $line"';
 
 /**
- * Sends a line to `echoScript`, and yields all output so far without its calls. containerd connects a visitor's input before its
- * output and would lose an early answer, so the line is sent when the first call has arrived.
+ * Sends a line to an attached `echoScript`. After each chunk, yields all output so far, without the `waiting` lines.
+ * The line is sent only after the first output has arrived, because containerd connects an attached client's stdin
+ * before its stdout and would lose an early reply.
  */
 export async function* echoesOf(visitor: ConnectedProgram, line: string): AsyncGenerator<string, void> {
   let output = '';

@@ -1,6 +1,6 @@
 /**
- * The compliance suite for `NodeRuntime`, for any test runner: `register` gets each test's name and a function that
- * throws if the test fails.
+ * The compliance suite that every `NodeRuntime` must pass. It works with any test runner: `register` is called with
+ * each test's name and a function that throws if the test fails.
  */
 import { deepEqual, equal, ok, rejects } from 'node:assert/strict';
 import { readFile, readdir, stat } from 'node:fs/promises';
@@ -27,8 +27,8 @@ type SecurityContext = NonNullable<NonNullable<ContainerConfig['linux']>['securi
 export function runtimeCompliance(options: ComplianceOptions): void {
   const test = (title: string, run: (bench: Bench) => Promise<void>): void => {
     options.register(title, async () => {
-      // A container does not keep this process alive, so without a timer the process would exit while the suite awaits
-      // one.
+      // A running container does not keep this process alive. Without this timer, the process would exit while a test
+      // waits for a container.
       const alive = setInterval(() => undefined, 1 << 30);
       const opened = await options.open();
       try {
@@ -40,19 +40,19 @@ export function runtimeCompliance(options: ComplianceOptions): void {
     });
   };
 
-  test('version names the runtime and speaks v1', async ({ runtime }) => {
+  test("the runtime's version call returns the runtime's name and the API version v1", async ({ runtime }) => {
     const version = await runtime.version();
     ok(version.runtime_name.length > 0);
     equal(version.runtime_api_version, 'v1');
   });
 
-  test('status says that runtime and network are ready', async ({ runtime }) => {
+  test("the runtime's status call reports RuntimeReady and NetworkReady", async ({ runtime }) => {
     const { status } = await runtime.status();
     const conditions = status.conditions.map(({ type, status: holds }) => [type, holds]);
     deepEqual(Object.fromEntries(conditions), { RuntimeReady: true, NetworkReady: true });
   });
 
-  test('a sandbox is ready with an address of its own and keeps what it was given', async (bench) => {
+  test('a new pod sandbox is ready, has a unique IP address, and reports the metadata and labels of its config', async (bench) => {
     const [first, second] = [await bench.runPod(), await bench.runPod()];
     const { status } = await bench.runtime.podSandboxStatus({ pod_sandbox_id: first });
     const other = await bench.runtime.podSandboxStatus({ pod_sandbox_id: second });
@@ -62,7 +62,7 @@ export function runtimeCompliance(options: ComplianceOptions): void {
     ok(status.network.ip !== other.status.network.ip);
   });
 
-  test('sandboxes are listed by id, state and label', async (bench) => {
+  test('listPodSandbox filters sandboxes by ID, state and label', async (bench) => {
     const { runtime } = bench;
     const [first, second] = [await bench.runPod(), await bench.runPod()];
     await runtime.stopPodSandbox({ pod_sandbox_id: second });
@@ -75,7 +75,7 @@ export function runtimeCompliance(options: ComplianceOptions): void {
     deepEqual(await ids({ label_selector: { app: 'other' } }), []);
   });
 
-  test('a container goes from created to running to exited with its code', async (bench) => {
+  test("a container's state changes from created to exited after it is started, and its status reports the exit code", async (bench) => {
     const id = await bench.create(await bench.runPod(), 'exit 3');
     equal(await bench.stateOf(id), 'CONTAINER_CREATED');
     await bench.runtime.startContainer({ container_id: id });
@@ -87,7 +87,7 @@ export function runtimeCompliance(options: ComplianceOptions): void {
     ok(status.started_at > 0n && status.finished_at >= status.started_at);
   });
 
-  test('what a container writes is in its log when it has exited', async (bench) => {
+  test("a container's log contains all its stdout and stderr output once it has exited", async (bench) => {
     const id = await bench.create(await bench.runPod(), 'echo out; echo err >&2; printf unfinished');
     await bench.runtime.startContainer({ container_id: id });
     await bench.ended(id);
@@ -98,7 +98,7 @@ export function runtimeCompliance(options: ComplianceOptions): void {
     deepEqual(entries.sort(), ['stderr F err', 'stdout F out', 'stdout P unfinished']);
   });
 
-  test('a container that writes without end has a log of 5 files of 10 MiB at most', async (bench) => {
+  test('the log of a container that writes endlessly is limited to 5 files of 10 MiB', async (bench) => {
     const id = await bench.create(await bench.runPod(), `exec yes ${'x'.repeat(1000)}`);
     await bench.runtime.startContainer({ container_id: id });
     const directory = join(bench.logDirectory, 'main');
@@ -107,7 +107,7 @@ export function runtimeCompliance(options: ComplianceOptions): void {
     const first = await until(async () => (await files())[1]);
     await until(async () => !(await files()).includes(first));
     await bench.runtime.stopContainer({ container_id: id, timeout: 0 });
-    // A runtime that rotates the logs itself may be in the middle of a last rotation, which it finishes when it is closed.
+    // Close the runtime before measuring the files, so that it finishes any log rotation that is still in progress.
     await bench.opened.node.close();
     await bench.opened.reopen();
     const sizes = await Promise.all((await files()).map(async (name) => (await stat(join(directory, name))).size));
@@ -115,7 +115,7 @@ export function runtimeCompliance(options: ComplianceOptions): void {
     ok(sizes.length <= 5 && sizes.every((size) => size <= logFileMaxBytes), `the files have ${sizes.join(', ')} bytes`);
   });
 
-  test('stop asks first: a container may end in its own way', async (bench) => {
+  test('stopContainer sends SIGTERM first, so a container can exit gracefully with its own exit code', async (bench) => {
     const id = await bench.create(await bench.runPod(), 'trap "exit 7" TERM; echo ready; while :; do sleep 0.05; done');
     await bench.runtime.startContainer({ container_id: id });
     await logHolds(bench, id, 'ready');
@@ -123,7 +123,7 @@ export function runtimeCompliance(options: ComplianceOptions): void {
     equal((await bench.runtime.containerStatus({ container_id: id })).status.exit_code, 7);
   });
 
-  test('stop ends a container that does not listen, and a shorter call shortens a longer one', async (bench) => {
+  test('stopContainer kills a container that ignores SIGTERM, and a second call can shorten the timeout of the first', async (bench) => {
     const id = await bench.create(await bench.runPod(), 'trap "" TERM; echo ready; while :; do sleep 0.05; done');
     await bench.runtime.startContainer({ container_id: id });
     await logHolds(bench, id, 'ready');
@@ -133,7 +133,7 @@ export function runtimeCompliance(options: ComplianceOptions): void {
     equal((await bench.runtime.containerStatus({ container_id: id })).status.exit_code, 137);
   });
 
-  test('a program that is not there fails to start, and the container has exited with code 128', async (bench) => {
+  test('startContainer fails if the program does not exist, and the container is then exited with code 128', async (bench) => {
     const config = { ...containerConfig(options, 'exit'), command: ['/nonexistent/program'] };
     const { container_id: id } = await bench.runtime.createContainer({
       pod_sandbox_id: await bench.runPod(),
@@ -150,7 +150,7 @@ export function runtimeCompliance(options: ComplianceOptions): void {
     equal(status.reason, 'StartError');
   });
 
-  test('a command can be run beside a container', async (bench) => {
+  test('execSync runs a command in a container, returns its output and exit code, and enforces the timeout', async (bench) => {
     const id = await bench.create(await bench.runPod(), 'sleep 3600');
     await bench.runtime.startContainer({ container_id: id });
     const cmd = options.shell('echo "$COLOUR"; echo oops >&2; exit 4');
@@ -162,7 +162,7 @@ export function runtimeCompliance(options: ComplianceOptions): void {
     await rejects(bench.runtime.execSync(endless), (error) => errorCodeOf(error) === 'EXEC_TIMEOUT');
   });
 
-  test('a command has its streams or a terminal, for as long as somebody is there', async (bench) => {
+  test('exec connects a command either to stdin, stdout and stderr or to a resizable terminal', async (bench) => {
     const { streaming } = bench.opened.node;
     const id = await bench.create(await bench.runPod(), 'sleep 3600');
     await bench.runtime.startContainer({ container_id: id });
@@ -179,7 +179,7 @@ export function runtimeCompliance(options: ComplianceOptions): void {
     deepEqual([await text(terminal.stdout), await terminal.ended], ['sized\r\n', 0]);
   });
 
-  test('visitors of a container hear what it writes, and it hears them', async (bench) => {
+  test('a client that attaches to a container receives its output and can write to its stdin', async (bench) => {
     const { streaming } = bench.opened.node;
     const id = await bench.create(await bench.runPod(), `${echoScript}; while read line; do :; done`, {
       stdin: true,
@@ -193,7 +193,7 @@ export function runtimeCompliance(options: ComplianceOptions): void {
     equal(await bench.stateOf(id), 'CONTAINER_RUNNING');
   });
 
-  test('a command beside a container runs as its user, in its directory', async (bench) => {
+  test("execSync runs a command as the container's user and in the container's working directory", async (bench) => {
     const { uid, gid } = options.otherUser ?? { uid: process.getuid?.() ?? 0, gid: process.getgid?.() ?? 0 };
     const securityContext = { run_as_user: { value: uid }, run_as_group: { value: gid } };
     const report = 'echo "$(id -u) $(id -g) $(id -G)"; pwd -P';
@@ -207,8 +207,8 @@ export function runtimeCompliance(options: ComplianceOptions): void {
     if (options.otherUser) equal(lines[0], `${uid} ${gid} ${gid}`);
   });
 
-  test('a container and its commands start with descriptors 0, 1 and 2 only', async (bench) => {
-    // `ls` itself reads the directory through descriptor 3.
+  test('a container and the commands executed in it start with only the file descriptors 0, 1 and 2', async (bench) => {
+    // The expected output includes descriptor 3, which `ls` itself opens to read the directory.
     const cmd = options.shell('echo $(ls /proc/self/fd)');
     const id = await bench.create(await bench.runPod(), 'echo $(ls /proc/self/fd); exec sleep 3600');
     await bench.runtime.startContainer({ container_id: id });
@@ -221,7 +221,7 @@ export function runtimeCompliance(options: ComplianceOptions): void {
     }
   });
 
-  test('the streams of a container and its commands are pipes, which any user can open again', async (bench) => {
+  test('the standard streams of a container and of exec commands are pipes that any user can reopen through /dev', async (bench) => {
     const { otherUser: user } = options;
     const linux = user && { security_context: { run_as_user: { value: user.uid }, run_as_group: { value: user.gid } } };
     const reopen = 'for n in 1 2; do echo "out $n" > /dev/stdout; echo "err $n" > /dev/stderr; done';
@@ -233,7 +233,7 @@ export function runtimeCompliance(options: ComplianceOptions): void {
     const probe = await bench.runtime.execSync({ container_id: id, cmd: options.shell(report), timeout: 0 });
     const outputs = [probe.stdout, probe.stderr].map((bytes) => Buffer.from(bytes).toString());
     deepEqual(outputs, ['out 1\nout 2\n', 'err 1\nerr 2\npipes\n']);
-    // The input has ended by the time that it is opened again.
+    // The `sleep` makes sure that the client has already closed stdin when `cat` reopens it.
     const cmd = options.shell('sleep 0.1; cat /dev/stdin > /dev/stdout');
     const command = await bench.opened.node.streaming.exec({ container_id: id, cmd, tty: false, stdin: true });
     command.stdin?.end('x');
@@ -243,7 +243,7 @@ export function runtimeCompliance(options: ComplianceOptions): void {
 
   if (options.isolates) isolation(test);
 
-  test('a pod is reached at its address', async (bench) => {
+  test("a pod's port is reachable both at the pod IP and through dialPod", async (bench) => {
     const port = 20_000 + (process.pid % 20_000);
     const sandboxId = await bench.runPod();
     const id = await bench.create(sandboxId, '', { command: options.greeter(port) });
@@ -258,8 +258,9 @@ export function runtimeCompliance(options: ComplianceOptions): void {
     await rejects(bench.opened.node.dial(target), (error) => errorCodeOf(error) === 'ECONNREFUSED');
   });
 
-  test('what a container uses is counted while it runs', async (bench) => {
-    // The shell does not call exec, during which it would have no environment to be found by.
+  test("listContainerStats reports a container's CPU and memory usage only while the container runs", async (bench) => {
+    // The script avoids `exec`, because the runtime finds processes by their environment, which is unreadable during an
+    // exec.
     const busy = 'i=0; while [ $i -lt 300000 ]; do i=$((i+1)); done; echo done; sleep 3600 & wait';
     const id = await bench.create(await bench.runPod(), busy);
     await bench.runtime.startContainer({ container_id: id });
@@ -275,15 +276,15 @@ export function runtimeCompliance(options: ComplianceOptions): void {
     deepEqual((await bench.opened.node.stats.listContainerStats({ filter: { id } })).stats, []);
   });
 
-  test('the files that a container writes are measured', async (bench) => {
+  test('writableLayer reports the size of the files that a container has written', async (bench) => {
     const id = await bench.create(await bench.runPod(), 'head -c 2000000 /dev/zero > file; exec sleep 3600');
     await bench.runtime.startContainer({ container_id: id });
-    // Some runtimes look only every few seconds.
+    // Poll, because some runtimes measure disk usage only every few seconds.
     const { stats } = bench.opened.node;
     await until(async () => (await stats.writableLayer({ container_id: id })).bytes >= 2_000_000);
   });
 
-  test('a closed runtime leaves its containers running, and the next one has them', async (bench) => {
+  test('closing a runtime leaves its containers running, and a new runtime adopts them', async (bench) => {
     const id = await bench.create(await bench.runPod(), 'echo ready; exec sleep 3600');
     await bench.runtime.startContainer({ container_id: id });
     await logHolds(bench, id, 'ready');
@@ -294,7 +295,7 @@ export function runtimeCompliance(options: ComplianceOptions): void {
     equal((await containers.containerStatus({ container_id: id })).status.state, 'CONTAINER_EXITED');
   });
 
-  test('the next runtime has the log and the exit code of a container that exited meanwhile', async (bench) => {
+  test('a reopened runtime has the log and exit code of a container that exited while the runtime was closed', async (bench) => {
     const program = 'read -r line; sleep 0.3; echo "$line"; exit 9';
     const id = await bench.create(await bench.runPod(), `echo ready; ${program}`, { stdin: true });
     await bench.runtime.startContainer({ container_id: id });
@@ -310,7 +311,7 @@ export function runtimeCompliance(options: ComplianceOptions): void {
     deepEqual([status.exit_code, status.reason], [9, 'Error']);
   });
 
-  test('an adopted container can be attached to, and runs commands', async (bench) => {
+  test('a container that a reopened runtime has adopted supports attach and exec', async (bench) => {
     const id = await bench.create(await bench.runPod(), `${echoScript}; exit 5`, { stdin: true });
     await bench.runtime.startContainer({ container_id: id });
     await bench.opened.node.close();
@@ -327,7 +328,7 @@ export function runtimeCompliance(options: ComplianceOptions): void {
     equal((await node.containers.containerStatus({ container_id: id })).status.exit_code, 5);
   });
 
-  test('stopping a sandbox ends its containers; it takes no new ones', async (bench) => {
+  test("stopPodSandbox stops the sandbox's containers, and createContainer then fails for that sandbox", async (bench) => {
     const sandboxId = await bench.runPod();
     const id = await bench.create(sandboxId, 'sleep 3600');
     await bench.runtime.startContainer({ container_id: id });
@@ -338,7 +339,7 @@ export function runtimeCompliance(options: ComplianceOptions): void {
     await rejects(bench.create(sandboxId, 'true'), (error) => errorCodeOf(error) === 'SANDBOX_NOT_READY');
   });
 
-  test('removing a sandbox removes all of it; stop and remove may be repeated', async (bench) => {
+  test('removePodSandbox removes the sandbox and its containers, and stop and remove calls are idempotent', async (bench) => {
     const { runtime } = bench;
     const sandboxId = await bench.runPod();
     const id = await bench.create(sandboxId, 'sleep 3600');
@@ -358,16 +359,16 @@ export function runtimeCompliance(options: ComplianceOptions): void {
     await runtime.removePodSandbox(request);
   });
 
-  test('removing a running container ends it', async (bench) => {
+  test('removeContainer stops and removes a running container', async (bench) => {
     const id = await bench.create(await bench.runPod(), 'sleep 3600');
     await bench.runtime.startContainer({ container_id: id });
     await bench.runtime.removeContainer({ container_id: id });
     deepEqual((await bench.runtime.listContainers({})).containers, []);
   });
 
-  test('a container that uses more memory than it may is ended, and says so', async (bench) => {
+  test('a container that exceeds its memory limit is killed and reports OOMKilled', async (bench) => {
     const pod = await bench.runPod();
-    // A shell variable that doubles until the process is killed.
+    // This script doubles a shell variable until the process is killed.
     const program = 'x=0123456789; while :; do x=$x$x; done';
     const linux = { resources: { memory_limit_in_bytes: 64 * 2 ** 20 } };
     const greedy = await bench.create(pod, program, { linux });
@@ -382,7 +383,7 @@ export function runtimeCompliance(options: ComplianceOptions): void {
     equal(await bench.stateOf(modest), 'CONTAINER_RUNNING');
   });
 
-  test('events tell each step of a container in order', async (bench) => {
+  test('getContainerEvents reports that a container was created, started, stopped and deleted, in that order', async (bench) => {
     const controller = new AbortController();
     const events = bench.runtime.getContainerEvents({ signal: controller.signal })[Symbol.asyncIterator]();
     const id = await bench.create(await bench.runPod(), 'exit 0');
@@ -405,10 +406,13 @@ export function runtimeCompliance(options: ComplianceOptions): void {
   });
 }
 
-/** Tests for runtimes whose containers have their own file system, pids and capabilities. */
+/** Registers the tests for runtimes in which each container has its own filesystem, PID namespace and capabilities. */
 function isolation(test: (title: string, run: (bench: Bench) => Promise<void>) => void): void {
   let attempts = 0;
-  /** Containers of one pod have names and logs of their own, in whichever of its sandboxes they are. */
+  /**
+   * Returns a new attempt number and log path. These must be unique among a pod's containers, even across its
+   * sandboxes.
+   */
   const another = (): Partial<ContainerConfig> => {
     const attempt = ++attempts;
     return { metadata: { name: 'main', attempt }, log_path: `main/${attempt}.log` };
@@ -425,20 +429,20 @@ function isolation(test: (title: string, run: (bench: Bench) => Promise<void>) =
     capabilities: { add_capabilities: added, drop_capabilities: dropped },
   });
 
-  test('a client that opens the start gate gets all output, however slowly it reads', async (bench) => {
+  test("a client that attaches with lossless and releases a container's start_gate gets all output, even if it reads slowly", async (bench) => {
     const program = 'read -r word; echo "$word" >&2; yes "$(printf %0999d 0)" | head -n 12000';
     const id = await bench.create(await bench.runPod(), program, { stdin: true, stdin_once: true, start_gate: true });
     await bench.runtime.startContainer({ container_id: id });
     const client = await bench.opened.node.streaming.attach({ container_id: id, stdin: true, lossless: true });
     client.stdin?.end('\nfirst\n');
     const errors = text(client.stderr ?? client.stdout);
-    // Without backpressure, the container would write its 12 MB meanwhile.
+    // Delay reading. Without backpressure, the container would write all its 12 MB during this pause.
     await logHolds(bench, id, 'first');
     await delay(300);
     deepEqual([(await text(client.stdout)).length, await errors, await client.ended], [12_000_000, 'first\n', 0]);
   });
 
-  test('a command can run as another user, and the main process can be signaled', async (bench) => {
+  test("exec can run a command as another user, and signal sends a signal to the container's main process", async (bench) => {
     const { streaming } = bench.opened.node;
     const security_context = { run_as_user: { value: 1234 }, run_as_group: { value: 1235 } };
     const program = 'trap "exit 6" USR1; echo ready; sleep 3600 & wait';
@@ -456,7 +460,7 @@ function isolation(test: (title: string, run: (bench: Bench) => Promise<void>) =
     equal((await bench.runtime.containerStatus({ container_id })).status.exit_code, 6);
   });
 
-  test('a container has the capabilities that it asks for, and no others', async (bench) => {
+  test('a container has exactly the capabilities that its security context requests', async (bench) => {
     const report = 'while read name value; do case $name in CapEff:) echo $value ;; esac; done </proc/self/status';
     const cases = [
       [capabilities([], []), '00000000a80425fb'],
@@ -467,7 +471,7 @@ function isolation(test: (title: string, run: (bench: Bench) => Promise<void>) =
     for (const [security, effective] of cases) deepEqual(await linesOf(bench, report, security), [effective]);
   });
 
-  test('new privileges and a root directory that can be written to can be taken from a container', async (bench) => {
+  test('the runtime applies no_new_privs and readonly_rootfs to a container', async (bench) => {
     const report =
       'while read name value; do case $name in NoNewPrivs:) echo $value ;; esac; done </proc/self/status; ' +
       '(echo x >/made) 2>/dev/null && echo written || echo refused';
@@ -475,7 +479,7 @@ function isolation(test: (title: string, run: (bench: Bench) => Promise<void>) =
     deepEqual(await linesOf(bench, report, { no_new_privs: false }), ['0', 'written']);
   });
 
-  test('a container sees the processes of another one, or of its whole pod, if it is to', async (bench) => {
+  test("a container sees another container's processes only with the PID namespace mode TARGET or POD", async (bench) => {
     const { runtime, sandboxConfig } = bench;
     const lookFor =
       'for f in /proc/[0-9]*/cmdline; do read -r line <$f; echo "$line"; done 2>/dev/null; echo end; sleep 3600';
