@@ -1,4 +1,7 @@
-/** Cluster DNS: it resolves services and pods, and forwards all other names to other servers. */
+/**
+ * This package is the cluster's DNS server. It resolves the names of Services and pods, and forwards all other queries
+ * to upstream servers.
+ */
 export { type Found, type NameQuestion, createZone } from './cluster/zone.ts';
 export type { ClusterRecords } from './cluster/records.ts';
 export { dnsOptions } from './options.ts';

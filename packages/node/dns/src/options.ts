@@ -1,4 +1,4 @@
-/** The flags of `flotilla dns`. */
+/** Defines the command-line flags of `flotilla dns`. */
 import type { OptionTable } from '@flotilla/base';
 
 export const dnsOptions = {

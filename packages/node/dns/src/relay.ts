@@ -1,13 +1,22 @@
-/** A DNS server without a zone: it lets another network namespace resolve what this machine resolves. */
+/**
+ * A DNS server that only forwards queries. It lets programs in another network namespace resolve the same names as this
+ * machine.
+ */
 import type { EndStep } from '@flotilla/base';
 import { type Sockets, serveDnsQueries } from './server/listeners.ts';
 import { failureFor, isQuery } from './server/responder.ts';
 import { type ForwarderOptions, createForwarder } from './upstream/forwarder.ts';
 
-/** The cluster's DNS servers are among its clients, and each may have several pods at their limit. */
+/**
+ * The maximum number of pending queries per client. It is higher than the forwarder's default, because a client can be
+ * a cluster DNS server that forwards for several busy pods.
+ */
 const waitingPerClientMax = 500;
 
-/** Takes over the sockets. */
+/**
+ * Starts forwarding the queries that arrive on the sockets. Returns a function that stops the relay and closes the
+ * sockets.
+ */
 export function startDnsRelay(sockets: Sockets, options: ForwarderOptions): EndStep {
   const forwarder = createForwarder({ ...options, waitingPerClientMax });
   return serveDnsQueries(sockets, {

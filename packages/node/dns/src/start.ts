@@ -1,8 +1,8 @@
 /**
- * The DNS server of a cluster. Any number of servers may run, independently of each other.
+ * Starts the DNS server of a cluster. Any number of servers may run, independently of each other.
  *
- * Promise: answers show the cluster as the server's caches have it, a moment after the API server. Losing the API server changes nothing:
- * the server continues to answer from the last known state.
+ * Responses reflect the server's informer caches, which lag slightly behind the API server. If the API server becomes
+ * unreachable, the DNS server continues to answer from the last known state.
  */
 import type { ApiClient } from '@flotilla/api-client';
 import { type Clock, type Logger, type Running, createTaskGroup, systemClock } from '@flotilla/base';
@@ -15,14 +15,14 @@ import { withMetrics } from './server/metrics.ts';
 import { createResponder } from './server/responder.ts';
 
 export interface DnsOptions extends Pick<ForwarderOptions, 'servers' | 'serverPort' | 'hosts'> {
-  /** The server does not close it. */
+  /** The API client. The caller must close it, because the DNS server does not. */
   readonly client: ApiClient;
   readonly address: string;
-  /** 0 picks a free port. */
+  /** The UDP and TCP port to listen on. 0 picks a free port. */
   readonly port: number;
-  /** E.g. `cluster.local`. */
+  /** The cluster domain, e.g. `cluster.local`. */
   readonly clusterDomain: string;
-  /** Takes the server's metrics. Default: none are recorded. */
+  /** The registry in which the server records its metrics. Default: no metrics are recorded. */
   readonly metrics?: Metrics | undefined;
   readonly logger: Logger;
   readonly clock?: Clock;
@@ -34,7 +34,7 @@ export interface Dns extends Running {
   readonly synced: Promise<void>;
 }
 
-/** Rejects with Node's own errors if it can't listen, e.g. code `EACCES`. */
+/** Starts the DNS server. If it cannot listen, it rejects with a Node.js system error, e.g. `EACCES`. */
 export async function startDns(options: DnsOptions): Promise<Dns> {
   const { address, port, clusterDomain, metrics, logger, clock = systemClock } = options;
   const group = createTaskGroup();

@@ -1,4 +1,7 @@
-/** The server on an in-memory API server, with the resolver of Node as its client, and name servers of ours for all other names. */
+/**
+ * Tests the DNS server against an in-memory API server. Node's resolver is the client, and a fake upstream server
+ * resolves external names.
+ */
 import { type Socket, createSocket } from 'node:dgram';
 import { once } from 'node:events';
 import { Resolver } from 'node:dns/promises';
@@ -16,13 +19,17 @@ interface Outside {
   readonly asked: string[];
 }
 
-/** The first label of a name → NXDOMAIN or SERVFAIL. */
+/** The response codes of the fake upstream server, by the first label of the name: 3 is NXDOMAIN and 2 is SERVFAIL. */
 const responseCodes = new Map([
   ['no', 3],
   ['broken', 2],
 ]);
 
-/** A name server that knows one address for every name but those that begin with `no` or `broken`. Its answers for `cut` and `torn` end early. */
+/**
+ * Starts a fake upstream DNS server that resolves names to 192.0.2.1. The first label selects special behavior: `no`
+ * gives NXDOMAIN, `broken` gives SERVFAIL, and `silent` gets no response. The responses for `cut` and `torn` end in the
+ * middle of a record, with and without the truncation flag.
+ */
 async function startOutside(t: Test): Promise<Outside> {
   const asked: string[] = [];
   const socket: Socket = createSocket('udp4', (message, from) => {
@@ -53,7 +60,7 @@ interface Bench {
 async function open(t: Test, servers = ['127.0.0.1']): Promise<Bench> {
   const client = createMemoryServer().client();
   const outside = await startOutside(t);
-  // No pause of this process makes an answer from outside come too late.
+  // Use a manual clock, so that upstream queries cannot time out when this process is slow.
   const clock = createManualClock();
   const dns = await startDns({
     client,
@@ -85,7 +92,7 @@ async function askByDatagram({ port }: Dns, question: Packet): Promise<DecodedPa
   return dnsPacket.decode(bytes);
 }
 
-/** @returns the name of a service that is an alias of a name outside. */
+/** Creates an ExternalName Service, waits until it resolves, and returns its DNS name. */
 async function addAlias({ client, resolver }: Bench, externalName = 'db.example.com'): Promise<string> {
   await client.resource(services).create({
     apiVersion: 'v1',
@@ -108,37 +115,40 @@ async function untilFound<T>(look: () => Promise<T>): Promise<T> {
   }
 }
 
-t.test('names of services are found as soon as they are there, and others elsewhere, once', async (t) => {
-  const { client, resolver, outside } = await open(t);
-  const service = { apiVersion: 'v1', kind: 'Service' } as const;
-  await client.resource(services).create({
-    ...service,
-    metadata: { name: 'web', namespace: 'shop' },
-    spec: { clusterIP: '10.96.0.7', clusterIPs: ['10.96.0.7'], ports: [{ name: 'http', port: 80, protocol: 'TCP' }] },
-  });
-  t.strictSame(await untilFound(() => resolver.resolve4('web.shop.svc.cluster.local')), ['10.96.0.7']);
-  t.match(await resolver.resolveSrv('_http._tcp.web.shop.svc.cluster.local'), [
-    { name: 'web.shop.svc.cluster.local', port: 80 },
-  ]);
-  t.strictSame(await resolver.reverse('10.96.0.7'), ['web.shop.svc.cluster.local']);
-  t.strictSame(await resolver.resolveTxt('dns-version.cluster.local'), [['1.1.0']]);
-  await t.rejects(resolver.resolve6('web.shop.svc.cluster.local'), { code: 'ENODATA' });
-  await t.rejects(resolver.resolve4('api.shop.svc.cluster.local'), { code: 'ENOTFOUND' });
-  t.strictSame(outside.asked, []);
+t.test(
+  'the DNS server resolves new Services itself, and forwards repeated queries for an external name only once',
+  async (t) => {
+    const { client, resolver, outside } = await open(t);
+    const service = { apiVersion: 'v1', kind: 'Service' } as const;
+    await client.resource(services).create({
+      ...service,
+      metadata: { name: 'web', namespace: 'shop' },
+      spec: { clusterIP: '10.96.0.7', clusterIPs: ['10.96.0.7'], ports: [{ name: 'http', port: 80, protocol: 'TCP' }] },
+    });
+    t.strictSame(await untilFound(() => resolver.resolve4('web.shop.svc.cluster.local')), ['10.96.0.7']);
+    t.match(await resolver.resolveSrv('_http._tcp.web.shop.svc.cluster.local'), [
+      { name: 'web.shop.svc.cluster.local', port: 80 },
+    ]);
+    t.strictSame(await resolver.reverse('10.96.0.7'), ['web.shop.svc.cluster.local']);
+    t.strictSame(await resolver.resolveTxt('dns-version.cluster.local'), [['1.1.0']]);
+    await t.rejects(resolver.resolve6('web.shop.svc.cluster.local'), { code: 'ENODATA' });
+    await t.rejects(resolver.resolve4('api.shop.svc.cluster.local'), { code: 'ENOTFOUND' });
+    t.strictSame(outside.asked, []);
 
-  await client.resource(services).create({
-    ...service,
-    metadata: { name: 'db', namespace: 'shop' },
-    spec: { type: 'ExternalName', externalName: 'db.example.com' },
-  });
-  t.strictSame(await untilFound(() => resolver.resolveCname('db.shop.svc.cluster.local')), ['db.example.com']);
-  const answers = await Promise.all([1, 2, 3].map(() => resolver.resolve4('Example.com', { ttl: true })));
-  t.strictSame(new Set(answers.flat().map(({ address }) => address)), new Set(['192.0.2.1']));
-  await resolver.resolve4('example.com');
-  t.strictSame(outside.asked, ['example.com A']);
-});
+    await client.resource(services).create({
+      ...service,
+      metadata: { name: 'db', namespace: 'shop' },
+      spec: { type: 'ExternalName', externalName: 'db.example.com' },
+    });
+    t.strictSame(await untilFound(() => resolver.resolveCname('db.shop.svc.cluster.local')), ['db.example.com']);
+    const answers = await Promise.all([1, 2, 3].map(() => resolver.resolve4('Example.com', { ttl: true })));
+    t.strictSame(new Set(answers.flat().map(({ address }) => address)), new Set(['192.0.2.1']));
+    await resolver.resolve4('example.com');
+    t.strictSame(outside.asked, ['example.com A']);
+  },
+);
 
-t.test('an answer too long for a datagram comes over TCP, and part of it at once', async (t) => {
+t.test('the DNS server truncates a response that is too long for UDP, and returns all of it over TCP', async (t) => {
   const { client, dns, resolver } = await open(t);
   const addresses = Array.from({ length: 90 }, (_, i) => `10.244.0.${i + 1}`);
   await client.resource(services).create({
@@ -166,7 +176,7 @@ t.test('an answer too long for a datagram comes over TCP, and part of it at once
   t.ok(cut.flag_tc && bytes.length <= 512 && (cut.answers?.length ?? 0) > 5, `${bytes.length} bytes`);
 });
 
-t.test('no bytes end the server', async (t) => {
+t.test('the DNS server survives truncated and corrupted queries', async (t) => {
   const { dns, resolver } = await open(t);
   const socket = createSocket('udp4');
   t.teardown(() => socket.close());
@@ -187,38 +197,47 @@ t.test('no bytes end the server', async (t) => {
   t.strictSame(await resolver.resolveTxt('dns-version.cluster.local'), [['1.1.0']]);
 });
 
-t.test('a name server to which there is no way is passed over', async (t) => {
+t.test('the DNS server skips an unreachable upstream server and uses the next one', async (t) => {
   // The kernel refuses to connect to this address, as it does to any address on a machine that is offline.
   const { resolver } = await open(t, ['255.255.255.255', '127.0.0.1']);
   t.strictSame(await resolver.resolve4('example.com'), ['192.0.2.1']);
 });
 
-t.test('an answer that ends within a record is passed on if it says so, and is a failure otherwise', async (t) => {
-  const { dns } = await open(t);
-  const socket = createSocket('udp4');
-  t.teardown(() => socket.close());
-  socket.send(dnsPacket.encode(questionFor('cut.example.com')), dns.port, '127.0.0.1');
-  const [bytes] = (await once(socket, 'message')) as [Buffer];
-  t.ok(bytes.readUInt16BE(2) & dnsPacket.TRUNCATED_RESPONSE);
-  t.match(await askByDatagram(dns, questionFor('torn.example.com')), { rcode: 'SERVFAIL' });
-});
+t.test(
+  'the DNS server passes on an incomplete upstream response if it has the truncation flag, and returns SERVFAIL otherwise',
+  async (t) => {
+    const { dns } = await open(t);
+    const socket = createSocket('udp4');
+    t.teardown(() => socket.close());
+    socket.send(dnsPacket.encode(questionFor('cut.example.com')), dns.port, '127.0.0.1');
+    const [bytes] = (await once(socket, 'message')) as [Buffer];
+    t.ok(bytes.readUInt16BE(2) & dnsPacket.TRUNCATED_RESPONSE);
+    t.match(await askByDatagram(dns, questionFor('torn.example.com')), { rcode: 'SERVFAIL' });
+  },
+);
 
-t.test('a server that has not heard of the cluster yet does not deny its names', async (t) => {
-  const server = createMemoryServer();
-  server.intercept = () => Promise.reject(new Error('the API server is down'));
-  const place = { address: '127.0.0.1', port: 0, clusterDomain: 'cluster.local' };
-  const servers = () => [];
-  const dns = await startDns({ ...place, client: server.client(), servers, logger: silentLogger });
-  t.teardown(() => dns.close());
-  t.match(await askByDatagram(dns, questionFor('web.shop.svc.cluster.local')), { rcode: 'SERVFAIL' });
-});
+t.test(
+  'the DNS server returns SERVFAIL, not NXDOMAIN, for cluster names until it has synced with the API server',
+  async (t) => {
+    const server = createMemoryServer();
+    server.intercept = () => Promise.reject(new Error('the API server is down'));
+    const place = { address: '127.0.0.1', port: 0, clusterDomain: 'cluster.local' };
+    const servers = () => [];
+    const dns = await startDns({ ...place, client: server.client(), servers, logger: silentLogger });
+    t.teardown(() => dns.close());
+    t.match(await askByDatagram(dns, questionFor('web.shop.svc.cluster.local')), { rcode: 'SERVFAIL' });
+  },
+);
 
-t.test('an external name is followed to its address where name servers have no TCP', async (t) => {
-  const bench = await open(t);
-  t.strictSame(await bench.resolver.resolve4(await addAlias(bench)), ['192.0.2.1']);
-});
+t.test(
+  'the DNS server resolves an ExternalName Service to an address even if the upstream server does not support TCP',
+  async (t) => {
+    const bench = await open(t);
+    t.strictSame(await bench.resolver.resolve4(await addAlias(bench)), ['192.0.2.1']);
+  },
+);
 
-t.test('the answer for an external name has the code of its target', async (t) => {
+t.test('the DNS response for an ExternalName Service has the response code of the external name', async (t) => {
   const cases = [
     ['no.example.com', 'NXDOMAIN'],
     ['no.shop.svc.cluster.local', 'NXDOMAIN'],
@@ -230,37 +249,42 @@ t.test('the answer for an external name has the code of its target', async (t) =
   }
 });
 
-t.test('a client that ends its side of a connection still gets its answer', async (t) => {
+t.test('a DNS client that half-closes its TCP connection still gets its response', async (t) => {
   const bench = await open(t);
   const question = dnsPacket.streamEncode(questionFor(await addAlias(bench)));
   const bytes = await buffer(connect(bench.dns.port, '127.0.0.1').end(question));
   t.match(dnsPacket.streamDecode(bytes)?.answers, [{ type: 'CNAME' }, { data: '192.0.2.1' }]);
 });
 
-t.test('a client that asks much faster than it reads loses its connection', async (t) => {
-  const { client, dns, resolver } = await open(t);
-  const name = 'a'.repeat(63);
-  const metadata = { name, namespace: 'shop', labels: { 'kubernetes.io/service-name': name } };
-  await client.resource(services).create({ apiVersion: 'v1', kind: 'Service', metadata, spec: { clusterIP: 'None' } });
-  await client.resource(endpointSlices).create({
-    apiVersion: 'discovery.k8s.io/v1',
-    kind: 'EndpointSlice',
-    metadata,
-    addressType: 'IPv4',
-    ports: [],
-    endpoints: Array.from({ length: 600 }, (_, i) => ({ addresses: [`10.244.${i >> 8}.${i & 255}`] })),
-  });
-  await untilFound(() => resolver.resolve4(`${name}.shop.svc.cluster.local`));
-  // The server runs in this process, so the client reads nothing while the server answers these questions.
-  const questions = Array.from({ length: 500 }, () =>
-    dnsPacket.streamEncode(questionFor(`${name}.shop.svc.cluster.local`)),
-  );
-  const socket = connect(dns.port, '127.0.0.1').on('error', () => socket.destroy());
-  await new Promise((resolve) => socket.end(Buffer.concat(questions)).resume().once('close', resolve));
-  t.ok(socket.bytesRead < questions.length * 60_000, `${socket.bytesRead} bytes`);
-});
+t.test(
+  'the DNS server disconnects a TCP client that sends queries much faster than it reads the responses',
+  async (t) => {
+    const { client, dns, resolver } = await open(t);
+    const name = 'a'.repeat(63);
+    const metadata = { name, namespace: 'shop', labels: { 'kubernetes.io/service-name': name } };
+    await client
+      .resource(services)
+      .create({ apiVersion: 'v1', kind: 'Service', metadata, spec: { clusterIP: 'None' } });
+    await client.resource(endpointSlices).create({
+      apiVersion: 'discovery.k8s.io/v1',
+      kind: 'EndpointSlice',
+      metadata,
+      addressType: 'IPv4',
+      ports: [],
+      endpoints: Array.from({ length: 600 }, (_, i) => ({ addresses: [`10.244.${i >> 8}.${i & 255}`] })),
+    });
+    await untilFound(() => resolver.resolve4(`${name}.shop.svc.cluster.local`));
+    // The server runs in this process, so the client cannot read any response while the server handles these queries.
+    const questions = Array.from({ length: 500 }, () =>
+      dnsPacket.streamEncode(questionFor(`${name}.shop.svc.cluster.local`)),
+    );
+    const socket = connect(dns.port, '127.0.0.1').on('error', () => socket.destroy());
+    await new Promise((resolve) => socket.end(Buffer.concat(questions)).resume().once('close', resolve));
+    t.ok(socket.bytesRead < questions.length * 60_000, `${socket.bytesRead} bytes`);
+  },
+);
 
-t.test('a client whose questions get no answer does not keep others from asking', async (t) => {
+t.test('a DNS client that reaches its limit of pending upstream queries does not block other clients', async (t) => {
   const { dns, resolver, outside, clock } = await open(t);
   const socket = createSocket('udp4').bind(0, '127.0.0.1');
   t.teardown(() => socket.close());
@@ -271,7 +295,7 @@ t.test('a client whose questions get no answer does not keep others from asking'
   }
   t.match(dnsPacket.decode((await failed)[0]), { rcode: 'SERVFAIL', questions: [{ name: 'silent.200.example.com' }] });
   t.ok(outside.asked.length <= 200);
-  // Only Linux has further loopback addresses.
+  // The second client needs the address 127.0.0.2, which is available by default only on Linux.
   if (process.platform === 'linux') {
     resolver.setLocalAddress('127.0.0.2');
     t.strictSame(await resolver.resolve4('example.com'), ['192.0.2.1']);
@@ -279,36 +303,45 @@ t.test('a client whose questions get no answer does not keep others from asking'
   await clock.advance(5000);
 });
 
-t.test('a question that is padded to a great length is not kept', async (t) => {
+t.test('the DNS server does not cache the response to a query that is padded to a large size', async (t) => {
   const { dns, outside } = await open(t);
   const additionals = [{ type: 'NULL', name: '.', data: Buffer.alloc(4_000) } as const];
   for (let i = 0; i < 2; i++) await askByDatagram(dns, { ...questionFor('example.com'), additionals });
   t.strictSame(outside.asked, ['example.com A', 'example.com A']);
 });
 
-t.test("configured hosts and zones go before the machine's, and the most specific one decides", async (t) => {
-  const directory = t.testdir({ hosts: '10.0.0.1 a.test b.test other\n', resolver: 'nameserver 10.0.0.53\n' });
-  const { hosts, servers } = hostResolver({
-    resolvConf: `${directory}/resolver`,
-    hostsFile: `${directory}/hosts`,
-    hosts: { 'a.test': ['exact'], '*.test': ['wide'], '*.a.test': ['narrow'] },
-    zones: { corp: ['wide'], 'lab.corp': ['narrow'] },
-  });
-  const addresses = {
-    'a.test': ['exact'],
-    'b.test': ['wide'],
-    'x.y.a.test': ['narrow'],
-    other: ['10.0.0.1'],
-    test: undefined,
-    constructor: undefined,
-  };
-  for (const [name, wanted] of Object.entries(addresses)) t.strictSame(hosts(name), wanted, name);
-  const asked = { corp: 'wide', 'a.corp': 'wide', 'a.lab.corp': 'narrow', 'slab.corp': 'wide', megacorp: '10.0.0.53' };
-  for (const [name, wanted] of Object.entries(asked)) t.strictSame(servers(name), [wanted], name);
-});
+t.test(
+  "hostResolver prefers configured hosts and zones to the machine's files, and picks the most specific entry",
+  async (t) => {
+    const directory = t.testdir({ hosts: '10.0.0.1 a.test b.test other\n', resolver: 'nameserver 10.0.0.53\n' });
+    const { hosts, servers } = hostResolver({
+      resolvConf: `${directory}/resolver`,
+      hostsFile: `${directory}/hosts`,
+      hosts: { 'a.test': ['exact'], '*.test': ['wide'], '*.a.test': ['narrow'] },
+      zones: { corp: ['wide'], 'lab.corp': ['narrow'] },
+    });
+    const addresses = {
+      'a.test': ['exact'],
+      'b.test': ['wide'],
+      'x.y.a.test': ['narrow'],
+      other: ['10.0.0.1'],
+      test: undefined,
+      constructor: undefined,
+    };
+    for (const [name, wanted] of Object.entries(addresses)) t.strictSame(hosts(name), wanted, name);
+    const asked = {
+      corp: 'wide',
+      'a.corp': 'wide',
+      'a.lab.corp': 'narrow',
+      'slab.corp': 'wide',
+      megacorp: '10.0.0.53',
+    };
+    for (const [name, wanted] of Object.entries(asked)) t.strictSame(servers(name), [wanted], name);
+  },
+);
 
 void t.test(
-  "an alias resolves across the labeled namespaces of a network, and a replica's by its number",
+  'a Docker network alias resolves across the namespaces that have joined the network, and NAME-N resolves to one replica',
   async (t) => {
     const { client, resolver } = await open(t);
     const addNamespace = (name: string, labels: Record<string, string>) =>

@@ -1,4 +1,7 @@
-/** Every name of random clusters, against a table of all records that the specification asks for. */
+/**
+ * Generates random clusters, and compares the zone's answer for every name with a table of the records that the
+ * Kubernetes DNS specification requires.
+ */
 import fc from 'fast-check';
 import t from 'tap';
 import type { EndpointSlice, Service } from '@flotilla/api';
@@ -89,7 +92,7 @@ function recordsOf(services: readonly ClusterService[]): ClusterRecords {
   };
 }
 
-/** All records of a cluster as lines `name type data`, straight from the sentences of the specification. */
+/** Returns all DNS records that the specification requires for the Services, as lines of the form `name type data`. */
 function table(services: readonly ClusterService[]): ReadonlySet<string> {
   const lines = [`dns-version.${domain} TXT 1.1.0`];
   const reverse = (ip: string): string => `${ip.split('.').reverse().join('.')}.in-addr.arpa`;
@@ -125,7 +128,7 @@ function linesOf(name: string, found: Found): string[] {
   });
 }
 
-t.test('a cluster has the records of the specification and no others', (t) => {
+t.test('the zone of a random cluster has exactly the records that the Kubernetes DNS specification requires', (t) => {
   const types = ['A', 'AAAA', 'SRV', 'PTR', 'TXT'];
   fc.assert(
     fc.property(clusters, (services) => {
@@ -139,7 +142,8 @@ t.test('a cluster has the records of the specification and no others', (t) => {
       for (const name of [...names, ...strange, `none.shop.svc.${domain}`, `a.none.svc.${domain}`]) {
         const answers = types.map((type) => zone.find({ name, type }));
         for (const answer of answers) for (const line of linesOf(name, answer)) found.add(line);
-        // A resolver that hears that a name is unknown asks for no other type of it.
+        // An existing name must not be reported as unknown for any record type, because a resolver stops querying other
+        // types after NXDOMAIN.
         const isKnown = [...wanted].some((line) => line.startsWith(`${name} `));
         if (isKnown) answers.forEach((answer) => answer.type === 'unknown' && t.fail(`${name} is known`));
       }
@@ -150,7 +154,7 @@ t.test('a cluster has the records of the specification and no others', (t) => {
   t.end();
 });
 
-t.test('pods, name servers and the names between have answers too', (t) => {
+t.test('the zone resolves pod names, the NS record and intermediate names such as svc.cluster.local', (t) => {
   const zone = createZone(domain, recordsOf([]));
   const answer = (name: string, type = 'A'): string => {
     const found = zone.find({ name, type });

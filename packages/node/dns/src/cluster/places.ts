@@ -1,13 +1,13 @@
-/** Finds the endpoints that have DNS names, and converts between addresses and names. */
+/** Finds the endpoints that have DNS names, and converts between IP addresses and DNS names. */
 import { isIP } from 'node:net';
 import type { EndpointSlice, Service } from '@flotilla/api';
 import { shortIpv6 } from '@flotilla/base';
 import type { ClusterRecords } from './records.ts';
 
-/** An endpoint that is ready. */
+/** The address and DNS hostname of a ready endpoint. */
 export interface Place {
   readonly address: string;
-  /** The pod's own, or its address with dashes. */
+  /** The endpoint's hostname or, if it has none, its IP address written with dashes (`10-244-0-3`). */
   readonly hostname: string;
 }
 
@@ -23,7 +23,10 @@ export function listEndpointPlaces(slices: readonly EndpointSlice[]): readonly P
     );
 }
 
-/** The endpoints at an address whose services have no address of their own: only those have names. */
+/**
+ * Returns the ready endpoints of headless Services that have the given IP address. Endpoints of other Services have no
+ * DNS names.
+ */
 export function endpointsAt(
   records: ClusterRecords,
   wanted: string,
@@ -42,13 +45,19 @@ function dashesOf(address: string): string {
   return address.replace(/[.:]/gu, '-');
 }
 
-/** `10-244-0-3`, or `fd00-244--3` for an address of IPv6. */
+/**
+ * Converts a DNS label such as `10-244-0-3` or `fd00-244--3` to an IP address. Returns undefined if the label does not
+ * encode an address.
+ */
 export function addressFromDashes(label: string): string | undefined {
   const address = /^\d+-\d+-\d+-\d+$/u.test(label) ? label.replaceAll('-', '.') : label.replaceAll('-', ':');
   return isIP(address) === 0 ? undefined : address;
 }
 
-/** `3.0.244.10.in-addr.arpa`, or 32 hexadecimal digits below `ip6.arpa`; undefined for other names. */
+/**
+ * Returns the IP address of a reverse lookup name: `3.0.244.10.in-addr.arpa`, or 32 hexadecimal digits followed by
+ * `ip6.arpa`. Returns undefined for other names.
+ */
 export function addressFromReverse(name: string): string | undefined {
   const [, four] = /^((?:\d{1,3}\.){3}\d{1,3})\.in-addr\.arpa$/u.exec(name) ?? [];
   if (four !== undefined) {

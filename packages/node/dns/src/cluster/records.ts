@@ -1,4 +1,7 @@
-/** The objects from which DNS names are made: services, their endpoints and namespaces. Caches keep them up to date with the API server. */
+/**
+ * Provides the objects from which DNS records are derived: Services, EndpointSlices and Namespaces. Informers keep them
+ * in sync with the API server.
+ */
 import {
   type EndpointSlice,
   type Service,
@@ -13,21 +16,24 @@ import { type ApiClient, createInformer, nameKey } from '@flotilla/api-client';
 import { type Clock, type Logger, type TaskGroup, markHandled } from '@flotilla/base';
 
 export interface ClusterRecords {
-  /** The number of changes so far. */
+  /** A counter that increases whenever a Service, EndpointSlice or Namespace changes. */
   readonly changes: number;
   hasNamespace(name: string): boolean;
   service(namespace: string, name: string): Service | undefined;
   slicesOf(namespace: string, name: string): readonly EndpointSlice[];
-  /** The Services with an alias on a network of the namespace, also those of the other namespaces on that network. */
+  /**
+   * Returns the Services that have the given alias on one of the namespace's Docker networks. This includes Services in
+   * other namespaces that have joined the same network.
+   */
   aliased(namespace: string, name: { readonly alias: string; readonly network: string }): readonly Service[];
-  /** The Services that own this address. */
+  /** Returns the Services that have this cluster IP. */
   servicesAt(address: string): readonly Service[];
-  /** The EndpointSlices that have an endpoint with this address. */
+  /** Returns the EndpointSlices that have an endpoint with this address. */
   slicesAt(address: string): readonly EndpointSlice[];
 }
 
 export interface FollowedRecords extends ClusterRecords {
-  /** Resolves when all caches show the cluster. */
+  /** Resolves when all informers have synced. */
   readonly synced: Promise<void>;
   readonly hasSynced: () => boolean;
 }
@@ -65,7 +71,8 @@ export function followCluster(group: TaskGroup, { client, ...options }: FollowOp
     informer.start(group);
   }
   const synced = Promise.all(all.map((informer) => informer.waitForSync(group.signal))).then(() => undefined);
-  // If the server is closed early, `synced` rejects. Without this handler, that would end a process which does not await it.
+  // `synced` rejects if the server is closed before the informers have synced. Without this handler, that rejection
+  // would crash a process that does not await the promise.
   markHandled(synced);
   return {
     synced,

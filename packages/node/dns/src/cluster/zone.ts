@@ -1,12 +1,14 @@
 /**
- * The names of a cluster, by the Kubernetes DNS specification 1.1. A name is not looked up in a table but read: its
- * labels say which service, port or endpoint it means, and the answer is made from those as they are now.
+ * Resolves the names of a cluster according to the Kubernetes DNS specification 1.1. There is no table of records. A
+ * name is parsed to find the Service, port or endpoint that it refers to, and the answer is built from the current
+ * state of that object.
  *
- *     web.shop.svc.cluster.local               the service, or its endpoints if it has no address of its own
- *     _http._tcp.web.shop.svc.cluster.local    its port of that name
- *     a-0.web.shop.svc.cluster.local           one endpoint of a service without an address
- *     10-244-0-3.shop.pod.cluster.local        a pod, by its address
- *     my_db.a.b.2.shop.net.cluster.local       not in the specification: the services with an alias on a, or else on b, of 2 networks
+ *     web.shop.svc.cluster.local               a Service's cluster IP, or its endpoints if it is headless
+ *     _http._tcp.web.shop.svc.cluster.local    the Service's port with the name `http`
+ *     a-0.web.shop.svc.cluster.local           one endpoint of a headless Service
+ *     10-244-0-3.shop.pod.cluster.local        a pod, by its IP address
+ *     my_db.a.b.2.shop.net.cluster.local our extension: the alias `my_db` on the first of the 2 networks a and b that
+ *     has it
  *     3.0.244.10.in-addr.arpa                  a reverse lookup
  */
 import { isIP } from 'node:net';
@@ -18,35 +20,38 @@ import type { ClusterRecords } from './records.ts';
 
 export interface NameQuestion {
   readonly name: string;
-  /** E.g. `A`. */
+  /** The requested record type, e.g. `A`. */
   readonly type: string;
 }
 
 export type Found =
-  /** The name exists, but has no records of that type. */
+  /** The name exists. `answers` is empty if the name has no records of the requested type. */
   | { readonly type: 'records'; readonly answers: readonly Answer[]; readonly additionals?: readonly Answer[] }
-  /** The name is an alias of another name, which may be outside of the cluster. */
+  /** The name is an alias (CNAME) for another name, which may be outside the cluster. */
   | { readonly type: 'alias'; readonly target: string }
   | { readonly type: 'unknown' }
-  /** The name is outside the cluster's zone. Other servers may know it. */
+  /** The name is outside the cluster's zone, so the query should be forwarded to the upstream servers. */
   | { readonly type: 'elsewhere' };
 
 export interface Zone {
   readonly domain: string;
-  /** Rises with every change of the cluster. */
+  /** A counter that increases whenever an object that affects the zone changes. */
   readonly changes: number;
   find(question: NameQuestion): Found;
-  /** The SOA record that goes with a negative answer. */
+  /** The zone's SOA record, which is included in negative answers. */
   readonly authority: Answer;
 }
 
 const version = '1.1.0';
-/** Seconds. The time is short because answers change with the cluster. */
+/** The TTL of all cluster records, in seconds. It is short because the answers change with the cluster. */
 export const ttl = 5;
 const nothing: Found = { type: 'records', answers: [] };
 const unknown: Found = { type: 'unknown' };
 
-/** @param domain e.g. `cluster.local` */
+/**
+ * Creates the DNS zone of a cluster.
+ * @param domain the cluster domain, e.g. `cluster.local`
+ */
 export function createZone(domain: string, records: ClusterRecords): Zone {
   const suffix = `.${domain}`;
   const nameServer = `ns.dns${suffix}`;
@@ -88,7 +93,10 @@ export function createZone(domain: string, records: ClusterRecords): Zone {
     return type === 'NS' ? { type: 'records', answers: [{ type, name, ttl, data: nameServer }] } : nothing;
   }
 
-  /** @param labels from the domain on: `svc`, `shop`, `web` */
+  /**
+   * Resolves a name below the cluster domain.
+   * @param labels the labels before the domain, from right to left: `svc`, `shop`, `web`
+   */
   function inside(labels: readonly string[], question: NameQuestion): Found {
     const [first = '', namespace, name, ...rest] = labels;
     if (labels.length === 1 && first === 'dns-version') return text(question, version);
@@ -107,7 +115,11 @@ export function createZone(domain: string, records: ClusterRecords): Zone {
     return rest.length === 0 ? whole(service, question) : part(service, rest, question);
   }
 
-  /** @param labels below the namespace: `2`, `b`, `a`, `my_db` */
+  /**
+   * Resolves a Docker network alias, such as `my_db.a.b.2.shop.net.cluster.local`.
+   * @param labels the labels before the namespace, from right to left: the number of networks (`2`), the networks (`b`,
+   *   `a`) and the alias (`my_db`)
+   */
   function aliased(namespace: string, [count, ...labels]: readonly string[], question: NameQuestion): Found {
     const alias = labels.slice(Number(count)).reverse().join('.');
     const found = labels
@@ -117,7 +129,10 @@ export function createZone(domain: string, records: ClusterRecords): Zone {
     return found?.length ? addresses(question, [...new Set(found)]) : unknown;
   }
 
-  /** Returns the addresses of an alias, or undefined if no Service has it. `web-2` is also the second endpoint of the alias `web-#`. */
+  /**
+   * Returns the addresses of an alias, or undefined if no Service has the alias. If a Service has the alias `web-#`,
+   * then `web-2` resolves to that Service's second endpoint.
+   */
   function findAlias(namespace: string, name: { alias: string; network: string }): readonly string[] | undefined {
     const addressesFor = (one: Service): readonly string[] =>
       isHeadless(one) ? placesOf(one).map(({ address }) => address) : addressesOf(one);
@@ -126,7 +141,8 @@ export function createZone(domain: string, records: ClusterRecords): Zone {
     const [, stem, number] = /^(.+-)([1-9]\d*)$/u.exec(name.alias) ?? [];
     const [replicated] = stem === undefined ? [] : records.aliased(namespace, { ...name, alias: `${stem}#` });
     if (!replicated) return undefined;
-    // A dual-stack Service has each endpoint once in each family.
+    // Pick the endpoint separately for each IP family, because a dual-stack Service lists each endpoint once per
+    // family.
     return [4, 6].flatMap((family) => {
       const ofFamily = addressesFor(replicated).filter((address) => isIP(address) === family);
       return ofFamily.sort()[Number(number) - 1] ?? [];
@@ -140,7 +156,10 @@ export function createZone(domain: string, records: ClusterRecords): Zone {
   }
 }
 
-/** The answers about one Service: its own name, the names below it, and the reverse lookups of its addresses. */
+/**
+ * Returns the functions that resolve the names of a Service: its own name, the names below that name, and the reverse
+ * lookups of its addresses.
+ */
 function serviceNames(suffix: string, records: ClusterRecords) {
   return { whole, part, reverse, placesOf };
 
@@ -152,7 +171,11 @@ function serviceNames(suffix: string, records: ClusterRecords) {
     return places.length === 0 ? unknown : addresses(question, [...new Set(places.map(({ address }) => address))]);
   }
 
-  /** @param labels below the service: `a-0`, or `_tcp`, `_http` */
+  /**
+   * Resolves a name below a Service's name, which refers to an endpoint or a port.
+   * @param labels the labels before the Service's name, from right to left: `a-0` for an endpoint, or `_tcp`, `_http`
+   *   for a port
+   */
   function part(service: Service, labels: readonly string[], question: NameQuestion): Found {
     const [first = '', second, ...rest] = labels;
     if (rest.length > 0 || service.spec.type === 'ExternalName') return unknown;
@@ -168,7 +191,8 @@ function serviceNames(suffix: string, records: ClusterRecords) {
       : [service];
     const found = listing.flatMap((object) => {
       const ofProtocol = namedPortsOf(object).get(protocol);
-      // Without a label, the question is only whether the protocol has any named port.
+      // A name without a port label (`_tcp.web…`) exists if the protocol has any named port, so the port number does
+      // not matter.
       const number = label === undefined ? ofProtocol && 0 : ofProtocol?.get(label);
       if (number === undefined) return [];
       const targets =
@@ -183,7 +207,7 @@ function serviceNames(suffix: string, records: ClusterRecords) {
     if (found.length === 0) return unknown;
     if (label === undefined || question.type !== 'SRV') return nothing;
     const { name } = question;
-    // The weights of a service's endpoints are the same.
+    // All distinct SRV targets of a Service get the same weight.
     const targets = new Map(found.map((one) => [`${one.target}:${one.port}`, one]));
     const weight = Math.max(1, Math.floor(100 / targets.size));
     return {
@@ -223,7 +247,10 @@ interface PortLabels {
   readonly label: string | undefined;
 }
 
-/** Protocol → label of the name, such as `_http` → port number. A question must not cost more for a Service with thousands of ports. */
+/**
+ * Returns the named ports of a Service or EndpointSlice, as a map from protocol to DNS label (such as `_http`) to port
+ * number. The result is memoized, so that queries stay cheap for a Service with thousands of ports.
+ */
 const namedPortsOf = memoizedWeakly((object: Service | EndpointSlice) => {
   const byProtocol = new Map<string, Map<string, number>>();
   for (const { name, protocol = 'TCP', port = 0 } of ('spec' in object ? object.spec.ports : object.ports) ?? []) {

@@ -1,9 +1,12 @@
-/** DNS over UDP and TCP: truncation, and the two-byte length prefix of messages on a stream. */
+/**
+ * Handles the differences between DNS over UDP and over TCP: the truncation of long responses, and the two-byte length
+ * prefix of TCP messages.
+ */
 import type { Socket } from 'node:net';
 
 export type Protocol = 'udp' | 'tcp';
 
-/** The sender of a question. */
+/** The client that has sent a DNS query. */
 export interface Client {
   readonly protocol: Protocol;
   readonly address: string;
@@ -28,7 +31,10 @@ export function readMessages(socket: Socket, onMessage: (message: Buffer) => voi
   });
 }
 
-/** Truncates answers that are too long for their transport, and sets the flag that makes the client retry over TCP. */
+/**
+ * Encodes a response in at most `maxBytes` bytes. It drops additional records first. If answers must be dropped too, it
+ * sets the truncation flag, which makes the client retry over TCP.
+ */
 import dnsPacket, { type Answer, type Packet } from 'dns-packet';
 
 export function truncatedToFit(packet: Packet, maxBytes: number): Buffer {
@@ -37,7 +43,7 @@ export function truncatedToFit(packet: Packet, maxBytes: number): Buffer {
   const additionals = (packet.additionals ?? []).filter(({ type }) => type === 'OPT');
   const lean = dnsPacket.encode({ ...packet, additionals });
   if (lean.length <= maxBytes) return lean;
-  // Some clients don't ask again: they use what is there.
+  // Include as many answers as fit, because some clients use a truncated response instead of retrying over TCP.
   const frame: Packet = { ...packet, answers: [], authorities: [], additionals };
   let remainingBytes = maxBytes - dnsPacket.encodingLength(frame);
   const answers: Answer[] = [];

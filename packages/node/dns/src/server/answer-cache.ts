@@ -1,6 +1,6 @@
 /**
- * Answers from the cluster, by the bytes of their questions: most questions are asked again and again. All are forgotten when the cluster
- * changes, so that an answer is never older than the caches.
+ * Caches the encoded responses for cluster names, keyed by the bytes of the query, because most queries are repeated
+ * often. The cache is cleared whenever the cluster changes, so a response is never older than the informer caches.
  */
 import { isSmallEnoughToKeep } from '../protocol/message.ts';
 
@@ -12,7 +12,11 @@ export interface AnswerCache {
 const answersMax = 10_000;
 const idBytes = 2;
 
-/** @param changes rises with every change of the cluster */
+/**
+ * Creates an empty cache of DNS responses.
+ * @param changes returns a counter that increases with every change in the cluster. The cache is cleared when the
+ *   counter changes.
+ */
 export function createAnswerCache(changes: () => number): AnswerCache {
   const answers = new Map<string, Buffer>();
   let asOf = changes();
@@ -25,7 +29,8 @@ export function createAnswerCache(changes: () => number): AnswerCache {
       }
       const known = answers.get(keyOf(question));
       if (!known) return undefined;
-      // Use a copy, because the previous answer may not have been sent yet.
+      // Write the query ID into a copy, because an earlier response that uses the cached buffer may not have been sent
+      // yet.
       const answer = Buffer.from(known);
       question.copy(answer, 0, 0, idBytes);
       return answer;

@@ -1,4 +1,4 @@
-/** The sockets that receive questions: one port, over UDP and TCP. */
+/** Listens for DNS queries on one port, over both UDP and TCP. */
 import { type Socket as DatagramSocket, type SocketOptions, createSocket } from 'node:dgram';
 import { once } from 'node:events';
 import { type Server, type Socket, createServer } from 'node:net';
@@ -8,7 +8,7 @@ import type { Responder } from './responder.ts';
 
 export interface ListenOptions {
   readonly address: string;
-  /** 0: any free port. */
+  /** The port to listen on. 0 picks a free port. */
   readonly port: number;
   readonly responder: Responder;
   readonly logger: Logger;
@@ -19,31 +19,31 @@ export interface Listeners {
   readonly close: EndStep;
 }
 
-/** The kernel's buffer for questions that arrive while this process is busy. */
+/** The size of the UDP socket's kernel buffer, which holds the queries that arrive while this process is busy. */
 const receiveBufferBytes = 1024 * 1024;
 const connectionsPerClientMax = 1_000;
-/** A client that leaves more of its answers unread loses its connection. */
+/** A TCP client is disconnected if more than this many bytes of responses are waiting to be sent to it. */
 const unsentMaxBytes = 128 * 1024;
-/** The time after which an idle connection is closed: RFC 7766 recommends a few seconds. */
+/** The time after which an idle TCP connection is closed. RFC 7766 recommends a few seconds. */
 const idleMs = 10_000;
 
-/** Rejects with Node's own errors, e.g. code `EACCES`. */
+/** Binds the port for UDP and TCP, and starts answering queries. Rejects with Node.js system errors, e.g. `EACCES`. */
 export async function listen(options: ListenOptions): Promise<Listeners> {
   const sockets = await takePort(options.port, options.address);
   return { port: portOf(sockets.server), close: serveDnsQueries(sockets, options) };
 }
 
-/** Answers the questions that arrive at bound sockets, until they are closed by the result. */
+/** Answers the queries that arrive on already bound sockets. Returns a function that closes the sockets. */
 export function serveDnsQueries(
   { server, datagrams }: Sockets,
   { responder, logger }: Pick<ListenOptions, 'responder' | 'logger'>,
 ): EndStep {
-  /** An unexpected form of a question must not end the server. */
+  /** Logs an error that occurred while a query was handled, so that an unusual query cannot crash the server. */
   const fail = (error: unknown): void => logger.warn('failed to answer a query', { reason: errorMessageOf(error) });
   const answer = (message: Buffer, client: Client, send: (reply: Buffer | undefined) => void): void => {
     try {
       const reply = responder.respond(message, client);
-      // Most answers are known at once. They are sent without waiting for another turn of the event loop.
+      // Most responses are available synchronously. They are sent immediately, without going through a promise.
       if (reply instanceof Promise) reply.then(send).catch(fail);
       else send(reply);
     } catch (error) {
@@ -53,7 +53,7 @@ export function serveDnsQueries(
   datagrams.on('error', (error) => logger.warn('UDP socket error', { reason: errorMessageOf(error) }));
   let closed = false;
   datagrams.on('message', (message, from) => {
-    // A raw socket can send from port 0. Node throws when it is told to answer there.
+    // Ignore datagrams from port 0, which a raw socket can send, because Node throws when a reply is sent to that port.
     if (from.port === 0) return;
     answer(message, { protocol: 'udp', address: from.address }, (reply) => {
       if (reply && !closed) datagrams.send(reply, from.port, from.address);
@@ -65,7 +65,8 @@ export function serveDnsQueries(
     client.setTimeout(idleMs, () => client.destroy());
     client.on('error', () => client.destroy());
     let unanswered = 0;
-    // A client may end its side after its last question, and still gets its answers.
+    // A client may half-close the connection after its last query, so the server closes its side only after it has sent
+    // all responses.
     const endIfDone = (): void => {
       if (client.readableEnded && unanswered === 0) client.end();
     };
@@ -94,7 +95,10 @@ export interface Sockets {
   readonly datagrams: DatagramSocket;
 }
 
-/** Takes one port for both protocols. For port 0 the kernel picks one that is free for TCP, and another program may have it for UDP. */
+/**
+ * Binds the same port for TCP and UDP. If `wanted` is 0, the kernel picks a port that is free for TCP, and the function
+ * retries if that port is in use for UDP.
+ */
 async function takePort(wanted: number, address: string): Promise<Sockets> {
   const server = await listenTcp(wanted, address);
   const port = portOf(server);
@@ -115,9 +119,9 @@ async function listenTcp(port: number, host: string): Promise<Server> {
 
 async function bindUdp(port: number, address: string): Promise<DatagramSocket> {
   const type = address.includes(':') ? 'udp6' : 'udp4';
-  // The address of a client is an IP address already, so sending an answer needs no look-up.
+  // Replace the socket's DNS lookup with a no-op, because responses are always sent to IP addresses.
   const socket = createSocket({ type, recvBufferSize: receiveBufferBytes, lookup: asItIs });
-  // The socket may listen at once, so the event must be awaited before `bind`.
+  // Subscribe to `listening` before calling `bind`, because the socket may emit the event synchronously.
   const listening = once(socket, 'listening');
   socket.bind({ port, address });
   await listening;

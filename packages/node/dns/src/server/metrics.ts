@@ -1,4 +1,7 @@
-/** The metrics of the DNS server, under the names of CoreDNS's `prometheus` plugin, as of one server block for all zones. */
+/**
+ * Records the metrics of the DNS server. They have the names of CoreDNS's `prometheus` plugin, and the labels of a
+ * CoreDNS that has one server block for all zones.
+ */
 import type { Clock } from '@flotilla/base';
 import { type Metrics, exponentialBuckets } from '@flotilla/base/metrics';
 import { responseCodeBits } from '../protocol/message.ts';
@@ -65,7 +68,10 @@ export function withMetrics(responder: Responder, { metrics, port, clock }: Resp
   };
 }
 
-/** The type follows the question's name, whose labels each begin with their length. */
+/**
+ * Returns the record type that a query asks for, as a metric label. The type comes after the name, which is a sequence
+ * of length-prefixed labels.
+ */
 function typeOf(query: Buffer): string {
   let end = headerBytes;
   for (let length = query[end] ?? 0; length !== 0; length = query[end] ?? 0) end += length + 1;

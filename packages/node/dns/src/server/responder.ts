@@ -1,6 +1,6 @@
 /**
- * Turns the bytes of a question into those of its answer. Names of the cluster are answered at once. Questions for all other names are
- * forwarded to other servers, and their answers are passed on unchanged.
+ * Produces the encoded response to an encoded DNS query. Queries for cluster names are answered synchronously. Queries
+ * for all other names are forwarded to upstream servers, whose responses are passed on unchanged.
  */
 import { randomInt } from 'node:crypto';
 import { type Zone, ttl } from '../cluster/zone.ts';
@@ -12,7 +12,10 @@ import { createAnswerCache } from './answer-cache.ts';
 import dnsPacket, { type Answer, type DecodedPacket, type OptAnswer, type Packet, type Question } from 'dns-packet';
 
 export interface Responder {
-  /** @returns undefined for a message that gets no answer; a promise where another server must be asked first. */
+  /**
+   * Returns the response to a query, or a promise of it if an upstream server must be queried first. Returns undefined
+   * if the message should get no response.
+   */
   respond(message: Buffer, client: Client): Buffer | undefined | Promise<Buffer | undefined>;
 }
 
@@ -27,17 +30,28 @@ export const responseCodes = {
 type ResponseCode = (typeof responseCodes)[keyof typeof responseCodes];
 
 const headerBytes = 12;
-/** The bit of an answer in the third byte of a message, and those of its operation. */
+/** Masks for the third byte of a DNS header: the QR bit, which marks a response, and the opcode bits. */
 const answerBit = 0x80;
 const operationBits = 0x78;
-/** The largest message that we accept over UDP: some networks cut larger ones. */
+/**
+ * The largest UDP payload that this server advertises and sends. Some networks do not deliver larger datagrams intact.
+ */
 const ownPayloadBytes = 1232;
-/** The extended code for a version of EDNS that is not known: 16, of which the upper bits stand in the record. */
+/**
+ * The upper bits of the extended response code BADVERS (16, unsupported EDNS version), as they are stored in the OPT
+ * record.
+ */
 const badVersion = 1;
-/** The most aliases that are followed: services can be aliases of each other in a circle. */
+/**
+ * The maximum length of a CNAME chain that the server follows. It is needed because ExternalName Services can form a
+ * loop.
+ */
 const aliasesMax = 8;
 
-/** @param hasSynced tells whether the zone shows the cluster yet */
+/**
+ * Creates a responder that answers from `zone` and passes queries for other names to `forwarder`.
+ * @param hasSynced returns true once the zone's informers have synced
+ */
 export function createResponder(zone: Zone, forwarder: Forwarder, hasSynced: () => boolean): Responder {
   const known = { udp: createAnswerCache(() => zone.changes), tcp: createAnswerCache(() => zone.changes) };
   return {
@@ -51,7 +65,7 @@ export function createResponder(zone: Zone, forwarder: Forwarder, hasSynced: () 
       try {
         query = dnsPacket.decode(message);
       } catch {
-        // The client gets only the code for a malformed question.
+        // A query that cannot be decoded gets a FORMERR response that has only a header.
         return bare(message, responseCodes.malformed);
       }
       const [question, ...more] = query.questions ?? [];
@@ -73,7 +87,8 @@ export function createResponder(zone: Zone, forwarder: Forwarder, hasSynced: () 
       if (edns && edns.ednsVersion > 0) return reply(responseCodes.success, { extendedCode: badVersion });
       if (question.class !== 'IN' && question.class !== 'ANY') return reply(responseCodes.refused);
       const found = zone.find(question);
-      // Answer with a failure until the caches are synced: a client caches "unknown name", but retries after a failure.
+      // Respond with SERVFAIL until the informers have synced, because a client would cache NXDOMAIN but retries after
+      // SERVFAIL.
       if (found.type !== 'elsewhere' && !hasSynced()) return reply(responseCodes.failed);
       switch (found.type) {
         case 'records': {
@@ -91,7 +106,10 @@ export function createResponder(zone: Zone, forwarder: Forwarder, hasSynced: () 
           return forwarder.forward(message, client).then((answer) => answer ?? failureFor(message));
       }
 
-      /** Follows an alias to its addresses, because the resolvers of many programs do not ask for the second name. */
+      /**
+       * Follows a CNAME chain and includes the target's records in the response, because many resolvers do not query
+       * the target themselves.
+       */
       async function follow(first: string): Promise<Buffer> {
         const { name, type } = query.questions?.[0] ?? { name: '', type: 'A' };
         const answers: Answer[] = [{ type: 'CNAME', name, ttl, data: first }];
@@ -104,7 +122,7 @@ export function createResponder(zone: Zone, forwarder: Forwarder, hasSynced: () 
           own = zone.find({ name: target, type });
         }
         if (own.type === 'records') return reply(responseCodes.success, { answers: [...answers, ...own.answers] });
-        // The code is that of the last name in the chain (RFC 6604).
+        // The response code describes the last name in the CNAME chain (RFC 6604).
         if (own.type === 'unknown') return reply(responseCodes.unknownName, { answers, authorities: [zone.authority] });
         if (own.type !== 'elsewhere') return reply(responseCodes.success, { answers });
         const outside = await lookUp(forwarder, { type, name: target }, client);
@@ -120,12 +138,19 @@ export function isQuery(message: Buffer): boolean {
   return message.length >= headerBytes && (message.readUInt8(2) & answerBit) === 0;
 }
 
-/** SERVFAIL. Resolvers ignore an answer that does not repeat their question, so it is the query with other flags. */
+/**
+ * Returns a SERVFAIL response. It is a copy of the query with different flags, because resolvers ignore a response that
+ * does not repeat their question.
+ */
 export function failureFor(query: Buffer): Buffer {
   return Buffer.concat([bare(query, responseCodes.failed).subarray(0, 4), query.subarray(4)]);
 }
 
-/** Asks over UDP first, because some name servers and networks have no TCP. @returns undefined when nobody answers */
+/**
+ * Resolves a question through the upstream servers. It tries UDP first, because some name servers and networks do not
+ * support DNS over TCP.
+ * @returns undefined if no server responds
+ */
 async function lookUp(
   forwarder: Forwarder,
   question: Question,
@@ -145,7 +170,7 @@ interface Content {
   readonly answers?: readonly Answer[];
   readonly authorities?: readonly Answer[];
   readonly additionals?: readonly Answer[];
-  /** The upper bits of the code. */
+  /** The upper bits of the extended response code, which are sent in the OPT record. */
   readonly extendedCode?: number;
 }
 
@@ -176,13 +201,16 @@ function recursionOf({ flags = 0 }: DecodedPacket): number {
 
 let turn = 0;
 
-/** The answers in rotated order: many clients use the first address, so it differs each time. */
+/**
+ * Rotates the answers by a different offset on each call, to spread the load, because many clients use only the first
+ * address.
+ */
 function turned(answers: readonly Answer[]): readonly Answer[] {
   const start = turn++ % answers.length;
   return [...answers.slice(start), ...answers.slice(0, start)];
 }
 
-/** An answer that has only a header, for a question that could not be read. */
+/** Returns a response that has only a header with the given code, for a query that could not be parsed. */
 function bare(message: Buffer, code: ResponseCode): Buffer {
   const reply = Buffer.alloc(headerBytes);
   message.copy(reply, 0, 0, 4);

@@ -1,17 +1,20 @@
 /**
- * Asks the upstream servers in order. The next one is asked when a server has failed or stayed silent for a while; a
- * late answer still counts. A server that is down keeps its place, because it may know names that the others don't, but
- * only the first query waits long for it.
+ * Queries the upstream DNS servers in order. The next server is queried when the previous one has failed or has not
+ * responded for a while, but a late response is still accepted. A server that is down keeps its position in the order,
+ * because it may resolve names that the other servers do not. Only the first query waits long for such a server.
  */
 import { type Clock, type Logger, sleep } from '@flotilla/base';
 import type { Protocol } from '../protocol/transports.ts';
 import { parseNameServer } from './name-server.ts';
 import { askServer } from './upstream.ts';
 
-/** As in the C library's resolver. */
+/** The total timeout of a query, the same as in the C library's resolver. */
 const timeoutMs = 5000;
 const nextServerMs = 1500;
-/** For a server that was silent within `silenceMemoryMs`. */
+/**
+ * The shorter delay before the next server is tried, which applies if a server has failed to respond within the last
+ * `silenceMemoryMs`.
+ */
 const nextServerAfterSilenceMs = 250;
 const silenceMemoryMs = 30_000;
 
@@ -21,14 +24,14 @@ export interface FailoverOptions {
   readonly logger: Logger;
 }
 
-/** Resolves to undefined when nobody answers. */
+/** Sends a query to the upstream servers and returns the first usable response, or undefined if there is none. */
 export type Ask = (
   question: Buffer,
   upstream: { readonly servers: readonly string[]; readonly protocol: Protocol },
 ) => Promise<Buffer | undefined>;
 
 export function createFailover({ serverPort: port = 53, clock, logger }: FailoverOptions): Ask {
-  /** Server → the monotonic time until which it counts as silent. */
+  /** Maps each server that recently did not respond to the monotonic time until which it gets the shorter delay. */
   const silent = new Map<string, number>();
   return async (question, { servers, protocol }) => {
     const over = new AbortController();

@@ -1,6 +1,6 @@
 /**
- * Resolves names outside of the cluster: from the hosts file, or else by the upstream servers. Equal questions share one
- * answer, both while it is pending and while it is cached.
+ * Resolves names outside the cluster, from the hosts file or else through the upstream servers. Identical queries share
+ * one upstream request while it is pending, and its response is then cached.
  */
 import { type Clock, type Logger, ipFamilyOf } from '@flotilla/base';
 import dnsPacket, { type Question } from 'dns-packet';
@@ -9,18 +9,27 @@ import { type Client, truncatedToFit } from '../protocol/transports.ts';
 import { createFailover } from './failover.ts';
 
 export interface Forwarder {
-  /** Undefined when nobody answers, and for a malformed question. */
+  /**
+   * Returns the response to a query for an external name. Returns undefined if no server responds or if the query is
+   * malformed.
+   */
   forward(question: Buffer, client: Client): Promise<Buffer | undefined>;
 }
 
 export interface ForwarderOptions {
-  /** The servers to ask for a lower-case name, in order, as they are now. `parseNameServer` gives their format. */
+  /**
+   * Returns the current upstream servers for a lower-case name, in the order in which to try them. `parseNameServer`
+   * defines their format.
+   */
   readonly servers: (name: string) => readonly string[];
-  /** The port of those servers that name none. Default: 53. */
+  /** The port for upstream servers whose address has no port. Default: 53. */
   readonly serverPort?: number;
-  /** The addresses of a lower-case name, as they are now; undefined if the name is forwarded. Default: all are. */
+  /**
+   * Returns the current static addresses of a lower-case name, or undefined if the query should be forwarded. Default:
+   * all queries are forwarded.
+   */
   readonly hosts?: (name: string) => readonly string[] | undefined;
-  /** Maximum number of pending queries of one client. Further ones fail at once. Default: 200. */
+  /** The maximum number of pending queries per client. Further queries fail immediately. Default: 200. */
   readonly waitingPerClientMax?: number;
   readonly clock: Clock;
   readonly logger: Logger;
@@ -33,7 +42,7 @@ interface Kept {
 }
 
 const answersMax = 10_000;
-/** Maximum number of pending queries. Further ones fail at once. */
+/** The maximum number of pending queries across all clients. Further queries fail immediately. */
 const waitingMax = 1_000;
 
 export function createForwarder(options: ForwarderOptions): Forwarder {
@@ -63,7 +72,8 @@ export function createForwarder(options: ForwarderOptions): Forwarder {
       const addresses = options.hosts?.(name);
       if (addresses && (asked.type === 'A' || asked.type === 'AAAA')) return hostsAnswer(question, asked, addresses);
       const servers = options.servers(name);
-      // In another network a name may have another answer.
+      // The key includes the servers, because a name may resolve differently after the machine has moved to another
+      // network.
       const key = `${servers.join()} ${protocol} ${questionKey(question)}`;
       const known = kept.get(key);
       const nowMs = clock.monotonicMs();
@@ -90,12 +100,15 @@ function questionOf(message: Buffer): Question | undefined {
   try {
     return dnsPacket.decode(message).questions?.[0];
   } catch {
-    // The message is malformed.
+    // The decoder throws if the message is malformed.
     return undefined;
   }
 }
 
-/** The TTL is 0, so that a change of the file shows at once. */
+/**
+ * Builds a response from the addresses of a hosts entry. The TTL is 0, so that a change to the hosts file takes effect
+ * immediately.
+ */
 function hostsAnswer(message: Buffer, question: Question, addresses: readonly string[]): Buffer {
   const answers = addresses
     .map((data) => ({ type: ipFamilyOf(data) === 'IPv4' ? 'A' : 'AAAA', name: question.name, ttl: 0, data }) as const)

@@ -1,21 +1,33 @@
-/** Follows the files by which this machine resolves names, resolv.conf(5) and hosts(5), and puts configured hosts and zones before them. */
+/**
+ * Provides the forwarder's upstream servers and static hosts. They come from the machine's resolv.conf(5) and hosts(5)
+ * files, which are reloaded when they change. Configured hosts and zones take precedence over those files.
+ */
 import { isIP } from 'node:net';
 import { followFile, parseResolverFile } from '@flotilla/base';
 import type { ForwarderOptions } from './forwarder.ts';
 
-/** Names are in lower case. The most specific one decides. */
+/**
+ * Static hosts and forwarding zones from the configuration. Names are in lower case. If several entries match a name,
+ * the most specific entry wins.
+ */
 export interface ConfiguredNames {
-  /** Name → addresses, which override the hosts file. `*.example.com` matches all names below `example.com`. Default: none. */
+  /**
+   * Maps names to addresses, overriding the hosts file. `*.example.com` matches all names below `example.com`. Default:
+   * none.
+   */
   readonly hosts?: Readonly<Record<string, readonly string[]>>;
-  /** Zone → the servers that are asked for it and for the names below it. Default: none. */
+  /** Maps each zone to the upstream servers for that zone and all names below it. Default: none. */
   readonly zones?: Readonly<Record<string, readonly string[]>>;
 }
 
 export interface HostResolverOptions extends ConfiguredNames {
   readonly resolvConf: string;
-  /** Default: /etc/hosts. */
+  /** The path of the hosts file. Default: /etc/hosts. */
   readonly hostsFile?: string;
-  /** A server on this machine must not forward queries to itself. */
+  /**
+   * The address on which this DNS server listens. It is removed from the upstream servers, so that the server does not
+   * forward queries to itself.
+   */
   readonly ownAddress?: string | undefined;
 }
 
@@ -26,7 +38,7 @@ export function hostResolver(options: HostResolverOptions): Required<Pick<Forwar
   const machineHosts = followFile(hostsFile, parseHosts);
   const machineServers = followFile(resolvConf, (text) => {
     const named = parseResolverFile(text).servers;
-    // The C library's default.
+    // If resolv.conf lists no name server, use 127.0.0.1, as the C library does.
     return (named.length > 0 ? named : ['127.0.0.1']).filter((server) => server !== ownAddress);
   });
   return {
@@ -36,7 +48,7 @@ export function hostResolver(options: HostResolverOptions): Required<Pick<Forwar
   };
 }
 
-/** `a.b.c` has the parents `b.c` and `c`. */
+/** Returns the parent domains of a name, longest first: `a.b.c` gives `b.c` and `c`. */
 function parentsOf(name: string): readonly string[] {
   return [...name.matchAll(/\./gu)].map(({ index }) => name.slice(index + 1));
 }

@@ -1,7 +1,10 @@
-/** The way in which a config names a DNS server. */
+/** Parses the address of an upstream DNS server, as it is written in a configuration. */
 import { isIP } from 'node:net';
 
-/** Parses `10.0.0.53`, `fd00::53`, `127.0.0.1:8600` or `[::1]:8600`. Undefined for any other text. */
+/**
+ * Parses an address such as `10.0.0.53`, `fd00::53`, `127.0.0.1:8600` or `[::1]:8600`. Returns undefined for any other
+ * format.
+ */
 export function parseNameServer(text: string): { readonly host: string; readonly port?: number } | undefined {
   if (isIP(text) !== 0) return { host: text };
   const [, ipv6, ipv4, digits] = /^(?:\[(.+)\]|([\d.]+)):(\d+)$/u.exec(text) ?? [];

@@ -15,8 +15,9 @@ const refused = 5;
 const failed = 2;
 
 /**
- * Undefined when the server can't answer, or has not before the signal is aborted. The forwarded question gets its own id and port: a forger must
- * guess both.
+ * Sends a query to one upstream server. Returns undefined if the server fails, or does not respond before the signal is
+ * aborted. The query is sent with a random ID from a new source port, so an attacker must guess both to spoof a
+ * response.
  */
 export async function askServer(
   question: Buffer,
@@ -30,11 +31,13 @@ export async function askServer(
     const answer = await ask(sent, place, signal);
     if (!answer) return undefined;
     const code = answer.readUInt8(3) & responseCodeBits;
-    // An answer whose records cannot be read throws here, and counts as none.
+    // This call only validates the response. It throws if the records cannot be parsed, and the response is then
+    // discarded.
     findRecordTtls(answer);
     return code === failed || code === refused ? undefined : answer;
   } catch {
-    // Refused, unreachable, unreadable or too late: the next server may be better.
+    // The server refused the connection, was unreachable, sent a malformed response or timed out. The caller tries the
+    // next server.
     return undefined;
   }
 }
@@ -50,7 +53,8 @@ async function askDatagram(question: Buffer, { host, port }: Place, signal: Abor
         if (answers(answer, question)) resolve(answer);
       });
       socket.once('error', reject);
-      // A callback of `connect` would be called for a failure too, and `send` would then throw.
+      // Use the `connect` event instead of a callback, because the callback is also called on failure, and `send` would
+      // then throw.
       socket.once('connect', () => socket.send(question));
       socket.connect(port, host);
     });
@@ -74,13 +78,16 @@ async function askStream(question: Buffer, place: Place, signal: AbortSignal): P
   });
 }
 
-/** Whether this is the answer to the question. Other senders may reach the port too. */
+/**
+ * Returns true if a message is the response to the given query. The check is needed because other senders can reach the
+ * port too.
+ */
 function answers(answer: Buffer, question: Buffer): boolean {
   try {
     const isSame = answer.readUInt16BE(0) === question.readUInt16BE(0) && (answer.readUInt8(2) & 0x80) !== 0;
     return isSame && questionText(answer) === questionText(question);
   } catch {
-    // The message is truncated.
+    // Parsing throws if the message is truncated, and such a message is not a valid response.
     return false;
   }
 }
