@@ -1,14 +1,19 @@
-/** The addresses at which the controller listens. Each serves whether or not the others can. */
+/**
+ * Manages the addresses on which the ingress controller listens. If one address cannot be bound, the others are still
+ * served.
+ */
 import { type EndStep, type Logger, endAll, errorMessageOf } from '@flotilla/base';
 import type { Accept, ListenOptions, Listening } from './proxy/listeners.ts';
 import type { EntryPoints } from './status.ts';
 
 export interface EntryPointOptions extends ListenOptions {
-  /** Further ports at 127.0.0.1, to which clients resolve `NAME.localhost`. Default: none. */
+  /**
+   * Additional ports to listen on at 127.0.0.1, the address to which clients resolve `NAME.localhost`. Default: none.
+   */
   readonly localhostPorts?: Pick<Listening, 'http' | 'https'> | undefined;
   /**
-   * Opens listeners in the pods' network, if that is not the controller's. It is called before the first Ingress gets its address, and
-   * again if it has failed. Default: none.
+   * Opens listeners in the pods' network namespace, if the controller runs in a different one. It is called before the
+   * first Ingress gets its address, and is retried if it fails. Default: no such listeners are opened.
    */
   readonly listenForPods?: ((accept: Accept) => Promise<EndStep>) | undefined;
   readonly logger: Logger;
@@ -16,7 +21,7 @@ export interface EntryPointOptions extends ListenOptions {
 
 interface Listener {
   readonly place: ListenOptions;
-  /** Its name in the status of Ingresses. */
+  /** The IP address or hostname under which this listener is published in the status of Ingresses. */
   readonly shown: EntryPoints[number];
   open?: Listening;
 }
@@ -30,14 +35,14 @@ export function createEntryPoints(options: EntryPointOptions) {
   }
   let closeForPods: EndStep | undefined;
   return {
-    /** The ports at `address`, once they are open. */
+    /** Returns the HTTP and HTTPS ports that are bound at `address`, or undefined if they are not open yet. */
     ports: (): Pick<Listening, 'http' | 'https'> | undefined => listeners[0]?.open,
-    /** The addresses and ports that are open, as Ingresses show them in their status. */
+    /** Returns the open addresses and ports, in the format of an Ingress's status. */
     list: (): EntryPoints =>
       listeners.flatMap(({ shown, open }) =>
         open ? { ...shown, ports: [open.http, open.https].map((port) => ({ port, protocol: 'TCP' })) } : [],
       ),
-    /** Opens the listeners that are not open yet, and returns the problems of those that fail. */
+    /** Opens the listeners that are not open yet. Returns an error message for each listener that fails to open. */
     async open(accept: Accept): Promise<readonly string[]> {
       const { listen } = await import('./proxy/listeners.ts');
       const problems: string[] = [];

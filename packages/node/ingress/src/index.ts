@@ -1,4 +1,7 @@
-/** The ingress controller: HTTP from outside of the cluster to its services, by host and path. */
+/**
+ * This package is the ingress controller. It routes HTTP requests from outside the cluster to Services, by host and
+ * path.
+ */
 export { ingressOptions } from './options.ts';
 export type { Accept } from './proxy/listeners.ts';
 export { controllerName } from './routes/classes.ts';

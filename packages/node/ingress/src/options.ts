@@ -1,4 +1,4 @@
-/** The flags of `flotilla ingress`. */
+/** Defines the command-line flags of `flotilla ingress`. */
 import type { OptionTable } from '@flotilla/base';
 
 const port = { kind: 'integer', min: 0, max: 65_535 } as const;
@@ -11,8 +11,12 @@ export const ingressOptions = {
     placeholder: 'IP',
     help: 'Address to listen on; published in the status of Ingresses',
   },
-  'http-port': { ...port, default: 80, help: "HTTP port; 8000 is added if this user can't bind it" },
-  'https-port': { ...port, default: 443, help: "HTTPS port; 8000 is added if this user can't bind it" },
+  'http-port': { ...port, default: 80, help: "HTTP port; falls back to this port plus 8000 if the user can't bind it" },
+  'https-port': {
+    ...port,
+    default: 443,
+    help: "HTTPS port; falls back to this port plus 8000 if the user can't bind it",
+  },
   'publish-service': {
     kind: 'string',
     placeholder: 'NAMESPACE/NAME',
@@ -23,6 +27,6 @@ export const ingressOptions = {
   'probe-nodes': {
     kind: 'boolean',
     default: false,
-    help: 'Probe the nodes each second, and try the pods of those that stop answering last',
+    help: 'Probe the nodes every second, and try pods on unresponsive nodes last',
   },
 } as const satisfies OptionTable;

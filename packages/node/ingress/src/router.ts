@@ -44,7 +44,7 @@ export function createRouter(
     async update(ingresses, currentOwners) {
       owners = currentOwners;
       table = routeTable(ingresses, owners);
-      // TLS and HTTP/2 are loaded only now: most clusters never need them.
+      // The TLS and HTTP/2 modules are imported lazily, because most clusters never need them.
       const [{ createServers }, { certificateFor, collectCertificates }] = await Promise.all([
         import('./proxy/listeners.ts'),
         import('./tls/certificates.ts'),

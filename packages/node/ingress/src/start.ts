@@ -1,8 +1,9 @@
 /**
- * The ingress controller. It listens, and watches Services, pods and Secrets, only after there is an Ingress of one of its classes: in a cluster
- * without any, it costs only one watch.
+ * Starts the ingress controller. It opens its listeners and watches Services, pods and Secrets only once an Ingress of
+ * one of its classes exists. Until then it watches only Ingresses and IngressClasses.
  *
- * Promise: requests follow the Ingresses, services and certificates in its caches. Losing the API server changes nothing.
+ * Requests are routed according to the Ingresses, Services and certificates in the informer caches, so routing
+ * continues if the API server becomes unreachable.
  */
 import type { Socket } from 'node:net';
 import { type Service, ingressClasses, ingresses } from '@flotilla/api';
@@ -28,13 +29,18 @@ import { type EntryPoints, createReporter } from './status.ts';
 import { createSyncLoop } from './sync-loop.ts';
 
 export interface IngressOptions extends EntryPointOptions {
-  /** The controller does not close it. */
+  /** The API client. The caller must close it, because the controller does not. */
   readonly client: ApiClient;
-  /** The network in which pods are reached. Default: that of this process. */
+  /** The network from which the controller connects to pods. Default: the network namespace of this process. */
   readonly network?: NetworkAccess;
-  /** `namespace/name` of the LoadBalancer Service in front of the controller, whose addresses Ingresses show. Default: they show `address`. */
+  /**
+   * The `namespace/name` of the LoadBalancer Service in front of the controller. Its addresses are published in the
+   * status of Ingresses. Default: `address` is published.
+   */
   readonly publishService?: string | undefined;
-  /** Nodes whose pods are tried last. Default: none. */
+  /**
+   * Reports the nodes that are suspected to be down. Pods on those nodes are tried last. Default: no node is suspected.
+   */
   readonly suspects?: Suspects | undefined;
   /**
    * Offers each new connection to a worker. It resolves to false if no worker has taken the connection, which this controller then serves.
@@ -47,7 +53,7 @@ export interface IngressOptions extends EntryPointOptions {
 }
 
 export interface IngressController extends Running {
-  /** Undefined until there is an Ingress. */
+  /** The HTTP and HTTPS ports that the controller listens on. Undefined until the first Ingress exists. */
   readonly ports: Pick<Listening, 'http' | 'https'> | undefined;
   /** Resolves once there is an Ingress, and its routes are known. */
   readonly serving: Promise<void>;
@@ -85,7 +91,11 @@ export function startIngress(options: IngressOptions): Promise<IngressController
     void handOver(socket, scheme).then((isTaken) => isTaken || acceptHere(socket, scheme));
   };
 
-  /** @returns whether it should be repeated */
+  /**
+   * Runs one sync: rebuilds the route table, opens the listeners, persists host ownership and updates the status of
+   * Ingresses.
+   * @returns true if the sync should be retried later
+   */
   const settle = async (): Promise<boolean> => {
     if (following || ownIngresses(known.list(), classes.list()).length > 0) await (following ??= follow());
     const now = { all: known.list(), classes: classes.list() };
@@ -100,7 +110,8 @@ export function startIngress(options: IngressOptions): Promise<IngressController
     const entryPoints =
       publishService === undefined ? listeners.list() : publishedEntryPoints(backends.services.get(publishService));
     const situation = { ...now, owners, sharingProblems: shared.problems, entryPoints, problems };
-    // Hosts are recorded before their Ingresses get an address. If that fails, the Ingresses are served and told all the same.
+    // Persist host ownership before the Ingresses get an address. If that fails, the Ingresses are still served, and
+    // still get their status and Events.
     const isRecorded = await replace(nextRecords(claims)).then(
       () => true,
       (error: unknown) => {
@@ -139,7 +150,7 @@ export function startIngress(options: IngressOptions): Promise<IngressController
   });
 }
 
-/** The addresses and ports of a LoadBalancer Service, as Ingresses show them in their status. */
+/** Returns the addresses and ports of a LoadBalancer Service, in the format of an Ingress's status. */
 function publishedEntryPoints(service: Service | undefined): EntryPoints {
   const published = service?.status?.loadBalancer?.ingress ?? [];
   return published.map(({ ip, ports }) => ({ ...(ip && { ip }), ...(ports && { ports }) }));

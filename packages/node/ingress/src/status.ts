@@ -1,4 +1,7 @@
-/** Tells users about their Ingresses: the addresses in the status, and by events why one is not served as written. */
+/**
+ * Reports the state of Ingresses to users. It publishes addresses in their status, and records Events that explain why
+ * an Ingress is not served as specified.
+ */
 import { type Ingress, type IngressClass, deepEqual, ingresses } from '@flotilla/api';
 import {
   type ApiClient,
@@ -22,7 +25,7 @@ interface Situation {
   readonly owners: HostOwners;
   readonly sharingProblems: SharedHosts['problems'];
   readonly entryPoints: EntryPoints;
-  /** A sentence for each address at which the controller can't listen. */
+  /** One error message for each address on which the controller cannot listen. */
   readonly problems: readonly string[];
 }
 
@@ -32,28 +35,40 @@ interface ReporterOptions {
   readonly clock: Clock;
 }
 
-/** The time that another controller has to publish an address. ingress-nginx takes up to a minute. */
+/**
+ * How long to wait for another ingress controller to publish an address before a warning is recorded. ingress-nginx
+ * takes up to a minute.
+ */
 const foreignGraceMs = 90_000;
-/** A warning is repeated before its event expires. */
+/**
+ * The interval at which a warning is recorded again. It is shorter than the TTL of Events, so that the warning stays
+ * visible.
+ */
 const repeatMs = 30 * 60_000;
 
 const shownBy = ({ status }: Ingress): EntryPoints => status?.loadBalancer?.ingress ?? [];
 
 interface Reporter {
-  /** Resolves to whether something is amiss, so that it should be called again later. Calls must not overlap. */
+  /**
+   * Updates the status of all Ingresses and records warnings. Resolves to true if a problem remains, in which case the
+   * caller should call it again later. Calls must not overlap.
+   */
   report(now: Situation): Promise<boolean>;
-  /** Says why the controller did not connect to a backend. */
+  /** Records a warning on the Ingress that explains why the controller refused to connect to a backend. */
   backendRefused(backend: Backend, reason: string): void;
 }
 
 export function createReporter({ client, events, clock }: ReporterOptions): Reporter {
-  /** The uids of the Ingresses whose status is this controller's. */
+  /** The UIDs of the Ingresses whose status this controller manages. */
   let published = new Set<string | undefined>();
-  /** Warning → when it was recorded. */
+  /** Maps each warning to the monotonic time at which it was last recorded. */
   const told = new Map<string, number>();
   let hasFailedWrites = false;
 
-  /** @param topic warnings with the same topic count as repeats */
+  /**
+   * Records a Warning Event, unless the same warning was recorded for the object within `repeatMs`.
+   * @param topic identifies the warning: two warnings with the same topic count as the same
+   */
   const warn = (about: Ingress | IngressClass, event: Omit<EventDraft, 'type'>, topic = event.message): void => {
     const key = `${about.metadata.uid} ${topic}`;
     if (clock.monotonicMs() - (told.get(key) ?? -Infinity) <= repeatMs) return;
@@ -69,10 +84,12 @@ export function createReporter({ client, events, clock }: ReporterOptions): Repo
       const [url] = ingressUrls(next);
       if (url) events.record(ingress, { type: 'Normal', reason: 'Sync', message: `Scheduled for sync: ${url}` });
     } catch (error) {
-      // The Ingress has changed, so its next event repeats this write.
+      // The Ingress has been changed or deleted in the meantime. Its watch event triggers another sync, which retries
+      // the write if needed.
       if (isConflict(error) || isNotFound(error)) return;
       if (isUnreachable(error)) throw error;
-      // The server may refuse every write to one Ingress, for example for its size. The others must still get their addresses.
+      // Do not rethrow. The API server may reject every write to one Ingress, for example because of its size, and the
+      // other Ingresses must still get their addresses.
       hasFailedWrites = true;
       warn(ingress, { reason: 'StatusNotWritten', message: `Failed to publish the address: ${errorMessageOf(error)}` });
     }
@@ -93,7 +110,8 @@ export function createReporter({ client, events, clock }: ReporterOptions): Repo
     const conflicts = findRouteConflicts([...own], owners);
     for (const ingress of own) {
       const conflict = conflicts.get(ingress);
-      // With an address, its URL would lead to the other Ingress's pods.
+      // An Ingress whose routes are all in conflict gets no address, because its URL would lead to another Ingress's
+      // pods.
       await publish(ingress, conflict?.isTotal ? [] : entryPoints);
       for (const event of conflict?.events ?? []) warn(ingress, event);
       for (const message of problems) warn(ingress, { reason: 'ListenFailed', message });
@@ -116,7 +134,8 @@ export function createReporter({ client, events, clock }: ReporterOptions): Repo
     report,
     backendRefused({ ingress, backend: { service } }, reason) {
       const message = `Not connecting to the backend of Service ${service?.name}: ${reason}. Point the Service at pods of this namespace or at a host outside the cluster`;
-      // A name can resolve to ever new addresses, so the reason is not part of the topic.
+      // The topic omits the reason, because the reason contains the resolved address, which may differ on every
+      // request.
       warn(ingress, { reason: 'BackendRefused', message }, `backend ${service?.name}`);
     },
   };

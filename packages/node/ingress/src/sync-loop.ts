@@ -1,18 +1,23 @@
 /** The loop in which the ingress controller rebuilds its routes after a change. */
 import { type Clock, type Logger, type Timer, errorMessageOf } from '@flotilla/base';
 
-/** The time until the next sync while something is amiss, as when another program has a port. */
+/**
+ * The delay before the next sync while a problem persists, for example while another program is using one of the ports.
+ */
 const retryMs = 10_000;
 
 interface SyncLoopOptions {
-  /** Nothing is scheduled while this is false. */
+  /** Returns true once the informers have synced. Until then, `schedule` does nothing. */
   readonly isSynced: () => boolean;
   readonly signal: AbortSignal;
   readonly clock: Clock;
   readonly logger: Logger;
 }
 
-/** Runs `settle`, one call at a time, and again after `retryMs` if it fails or returns true. */
+/**
+ * Creates a loop that runs `settle` on demand, one call at a time. If `settle` fails or returns true, it runs again
+ * after `retryMs`.
+ */
 export function createSyncLoop(settle: () => Promise<boolean>, { isSynced, signal, clock, logger }: SyncLoopOptions) {
   let retry: Timer | undefined;
   let scheduled = false;

@@ -1,4 +1,7 @@
-/** The controller on an in-memory API server, before real servers, asked by Node's clients for HTTP/1.1, HTTP/2 and WebSockets. */
+/**
+ * Tests the ingress controller with an in-memory API server, real HTTP servers as backends, and Node's HTTP/1.1, HTTP/2
+ * and WebSocket clients.
+ */
 import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
 import { type IncomingMessage, type RequestOptions, type Server, createServer, request } from 'node:http';
@@ -23,7 +26,7 @@ import { silentLogger, sleep, systemClock } from '@flotilla/base';
 import { makeCertificate } from '@flotilla/base/certificate';
 import { type IngressOptions, controllerName, startIngress } from '@flotilla/ingress';
 
-/** A pod that says its name and what it was asked. */
+/** Starts an HTTP server that acts as a pod. It responds with its name and a description of the request. */
 async function startPod(t: Test, name: string): Promise<Server> {
   const server = createServer((asked, response) => {
     if (asked.url === '/port') return void response.end(asked.headers['x-forwarded-port']);
@@ -62,115 +65,127 @@ async function publish(client: ApiClient, name: string, ports: readonly number[]
   }
 }
 
-t.test('requests come to pods by host, over TLS, HTTP/2 and WebSockets too', async (t) => {
-  const client = createMemoryServer().client();
-  const pod = await startPod(t, 'pod');
-  // A port that was just closed could be given to the controller, or to another test.
-  const deadPort = 1;
-  const sockets = new WebSocketServer({ server: pod });
-  sockets.on('connection', (socket) => socket.on('message', (data: Buffer) => socket.send(`echo ${data.toString()}`)));
-  await publish(client, 'web', [deadPort, portOf(pod)]);
-  await publish(client, 'empty', []);
-  await client
-    .resource(namespaces)
-    .create({ apiVersion: 'v1', kind: 'Namespace', metadata: { name: 'shop' }, spec: {} });
-  await client.resource(serviceCidrs).create({
-    apiVersion: 'networking.k8s.io/v1',
-    kind: 'ServiceCIDR',
-    metadata: { name: 'kubernetes' },
-    spec: { cidrs: ['127.96.0.0/16'] },
-  });
-  await client.resource(ingressClasses).create({
-    apiVersion: 'networking.k8s.io/v1',
-    kind: 'IngressClass',
-    metadata: { name: 'ours' },
-    spec: { controller: controllerName },
-  });
-  const nowMs = Date.now();
-  const { certificate: ca, key } = await makeCertificate({
-    subject: { commonName: 'shop.example' },
-    purpose: { type: 'self-signed-server', hosts: ['shop.example'] },
-    notBefore: new Date(nowMs - 1000_000),
-    notAfter: new Date(nowMs + 1000_000),
-  });
-  const base64 = (pem: string): string => Buffer.from(pem).toString('base64');
-  await client.resource(secrets).create({
-    apiVersion: 'v1',
-    kind: 'Secret',
-    metadata: { name: 'shop-tls', namespace: 'shop' },
-    type: 'kubernetes.io/tls',
-    data: { 'tls.crt': base64(ca), 'tls.key': base64(key) },
-  });
-  const ingress = await startIngress({ client, address: '127.0.0.1', httpPort: 0, httpsPort: 0, logger: silentLogger });
-  t.teardown(() => ingress.close());
-  t.equal(ingress.ports, undefined, 'it listens only once it has something to do');
-  const pathTo = (service: string, path: string) => ({
-    path,
-    pathType: 'Prefix',
-    backend: { service: { name: service, port: { name: 'http' } } },
-  });
-  await client.resource(ingresses).create({
-    apiVersion: 'networking.k8s.io/v1',
-    kind: 'Ingress',
-    metadata: { name: 'shop', namespace: 'shop' },
-    spec: {
-      ingressClassName: 'ours',
-      tls: [{ hosts: ['shop.example'], secretName: 'shop-tls' }],
-      rules: [{ host: 'shop.example', http: { paths: [pathTo('web', '/'), pathTo('empty', '/empty')] } }],
-    },
-  });
-  const shown = async (): Promise<string | undefined> => {
-    const { status } = await client.resource(ingresses).get({ name: 'shop', namespace: 'shop' });
-    return status?.loadBalancer?.ingress?.[0]?.ip;
-  };
-  while ((await shown()) === undefined) await new Promise((resolve) => setTimeout(resolve, 5));
-  const { http = 0, https = 0 } = ingress.ports ?? {};
+t.test(
+  'the ingress controller routes requests to pods by host and path, over HTTP, HTTPS, HTTP/2 and WebSockets',
+  async (t) => {
+    const client = createMemoryServer().client();
+    const pod = await startPod(t, 'pod');
+    // Use port 1 for the dead endpoint. A port that was just closed could be reassigned to the controller or to another
+    // test.
+    const deadPort = 1;
+    const sockets = new WebSocketServer({ server: pod });
+    sockets.on('connection', (socket) =>
+      socket.on('message', (data: Buffer) => socket.send(`echo ${data.toString()}`)),
+    );
+    await publish(client, 'web', [deadPort, portOf(pod)]);
+    await publish(client, 'empty', []);
+    await client
+      .resource(namespaces)
+      .create({ apiVersion: 'v1', kind: 'Namespace', metadata: { name: 'shop' }, spec: {} });
+    await client.resource(serviceCidrs).create({
+      apiVersion: 'networking.k8s.io/v1',
+      kind: 'ServiceCIDR',
+      metadata: { name: 'kubernetes' },
+      spec: { cidrs: ['127.96.0.0/16'] },
+    });
+    await client.resource(ingressClasses).create({
+      apiVersion: 'networking.k8s.io/v1',
+      kind: 'IngressClass',
+      metadata: { name: 'ours' },
+      spec: { controller: controllerName },
+    });
+    const nowMs = Date.now();
+    const { certificate: ca, key } = await makeCertificate({
+      subject: { commonName: 'shop.example' },
+      purpose: { type: 'self-signed-server', hosts: ['shop.example'] },
+      notBefore: new Date(nowMs - 1000_000),
+      notAfter: new Date(nowMs + 1000_000),
+    });
+    const base64 = (pem: string): string => Buffer.from(pem).toString('base64');
+    await client.resource(secrets).create({
+      apiVersion: 'v1',
+      kind: 'Secret',
+      metadata: { name: 'shop-tls', namespace: 'shop' },
+      type: 'kubernetes.io/tls',
+      data: { 'tls.crt': base64(ca), 'tls.key': base64(key) },
+    });
+    const ingress = await startIngress({
+      client,
+      address: '127.0.0.1',
+      httpPort: 0,
+      httpsPort: 0,
+      logger: silentLogger,
+    });
+    t.teardown(() => ingress.close());
+    t.equal(ingress.ports, undefined, 'it listens only once it has something to do');
+    const pathTo = (service: string, path: string) => ({
+      path,
+      pathType: 'Prefix',
+      backend: { service: { name: service, port: { name: 'http' } } },
+    });
+    await client.resource(ingresses).create({
+      apiVersion: 'networking.k8s.io/v1',
+      kind: 'Ingress',
+      metadata: { name: 'shop', namespace: 'shop' },
+      spec: {
+        ingressClassName: 'ours',
+        tls: [{ hosts: ['shop.example'], secretName: 'shop-tls' }],
+        rules: [{ host: 'shop.example', http: { paths: [pathTo('web', '/'), pathTo('empty', '/empty')] } }],
+      },
+    });
+    const shown = async (): Promise<string | undefined> => {
+      const { status } = await client.resource(ingresses).get({ name: 'shop', namespace: 'shop' });
+      return status?.loadBalancer?.ingress?.[0]?.ip;
+    };
+    while ((await shown()) === undefined) await new Promise((resolve) => setTimeout(resolve, 5));
+    const { http = 0, https = 0 } = ingress.ports ?? {};
 
-  const ask = async (path: string, host = 'shop.example', body = ''): Promise<string> => {
-    const asked = request({ host: '127.0.0.1', port: http, path, method: body ? 'POST' : 'GET', headers: { host } });
-    asked.end(body);
-    const [answer] = (await once(asked, 'response')) as [IncomingMessage];
-    return `${answer.statusCode} ${await text(answer)}`;
-  };
-  t.equal(
-    await ask('/port', 'shop.example:1'),
-    `200 ${http}`,
-    'the client does not choose the port that pods are told',
-  );
-  for (let i = 0; i < 4; i++) t.equal(await ask('/a?b=c'), '200 pod GET http://shop.example/a?b=c ');
-  t.equal(await ask('/', 'shop.example', 'hello'), '200 pod POST http://shop.example/ hello');
-  t.match(await ask('/empty/'), /^503 /);
-  t.match(await ask('/', 'other.example'), /^404 /);
+    const ask = async (path: string, host = 'shop.example', body = ''): Promise<string> => {
+      const asked = request({ host: '127.0.0.1', port: http, path, method: body ? 'POST' : 'GET', headers: { host } });
+      asked.end(body);
+      const [answer] = (await once(asked, 'response')) as [IncomingMessage];
+      return `${answer.statusCode} ${await text(answer)}`;
+    };
+    t.equal(
+      await ask('/port', 'shop.example:1'),
+      `200 ${http}`,
+      'the client does not choose the port that pods are told',
+    );
+    for (let i = 0; i < 4; i++) t.equal(await ask('/a?b=c'), '200 pod GET http://shop.example/a?b=c ');
+    t.equal(await ask('/', 'shop.example', 'hello'), '200 pod POST http://shop.example/ hello');
+    t.match(await ask('/empty/'), /^503 /);
+    t.match(await ask('/', 'other.example'), /^404 /);
 
-  const secure = secureRequest({
-    host: '127.0.0.1',
-    port: https,
-    servername: 'shop.example',
-    ca,
-    headers: { host: 'shop.example' },
-  });
-  secure.end();
-  const [answer] = (await once(secure, 'response')) as [IncomingMessage];
-  t.equal(await text(answer), 'pod GET https://shop.example/ ');
+    const secure = secureRequest({
+      host: '127.0.0.1',
+      port: https,
+      servername: 'shop.example',
+      ca,
+      headers: { host: 'shop.example' },
+    });
+    secure.end();
+    const [answer] = (await once(secure, 'response')) as [IncomingMessage];
+    t.equal(await text(answer), 'pod GET https://shop.example/ ');
 
-  const session = connectHttp2(`https://127.0.0.1:${https}`, { ca, servername: 'shop.example' });
-  const stream = session.request({ ':path': '/two', ':authority': 'shop.example' });
-  t.equal(await text(stream), 'pod GET https://shop.example/two ');
-  session.close();
+    const session = connectHttp2(`https://127.0.0.1:${https}`, { ca, servername: 'shop.example' });
+    const stream = session.request({ ':path': '/two', ':authority': 'shop.example' });
+    t.equal(await text(stream), 'pod GET https://shop.example/two ');
+    session.close();
 
-  const socket = new WebSocket(`ws://127.0.0.1:${http}/socket`, { headers: { host: 'shop.example' } });
-  // The pod that is gone may be the first in turn.
-  const opened = await Promise.race([once(socket, 'open').then(() => true), once(socket, 'error').then(() => false)]);
-  t.ok(opened);
-  socket.send('hi');
-  const [message] = (await once(socket, 'message')) as [Buffer];
-  t.equal(message.toString(), 'echo hi');
-  socket.terminate();
-  sockets.close();
-});
+    const socket = new WebSocket(`ws://127.0.0.1:${http}/socket`, { headers: { host: 'shop.example' } });
+    // The connection must open even if round-robin picks the dead endpoint first.
+    const opened = await Promise.race([once(socket, 'open').then(() => true), once(socket, 'error').then(() => false)]);
+    t.ok(opened);
+    socket.send('hi');
+    const [message] = (await once(socket, 'message')) as [Buffer];
+    t.equal(message.toString(), 'echo hi');
+    socket.terminate();
+    sockets.close();
+  },
+);
 
 t.test(
-  'a port in use and ignored annotations are events, and a class with its own controller is given up',
+  'the ingress controller reports a port in use and ignored annotations as Events, and yields a class to another controller',
   async (t) => {
     const client = createMemoryServer().client();
     const apiVersion = 'networking.k8s.io/v1';
@@ -207,44 +222,54 @@ t.test(
   },
 );
 
-t.test('an Ingress whose routes an older one serves has no address until that one is gone', async (t) => {
-  const client = createMemoryServer().client();
-  const apiVersion = 'networking.k8s.io/v1';
-  const spec = { controller: controllerName };
-  const metadata = { name: 'ours', annotations: { 'flotilla.dev/shared-hosts': 'shop.localhost=*' } };
-  await client.resource(ingressClasses).create({ apiVersion, kind: 'IngressClass', metadata, spec });
-  const create = async (namespace: string, ...prefixes: readonly string[]) => {
-    const backend = { service: { name: 'web', port: { number: 80 } } };
-    const paths = prefixes.map((path) => ({ path, pathType: 'Prefix' as const, backend }));
-    const spec = { ingressClassName: 'ours', rules: [{ host: 'shop.localhost', http: { paths } }] };
-    await client
-      .resource(ingresses)
-      .create({ apiVersion, kind: 'Ingress', metadata: { name: 'web', namespace }, spec });
-  };
-  const until = async (isTrue: () => Promise<boolean>): Promise<void> => {
-    while (!(await isTrue())) await sleep(systemClock, 5);
-  };
-  const hasAddress = async (namespace: string): Promise<boolean> =>
-    ((await client.resource(ingresses).get({ name: 'web', namespace })).status?.loadBalancer?.ingress ?? []).length > 0;
-  const conflicts = async () =>
-    (await client.resource(events).list()).items.filter(({ reason }) => reason === 'RouteConflict');
+t.test(
+  'an Ingress gets no address while an older Ingress serves all its routes, and gets one when the older is deleted',
+  async (t) => {
+    const client = createMemoryServer().client();
+    const apiVersion = 'networking.k8s.io/v1';
+    const spec = { controller: controllerName };
+    const metadata = { name: 'ours', annotations: { 'flotilla.dev/shared-hosts': 'shop.localhost=*' } };
+    await client.resource(ingressClasses).create({ apiVersion, kind: 'IngressClass', metadata, spec });
+    const create = async (namespace: string, ...prefixes: readonly string[]) => {
+      const backend = { service: { name: 'web', port: { number: 80 } } };
+      const paths = prefixes.map((path) => ({ path, pathType: 'Prefix' as const, backend }));
+      const spec = { ingressClassName: 'ours', rules: [{ host: 'shop.localhost', http: { paths } }] };
+      await client
+        .resource(ingresses)
+        .create({ apiVersion, kind: 'Ingress', metadata: { name: 'web', namespace }, spec });
+    };
+    const until = async (isTrue: () => Promise<boolean>): Promise<void> => {
+      while (!(await isTrue())) await sleep(systemClock, 5);
+    };
+    const hasAddress = async (namespace: string): Promise<boolean> =>
+      ((await client.resource(ingresses).get({ name: 'web', namespace })).status?.loadBalancer?.ingress ?? []).length >
+      0;
+    const conflicts = async () =>
+      (await client.resource(events).list()).items.filter(({ reason }) => reason === 'RouteConflict');
 
-  await create('production', '/api');
-  // Creation times have whole seconds.
-  await sleep(systemClock, 1000);
-  await create('staging', '/api/');
-  await create('partial', '/api', '/docs');
-  const ingress = await startIngress({ client, address: '127.0.0.1', httpPort: 0, httpsPort: 0, logger: silentLogger });
-  t.teardown(() => ingress.close());
-  await until(async () => (await conflicts()).length === 2);
-  for (const { message } of await conflicts())
-    t.equal(message, 'The older Ingress production/web serves the prefix /api of shop.localhost');
-  t.same(await Promise.all(['production', 'partial', 'staging'].map(hasAddress)), [true, true, false]);
+    await create('production', '/api');
+    // Wait a second so that the next Ingresses are younger, because creation timestamps have a resolution of one second.
+    await sleep(systemClock, 1000);
+    await create('staging', '/api/');
+    await create('partial', '/api', '/docs');
+    const ingress = await startIngress({
+      client,
+      address: '127.0.0.1',
+      httpPort: 0,
+      httpsPort: 0,
+      logger: silentLogger,
+    });
+    t.teardown(() => ingress.close());
+    await until(async () => (await conflicts()).length === 2);
+    for (const { message } of await conflicts())
+      t.equal(message, 'The older Ingress production/web serves the prefix /api of shop.localhost');
+    t.same(await Promise.all(['production', 'partial', 'staging'].map(hasAddress)), [true, true, false]);
 
-  for (const namespace of ['production', 'partial'])
-    await client.resource(ingresses).delete({ name: 'web', namespace });
-  await until(() => hasAddress('staging'));
-});
+    for (const namespace of ['production', 'partial'])
+      await client.resource(ingresses).delete({ name: 'web', namespace });
+    await until(() => hasAddress('staging'));
+  },
+);
 
 /** Starts a controller whose only Ingress sends all requests to `pod`. `start` starts a further one on the same API server. */
 async function openDefaultBackend(t: Test, pod: Server, options: Partial<IngressOptions> = {}) {

@@ -1,8 +1,12 @@
+/** Tests how the route table matches requests to the hosts, paths and default backends of Ingresses. */
 import t from 'tap';
 import type { Ingress } from '@flotilla/api';
 import { routeTable } from '@flotilla/ingress';
 
-/** `host path Type → service` a line; without a host or path: the default. */
+/**
+ * Builds an Ingress from text with one rule per line, in the form `host path pathType service`. The host `-` means any
+ * host. The line `default service` sets the default backend.
+ */
 function ingress(name: string, rules: string, created = '2026-01-01T00:00:00Z'): Ingress {
   const lines = rules
     .trim()
@@ -34,7 +38,7 @@ function asker(...ingresses: readonly Ingress[]): (url: string) => string | unde
   };
 }
 
-t.test('paths match as the documentation of Kubernetes says', (t) => {
+t.test('routeTable matches Exact and Prefix paths as in the examples of the Kubernetes documentation', (t) => {
   const cases = `
     Prefix /          /               yes
     Exact  /foo       /foo            yes
@@ -59,7 +63,7 @@ t.test('paths match as the documentation of Kubernetes says', (t) => {
   t.end();
 });
 
-t.test('the most exact host and path win, then the older Ingress', (t) => {
+t.test('routeTable prefers the most specific host and path, and then the older Ingress', (t) => {
   const ask = asker(
     ingress('new', 'shop.example /api Prefix late', '2026-02-01T00:00:00Z'),
     ingress(
@@ -86,7 +90,7 @@ t.test('the most exact host and path win, then the older Ingress', (t) => {
   t.end();
 });
 
-t.test('a host that no rule names goes to a default backend, first to that of an Ingress without rules', (t) => {
+t.test('routeTable sends an unknown host to a default backend, and prefers that of an Ingress without rules', (t) => {
   const shop = ingress('shop', 'shop.example /api Prefix api\ndefault web');
   const blog = ingress('blog', 'blog.example /posts Prefix posts');
   t.same(['other.example/', 'blog.example/'].map(asker(shop, blog)), ['web', undefined]);
@@ -94,12 +98,16 @@ t.test('a host that no rule names goes to a default backend, first to that of an
   t.end();
 });
 
-t.test("a rule's path is compared as text, and is never read as a pattern or as configuration", async (t) => {
-  const paths = ['/.*', '/(a+)+$', '/x/ {\nalias /run/secrets/;\n}\nlocation /token', '/y" { return 200; } #'];
-  const backend = { service: { name: 'hostile', port: { number: 80 } } };
-  const rules = [{ http: { paths: paths.map((path) => ({ path, pathType: 'ImplementationSpecific', backend })) } }];
-  const table = routeTable([{ ...ingress('hostile', '- / Prefix unused'), spec: { rules } }]);
-  const serviceFor = (path: string) => table.find({ host: 'any.host', path })?.backend.service?.name;
-  for (const path of paths) t.equal(serviceFor(path), 'hostile', path);
-  for (const path of ['/', '/anything', '/aaa', '/x/token', '/token', '/y']) t.equal(serviceFor(path), undefined, path);
-});
+t.test(
+  "routeTable compares a rule's path literally, and never interprets it as a pattern or as configuration",
+  async (t) => {
+    const paths = ['/.*', '/(a+)+$', '/x/ {\nalias /run/secrets/;\n}\nlocation /token', '/y" { return 200; } #'];
+    const backend = { service: { name: 'hostile', port: { number: 80 } } };
+    const rules = [{ http: { paths: paths.map((path) => ({ path, pathType: 'ImplementationSpecific', backend })) } }];
+    const table = routeTable([{ ...ingress('hostile', '- / Prefix unused'), spec: { rules } }]);
+    const serviceFor = (path: string) => table.find({ host: 'any.host', path })?.backend.service?.name;
+    for (const path of paths) t.equal(serviceFor(path), 'hostile', path);
+    for (const path of ['/', '/anything', '/aaa', '/x/token', '/token', '/y'])
+      t.equal(serviceFor(path), undefined, path);
+  },
+);

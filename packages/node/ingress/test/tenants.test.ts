@@ -1,4 +1,7 @@
-/** One namespace can neither take another's hosts nor reach its pods through the controller. */
+/**
+ * Tests that a namespace can neither take over another namespace's hosts nor reach that namespace's pods through the
+ * ingress controller.
+ */
 import { once } from 'node:events';
 import { type IncomingMessage, createServer, request } from 'node:http';
 import type { AddressInfo } from 'node:net';
@@ -38,7 +41,11 @@ async function until(isTrue: () => Promise<boolean>): Promise<void> {
   while (!(await isTrue())) await sleep(systemClock, 5);
 }
 
-/** Three namespaces, each with a pod behind the Service `web`. `admin` enforces no level. Every address answers with its holder. */
+/**
+ * Creates a cluster with three namespaces, each with one pod behind the Service `web`. `admin` enforces no Pod Security
+ * level. A request to a pod's address returns the pod's namespace, and a request to any other address returns that
+ * address.
+ */
 async function openCluster(t: Test) {
   const clock = createManualClock();
   const client = createMemoryServer({ clock }).client();
@@ -97,7 +104,8 @@ async function openCluster(t: Test) {
   await client.resource(ingressClasses).create(ownClass);
 
   const start = async () => {
-    // Several controllers must publish the same addresses, as those of a cluster's servers do.
+    // `publishService` makes all controllers in a test publish the same addresses, as the controllers on a cluster's
+    // servers do.
     const place = { address: '127.0.0.1', httpPort: 0, httpsPort: 0, publishService: 'kube-system/ingress' };
     const controller = await startIngress({ client, ...place, network: { ...ownNetwork, dial }, logger: silentLogger });
     t.teardown(() => controller.close());
@@ -105,7 +113,9 @@ async function openCluster(t: Test) {
     const { http, https } = controller.ports ?? {};
     return {
       close: () => controller.close(),
-      /** Resolves to who answered, or to the status of an error. */
+      /**
+       * Sends a request. Returns the response body, which identifies the backend, or the status code if it is not 200.
+       */
       async ask(url: string): Promise<string> {
         const { host, pathname: path } = new URL(`http://${url}`);
         const asked = request({ host: '127.0.0.1', port: http, path, headers: { host } }).end();
@@ -131,7 +141,7 @@ async function openCluster(t: Test) {
     start,
     addService,
     addEndpoint,
-    /** Each Ingress is a second younger than the one before. */
+    /** Creates an Ingress and advances the clock, so that each Ingress is one second newer than the previous one. */
     async create(namespace: Name, name: string, spec: Ingress['spec']): Promise<void> {
       const metadata = { name, namespace };
       await resource.create({ apiVersion, kind: 'Ingress', metadata, spec: { ingressClassName: 'ours', ...spec } });
@@ -157,40 +167,43 @@ async function openCluster(t: Test) {
   };
 }
 
-t.test("no later rule or default backend gets a request for another namespace's host", async (t) => {
-  const { create, start, told } = await openCluster(t);
-  await create('shop', 'shop', { rules: [rule('shop.example', '/api'), rule('*.apps.example')] });
-  const hosts = [
-    'shop.example',
-    'shop.example.localhost',
-    '*.example',
-    '*.example.localhost',
-    'a.apps.example',
-    undefined,
-  ];
-  await create('evil', 'rules', {
-    rules: hosts.map((host) => rule(host, '/api/login')),
-    defaultBackend: backendOf('web'),
-  });
-  await create('evil', 'rest', { defaultBackend: backendOf('web') });
-  const { ask } = await start();
-  const cases = {
-    'shop.example/api/login': 'shop',
-    'shop.example.localhost/api/login': 'shop',
-    'shop.example/unrouted': '404',
-    'a.apps.example/api/login': 'shop',
-    'free.example/api/login': 'evil',
-    'unnamed.test/': 'evil',
-  };
-  for (const [url, answer] of Object.entries(cases)) t.equal(await ask(url), answer, url);
-  t.match(
-    await told('HostConflict', /host shop.example b/u),
-    'to namespace shop. To share, an administrator can add shop.example=shop,evil',
-  );
-  t.match(await told('HostConflict', /a\.apps/u), 'to namespace shop through the wildcard *.apps.example');
-});
+t.test(
+  'a newer Ingress rule or default backend never receives requests for a host that another namespace owns',
+  async (t) => {
+    const { create, start, told } = await openCluster(t);
+    await create('shop', 'shop', { rules: [rule('shop.example', '/api'), rule('*.apps.example')] });
+    const hosts = [
+      'shop.example',
+      'shop.example.localhost',
+      '*.example',
+      '*.example.localhost',
+      'a.apps.example',
+      undefined,
+    ];
+    await create('evil', 'rules', {
+      rules: hosts.map((host) => rule(host, '/api/login')),
+      defaultBackend: backendOf('web'),
+    });
+    await create('evil', 'rest', { defaultBackend: backendOf('web') });
+    const { ask } = await start();
+    const cases = {
+      'shop.example/api/login': 'shop',
+      'shop.example.localhost/api/login': 'shop',
+      'shop.example/unrouted': '404',
+      'a.apps.example/api/login': 'shop',
+      'free.example/api/login': 'evil',
+      'unnamed.test/': 'evil',
+    };
+    for (const [url, answer] of Object.entries(cases)) t.equal(await ask(url), answer, url);
+    t.match(
+      await told('HostConflict', /host shop.example b/u),
+      'to namespace shop. To share, an administrator can add shop.example=shop,evil',
+    );
+    t.match(await told('HostConflict', /a\.apps/u), 'to namespace shop through the wildcard *.apps.example');
+  },
+);
 
-t.test('the requests that no rule names belong to the first namespace that took them', async (t) => {
+t.test('requests for hosts that match no Ingress rule belong to the first namespace that claimed them', async (t) => {
   const { create, start, told } = await openCluster(t);
   await create('shop', 'shop', { rules: [rule('shop.example')], defaultBackend: backendOf('web') });
   await create('evil', 'paths', { rules: [rule(undefined, '/login'), rule('*.0.2.1')] });
@@ -200,24 +213,27 @@ t.test('the requests that no rule names belong to the first namespace that took 
   t.match(await told('HostConflict'), 'Requests for hosts that no rule names belong to namespace shop');
 });
 
-t.test('editing an older Ingress takes no host, also while no controller runs', async (t) => {
-  const { client, create, edit, start, recorded } = await openCluster(t);
-  await create('evil', 'old', { rules: [rule('evil.example')] });
-  await create('shop', 'shop', { rules: [rule('shop.example')] });
-  const first = await start();
-  await until(async () => (await recorded('shop')) !== undefined);
-  await first.close();
-  await edit('evil', 'old', { rules: [rule('shop.example')] });
-  const controllers = await Promise.all([start(), start()]);
-  await until(async () => (await recorded('evil')) === '2 shop.example\n');
-  for (const { ask } of controllers) t.equal(await ask('shop.example/'), 'shop');
+t.test(
+  'a namespace cannot take over a host by editing an older Ingress, even while no ingress controller is running',
+  async (t) => {
+    const { client, create, edit, start, recorded } = await openCluster(t);
+    await create('evil', 'old', { rules: [rule('evil.example')] });
+    await create('shop', 'shop', { rules: [rule('shop.example')] });
+    const first = await start();
+    await until(async () => (await recorded('shop')) !== undefined);
+    await first.close();
+    await edit('evil', 'old', { rules: [rule('shop.example')] });
+    const controllers = await Promise.all([start(), start()]);
+    await until(async () => (await recorded('evil')) === '2 shop.example\n');
+    for (const { ask } of controllers) t.equal(await ask('shop.example/'), 'shop');
 
-  await client.resource(ingresses).delete({ namespace: 'shop', name: 'shop' });
-  await until(async () => (await recorded('shop')) === undefined);
-  for (const { ask } of controllers) await until(async () => (await ask('shop.example/')) === 'evil');
-});
+    await client.resource(ingresses).delete({ namespace: 'shop', name: 'shop' });
+    await until(async () => (await recorded('shop')) === undefined);
+    for (const { ask } of controllers) await until(async () => (await ask('shop.example/')) === 'evil');
+  },
+);
 
-t.test('an administrator shares, reassigns and reserves hosts on the IngressClass', async (t) => {
+t.test('an administrator can share, reassign and reserve hosts with an annotation on the IngressClass', async (t) => {
   const { create, share, start, told } = await openCluster(t);
   await create('shop', 'shop', {
     rules: ['a.example', 'b.example', 'c.example', '*.apps.example'].map((host) => rule(host, '/shop')),
@@ -240,65 +256,75 @@ t.test('an administrator shares, reassigns and reserves hosts on the IngressClas
   t.match(await told('InvalidSharedHosts'), 'Ignoring "broken"');
 });
 
-t.test('a host gets no certificate of another namespace, unless an administrator has chosen that one', async (t) => {
-  const { client, create, share, start } = await openCluster(t);
-  for (const namespace of ['shop', 'evil', 'admin']) {
-    const { certificate, key } = await makeCertificate({
-      subject: { commonName: namespace },
-      purpose: { type: 'self-signed-server', hosts: [] },
-      notBefore: new Date(0),
-      notAfter: new Date(1000),
+t.test(
+  "a host is not served with another namespace's certificate, unless an administrator made that namespace the default",
+  async (t) => {
+    const { client, create, share, start } = await openCluster(t);
+    for (const namespace of ['shop', 'evil', 'admin']) {
+      const { certificate, key } = await makeCertificate({
+        subject: { commonName: namespace },
+        purpose: { type: 'self-signed-server', hosts: [] },
+        notBefore: new Date(0),
+        notAfter: new Date(1000),
+      });
+      const data = { 'tls.crt': btoa(certificate), 'tls.key': btoa(key) };
+      const metadata = { name: 'web', namespace };
+      await client
+        .resource(secrets)
+        .create({ apiVersion: 'v1', kind: 'Secret', metadata, type: 'kubernetes.io/tls', data });
+    }
+    const tls = (...hosts: string[]) => ({ hosts, secretName: 'web' });
+    await create('evil', 'evil', {
+      rules: [rule('evil.example')],
+      tls: [tls('shop.example', 'plain.test', '*.test'), tls()],
     });
-    const data = { 'tls.crt': btoa(certificate), 'tls.key': btoa(key) };
-    const metadata = { name: 'web', namespace };
-    await client
-      .resource(secrets)
-      .create({ apiVersion: 'v1', kind: 'Secret', metadata, type: 'kubernetes.io/tls', data });
-  }
-  const tls = (...hosts: string[]) => ({ hosts, secretName: 'web' });
-  await create('evil', 'evil', {
-    rules: [rule('evil.example')],
-    tls: [tls('shop.example', 'plain.test', '*.test'), tls()],
-  });
-  await create('shop', 'shop', { rules: [rule('shop.example'), rule('plain.test')], tls: [tls('*.example')] });
-  await create('admin', 'admin', { rules: [rule('admin.test')], tls: [tls()] });
-  const { certificateOf } = await start();
-  t.same(await Promise.all(['shop.example', 'evil.example'].map(certificateOf)), ['shop', 'evil']);
-  t.match(await certificateOf('plain.test'), 'Fake Certificate');
-  await share('*=admin');
-  await until(async () => (await certificateOf('plain.test')) === 'admin');
-  t.equal(await certificateOf('shop.example'), 'shop');
-});
+    await create('shop', 'shop', { rules: [rule('shop.example'), rule('plain.test')], tls: [tls('*.example')] });
+    await create('admin', 'admin', { rules: [rule('admin.test')], tls: [tls()] });
+    const { certificateOf } = await start();
+    t.same(await Promise.all(['shop.example', 'evil.example'].map(certificateOf)), ['shop', 'evil']);
+    t.match(await certificateOf('plain.test'), 'Fake Certificate');
+    await share('*=admin');
+    await until(async () => (await certificateOf('plain.test')) === 'admin');
+    t.equal(await certificateOf('shop.example'), 'shop');
+  },
+);
 
-t.test("a backend leads to its namespace's pods or out of the cluster, and nowhere else", async (t) => {
-  const { addEndpoint, addService, create, start, told } = await openCluster(t);
-  const cases = [
-    ['evil', 'ExternalName', '10.244.0.2', '502'],
-    ['evil', 'ExternalName', '10.244.2', '502'],
-    ['evil', 'ExternalName', '10.96.0.2', '502'],
-    ['evil', 'ExternalName', '192.0.2.11', '502'],
-    ['evil', 'ExternalName', 'localhost', '502'],
-    ['evil', 'endpoint', '10.244.0.2', '502'],
-    ['evil', 'endpoint', '192.0.2.11', '502'],
-    ['evil', 'ExternalName', '10.244.0.3', 'evil'],
-    ['evil', 'ExternalName', '10.96.0.3', '10.96.0.3'],
-    ['evil', 'ExternalName', 'web.evil.svc.cluster.local', 'evil'],
-    ['evil', 'ExternalName', '203.0.113.9', '203.0.113.9'],
-    ['evil', 'endpoint', '203.0.113.9', '203.0.113.9'],
-    ['admin', 'ExternalName', '192.0.2.11', '192.0.2.11'],
-    ['admin', 'endpoint', '10.244.0.2', 'shop'],
-    ['admin', 'ExternalName', '10.244.0.2', '502'],
-  ] as const;
-  await create('shop', 'shop', { rules: [rule('shop.example')] });
-  for (const [index, [namespace, type, target]] of cases.entries()) {
-    const name = `case-${index}`;
-    await addService(namespace, name, type === 'endpoint' ? { ports: [{ port: 80 }] } : { type, externalName: target });
-    if (type === 'endpoint') await addEndpoint(namespace, name, target);
-    await create(namespace, name, { rules: [rule(name, '/', name)] });
-  }
-  const { ask } = await start();
-  t.equal(await ask('shop.example/'), 'shop', 'the controller now keeps a connection to the pod');
-  for (const [index, [namespace, type, target, answer]] of cases.entries())
-    t.equal(await ask(`case-${index}/`), answer, `${type} ${target} in ${namespace}`);
-  t.match(await told('BackendRefused', /case-0:/u), "10.244.0.2 is an address of the cluster's pods or Services");
-});
+t.test(
+  "a tenant's Ingress backend may point only to its own namespace's pods and Services, or outside the cluster",
+  async (t) => {
+    const { addEndpoint, addService, create, start, told } = await openCluster(t);
+    const cases = [
+      ['evil', 'ExternalName', '10.244.0.2', '502'],
+      ['evil', 'ExternalName', '10.244.2', '502'],
+      ['evil', 'ExternalName', '10.96.0.2', '502'],
+      ['evil', 'ExternalName', '192.0.2.11', '502'],
+      ['evil', 'ExternalName', 'localhost', '502'],
+      ['evil', 'endpoint', '10.244.0.2', '502'],
+      ['evil', 'endpoint', '192.0.2.11', '502'],
+      ['evil', 'ExternalName', '10.244.0.3', 'evil'],
+      ['evil', 'ExternalName', '10.96.0.3', '10.96.0.3'],
+      ['evil', 'ExternalName', 'web.evil.svc.cluster.local', 'evil'],
+      ['evil', 'ExternalName', '203.0.113.9', '203.0.113.9'],
+      ['evil', 'endpoint', '203.0.113.9', '203.0.113.9'],
+      ['admin', 'ExternalName', '192.0.2.11', '192.0.2.11'],
+      ['admin', 'endpoint', '10.244.0.2', 'shop'],
+      ['admin', 'ExternalName', '10.244.0.2', '502'],
+    ] as const;
+    await create('shop', 'shop', { rules: [rule('shop.example')] });
+    for (const [index, [namespace, type, target]] of cases.entries()) {
+      const name = `case-${index}`;
+      await addService(
+        namespace,
+        name,
+        type === 'endpoint' ? { ports: [{ port: 80 }] } : { type, externalName: target },
+      );
+      if (type === 'endpoint') await addEndpoint(namespace, name, target);
+      await create(namespace, name, { rules: [rule(name, '/', name)] });
+    }
+    const { ask } = await start();
+    t.equal(await ask('shop.example/'), 'shop', 'the controller now keeps a connection to the pod');
+    for (const [index, [namespace, type, target, answer]] of cases.entries())
+      t.equal(await ask(`case-${index}/`), answer, `${type} ${target} in ${namespace}`);
+    t.match(await told('BackendRefused', /case-0:/u), "10.244.0.2 is an address of the cluster's pods or Services");
+  },
+);

@@ -1,8 +1,10 @@
 /**
- * Orders the namespaces that use a host by who used it first. The age of an Ingress does not show that, because its hosts can be
- * edited. So each claim gets a position when it is first seen, and that position is recorded (`records.ts`).
+ * Determines the order in which namespaces started to use a host. A namespace's use of a host is called a claim. The
+ * age of an Ingress does not give that order, because its hosts can be edited. So each claim is assigned a position
+ * when it is first seen, and the position is persisted (`records.ts`).
  *
- * A new position is higher than that of every claim that it overlaps: the same host, or a wildcard and a host that it matches.
+ * A new position is higher than the position of every overlapping claim. Two claims overlap if they have the same host,
+ * or if one is a wildcard that matches the other.
  *
  *     shop   shop.example.com   1
  *     apps   *.example.com      2   overlaps the claim of shop
@@ -12,33 +14,45 @@
  */
 import type { Ingress } from '@flotilla/api';
 
-/** The key of the requests whose host no rule names. Rules without a host and default backends claim them. */
+/** The host key for requests whose host matches no rule. Rules without a host and default backends claim this key. */
 export const anyHost = '';
 
 export interface Claim {
   readonly namespace: string;
-  /** A result of `hostKey`. */
+  /** The claimed host, normalized by `hostKey`. */
   readonly host: string;
-  /** Undefined until it is recorded. */
+  /**
+   * The claim's rank among overlapping claims, where lower means earlier. Undefined until a position has been
+   * persisted.
+   */
   readonly position: number | undefined;
 }
 
-/** Namespace → host key → position. */
+/** The persisted positions of host claims, by namespace and then by host key. */
 export type HostRecords = ReadonlyMap<string, ReadonlyMap<string, number>>;
 
-/** `HOST.localhost` is an alias of `HOST`, so both have the same key. */
+/**
+ * Returns the key under which a host is claimed: the host without `.localhost` suffixes, because `HOST.localhost` is an
+ * alias of `HOST`.
+ */
 export function hostKey(host: string): string {
   let key = host;
   while (key.endsWith('.localhost')) key = key.slice(0, -'.localhost'.length);
   return key;
 }
 
-/** The wildcard that matches a host. A wildcard is returned unchanged. */
+/**
+ * Returns the wildcard that matches a host, e.g. `*.example.com` for `shop.example.com`. A wildcard is returned
+ * unchanged.
+ */
 export function wildcardFor(host: string): string {
   return host.replace(/^[^.]+/u, '*');
 }
 
-/** The host keys of an Ingress. Its TLS hosts claim nothing, because a wildcard certificate often serves a single host. */
+/**
+ * Returns the host keys that an Ingress claims. TLS hosts do not count, because a wildcard certificate is often used
+ * for just one host.
+ */
 export function claimedHosts({ spec: { rules = [], defaultBackend } }: Ingress): readonly string[] {
   return [...rules.map(({ host = anyHost }) => hostKey(host)), ...(defaultBackend ? [anyHost] : [])];
 }
@@ -51,8 +65,9 @@ export function byAge(a: Ingress, b: Ingress): number {
 }
 
 /**
- * Returns all claims, the earliest first. Those without a position come last, by the age of their Ingresses. Among them, an edited
- * Ingress counts as new if its namespace has a record, because that record would have listed an old host.
+ * Returns all host claims, earliest first. Claims without a persisted position come last, ordered by the age of their
+ * Ingresses. Among those, an edited Ingress is treated as new if its namespace has a record, because the record would
+ * already list any host that the Ingress had before the edit.
  */
 export function orderedClaims(ingresses: readonly Ingress[], records: HostRecords): readonly Claim[] {
   const editedRank = ({ metadata: { namespace = '', generation = 1 } }: Ingress): number =>
@@ -60,7 +75,8 @@ export function orderedClaims(ingresses: readonly Ingress[], records: HostRecord
   const claims = new Map<string, Claim>();
   for (const ingress of [...ingresses].sort((a, b) => editedRank(a) - editedRank(b) || byAge(a, b))) {
     const { namespace = '' } = ingress.metadata;
-    // A key that is set again keeps its place in the map.
+    // Setting an existing key does not move it in the map, so a claim keeps the rank of the first Ingress that makes
+    // it.
     for (const host of claimedHosts(ingress))
       claims.set(`${namespace} ${host}`, { namespace, host, position: records.get(namespace)?.get(host) });
   }
@@ -69,13 +85,13 @@ export function orderedClaims(ingresses: readonly Ingress[], records: HostRecord
 }
 
 /**
- * Returns the records as they should be after the next write: without the hosts that are no longer used, and with new positions.
- * A claim waits for its position until the earlier claims that it overlaps are recorded. Otherwise a controller that wrote only the
- * later record, and then stopped, would have reversed their order.
+ * Returns the host records to write next: unused hosts are removed, and new claims get positions. A claim gets its
+ * position only after all earlier overlapping claims have been persisted. Otherwise a controller that wrote only the
+ * later record and then stopped would reverse the order of the claims.
  */
 export function nextRecords(claims: readonly Claim[]): HostRecords {
   const records = new Map<string, Map<string, number>>();
-  /** The claims so far: by their host, and by the wildcard that matches their host. */
+  /** Summaries of the claims processed so far, indexed by their host and by the wildcard that matches their host. */
   const [byHost, byWildcard] = [new Map<string, Queue>(), new Map<string, Queue>()];
   for (const claim of claims) {
     const { namespace, host } = claim;
@@ -93,7 +109,7 @@ export function nextRecords(claims: readonly Claim[]): HostRecords {
 }
 
 interface Queue {
-  /** The highest recorded position. */
+  /** The highest persisted position among these claims. */
   last: number;
   /** The namespaces whose claims have no position yet. */
   readonly unrecorded: Set<string>;

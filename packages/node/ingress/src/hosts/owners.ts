@@ -1,24 +1,31 @@
 /**
- * Decides which namespaces may use a host: the one that used it first, or those that an administrator lists on the IngressClass.
- * A wildcard's owner also owns the hosts that it matches, except for those that another namespace used before.
+ * Decides which namespaces may use a host: the namespace that used it first, or the namespaces that an administrator
+ * lists on the IngressClass. The owner of a wildcard also owns the hosts that the wildcard matches, except for hosts
+ * that another namespace used earlier.
  */
 import type { IngressClass } from '@flotilla/api';
 import { type Claim, anyHost, hostKey, wildcardFor } from './claims.ts';
 
-/** On an IngressClass of ours, which no namespaced role can write: `HOST=NAMESPACE,NAMESPACE HOST=*`. */
+/**
+ * The IngressClass annotation that lets several namespaces share a host, in the format
+ * `HOST=NAMESPACE,NAMESPACE HOST=*`. IngressClasses are cluster-scoped, so no namespaced role can set it.
+ */
 const sharedHostsAnnotation = 'flotilla.dev/shared-hosts';
 
 export interface SharedHosts {
-  /** Host key → the namespaces that may use it. `*` stands for all. */
+  /** Maps each shared host key to the namespaces that may use it. `*` means all namespaces. */
   readonly namespaces: ReadonlyMap<string, ReadonlySet<string>>;
-  /** The entries that can't be read, and so share nothing. */
+  /** One warning for each annotation entry that cannot be parsed. Such entries are ignored. */
   readonly problems: readonly { readonly ingressClass: IngressClass; readonly message: string }[];
 }
 
 export interface HostOwners {
-  /** Returns why a namespace may not use a host of its Ingresses, or undefined if it may. */
+  /** Returns the reason why a namespace may not use a host in its Ingresses, or undefined if it may. */
   refusal(namespace: string, host: string): string | undefined;
-  /** Whether an administrator has chosen this namespace to supply the default backend and certificate for the hosts of others. */
+  /**
+   * Returns true if an administrator has chosen this namespace to supply the default backend and certificate for the
+   * hosts of other namespaces.
+   */
   suppliesDefaults(namespace: string): boolean;
 }
 
@@ -40,12 +47,18 @@ export function readSharedHosts(classes: readonly IngressClass[]): SharedHosts {
   return { namespaces, problems };
 }
 
-/** @param claims the result of `orderedClaims` */
+/**
+ * Determines the owning namespace of each host.
+ * @param claims all host claims, as returned by `orderedClaims`
+ */
 export function hostOwners(claims: readonly Claim[], shared: SharedHosts['namespaces'] = new Map()): HostOwners {
   const owners = new Map<string, string>();
   const isListed = (namespace: string, key: string): boolean =>
     shared.get(key)?.has(namespace) === true || shared.get(key)?.has('*') === true;
-  /** Whether the namespace may become the owner of a host that has none. */
+  /**
+   * Returns true if the namespace may become the owner of an unowned host. That depends on who may use the wildcard
+   * that matches the host.
+   */
   const mayTake = (namespace: string, key: string): boolean => {
     const wildcard = wildcardFor(key);
     return shared.has(wildcard) ? isListed(namespace, wildcard) : (owners.get(wildcard) ?? namespace) === namespace;

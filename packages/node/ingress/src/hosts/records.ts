@@ -1,7 +1,7 @@
 /**
- * Keeps the positions of `claims.ts` in the cluster, so that all controllers agree on them and a restart forgets nothing. Each
- * namespace with an Ingress has one ConfigMap in `kube-system`, where tenants can't write. So a namespace with too many hosts
- * fills only its own record.
+ * Persists the positions of host claims (see `claims.ts`) in the cluster, so that all controllers agree on them and
+ * they survive restarts. Each namespace with an Ingress has one ConfigMap in `kube-system`, where tenants cannot write.
+ * A namespace with too many hosts can therefore fill only its own ConfigMap.
  */
 import { type ConfigMap, type Ingress, configMaps, ingresses } from '@flotilla/api';
 import { type ApiClient, createInformer, isAlreadyExists, isConflict, isNotFound } from '@flotilla/api-client';
@@ -9,9 +9,12 @@ import type { Clock, Logger } from '@flotilla/base';
 import { type HostRecords, anyHost, claimedHosts } from './claims.ts';
 
 const recordsNamespace = 'kube-system';
-/** Its value is the namespace whose hosts the ConfigMap records. */
+/** The label that marks a ConfigMap as a host record. Its value is the namespace whose hosts the ConfigMap lists. */
 const recordLabel = 'flotilla.dev/ingress-hosts-of';
-/** Stays below the 1 MiB of a ConfigMap. The latest hosts beyond it get no position, and so rank after all that have one. */
+/**
+ * The maximum size of a host record, chosen to stay below the 1 MiB limit of a ConfigMap. The newest hosts that do not
+ * fit get no position, and so rank after all hosts that have one.
+ */
 const recordMaxBytes = 900_000;
 const anyHostText = '(any)';
 
@@ -19,19 +22,22 @@ type HostRecord = ReadonlyMap<string, number>;
 
 interface RecordStoreOptions {
   readonly client: ApiClient;
-  /** Returns those of the Ingresses that this controller serves. */
+  /** Returns the subset of the given Ingresses that this controller serves. */
   selectOwn(all: readonly Ingress[]): readonly Ingress[];
   readonly clock: Clock;
   readonly logger: Logger;
 }
 
-/** The caller starts the informer. */
+/** Creates the store that reads and writes the host records. The caller must start the returned informer. */
 export function createRecordStore({ client, selectOwn, clock, logger }: RecordStoreOptions) {
   const resource = client.resource(configMaps);
   const scope = { namespace: recordsNamespace, labelSelector: recordLabel };
   const informer = createInformer(client, configMaps, { ...scope, clock, logger });
 
-  /** The cache of Ingresses may be older than a record that another controller wrote, so a host is released only after a fresh read. */
+  /**
+   * Returns true if an Ingress of the namespace still uses one of the hosts. It reads from the API server, because the
+   * informer cache may be older than a record that another controller has written.
+   */
   const isAnyUsed = async (namespace: string, hosts: readonly string[]): Promise<boolean> => {
     if (hosts.length === 0) return false;
     const { items } = await client.resource(ingresses).list({ namespace });
@@ -57,7 +63,10 @@ export function createRecordStore({ client, selectOwn, clock, logger }: RecordSt
 
   return {
     informer,
-    /** Returns the records in the cache, and a function that replaces exactly those versions. */
+    /**
+     * Returns the cached host records, and a function that overwrites them only if their resourceVersions are
+     * unchanged.
+     */
     read(): { readonly records: HostRecords; readonly replace: (wanted: HostRecords) => Promise<void> } {
       const stored = new Map(informer.list().map((one) => [one.metadata.labels?.[recordLabel] ?? '', one]));
       return {
@@ -65,7 +74,8 @@ export function createRecordStore({ client, selectOwn, clock, logger }: RecordSt
         async replace(wanted) {
           for (const namespace of new Set([...wanted.keys(), ...stored.keys()])) {
             await write(namespace, stored.get(namespace), wanted.get(namespace)).catch((error: unknown) => {
-              // The record has changed, so its event starts the next pass.
+              // These errors mean that another writer has changed the ConfigMap. They can be ignored, because its watch
+              // event triggers another sync.
               if (!isConflict(error) && !isAlreadyExists(error) && !isNotFound(error)) throw error;
             });
           }
@@ -75,7 +85,10 @@ export function createRecordStore({ client, selectOwn, clock, logger }: RecordSt
   };
 }
 
-/** One line for each host: its position and its key. The lines are sorted, so that all controllers write the same text. */
+/**
+ * Serializes a host record as one line per host, with the position and the host key. The lines are sorted, so that all
+ * controllers write the same text.
+ */
 function formatRecord(record: HostRecord): string {
   let bytes = 0;
   const lines = [...record].map(([host, position]) => `${position} ${host || anyHostText}\n`);

@@ -1,4 +1,7 @@
-/** Chooses the headers that are forwarded to the pod and back. Hop-by-hop headers are dropped. */
+/**
+ * Selects the headers that are forwarded between the client and the pod, in both directions. Hop-by-hop headers are
+ * dropped.
+ */
 import type { IncomingHttpHeaders, OutgoingHttpHeaders } from 'node:http';
 
 const ofConnection = new Set([
@@ -14,12 +17,21 @@ const ofConnection = new Set([
   'http2-settings',
 ]);
 
-/** The headers that pods trust because proxies write them. Many servers read `_` in a name as `-`. */
+/**
+ * Matches the headers that pods trust because a proxy sets them. Underscores match too, because many servers treat `_`
+ * in a header name as `-`.
+ */
 const ofProxies = /^(?:forwarded|x[-_]forwarded[-_](?:for|host|proto|port|scheme|ssl)|x[-_]real[-_]ip)$/u;
 
-/** Counts the ingress controllers that have forwarded a request. A client that forges it only has its own request refused. */
+/**
+ * The header that counts how many ingress controllers have forwarded a request. A client that forges it can only get
+ * its own request rejected.
+ */
 const hopsHeader = 'x-flotilla-hops';
-/** A pod may forward a request to another Ingress, so more than one hop is not yet a loop. */
+/**
+ * The number of hops at which a request counts as looping. It is greater than one, because a pod may legitimately
+ * forward a request to another Ingress.
+ */
 const maxHops = 10;
 
 /** The other headers of a request that the controller writes itself. */
@@ -30,7 +42,10 @@ function countHops(headers: IncomingHttpHeaders): number {
   return Number.isInteger(hops) && hops > 0 ? hops : 0;
 }
 
-/** True if a request keeps coming back, because its backend leads to an ingress controller. Each round would take two more sockets. */
+/**
+ * Returns true if a request is in a forwarding loop, which happens when its backend points to an ingress controller.
+ * Each pass through the loop would use two more sockets.
+ */
 export function isLooping(headers: IncomingHttpHeaders): boolean {
   return countHops(headers) >= maxHops;
 }

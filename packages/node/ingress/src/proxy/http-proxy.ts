@@ -1,6 +1,7 @@
 /**
- * Forwards requests to pods, and their answers to clients, as streams. If a pod accepts no connection, the next one gets the request. If a
- * pod closes a kept connection, an idempotent request without a body is sent again.
+ * Streams requests to pods, and their responses back to clients. If a pod does not accept the connection, the request
+ * goes to the next pod. If a pod closes a reused keep-alive connection, an idempotent request without a body is
+ * retried.
  */
 import {
   type Agent,
@@ -32,13 +33,19 @@ type Response = ServerResponse | Http2ServerResponse;
 
 export interface HttpProxy {
   serve(request: Request, response: Response): void;
-  /** Forwards a request that changes the protocol of its connection, such as to a WebSocket. @returns false if it may not */
+  /**
+   * Forwards a protocol upgrade request, such as for a WebSocket.
+   * @returns false if the upgrade is not allowed, in which case the request has not been handled
+   */
   upgrade(request: IncomingMessage, socket: Duplex, head: Buffer): boolean;
   close(): void;
 }
 
 export interface HttpProxyOptions {
-  /** The endpoints that may answer, in the order in which to try them; undefined when no Ingress matches the request. */
+  /**
+   * Returns the endpoints that can serve a request, in the order in which to try them. Returns undefined if no Ingress
+   * matches the request.
+   */
   find(destination: Destination): readonly ProxyTarget[] | undefined;
   readonly clock: Clock;
   readonly logger: Logger;
@@ -54,7 +61,10 @@ interface Forwarded {
   readonly headers: readonly string[];
 }
 
-/** The result of one attempt. If a pod has received a request that can't be repeated, no other pod gets it. */
+/**
+ * The result of one attempt to send a request to a pod. `isFinal` is true if the pod has received a request that is
+ * unsafe to retry, so no other pod may be tried.
+ */
 type Attempt =
   | { readonly type: 'answered'; readonly answer: IncomingMessage }
   | { readonly type: 'malformed'; readonly reason: string }
@@ -82,7 +92,8 @@ export function createHttpProxy({ find, clock, logger }: HttpProxyOptions): Http
           return resolve({ type: 'malformed', reason: error.message });
         resolve({ type: 'failed', isFinal: isGiven && !isOutdated });
       });
-      // A pod that switches the protocol unasked causes neither an answer nor an error.
+      // If a pod switches protocols although no upgrade was requested, Node emits neither `response` nor `error`, but
+      // only `close`.
       upstream.on('close', () => resolve({ type: 'failed', isFinal: true }));
     });
 
@@ -113,7 +124,8 @@ export function createHttpProxy({ find, clock, logger }: HttpProxyOptions): Http
   return {
     serve(request, response) {
       request.on('error', () => response.destroy());
-      // Node throws for what it cannot write, such as a status or a path of the other version of HTTP.
+      // Node throws if it cannot write part of a message, such as a status or a path that is valid only in the other
+      // HTTP version.
       serve(request, response).catch((error: unknown) => {
         logger.debug('failed to proxy a request', { reason: errorMessageOf(error) });
         breakOff(response);
@@ -130,7 +142,8 @@ export function createHttpProxy({ find, clock, logger }: HttpProxyOptions): Http
         else if (targets) passUpgrade(openUpgrade, targets, { socket, head });
         else endWith(socket, '404 Not Found');
       } catch (error) {
-        // An old Node reads paths that it refuses to write, such as one with a tab.
+        // Older versions of Node accept some paths, such as one with a tab, in an incoming request but throw for them
+        // in an outgoing request.
         logger.debug('failed to proxy a request', { reason: errorMessageOf(error) });
         endWith(socket, '400 Bad Request');
       }
@@ -149,7 +162,10 @@ interface Upgrade {
   readonly head: Buffer;
 }
 
-/** A kept connection may be closed at each endpoint. So each endpoint is tried twice. */
+/**
+ * Returns the list of targets twice, because the first attempt at each endpoint may fail on a keep-alive connection
+ * that the pod has closed.
+ */
 function twice(targets: readonly ProxyTarget[]): readonly ProxyTarget[] {
   return targets.concat(targets);
 }
@@ -176,7 +192,7 @@ function open(
   { host, port, dial, pool }: ProxyTarget,
   { method, path, headers }: Forwarded,
 ): ClientRequest {
-  // The agent gets these options, and with them the target's `dial` and `pool`.
+  // Node passes these options to the agent, which reads the target's `dial` and `pool` from them.
   const options: ClientRequestArgs & ProxyTarget = { host, port, dial, pool, agent, method, path, headers };
   return limitInterimResponses(httpRequest(options));
 }
@@ -208,14 +224,18 @@ function framingOf(request: Request): readonly [name: string, value: string] | r
 }
 
 /**
- * Whether a request may change the protocol of its connection. No rule could see the later requests in a tunnel of HTTP/2. And after a
- * request with a body, the pod would wait for that body and find it in the request of another client.
+ * Returns true if a request may upgrade its connection. Upgrades to HTTP/2 are refused, because later requests in the
+ * tunnel would bypass the Ingress rules. Upgrades with a body are refused, because the pod would wait for that body and
+ * read it from another client's request.
  */
 export function mayUpgrade(request: IncomingMessage): boolean {
   return !hasBody(request) && !/\bh2c?\b/iu.test(request.headers.upgrade ?? '');
 }
 
-/** The pod may have acted on a request before it closed the connection. Only some methods may be repeated (RFC 9110, section 9.2.2). */
+/**
+ * Returns true if a request is safe to retry: it has no body, and its method is idempotent (RFC 9110, section 9.2.2).
+ * This matters because the pod may have processed the request before it closed the connection.
+ */
 function mayRepeat(request: Request): boolean {
   return !hasBody(request) && ['GET', 'HEAD', 'OPTIONS', 'TRACE', 'PUT', 'DELETE'].includes(request.method ?? '');
 }
@@ -226,13 +246,16 @@ function hasBody(request: Request): boolean {
 }
 
 function passBack(answer: IncomingMessage, response: Response): void {
-  // Both kinds of response take the same arguments, but have no common type.
+  // The cast is safe: HTTP/1 and HTTP/2 responses accept the same arguments here, but have no common type.
   (response as ServerResponse).writeHead(answer.statusCode ?? 502, responseHeaders(answer.headers));
   answer.on('error', () => breakOff(response));
   relayBody(answer, response as ServerResponse);
 }
 
-/** Without an error, HTTP/2 would tell the client that the answer is whole. */
+/**
+ * Aborts a response. It passes an error, because otherwise HTTP/2 would signal to the client that the response is
+ * complete.
+ */
 function breakOff(response: Response): void {
   response.destroy(new Error('incomplete response from the backend'));
 }
@@ -241,7 +264,10 @@ function reject(response: Response, status: number, text: string): void {
   (response as ServerResponse).writeHead(status, { 'content-type': 'text/plain' }).end(`${text}\n`);
 }
 
-/** The status line and headers of an answer, unchanged. */
+/**
+ * Serializes the status line and headers of a pod's response. `transfer-encoding` is dropped, and the headers in `more`
+ * replace those of the same name.
+ */
 function headOf(
   { statusCode, statusMessage, rawHeaders }: IncomingMessage,
   more: Readonly<Record<string, string>> = {},
@@ -257,7 +283,10 @@ function headOf(
 
 type OpenRequest = (target: ProxyTarget) => ClientRequest;
 
-/** Passes an upgrade request to the first target that answers, and joins the two connections. */
+/**
+ * Forwards an upgrade request to the first target that responds. If the target accepts the upgrade, it pipes the two
+ * connections into each other.
+ */
 function passUpgrade(open: OpenRequest, [target, ...others]: readonly ProxyTarget[], upgrade: Upgrade): void {
   const { socket, head } = upgrade;
   if (!target) return endWith(socket, '502 Bad Gateway');
@@ -269,12 +298,12 @@ function passUpgrade(open: OpenRequest, [target, ...others]: readonly ProxyTarge
     socket.write(headOf(answer));
     socket.write(otherHead);
     other.write(head);
-    // Node's type leaves open what a server's connections are.
+    // Node types a server's connection only as a Duplex, but it is a Socket here.
     joinSockets(socket as Socket, other);
   });
   upstream.once('response', (answer) => {
     socket.write(headOf(answer, { connection: 'close' }));
-    // The client may never end its side.
+    // Destroy the socket after the response, because the client might never close its side.
     pipeline(answer, socket, () => socket.destroy());
     isAnswered = true;
   });

@@ -31,7 +31,9 @@ export interface ListenOptions {
 export interface ServerOptions {
   readonly proxy: HttpProxy;
   readonly clock: Clock;
-  /** Undefined: the client gets a self-signed certificate. */
+  /**
+   * Returns the certificate for a TLS server name. If it returns undefined, the client gets a self-signed certificate.
+   */
   certificateFor(serverName: string): SecureContext | undefined;
 }
 
@@ -45,7 +47,7 @@ export interface Servers {
 }
 
 export interface Listening {
-  /** The ports that are served. */
+  /** The HTTP and HTTPS ports that were actually bound. */
   readonly http: number;
   readonly https: number;
   readonly close: EndStep;
@@ -56,7 +58,9 @@ type Server = HttpServer | Http2SecureServer;
 const substituteOffset = 8000;
 /** The time after which a connection without requests is closed, as in nginx. */
 const idleTimeoutMs = 75_000;
-/** For each HTTP/2 connection, as in nginx. Node's default is no limit. */
+/**
+ * The maximum number of concurrent streams per HTTP/2 connection, the same as in nginx. Node has no limit by default.
+ */
 const maxConcurrentStreams = 128;
 /** For each HTTP/1.1 connection, as in nginx. A busy client then reconnects, and may get a process that has started meanwhile. */
 const maxRequestsPerSocket = 1000;
@@ -65,7 +69,7 @@ export async function createServers({ proxy, clock, certificateFor }: ServerOpti
   const { certificate: cert, key } = await makeCertificate({
     subject: { commonName: 'Kubernetes Ingress Controller Fake Certificate' },
     purpose: { type: 'self-signed-server', hosts: [] },
-    // Nobody can verify it, so it need not expire.
+    // No client can verify this self-signed certificate anyway, so it can have a very long lifetime.
     notBefore: new Date('2020-01-01'),
     notAfter: new Date('2049-01-01'),
   });
@@ -78,13 +82,15 @@ export async function createServers({ proxy, clock, certificateFor }: ServerOpti
     key,
     SNICallback: (name, done) => done(null, certificateFor(name)),
   });
-  // Node keeps the idle connections of this kind of server for ever, with both versions of HTTP.
+  // By default, Node's HTTP/2 secure server never closes idle connections, so set idle timeouts for both HTTP/1.1 and
+  // HTTP/2.
   Object.assign(secure, { keepAliveTimeout: plain.keepAliveTimeout });
   secure.on('session', (session) => endWhenIdle(session, clock));
   secure.on('session', limitStreams);
   const setUp = (server: Server): (() => void) => {
     server.on('request', proxy.serve);
-    // Newer versions of Node ask this function. Older ones take every request that names `upgrade` away from the server.
+    // Newer versions of Node call `shouldUpgradeCallback` to decide whether a request is an upgrade. Older versions
+    // divert every request with an `upgrade` header from the normal request handler.
     Object.assign(server, { shouldUpgradeCallback: mayUpgrade, maxRequestsPerSocket });
     listenForUpgrades(server, proxy.upgrade, (socket) =>
       server.emit(server === secure ? 'secureConnection' : 'connection', socket),
@@ -108,7 +114,7 @@ export async function createServers({ proxy, clock, certificateFor }: ServerOpti
   };
 }
 
-/** Rejects with Node's own errors, e.g. code `EADDRINUSE`. */
+/** Opens the HTTP and HTTPS listeners. Rejects with Node.js system errors, e.g. `EADDRINUSE`. */
 export async function listen({ address, httpPort, httpsPort }: ListenOptions, accept: Accept): Promise<Listening> {
   const endings: EndStep[] = [];
   const open = async (scheme: 'http' | 'https', port: number): Promise<number> => {
@@ -124,7 +130,10 @@ export async function listen({ address, httpPort, httpsPort }: ListenOptions, ac
   }
 }
 
-/** Each HTTP/2 stream costs a connection to a backend. */
+/**
+ * Counts each stream of an HTTP/2 session against the client's connection budget, because each stream needs a
+ * connection to a backend.
+ */
 function limitStreams(session: ServerHttp2Session): void {
   const client = `ingress ${clientKeyForAddress(session.socket.remoteAddress)}`;
   session.on('stream', (stream) => {
@@ -134,7 +143,7 @@ function limitStreams(session: ServerHttp2Session): void {
 }
 
 function endWhenIdle(session: ServerHttp2Session, clock: Clock): void {
-  // `close` would wait for the client to end its side. `destroy` says goodbye to the client too.
+  // Use `destroy`, because `close` would wait for the client to close its side. `destroy` also sends GOAWAY.
   const wait = () => clock.after(idleTimeoutMs, () => session.destroy(), { unref: true });
   let idle = wait();
   let streams = 0;

@@ -3,10 +3,13 @@ import { Agent, type ClientRequest } from 'node:http';
 import { type OnReadOpts, Socket, type SocketConstructorOpts } from 'node:net';
 import type { Clock, Dial, DialTarget } from '@flotilla/base';
 
-/** An endpoint, with the way to connect to it on behalf of its Ingress. */
+/** A backend endpoint, together with the function that connects to it on behalf of its Ingress. */
 export interface ProxyTarget extends DialTarget {
   readonly dial: Dial;
-  /** Only targets of the same pool share connections, because `dial` may refuse one target what it allows another. */
+  /**
+   * The name of the connection pool. Only targets in the same pool share connections, because `dial` may allow an
+   * address for one target and forbid it for another.
+   */
   readonly pool: string;
 }
 
@@ -18,7 +21,10 @@ export interface PodAgents {
   readonly upgrades: Agent;
 }
 
-/** A pod on a dead node does not refuse a connection, and the kernel would wait two minutes for it. */
+/**
+ * The timeout for connecting to a pod. A pod on a dead node does not refuse connections, and the kernel's own timeout
+ * is two minutes.
+ */
 const connectTimeoutMs = 5_000;
 /** The most that one read takes from a pod. A client that has stopped reading holds about that much memory. */
 const readBufferBytes = 512 * 1024;

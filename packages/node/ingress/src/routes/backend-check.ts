@@ -1,4 +1,7 @@
-/** Applies the rule of `targetRefusal` to the backends of Ingresses, with the facts from the controller's caches. */
+/**
+ * Decides whether the ingress controller may connect to a backend address. It applies `targetRefusal` to the objects in
+ * the controller's informer caches.
+ */
 import {
   type Namespace,
   type Node,
@@ -31,7 +34,7 @@ import {
 interface BackendCheckOptions {
   readonly client: ApiClient;
   readonly services: Informer<Service>;
-  /** The network in which backends are dialed. */
+  /** The network from which the controller connects to backends. */
   readonly network: NetworkAccess;
   readonly clock: Clock;
   readonly logger: Logger;
@@ -39,7 +42,10 @@ interface BackendCheckOptions {
 
 const byAddress = 'address';
 
-/** The caller starts the informers, and waits for them before it checks an address. */
+/**
+ * Creates the checks for backend addresses. The caller must start the returned informers, and wait until they have
+ * synced before it checks an address.
+ */
 export function createBackendChecks({ client, services, network, ...common }: BackendCheckOptions) {
   services.addIndexers({ [byAddress]: serviceAddresses });
   const informers = {
@@ -53,7 +59,10 @@ export function createBackendChecks({ client, services, network, ...common }: Ba
       fieldSelector: `metadata.name=${externalIpAllowList.name}`,
     }),
   };
-  /** The API servers keep their range of services in the object `kubernetes`. */
+  /**
+   * Returns true if the cluster's Service CIDR is in the loopback range. The API servers publish that CIDR in the
+   * ServiceCIDR `kubernetes`.
+   */
   const isOnLoopback = (): boolean => {
     const [range = ''] = informers.ranges.get(nameKey({ name: 'kubernetes' }))?.spec?.cidrs ?? [];
     return isLoopbackAddress(range.split('/')[0] ?? '');
@@ -63,7 +72,7 @@ export function createBackendChecks({ client, services, network, ...common }: Ba
     informers,
     trustIn(name: string, { isEndpoint }: { readonly isEndpoint: boolean }): TargetTrust {
       const namespace = informers.namespaces.get(nameKey({ name }));
-      // A namespace that the cache lacks may well enforce a level.
+      // A namespace that is missing from the cache is treated as a tenant, because it may enforce a Pod Security level.
       if (!namespace || enforcedLevel(namespace) !== undefined) return 'tenant';
       return isEndpoint ? 'administrator' : 'privileged';
     },
@@ -97,7 +106,7 @@ function trimNode({ apiVersion, kind, metadata, spec: { podCIDR, podCIDRs }, sta
   return { apiVersion, kind, metadata: identity(metadata), spec: { podCIDR, podCIDRs }, status: { addresses } };
 }
 
-/** Keeps only the addresses that the pod has now. */
+/** Reduces a pod to its identity and the IP addresses that it currently holds, to keep the cache small. */
 function trimPod(pod: Pod): Pod {
   const { apiVersion, kind, metadata } = pod;
   const podIPs = heldAddresses(pod).map((ip) => ({ ip }));

@@ -1,12 +1,15 @@
-/** Finds the Ingresses for this controller: the class of an Ingress names its controller. */
+/** Selects the Ingresses that this controller serves: those whose IngressClass names this controller. */
 import { type Ingress, type IngressClass, ingressControllerName } from '@flotilla/api';
 
-/** The value of `spec.controller` in our IngressClasses. */
+/** The value of `spec.controller` in the IngressClasses that this controller serves. */
 export const controllerName = ingressControllerName;
 const defaultAnnotation = 'ingressclass.kubernetes.io/is-default-class';
 /** The annotation that named the class before the field `ingressClassName` existed. */
 const classAnnotation = 'kubernetes.io/ingress.class';
-/** On an IngressClass of ours: other class names, comma-separated, that it stands in for while they have no IngressClass. */
+/**
+ * An annotation on one of this controller's IngressClasses. It lists other class names, separated by commas, that the
+ * controller also serves as long as no IngressClass with such a name exists.
+ */
 const aliasAnnotation = 'flotilla.dev/also-serves';
 
 export const isOwnClass = ({ spec }: IngressClass): boolean => spec.controller === controllerName;
@@ -19,7 +22,10 @@ function aliasesOf({ metadata }: IngressClass): readonly string[] {
   return metadata.annotations?.[aliasAnnotation]?.match(/[^\s,]+/gu) ?? [];
 }
 
-/** Undefined if the Ingress's class does not exist, or if it names none and there is no default. */
+/**
+ * Returns the IngressClass of an Ingress. Returns undefined if the named class does not exist, or if the Ingress names
+ * no class and there is no default class.
+ */
 export function findIngressClass(ingress: Ingress, classes: readonly IngressClass[]): IngressClass | undefined {
   const name = classNameOf(ingress);
   if (name === undefined) {
@@ -34,7 +40,10 @@ export function ownIngresses(ingresses: readonly Ingress[], classes: readonly In
   return ingresses.filter((ingress) => findIngressClass(ingress, classes)?.spec.controller === controllerName);
 }
 
-/** Tells the user what to do about an Ingress that is not ours and has no address. */
+/**
+ * Returns the warning for an Ingress that this controller does not serve and that has no address. It explains how to
+ * fix the problem.
+ */
 export function unservedMessage(ingress: Ingress, classes: readonly IngressClass[]): string {
   const [name, found, own] = [classNameOf(ingress), findIngressClass(ingress, classes), classes.find(isOwnClass)];
   if (found)

@@ -1,4 +1,7 @@
-/** Finds the endpoints that can serve a backend now. Requests go straight to the pods, in turn. */
+/**
+ * Finds the endpoints that can currently serve an Ingress backend. Requests are sent directly to the pods, in
+ * round-robin order.
+ */
 import { type EndpointSlice, type Service, type ServicePort, portEndpoints } from '@flotilla/api';
 import type { DialTarget } from '@flotilla/base';
 import type { Backend } from './table.ts';
@@ -6,7 +9,7 @@ import type { Backend } from './table.ts';
 export interface ServiceLookup {
   service(namespace: string, name: string): Service | undefined;
   slicesOf(namespace: string, name: string): readonly EndpointSlice[];
-  /** Names of the nodes that do not answer. Their pods are tried last. */
+  /** Returns the names of the nodes that do not respond to probes. Pods on those nodes are tried last. */
   suspects?(): ReadonlySet<string> | undefined;
 }
 
@@ -15,7 +18,10 @@ export interface Destinations {
   readonly preferred: readonly DialTarget[];
   /** The endpoints on nodes that do not answer. */
   readonly suspected: readonly DialTarget[];
-  /** False for the host of an ExternalName. */
+  /**
+   * True if the targets are endpoints of a Service. False if the target is the external host of an ExternalName
+   * Service.
+   */
   readonly areEndpoints: boolean;
 }
 
@@ -30,7 +36,8 @@ export function resolveDestinations({ namespace, backend }: Backend, lookup: Ser
   if (service?.spec.type !== 'ExternalName') return service && port ? endpointsOf(service, port, lookup) : nowhere;
   const { externalName: host = '' } = service.spec;
   const number = port?.port ?? wanted.number ?? 80;
-  // The machine's resolver does not know the names of the cluster.
+  // If the external name refers to a Service in the same namespace, resolve it here, because the machine's resolver
+  // cannot resolve cluster names.
   const [, aliased = '', inNamespace] = /^([^.]+)\.([^.]+)\.svc(?:\.cluster\.local\.?)?$/u.exec(host) ?? [];
   if (inNamespace !== namespace) return { preferred: [{ host, port: number }], suspected: [], areEndpoints: false };
   const own = lookup.service(namespace, aliased);

@@ -1,11 +1,14 @@
-/** Rules and pods must read the same path in a request, or a client could reach `/admin` by a rule for `/public`. */
+/**
+ * Parses and normalizes the target of an HTTP request. Ingress rules and pods must see the same path. Otherwise a
+ * client could reach `/admin` through a rule for `/public`.
+ */
 
 export interface RequestTarget {
-  /** The host and port of a target that is a whole URL. */
+  /** The host and port, if the request target is an absolute URL. */
   readonly authority: string | undefined;
-  /** The path without the parts `.` and `..` (RFC 3986, section 5.2.4). */
+  /** The path, with the segments `.` and `..` resolved (RFC 3986, section 5.2.4). */
   readonly path: string;
-  /** The query with its `?`, or nothing. */
+  /** The query including its leading `?`, or an empty string. */
   readonly query: string;
 }
 
@@ -16,7 +19,10 @@ export function requestTarget(url: string): RequestTarget {
   return { authority, path: withoutDots(path || '/'), query };
 }
 
-/** Decodes the characters that mean the same with and without an escape: `/%61dmin` is `/admin`, but `%2F` is no slash. */
+/**
+ * Decodes the percent-escapes of unreserved characters, which mean the same either way: `/%61dmin` becomes `/admin`,
+ * but `%2F` stays encoded.
+ */
 export function decodeUnreserved(path: string): string {
   return path.replace(/%[\da-f]{2}/giu, (escape) => {
     const character = String.fromCodePoint(Number.parseInt(escape.slice(1), 16));

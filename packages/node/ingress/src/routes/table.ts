@@ -1,11 +1,12 @@
 /**
- * Finds the backend for the host and path of a request: a pure function of the Ingresses. The most exact host decides, then the most exact
- * path. Only the namespaces that may use a host (`hosts/owners.ts`) get any of its requests.
+ * Builds the route table, which finds the backend for a request's host and path. The table is a pure function of the
+ * Ingresses. The most specific host wins, and then the most specific path. Only the namespaces that may use a host
+ * (`hosts/owners.ts`) receive requests for it.
  *
  *     rules      shop.example.com  Prefix /api      *.example.com  Prefix /      (any host)  Exact /health
- *     shop.example.com/api/items   the first
- *     blog.example.com/            the second; but not example.com, nor a.b.example.com
- *     blog.example.com.localhost/  the second: this alias needs no DNS record
+ *     shop.example.com/api/items   matches the first rule
+ *     blog.example.com/            matches the second rule, but example.com and a.b.example.com do not
+ *     blog.example.com.localhost/  matches the second rule; this alias needs no DNS record
  */
 import { isIP } from 'node:net';
 import { type HTTPIngressPath, type Ingress, type IngressBackend, deepEqual } from '@flotilla/api';
@@ -25,16 +26,16 @@ export interface Destination {
 }
 
 export interface RouteTable {
-  /** @returns undefined when no Ingress matches the request. */
+  /** Returns the backend for a request, or undefined if no Ingress matches the request. */
   find(request: Destination): Backend | undefined;
-  /** The namespaces that get the requests for a host; undefined if none does. */
+  /** Returns the namespaces that receive the requests for a host, or undefined if there are none. */
   namespacesOf(host: string): ReadonlySet<string> | undefined;
 }
 
 interface Route extends Backend {
-  /** The path's parts, without empty ones. */
+  /** The non-empty segments of the rule's path. */
   readonly parts: readonly string[];
-  /** The path of a rule of type `Exact`; undefined for a prefix. */
+  /** The rule's path if its type is `Exact`. Undefined for a prefix rule. */
   readonly exact: string | undefined;
 }
 
@@ -45,15 +46,20 @@ interface Host {
 }
 
 /**
- * If two Ingresses may use a host and claim the same path, the older one wins.
- * @param owners Default: each host belongs to the namespace of its oldest Ingress.
+ * Builds the route table from the Ingresses. If two Ingresses that may both use a host define the same path, the older
+ * Ingress wins.
+ * @param owners decides which namespaces may use each host. Default: each host belongs to the namespace of its oldest
+ *   Ingress.
  */
 export function routeTable(
   ingresses: readonly Ingress[],
   owners: HostOwners = hostOwners(orderedClaims(ingresses, new Map())),
 ): RouteTable {
   const hosts = new Map<string, Host>();
-  /** For hosts that no rule names. An Ingress without rules is made for them, so it comes first. */
+  /**
+   * The default backends for hosts that match no rule. `fallback` comes from an Ingress without rules, which exists
+   * only for this purpose, so it takes precedence over `lastResort`.
+   */
   let fallback: Backend | undefined;
   let lastResort: Backend | undefined;
   for (const ingress of [...ingresses].sort(byAge)) {
@@ -75,7 +81,7 @@ export function routeTable(
     }
   }
   for (const [name, host] of hosts) {
-    // The sort keeps the order of equals: the older one stays first.
+    // The sort is stable, so among equally specific routes the route of the older Ingress stays first.
     host.routes.sort(byExactness);
     if (!fallback) continue;
     const { namespace } = fallback;
@@ -86,7 +92,8 @@ export function routeTable(
   const findHost = (written: string): Host | undefined => {
     const name = written.toLowerCase().replace(/\.$/u, '');
     const names = [name, name.replace(/\.localhost$/u, '')];
-    // No wildcard goes before the alias of an exact host, and none, such as `*.0.2.1`, matches an IP address.
+    // Try the exact host and its name without `.localhost` before any wildcard. An IP address must not match a wildcard
+    // such as `*.0.2.1`.
     const candidates = isIP(name) === 0 ? [...names, ...names.map(wildcardFor), anyHost] : [anyHost];
     return hosts.get(candidates.find((one) => hosts.has(one)) ?? anyHost);
   };
@@ -107,13 +114,19 @@ export function routeTable(
 }
 
 export interface Conflict {
-  /** `HostConflict` for each host of another namespace, and `RouteConflict` for each route that an older Ingress sends elsewhere. */
+  /**
+   * The Events to record on the Ingress: `HostConflict` for each host that another namespace owns, and `RouteConflict`
+   * for each route that an older Ingress sends to a different backend.
+   */
   readonly events: readonly { readonly reason: 'HostConflict' | 'RouteConflict'; readonly message: string }[];
-  /** True if the Ingress has no other route, so that its backends get no request. */
+  /** True if all routes of the Ingress are in conflict, so that its backends receive no requests. */
   readonly isTotal: boolean;
 }
 
-/** The Ingresses that lose a route in `routeTable`. */
+/**
+ * Returns the Ingresses that have a route which `routeTable` ignores because of a conflict, with the details of each
+ * conflict.
+ */
 export function findRouteConflicts(ingresses: readonly Ingress[], owners: HostOwners): ReadonlyMap<Ingress, Conflict> {
   const winners = new Map<string, Backend>();
   const conflicts = new Map<Ingress, Conflict>();
@@ -138,9 +151,9 @@ export function findRouteConflicts(ingresses: readonly Ingress[], owners: HostOw
 
 interface NamedRoute {
   readonly host: string;
-  /** Equal for routes that match the same requests. */
+  /** A description of the route for messages. Routes that match the same requests have the same name. */
   readonly name: string;
-  /** Undefined for a rule without paths. */
+  /** The route's backend. Undefined for a rule without paths. */
   readonly backend: IngressBackend | undefined;
 }
 

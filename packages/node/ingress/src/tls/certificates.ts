@@ -1,4 +1,7 @@
-/** The certificates of Ingresses, from Secrets, by the name that a client asks for. */
+/**
+ * Loads the TLS certificates of Ingresses from their Secrets, and selects a certificate by the server name (SNI) that a
+ * client requests.
+ */
 import { type SecureContext, createSecureContext } from 'node:tls';
 import type { Ingress, Secret } from '@flotilla/api';
 import { type Logger, errorMessageOf } from '@flotilla/base';
@@ -10,10 +13,13 @@ export interface CertificateInput {
   readonly logger: Logger;
 }
 
-/** Host → namespace → certificate. The host `*` stands for any. */
+/** The loaded certificates, by host and then by namespace. The host `*` matches any server name. */
 export type Certificates = ReadonlyMap<string, ReadonlyMap<string, SecureContext>>;
 
-/** If two Ingresses have a certificate for the same host, that of the older one is shown. */
+/**
+ * Loads the certificates that the Ingresses refer to. If two Ingresses have a certificate for the same host, the older
+ * Ingress takes precedence.
+ */
 export function collectCertificates({ ingresses, secret, logger }: CertificateInput): Certificates {
   const found = new Map<string, Map<string, SecureContext>>();
   for (const { metadata, spec } of [...ingresses].sort(byAge)) {
@@ -30,7 +36,10 @@ export function collectCertificates({ ingresses, secret, logger }: CertificateIn
   return found;
 }
 
-/** Parsing a key takes milliseconds, and an Ingress may name one Secret thousands of times. */
+/**
+ * A cache of the TLS context of each Secret. Parsing a key takes milliseconds, and an Ingress may refer to one Secret
+ * thousands of times.
+ */
 const contexts = new WeakMap<Secret, SecureContext | undefined>();
 
 function cachedContext(secret: Secret | undefined, logger: Logger): SecureContext | undefined {
@@ -50,14 +59,14 @@ function contextOf(secret: Secret, logger: Logger): SecureContext | undefined {
 }
 
 export interface CertificateRights {
-  /** The namespaces that get the requests for the name; undefined if none does. */
+  /** The namespaces that receive the requests for the server name, or undefined if there are none. */
   readonly namespaces: ReadonlySet<string> | undefined;
   suppliesDefaults(namespace: string): boolean;
 }
 
 /**
- * Returns the most exact certificate of a namespace that gets the name's requests, or else of one that supplies defaults.
- * Returns undefined if there is none.
+ * Returns the certificate for a server name, or undefined if there is none. It picks the most specific certificate from
+ * a namespace that receives the requests for that name, or else from a namespace that supplies the default certificate.
  */
 export function certificateFor(
   certificates: Certificates,
