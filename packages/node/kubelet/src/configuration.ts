@@ -1,4 +1,7 @@
-/** The settings of a running kubelet under the names of Kubernetes' `KubeletConfiguration`, for `/configz`. No key or certificate is among them. */
+/**
+ * Converts the settings of a running kubelet to Kubernetes' `KubeletConfiguration`, for the `/configz` endpoint. Keys
+ * and certificates are never included.
+ */
 import type { Amount, Threshold } from './eviction/thresholds.ts';
 import type { KubeletOptions } from './kubelet.ts';
 import { defaultImageGcLimits } from './node/image-gc.ts';
@@ -11,7 +14,10 @@ export const kubeletDefaults = {
   seccompDefault: true,
 } as const;
 
-/** A setting that is undefined does not appear in JSON. */
+/**
+ * Returns the kubelet's options as a `KubeletConfiguration`. Settings that are undefined are omitted when the result is
+ * serialized as JSON.
+ */
 export function toKubeletConfiguration(options: KubeletOptions): object {
   const { server, dns, eviction, ownCertificates, imageGc = defaultImageGcLimits } = options;
   const hard = eviction?.thresholds.filter(({ graceMs }) => graceMs === 0) ?? [];

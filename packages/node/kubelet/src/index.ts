@@ -1,4 +1,4 @@
-/** The kubelet: runs the pods that are bound to a node, and reports their status. */
+/** This package is the kubelet. It runs the pods that are bound to a node, and reports their status. */
 export { joinCluster } from './certificates/join-cluster.ts';
 export { clientCertificate, keptCertificate, servingCertificate } from './certificates/node-certificate.ts';
 export { readPair } from './certificates/pair-file.ts';
@@ -16,7 +16,7 @@ export type { PodStopper, RunningPod } from './shutdown/stop-pods.ts';
 export { kubeletOptions } from './options.ts';
 export type { KubeletTls } from './server/kubelet-server.ts';
 
-// The pure parts, for tests and for other node agents.
+// The following exports are self-contained parts of the kubelet, for use in tests and in other node agents.
 export { type NodeDns, buildDnsConfig } from './container/config/dns-config.ts';
 export { portClashes } from './admission/port-clash.ts';
 export { expandVariables } from './pod/pod-spec.ts';

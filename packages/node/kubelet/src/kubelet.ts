@@ -1,9 +1,11 @@
 /**
- * The kubelet: registers its node, runs the pods that are bound to it, reports their status, and serves their logs.
+ * Starts the kubelet, which registers its node, runs the pods that are bound to the node, reports their status, and
+ * serves their logs.
  *
- * It starts only what the API server has bound to its node, and its static pods. A kubelet that dies takes no pod with
- * it, and the next one on the same directory adopts or stops every process it finds. `close` leaves either all pods
- * running or no process at all. The container runtime is passed in, and outlives the kubelet.
+ * The kubelet runs only the pods that the API server has bound to its node, and its static pods. If the kubelet
+ * crashes, its pods keep running, and the next kubelet with the same data directory adopts or stops every process that
+ * it finds. After `close`, either all pods are still running or all their processes have been stopped. The caller
+ * provides the container runtime, which outlives the kubelet.
  */
 import { setMaxListeners } from 'node:events';
 import { join, resolve } from 'node:path';
@@ -59,13 +61,19 @@ import { type NodeDirectories, usualDirectories } from './volume/node-directorie
 export interface KubeletOptions {
   readonly nodeName: string;
   readonly clusterId: string;
-  /** Holds the pods' volumes and the kubelet's other state. */
+  /** The directory that contains the pods' volumes and the kubelet's other state. */
   readonly dataDirectory: string;
-  /** The node's /var/log, with the containers' logs in `pods` and `containers`. Default: `var-log` in `dataDirectory`. */
+  /**
+   * The directory that acts as the node's /var/log. Container logs are in its subdirectories `pods` and `containers`.
+   * Default: `var-log` in `dataDirectory`.
+   */
   readonly logDirectory?: string | undefined;
-  /** Runs the containers. The caller closes it, after the kubelet. */
+  /** The container runtime. The caller must close it after closing the kubelet. */
   readonly runtime: NodeRuntime;
-  /** How to get a better runtime on this node; shown after `containerRuntimeVersion`. Default: none. */
+  /**
+   * A hint that tells the user how to get a more capable runtime on this node. It is appended to the Node's
+   * `containerRuntimeVersion`. Default: none.
+   */
   readonly runtimeAdvice?: string | undefined;
   /** The node's API client. The kubelet does not close it. */
   readonly client: ApiClient;
@@ -75,31 +83,48 @@ export interface KubeletOptions {
   readonly podCidr: string | undefined;
   /** The IPv6 node address and pod CIDR, in a dual-stack cluster. */
   readonly ipv6?: NodeIpv6 | undefined;
-  /** Routes to the pods of other nodes, for a kubelet on its own machine. Default: the kubelet sets no routes. */
+  /**
+   * The settings for the routes to pods on other nodes, for a kubelet that has its own machine. Default: the kubelet
+   * sets no routes.
+   */
   readonly podRoutes?: PodRouteSettings | undefined;
-  /** Absolute path of the node's volumes of the built-in provisioner. Default: the node keeps none. */
+  /**
+   * The absolute path of the directory in which this node stores volumes of the built-in provisioner. Default: the node
+   * stores no such volumes.
+   */
   readonly volumeDirectory?: string | undefined;
-  /** Absolute path of the built-in provisioner's volumes, where all nodes share a machine. Default: each volume's own path. */
+  /**
+   * The absolute path of the directory with the built-in provisioner's volumes, in a cluster whose nodes share one
+   * machine. Default: each volume is at the path in its PersistentVolume.
+   */
   readonly sharedVolumeDirectory?: string | undefined;
-  /** Holds the sockets and mounts of CSI drivers. Default: `dataDirectory`. */
+  /** The directory for the sockets and mounts of CSI drivers. Default: `dataDirectory`. */
   readonly csiDirectory?: string | undefined;
-  /** Holds the sockets of the kubelet and of its device plugins. Default: `device-plugins` in `dataDirectory`. */
+  /**
+   * The directory for `kubelet.sock` and the sockets of device plugins. Default: `device-plugins` in `dataDirectory`.
+   */
   readonly devicePluginDirectory?: string | undefined;
-  /** DNS settings for the pods' /etc/resolv.conf. Default: the runtime's. */
+  /** The DNS settings for the pods' /etc/resolv.conf. Default: the runtime's DNS settings. */
   readonly dns?: NodeDns;
   readonly server: {
     readonly host: string;
-    /** 0 picks a free port. */
+    /** The port of the kubelet's HTTPS server. 0 picks a free port. */
     readonly port: number;
     readonly tls: KubeletTls;
-    /** Default: `Webhook`, which delegates to the API server. */
+    /** How requests to the kubelet's server are authorized. Default: `Webhook`, which delegates to the API server. */
     readonly authorizationMode?: AuthorizationMode;
-    /** Default: false. */
+    /**
+     * If true, requests without credentials are treated as `system:anonymous` instead of being rejected. Default:
+     * false.
+     */
     readonly anonymousAuth?: boolean;
-    /** Measures the node for `/flotilla/report`. Default: that path is not served. */
+    /** Measures the node and returns the response body for `/flotilla/report`. Default: that path is not served. */
     readonly report?: (query: URLSearchParams) => Promise<object>;
   };
-  /** The certificates that the kubelet requests and rotates itself. Default: none; it keeps those that it is given. */
+  /**
+   * The certificates that the kubelet requests and rotates itself. Default: none, so it keeps using the certificates
+   * that it was started with.
+   */
   readonly ownCertificates?: {
     readonly client?: Pick<RenewalOptions, 'certificate' | 'kept' | 'onRenewed'> | undefined;
     readonly serving?: Pick<RenewalOptions, 'certificate' | 'kept'> | undefined;
@@ -108,32 +133,50 @@ export interface KubeletOptions {
   readonly labels?: Readonly<Record<string, string>>;
   /** Directory of static pod manifests. Default: no static pods. */
   readonly staticPodPath?: string | undefined;
-  /** Default: 110. */
+  /** The maximum number of pods on the node. Default: 110. */
   readonly maxPods?: number;
   /** Whether a container whose image is unavailable runs the host program that its `command` names. Default: false. */
   readonly imageFallback?: boolean;
-  /** Containers that name no seccomp profile get `RuntimeDefault`, otherwise `Unconfined`. Default: true. */
+  /**
+   * If true, a container that specifies no seccomp profile gets `RuntimeDefault`. If false, it gets `Unconfined`.
+   * Default: true.
+   */
   readonly seccompDefault?: boolean;
   /** Names of sysctls, or prefixes that end in `*`, which pods may set besides the safe ones. Default: none. */
   readonly allowedUnsafeSysctls?: readonly string[];
-  /** Pods with a network of their own start only once this file exists. Default: they do not wait. */
+  /**
+   * The file that the proxy creates once it has loaded the NetworkPolicies. Pods without `hostNetwork` start only after
+   * this file exists. Default: pods do not wait.
+   */
   readonly policiesLoadedFile?: string | undefined;
-  /** Returns the servers of the cluster's shared images, with the current credential. Default: no image is shared. */
+  /**
+   * Returns the API servers that serve the cluster's shared images, and the kubelet's current credential for them.
+   * Default: shared images are not used.
+   */
   readonly imageServers?: (() => Promise<ImageServers>) | undefined;
   readonly imageGc?: ImageGcLimits;
   /** Node-pressure eviction thresholds. Default: none. */
   readonly eviction?: EvictionSettings;
   /** Resources reserved for the system and the kubelet. Default: none. */
   readonly reserved?: readonly Reserved[];
-  /** Default: 40. */
+  /** The duration of the node's Lease, in seconds. Default: 40. */
   readonly nodeLeaseDurationSeconds?: number;
-  /** Lets a thread renew the node's Lease while this process is busy. Default: only the main thread renews it. */
+  /**
+   * Returns the API access for a worker thread that renews the node's Lease while the main thread is busy. Default:
+   * only the main thread renews the Lease.
+   */
   readonly leaseThreadAccess?: NodeLeaseOptions['threadAccess'];
-  /** Time limits by priority for stopping the pods, which then end as Failed. Default: each pod gets its own grace period. */
+  /**
+   * The grace periods, by pod priority, for stopping pods during a node shutdown. Pods that are stopped this way end as
+   * Failed. Default: each pod gets its own grace period.
+   */
   readonly shutdownPeriods?: readonly ShutdownPeriod[];
-  /** True: `close` stops the pods that `stopPods` has not stopped, without their grace periods. False: they keep running, and the next kubelet adopts them. */
+  /**
+   * If true, `close` stops all pods that `stopPods` has not already stopped, without waiting for their grace periods.
+   * If false, the pods keep running and the next kubelet adopts them.
+   */
   readonly stopPodsOnClose: boolean;
-  /** Served at `/metrics`. The kubelet adds its own. */
+  /** The metrics registry that is served at `/metrics`. The kubelet adds its own metrics to it. */
   readonly metrics?: Metrics;
   readonly logger: Logger;
   readonly clock?: Clock;
@@ -271,7 +314,8 @@ function directoriesOf(options: KubeletOptions) {
     logsDirectory: join(nodeDirectories.log, 'pods'),
     layersDirectory: join(dataDirectory, 'kept-layers'),
     provisionedDirectory: volumeDirectory ?? sharedVolumeDirectory,
-    // Nodes that share their volumes share a machine, and so its ids.
+    // Nodes that share a volume directory run on the same machine, so they must allocate uid and gid ranges from one
+    // shared directory.
     userRangesDirectory: join(sharedVolumeDirectory ?? dataDirectory, '.user-ranges'),
   };
 }
@@ -310,7 +354,7 @@ interface PodDependencies extends Omit<
   readonly clock: Clock;
 }
 
-/** The pod manager, behind its admission. */
+/** Creates the pod manager, together with the admission check that pods must pass before it runs them. */
 function managePods(
   options: MeteredOptions,
   { csi, devices, logs, localMounts, events, clock, ...admitting }: PodDependencies,
@@ -353,7 +397,9 @@ interface ResourceDependencies {
   readonly clock: Clock;
 }
 
-/** Usage statistics, and the two parts that reclaim resources: image garbage collection and evictions. */
+/**
+ * Creates the usage statistics and the two components that reclaim resources: image garbage collection and evictions.
+ */
 function manageResources(options: MeteredOptions, { pods, csi, events, changed, clock }: ResourceDependencies) {
   const { nodeName, dataDirectory, runtime, imageGc: limits = defaultImageGcLimits, logger } = options;
   const { containers, images, stats } = runtime;
@@ -436,7 +482,10 @@ interface RenewalContext {
   currentNode(): Node | undefined;
 }
 
-/** Renews the node lease and the kubelet's certificates. Both wait for the registration, which is more urgent. */
+/**
+ * Starts renewing the node's Lease and the kubelet's certificates. Both wait until the Node is registered, because
+ * registration is more urgent.
+ */
 function startRenewals(options: MeteredOptions, context: RenewalContext): void {
   const { nodeName, client, leaseThreadAccess: threadAccess, metrics, logger } = options;
   const { group, registered, currentNode, server, clock } = context;

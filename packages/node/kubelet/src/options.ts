@@ -1,4 +1,7 @@
-/** The kubelet's options as flags, with Kubernetes' own names where it has them. */
+/**
+ * Defines the kubelet's command-line flags. They have the same names as in Kubernetes' kubelet wherever it has an
+ * equivalent flag.
+ */
 import { durationProblem, type OptionTable } from '@flotilla/base';
 
 const authorizationModes = ['Webhook', 'AlwaysAllow'];
@@ -9,7 +12,7 @@ export const kubeletOptions = {
   config: {
     kind: 'string',
     placeholder: 'FILE',
-    help: "KubeletConfiguration; flags override it. With it the defaults are Kubernetes': --address 0.0.0.0, --healthz-port 10248, --runtime containerd, the default route's address as --node-ip, and a self-signed certificate",
+    help: "KubeletConfiguration file; flags override it. With this flag, Kubernetes' defaults apply: --address 0.0.0.0, --healthz-port 10248, --runtime containerd, the default route's address as --node-ip, and a self-signed certificate",
   },
   'healthz-port': {
     kind: 'integer',
@@ -65,7 +68,7 @@ export const kubeletOptions = {
   'node-log-dir': {
     kind: 'string',
     placeholder: 'DIRECTORY',
-    help: "The node's /var/log, which has the containers' logs in pods and containers, and which a hostPath volume of /var/log shows. Default: var-log in --root-dir; with --config, /var/log",
+    help: "Directory that acts as the node's /var/log: it has the container logs in pods/ and containers/, and a hostPath volume of /var/log mounts it. Default: var-log in --root-dir; with --config, /var/log",
   },
   address: { kind: 'string', default: '127.0.0.1', help: 'Address the HTTPS server listens on' },
   port: { kind: 'integer', default: 10250, min: 0, max: 65_535, help: 'Port of the HTTPS server; 0 picks a free port' },
@@ -78,7 +81,7 @@ export const kubeletOptions = {
     kind: 'string',
     help:
       'CIDR of pod IPs, such as 127.20.1.0/24; the sandbox runtime also takes one of each IP family. ' +
-      "auto: the Node's, which the controller manager allocates; without CNI plugins the kubelet then sets up VXLAN, for containerd too",
+      'auto uses the CIDR that the controller manager allocates to the Node; without CNI plugins the kubelet then sets up VXLAN, for containerd too',
     placeholder: 'CIDR',
   },
   'pod-routes': {
@@ -110,12 +113,12 @@ export const kubeletOptions = {
   'volume-directory': {
     kind: 'string',
     placeholder: 'DIRECTORY',
-    help: "Keep the node's PersistentVolumes of the built-in provisioner here; needs root, and --node-volumes on the controller manager",
+    help: 'Directory in which this node stores PersistentVolumes of the built-in provisioner; needs root, and --node-volumes on the controller manager',
   },
   'local-volume-directory': {
     kind: 'string',
     placeholder: 'DIRECTORY',
-    help: "Find the built-in provisioner's volumes here, even if they were made elsewhere; as the controller manager's flag",
+    help: "Directory with the built-in provisioner's volumes, even those created at another path; matches the controller manager's flag",
   },
   'csi-dir': {
     kind: 'string',
@@ -125,7 +128,7 @@ export const kubeletOptions = {
   'device-plugin-dir': {
     kind: 'string',
     placeholder: 'DIRECTORY',
-    help: "Directory of kubelet.sock and the device plugins' sockets, which a hostPath volume of /var/lib/kubelet/device-plugins shows. Default: device-plugins in --root-dir; with --config, that usual path",
+    help: "Directory of kubelet.sock and the device plugins' sockets; a hostPath volume of /var/lib/kubelet/device-plugins mounts it. Default: device-plugins in --root-dir; with --config, /var/lib/kubelet/device-plugins",
   },
   'cni-conf-dir': {
     kind: 'string',
@@ -339,7 +342,7 @@ export const kubeletOptions = {
   'node-lease-thread': {
     kind: 'boolean',
     default: true,
-    help: 'Renew the node Lease from a thread while the kubelet is busy, until it has hung for 60 s',
+    help: 'Renew the node Lease from a thread while the kubelet is busy, unless the kubelet has hung for 60 s',
   },
   'stop-pods-on-exit': {
     kind: 'boolean',

@@ -1,6 +1,7 @@
 /**
- * Assembles everything that runs the node's pods. Only this file knows all the parts: each of them is given just the
- * few things that it needs. Parts that are shared by all pods come first, then those that each pod worker gets.
+ * Assembles the components that run the node's pods. This is the only file that depends on all of them, and it passes
+ * each component just the dependencies that it needs. The components that all pods share are created first, followed by
+ * those that each pod worker gets.
  */
 import type { Container, Node, Pod } from '@flotilla/api';
 import type { ApiClient } from '@flotilla/api-client';
@@ -54,7 +55,7 @@ export interface PodManagerOptions {
   readonly node: NodeDescription;
   readonly metrics: KubeletMetrics;
   readonly dns: NodeDns | undefined;
-  /** The CIDRs of all pods, where the kubelet knows them. */
+  /** The CIDRs of all pods in the cluster. Empty if the kubelet does not know them. */
   readonly podCidrs: readonly string[];
   readonly podsDirectory: string;
   readonly logsDirectory: string;
@@ -76,7 +77,7 @@ export interface PodManagerOptions {
   readonly recordEvent: RecordPodEvent;
   readonly clock: Clock;
   readonly logger: Logger;
-  /** The Node object, which owns the mirror pods. Undefined until it is registered. */
+  /** Returns the Node object, which owns the mirror pods, or undefined until the Node is registered. */
   currentNode(): Node | undefined;
 }
 
@@ -87,9 +88,12 @@ export interface PodManager {
   start(group: TaskGroup): void;
   /** Resolves when the latest statuses of these pods are written, or the signal is aborted. */
   flushStatuses(pods: readonly Pod[], signal: AbortSignal): Promise<void>;
-  /** Stops the workers, not their pods. */
+  /** Stops the pod workers, but leaves their pods running. */
   close(): Promise<void>;
-  /** Stops everything that runs on the node. Call it after `close`. @param kill aborted to kill what still runs */
+  /**
+   * Stops all containers and sandboxes on the node. Call it after `close`.
+   * @param kill when this signal is aborted, the remaining containers are killed immediately
+   */
   stopAllPods(specs: readonly Pod[], kill: AbortSignal): Promise<void>;
 }
 
@@ -185,7 +189,8 @@ export function createPodManager(options: PodManagerOptions): PodManager {
         directories.freeMemory().catch((error: unknown) => {
           logger.warn('failed to remove memory-backed volumes', { reason: errorMessageOf(error) });
         });
-      // The runtime fails if the cluster namespaces died with a killed `flotilla up`. Free the memory in that case too.
+      // `endAll` frees the memory-backed volumes even if stopping the pods fails. That happens when `flotilla up` was
+      // killed, and its cluster namespaces with it.
       return endAll([() => stopAllPods(specs, { runtime, clock, kill, createStops }), freeMemory]);
     },
   };
@@ -212,7 +217,8 @@ function podPartsFactory(options: PodManagerOptions, shared: SharedParts) {
   const awaitPolicies = createPolicyGate(options.policiesLoadedFile, clock);
   const startSandbox = sandboxStarter({ ...options, runtime, configs, awaitPolicies });
   const hostPrograms = { runtime: nodeRuntime, imageFallback: options.imageFallback, client, recordEvent };
-  // The Services are synced by now: the container's environment has waited for them.
+  // `services.list()` is complete here, because building the container's environment has already waited for the cache
+  // to sync.
   const clashesOf = (pod: Pod, container: Container): readonly string[] =>
     nodeRuntime.podsHaveOwnPorts ? [] : portClashes({ pod, container, services: services.list() });
 
@@ -285,7 +291,7 @@ function podPartsFactory(options: PodManagerOptions, shared: SharedParts) {
   };
 }
 
-/** Records what the runtime reports about pods as their events. */
+/** Records the runtime's notices about pods as Events on those pods. */
 async function recordRuntimeNotices(
   { nodeRuntime, recordEvent }: PodManagerOptions,
   signal: AbortSignal,

@@ -1,4 +1,7 @@
-/** A kubelet as a whole: its node, the pods that it takes and gives up, and its server. `container-life.test.ts` looks inside a pod. */
+/**
+ * Tests the kubelet as a whole: its Node object, the admission and removal of pods, and its HTTPS server.
+ * `container-life.test.ts` tests the containers within a pod.
+ */
 import { once } from 'node:events';
 import { existsSync, mkdirSync, readdirSync, writeFileSync } from 'node:fs';
 import { createConnection } from 'node:net';
@@ -14,7 +17,7 @@ import { processRuns, until } from '@flotilla/runtime/test/support/runtime-bench
 
 const linux = { skip: process.platform !== 'linux' && 'needs Linux' };
 
-t.test('a kubelet registers its node and keeps its lease', async (t) => {
+t.test('the kubelet registers its Node and renews its Lease', async (t) => {
   const bench = await openKubelet(t, { nodeLeaseDurationSeconds: 1, labels: { zone: 'a' } });
   await bench.kubelet.registered;
   const node = await bench.client.resource(nodes).get({ name: 'node-1' });
@@ -28,19 +31,20 @@ t.test('a kubelet registers its node and keeps its lease', async (t) => {
   await until(async () => (await readLease()).spec?.renewTime !== first.spec?.renewTime);
 });
 
-t.test('a connection that never begins its TLS handshake does not hold up the shutdown', async (t) => {
+t.test("a connection that never begins its TLS handshake does not delay the kubelet's shutdown", async (t) => {
   const { kubelet } = await openKubelet(t);
   const silent = createConnection(kubelet.port, '127.0.0.1').resume();
   const other = createConnection(kubelet.port, '127.0.0.1').resume();
-  // The server accepts connections in order, and closes this one for its bad handshake.
+  // The server accepts connections in order. So once it has closed `other` for its bad handshake, it has also accepted
+  // `silent`.
   await once(other.end('not TLS\n'), 'close');
-  // Node's own handshake timeout is 120 s.
+  // 40 s is well below the 120 s after which Node.js itself would time out the handshake.
   const late = setTimeout(40_000, 'still running', { ref: false });
   t.equal(await Promise.race([kubelet.close().then(() => 'stopped'), late]), 'stopped');
   silent.destroy();
 });
 
-t.test('a kubelet corrects its node when others change or delete it', async (t) => {
+t.test('the kubelet restores its Node after another client changes the status or deletes the Node', async (t) => {
   const bench = await openKubelet(t, { nodeLeaseDurationSeconds: 1 });
   await bench.kubelet.registered;
   const resource = bench.client.resource(nodes);
@@ -57,7 +61,7 @@ t.test('a kubelet corrects its node when others change or delete it', async (t) 
     const { metadata } = await bench.client.resource(leases).get(lease);
     return metadata.ownerReferences?.[0]?.uid === again.metadata.uid;
   });
-  // As the garbage collector does with what the old node owned.
+  // Delete the Lease, as the garbage collector does with objects that the deleted Node owned.
   await bench.client.resource(leases).delete(lease);
   await until(() =>
     bench.client
@@ -67,48 +71,54 @@ t.test('a kubelet corrects its node when others change or delete it', async (t) 
   );
 });
 
-t.test('a kubelet whose new address is refused gives up its old one, so that two nodes can swap theirs', async (t) => {
-  const bench = await openKubelet(t);
-  await bench.kubelet.registered;
-  const resource = bench.client.resource(nodes);
-  const addresses = async () =>
-    (await resource.get({ name: 'node-1' })).status?.addresses?.map(({ address }) => address).join();
-  const old = [
-    { type: 'InternalIP', address: '192.0.2.1' },
-    { type: 'Hostname', address: 'node-1' },
-  ];
-  bench.api.intercept = (call) => {
-    if (JSON.stringify(call).includes('"127.0.0.1"'))
-      throw forbidden({ group: '', resource: 'nodes' }, 'node-1', 'it is taken');
-  };
-  const patch = { type: 'application/merge-patch+json', body: { status: { addresses: old } } } as const;
-  await resource.patch({ name: 'node-1' }, patch, { subresource: 'status' });
-  await until(async () => (await addresses()) === 'node-1');
-  bench.api.intercept = () => undefined;
-  await until(async () => (await addresses()) === '127.0.0.1,node-1');
-});
+t.test(
+  'the kubelet removes its old node address if the new one is rejected, so that two nodes can swap addresses',
+  async (t) => {
+    const bench = await openKubelet(t);
+    await bench.kubelet.registered;
+    const resource = bench.client.resource(nodes);
+    const addresses = async () =>
+      (await resource.get({ name: 'node-1' })).status?.addresses?.map(({ address }) => address).join();
+    const old = [
+      { type: 'InternalIP', address: '192.0.2.1' },
+      { type: 'Hostname', address: 'node-1' },
+    ];
+    bench.api.intercept = (call) => {
+      if (JSON.stringify(call).includes('"127.0.0.1"'))
+        throw forbidden({ group: '', resource: 'nodes' }, 'node-1', 'it is taken');
+    };
+    const patch = { type: 'application/merge-patch+json', body: { status: { addresses: old } } } as const;
+    await resource.patch({ name: 'node-1' }, patch, { subresource: 'status' });
+    await until(async () => (await addresses()) === 'node-1');
+    bench.api.intercept = () => undefined;
+    await until(async () => (await addresses()) === '127.0.0.1,node-1');
+  },
+);
 
-t.test('a pod runs, says so, serves at its address, and ends when deleted', async (t) => {
-  const bench = await openKubelet(t);
-  const program = `require('net').createServer((s) => s.end('hello')).listen(${20_000 + (process.pid % 20_000)}, () => console.log(process.pid))`;
-  await bench.createPod('web', { containers: [main(['node', '-e', program])] });
-  const pod = await bench.podUntil('web', isReady);
-  t.match(pod.status, { phase: 'Running', qosClass: 'BestEffort', hostIP: '127.0.0.1' });
-  t.match(pod.status?.containerStatuses, [{ ready: true, started: true, restartCount: 0, state: { running: {} } }]);
-  const log = await until(async () => (await readContainerLog(bench, 'web')) || undefined);
-  const socket = createConnection(20_000 + (process.pid % 20_000), pod.status?.podIP ?? '');
-  const answer = await new Promise((resolve, reject) =>
-    socket.once('data', (data) => resolve(data.toString())).once('error', reject),
-  );
-  t.equal(answer, 'hello');
-  await bench.deletePod('web');
-  await bench.podGone('web');
-  t.notOk(processRuns(Number(log)));
-  const told = (await bench.client.resource(events).list({ namespace: 'default' })).items.map(({ reason }) => reason);
-  t.same(new Set(told), new Set(['Created', 'Started', 'Killing']));
-});
+t.test(
+  'the kubelet runs a pod that serves at its pod IP, reports it as ready, and stops it when it is deleted',
+  async (t) => {
+    const bench = await openKubelet(t);
+    const program = `require('net').createServer((s) => s.end('hello')).listen(${20_000 + (process.pid % 20_000)}, () => console.log(process.pid))`;
+    await bench.createPod('web', { containers: [main(['node', '-e', program])] });
+    const pod = await bench.podUntil('web', isReady);
+    t.match(pod.status, { phase: 'Running', qosClass: 'BestEffort', hostIP: '127.0.0.1' });
+    t.match(pod.status?.containerStatuses, [{ ready: true, started: true, restartCount: 0, state: { running: {} } }]);
+    const log = await until(async () => (await readContainerLog(bench, 'web')) || undefined);
+    const socket = createConnection(20_000 + (process.pid % 20_000), pod.status?.podIP ?? '');
+    const answer = await new Promise((resolve, reject) =>
+      socket.once('data', (data) => resolve(data.toString())).once('error', reject),
+    );
+    t.equal(answer, 'hello');
+    await bench.deletePod('web');
+    await bench.podGone('web');
+    t.notOk(processRuns(Number(log)));
+    const told = (await bench.client.resource(events).list({ namespace: 'default' })).items.map(({ reason }) => reason);
+    t.same(new Set(told), new Set(['Created', 'Started', 'Killing']));
+  },
+);
 
-t.test('a closed kubelet that leaves no pods runs their hooks', async (t) => {
+t.test('a kubelet that stops its pods on close runs their preStop hooks', async (t) => {
   const bench = await openKubelet(t);
   const ran = join(bench.directory, 'prestop-ran');
   const preStop = { exec: { command: ['touch', ran] } };
@@ -118,7 +128,7 @@ t.test('a closed kubelet that leaves no pods runs their hooks', async (t) => {
   t.ok(existsSync(ran));
 });
 
-t.test('a pod that does not fit fails with the reason', async (t) => {
+t.test('the kubelet fails a pod that does not fit the node, with the reason OutOfcpu or NodeAffinity', async (t) => {
   const bench = await openKubelet(t);
   await bench.createPod('huge', { containers: [main(sh('true'), { resources: { requests: { cpu: '10000' } } })] });
   await bench.createPod('elsewhere', { nodeSelector: { zone: 'b' }, containers: [main(sh('true'))] });
@@ -127,7 +137,7 @@ t.test('a pod that does not fit fails with the reason', async (t) => {
   t.match(other.status, { reason: 'NodeAffinity' });
 });
 
-t.test('a pod that the API server lost is ended', linux, async (t) => {
+t.test('the kubelet stops the process of a force-deleted pod', linux, async (t) => {
   const bench = await openKubelet(t);
   await bench.createPod('lost', { containers: [main(sh('echo $$$$; exec sleep 3600'))] });
   const pid = Number(
@@ -139,35 +149,39 @@ t.test('a pod that the API server lost is ended', linux, async (t) => {
   await until(() => !processRuns(pid));
 });
 
-t.test('a restarted kubelet adopts its pods and ends those that went away', linux, async (t) => {
-  const bench = await openKubelet(t, { stopPodsOnClose: false });
-  const pids: Record<string, number> = {};
-  for (const name of ['stays', 'leaves']) {
-    await bench.createPod(name, { containers: [main(sh('echo $$$$; exec sleep 3600'))] });
-    await bench.podUntil(name, isReady);
-    pids[name] = Number(await until(async () => (await readContainerLog(bench, name)) || undefined));
-  }
-  const { stays = 0, leaves = 0 } = pids;
-  await bench.kubelet.close();
-  t.ok(processRuns(stays) && processRuns(leaves), 'closing leaves them running');
-  await bench.deletePod('leaves', 0);
-  const logs = join(bench.directory, 'var-log/pods');
-  mkdirSync(join(logs, 'default_foreign_u1'));
-  await bench.start({ stopPodsOnClose: true });
-  await until(() => !processRuns(leaves));
-  const podsWithLogs = () => readdirSync(logs).map((name) => name.split('_')[1]);
-  await until(() => !podsWithLogs().includes('leaves'));
-  t.strictSame(podsWithLogs(), ['foreign', 'stays'], "the logs of another kubelet's pod stay");
-  const pod = await bench.podUntil('stays', isReady);
-  t.equal(pod.status?.containerStatuses?.[0]?.restartCount, 0);
-  await bench.createPod('new', { containers: [main(sh('sleep 3600'))] });
-  await bench.podUntil('new', isReady);
-  t.ok(processRuns(stays));
-  await bench.kubelet.close();
-  t.notOk(processRuns(stays), 'closed with stopPodsOnClose it leaves none');
-});
+t.test(
+  'a restarted kubelet adopts its running pods, and stops those that were deleted while it was down',
+  linux,
+  async (t) => {
+    const bench = await openKubelet(t, { stopPodsOnClose: false });
+    const pids: Record<string, number> = {};
+    for (const name of ['stays', 'leaves']) {
+      await bench.createPod(name, { containers: [main(sh('echo $$$$; exec sleep 3600'))] });
+      await bench.podUntil(name, isReady);
+      pids[name] = Number(await until(async () => (await readContainerLog(bench, name)) || undefined));
+    }
+    const { stays = 0, leaves = 0 } = pids;
+    await bench.kubelet.close();
+    t.ok(processRuns(stays) && processRuns(leaves), 'closing leaves them running');
+    await bench.deletePod('leaves', 0);
+    const logs = join(bench.directory, 'var-log/pods');
+    mkdirSync(join(logs, 'default_foreign_u1'));
+    await bench.start({ stopPodsOnClose: true });
+    await until(() => !processRuns(leaves));
+    const podsWithLogs = () => readdirSync(logs).map((name) => name.split('_')[1]);
+    await until(() => !podsWithLogs().includes('leaves'));
+    t.strictSame(podsWithLogs(), ['foreign', 'stays'], "the logs of another kubelet's pod stay");
+    const pod = await bench.podUntil('stays', isReady);
+    t.equal(pod.status?.containerStatuses?.[0]?.restartCount, 0);
+    await bench.createPod('new', { containers: [main(sh('sleep 3600'))] });
+    await bench.podUntil('new', isReady);
+    t.ok(processRuns(stays));
+    await bench.kubelet.close();
+    t.notOk(processRuns(stays), 'closed with stopPodsOnClose it leaves none');
+  },
+);
 
-t.test('a kubelet says again what others overwrote in a pod status', async (t) => {
+t.test('the kubelet restores a pod status that another client overwrote', async (t) => {
   const bench = await openKubelet(t);
   await bench.createPod('web', { containers: [main(sh('sleep 3600'))] });
   await bench.podUntil('web', isReady);
@@ -177,19 +191,22 @@ t.test('a kubelet says again what others overwrote in a pod status', async (t) =
   await bench.podUntil('web', isReady);
 });
 
-t.test('a kubelet that cannot reach the API server keeps its pods and reports later', async (t) => {
-  const bench = await openKubelet(t);
-  await bench.createPod('web', { containers: [main(sh('echo run; sleep 0.3; exit 1'))] });
-  await bench.podUntil('web', isReady);
-  bench.api.intercept = () => {
-    throw new Error('down');
-  };
-  await until(async () => (await readContainerLog(bench, 'web', '?previous=true')) === 'run\n');
-  bench.api.intercept = () => undefined;
-  await bench.podUntil('web', ({ status }) => (status?.containerStatuses?.[0]?.restartCount ?? 0) >= 1);
-});
+t.test(
+  'the kubelet keeps restarting containers while the API server is unreachable, and reports their status afterwards',
+  async (t) => {
+    const bench = await openKubelet(t);
+    await bench.createPod('web', { containers: [main(sh('echo run; sleep 0.3; exit 1'))] });
+    await bench.podUntil('web', isReady);
+    bench.api.intercept = () => {
+      throw new Error('down');
+    };
+    await until(async () => (await readContainerLog(bench, 'web', '?previous=true')) === 'run\n');
+    bench.api.intercept = () => undefined;
+    await bench.podUntil('web', ({ status }) => (status?.containerStatuses?.[0]?.restartCount ?? 0) >= 1);
+  },
+);
 
-t.test('the server wants a certificate of the cluster', async (t) => {
+t.test("the kubelet's server requires a client certificate from the cluster's CA", async (t) => {
   const bench = await openKubelet(t);
   t.same(await bench.get('/healthz'), { status: 200, text: 'ok' });
   t.same(await bench.get('/healthz', {}), { status: 401, text: 'Unauthorized' });
@@ -200,7 +217,7 @@ t.test('the server wants a certificate of the cluster', async (t) => {
   t.strictSame({ kind, items }, { kind: 'PodList', items: [] });
 });
 
-t.test('the server keeps an idle connection for longer than the API server does', async (t) => {
+t.test("the kubelet's server keeps an idle connection open for longer than the API server does", async (t) => {
   const { port } = (await openKubelet(t)).kubelet;
   const socket = connect({ host: '127.0.0.1', port, ca: (await testCertificates()).ca });
   socket.write('GET /healthz HTTP/1.1\r\nHost: kubelet\r\n\r\n');
@@ -208,74 +225,90 @@ t.test('the server keeps an idle connection for longer than the API server does'
   socket.destroy();
 });
 
-t.test('logs are served whole, in part, with times, and as they come', async (t) => {
-  const bench = await openKubelet(t);
-  const gate = join(bench.directory, 'gate');
-  await bench.createPod('logs', {
-    restartPolicy: 'Never',
-    containers: [main(sh(`echo one; echo two; while [ ! -e ${gate} ]; do sleep 0.02; done; echo three; printf end`))],
-  });
-  await until(async () => (await readContainerLog(bench, 'logs')) === 'one\ntwo\n');
-  t.equal(await readContainerLog(bench, 'logs', '?tailLines=1'), 'two\n');
-  t.equal(await readContainerLog(bench, 'logs', '?tailLines=0'), '');
-  t.equal(await readContainerLog(bench, 'logs', '?limitBytes=5'), 'one\nt');
-  t.match(await readContainerLog(bench, 'logs', '?timestamps=True&tailLines=1'), /^\d{4}-\d\d-\d\dT[\d:.]+Z two\n$/);
-  t.equal(await readContainerLog(bench, 'logs', '?sinceSeconds=3600'), 'one\ntwo\n');
-  t.equal(await readContainerLog(bench, 'logs', `?sinceTime=${new Date(Date.now() + 60_000).toISOString()}`), '');
-  const following = readContainerLog(bench, 'logs', '?follow=true');
-  writeFileSync(gate, '');
-  t.equal(await following, 'one\ntwo\nthree\nend');
-  t.equal((await bench.get('/containerLogs/default/logs/other')).status, 404);
-  t.equal((await bench.get('/containerLogs/default/logs/main?tailLines=-1')).status, 400);
-});
+t.test(
+  'the kubelet serves container logs with tailLines, limitBytes, timestamps, sinceSeconds, sinceTime and follow',
+  async (t) => {
+    const bench = await openKubelet(t);
+    const gate = join(bench.directory, 'gate');
+    await bench.createPod('logs', {
+      restartPolicy: 'Never',
+      containers: [main(sh(`echo one; echo two; while [ ! -e ${gate} ]; do sleep 0.02; done; echo three; printf end`))],
+    });
+    await until(async () => (await readContainerLog(bench, 'logs')) === 'one\ntwo\n');
+    t.equal(await readContainerLog(bench, 'logs', '?tailLines=1'), 'two\n');
+    t.equal(await readContainerLog(bench, 'logs', '?tailLines=0'), '');
+    t.equal(await readContainerLog(bench, 'logs', '?limitBytes=5'), 'one\nt');
+    t.match(await readContainerLog(bench, 'logs', '?timestamps=True&tailLines=1'), /^\d{4}-\d\d-\d\dT[\d:.]+Z two\n$/);
+    t.equal(await readContainerLog(bench, 'logs', '?sinceSeconds=3600'), 'one\ntwo\n');
+    t.equal(await readContainerLog(bench, 'logs', `?sinceTime=${new Date(Date.now() + 60_000).toISOString()}`), '');
+    const following = readContainerLog(bench, 'logs', '?follow=true');
+    writeFileSync(gate, '');
+    t.equal(await following, 'one\ntwo\nthree\nend');
+    t.equal((await bench.get('/containerLogs/default/logs/other')).status, 404);
+    t.equal((await bench.get('/containerLogs/default/logs/main?tailLines=-1')).status, 400);
+  },
+);
 
-t.test('the log of a container that did not start says why there is none', async (t) => {
-  const bench = await openKubelet(t);
-  await bench.createPod('waits', {
-    containers: [main(sh('true'), { envFrom: [{ configMapRef: { name: 'absent' } }] })],
-  });
-  await bench.podUntil('waits', ({ status }) => status?.containerStatuses?.[0]?.state?.waiting !== undefined);
-  const { status, text } = await until(async () => {
-    const answer = await bench.get('/containerLogs/default/waits/main');
-    return answer.text.includes('CreateContainerConfigError') && answer;
-  });
-  t.equal(status, 400);
-  t.equal(text, 'container "main" in pod "waits" is waiting to start: CreateContainerConfigError');
-  t.same(await bench.get('/containerLogs/default/absent/main'), { status: 404, text: 'pod "absent" not found' });
-});
+t.test(
+  'a log request for a container that has not started fails with the reason why the container is waiting',
+  async (t) => {
+    const bench = await openKubelet(t);
+    await bench.createPod('waits', {
+      containers: [main(sh('true'), { envFrom: [{ configMapRef: { name: 'absent' } }] })],
+    });
+    await bench.podUntil('waits', ({ status }) => status?.containerStatuses?.[0]?.state?.waiting !== undefined);
+    const { status, text } = await until(async () => {
+      const answer = await bench.get('/containerLogs/default/waits/main');
+      return answer.text.includes('CreateContainerConfigError') && answer;
+    });
+    t.equal(status, 400);
+    t.equal(text, 'container "main" in pod "waits" is waiting to start: CreateContainerConfigError');
+    t.same(await bench.get('/containerLogs/default/absent/main'), { status: 404, text: 'pod "absent" not found' });
+  },
+);
 
-t.test('a program that listens on all addresses of the machine gets an event', linux, async (t) => {
-  const bench = await openKubelet(t);
-  const program = "require('net').createServer().listen(0, '0.0.0.0')";
-  // Without the preload: as a program that is not Node's.
-  await bench.createPod('greedy', { containers: [main(sh(`unset NODE_OPTIONS; exec node -e "${program}"`))] });
-  await bench.createPod('modest', { containers: [main(['node', '-e', program])] });
-  const told = await until(async () => {
-    const { items } = await bench.client.resource(events).list({ namespace: 'default' });
-    return items.find(({ reason }) => reason === 'ListensOnAllAddresses');
-  });
-  t.match(told, { type: 'Warning', involvedObject: { name: 'greedy' }, message: /\$POD_IP/ });
-});
+t.test(
+  'the kubelet records a warning Event for a pod whose program listens on all addresses of the machine',
+  linux,
+  async (t) => {
+    const bench = await openKubelet(t);
+    const program = "require('net').createServer().listen(0, '0.0.0.0')";
+    // Unsetting NODE_OPTIONS disables the preload script that binds Node.js programs to the pod IP, so this acts like any
+    // other program.
+    await bench.createPod('greedy', { containers: [main(sh(`unset NODE_OPTIONS; exec node -e "${program}"`))] });
+    await bench.createPod('modest', { containers: [main(['node', '-e', program])] });
+    const told = await until(async () => {
+      const { items } = await bench.client.resource(events).list({ namespace: 'default' });
+      return items.find(({ reason }) => reason === 'ListensOnAllAddresses');
+    });
+    t.match(told, { type: 'Warning', involvedObject: { name: 'greedy' }, message: /\$POD_IP/ });
+  },
+);
 
-t.test('a service that holds the port of a pod is told before the container starts', async (t) => {
-  const bench = await openKubelet(t);
-  await bench.client.resource(services).create({
-    apiVersion: 'v1',
-    kind: 'Service',
-    metadata: { name: 'front', namespace: 'default' },
-    spec: { clusterIP: '127.30.0.5', ports: [{ port: 8080, protocol: 'TCP' }] },
-  });
-  await bench.createPod('plain', { containers: [main(sh('sleep 3600'), { ports: [{ containerPort: 8080 }] })] });
-  await bench.podUntil('plain', isReady);
-  const reasons = await until(async () => {
-    const { items } = await bench.client.resource(events).list({ namespace: 'default' });
-    const inOrder = [...items].sort((a, b) => Number(a.metadata.resourceVersion) - Number(b.metadata.resourceVersion));
-    return items.length >= 3 && inOrder.map(({ reason }) => reason);
-  });
-  t.same(reasons, ['Created', 'PortHeldByService', 'Started']);
-});
+t.test(
+  'the kubelet records a PortHeldByService Event before it starts a container whose port a Service occupies',
+  async (t) => {
+    const bench = await openKubelet(t);
+    await bench.client.resource(services).create({
+      apiVersion: 'v1',
+      kind: 'Service',
+      metadata: { name: 'front', namespace: 'default' },
+      spec: { clusterIP: '127.30.0.5', ports: [{ port: 8080, protocol: 'TCP' }] },
+    });
+    await bench.createPod('plain', { containers: [main(sh('sleep 3600'), { ports: [{ containerPort: 8080 }] })] });
+    await bench.podUntil('plain', isReady);
+    const reasons = await until(async () => {
+      const { items } = await bench.client.resource(events).list({ namespace: 'default' });
+      const inOrder = [...items].sort(
+        (a, b) => Number(a.metadata.resourceVersion) - Number(b.metadata.resourceVersion),
+      );
+      return items.length >= 3 && inOrder.map(({ reason }) => reason);
+    });
+    t.same(reasons, ['Created', 'PortHeldByService', 'Started']);
+  },
+);
 
-t.test('a directory of another node or cluster is refused', async (t) => {
+t.test('the kubelet refuses a data directory that is in use, or that belongs to another node or cluster', async (t) => {
   const bench = await openKubelet(t);
   await bench.kubelet.close();
   await t.rejects(bench.start({ clusterId: 'other' }), { code: 'DATA_DIR_FOREIGN' });
@@ -285,7 +318,7 @@ t.test('a directory of another node or cluster is refused', async (t) => {
 });
 
 t.test(
-  'a pod that calls itself static, and nests directories deeper than a path may be long, is deleted',
+  'the kubelet deletes a pod that falsely claims to be static and nests directories beyond the maximum path length',
   async (t) => {
     const bench = await openKubelet(t);
     const nest = `cd "$CONTAINER_ROOT/deep"; for i in $(seq 25); do mkdir ${'d'.repeat(200)}; cd -P ${'d'.repeat(200)}; done`;

@@ -1,6 +1,7 @@
 /**
- * Pod admission: the last check before a pod runs. The scheduler may have decided on a stale view, and a pod may bypass
- * it by setting `nodeName`. A rejected pod fails, and its controller replaces it.
+ * Implements the kubelet's pod admission, the last check before a pod runs. It is needed because the scheduler may have
+ * used stale data, and because a pod can bypass the scheduler by setting `nodeName`. A rejected pod fails, and its
+ * controller replaces it.
  */
 import {
   isFinished,
@@ -26,9 +27,15 @@ import { findForbiddenSysctl } from '../pod/sysctls.ts';
 import type { PodFailure } from '../pod/pod-events.ts';
 
 export interface PodAdmission {
-  /** Returns why the pod is rejected; otherwise it now holds its resources. Rejects with the client's errors. */
+  /**
+   * Admits a pod and reserves its resources, or returns the reason why the pod is rejected. Errors of the API client
+   * are thrown.
+   */
   admit(pod: Pod, signal: AbortSignal): Promise<PodFailure | undefined>;
-  /** Why a running pod's new resources do not fit: `Infeasible` on this node, or `Deferred` for now. */
+  /**
+   * Checks whether a running pod's resize fits on the node. If not, it returns the reason: `Infeasible` if the resize
+   * can never fit, or `Deferred` if it does not fit now.
+   */
   admitResize(pod: Pod): PodFailure | undefined;
 }
 
@@ -37,17 +44,20 @@ export interface PodAdmissionOptions {
   readonly node: NodeDescription;
   readonly allowedUnsafeSysctls: readonly string[];
   currentNode(): Node | undefined;
-  /** All pods that are bound to the node. */
+  /** Returns all pods that are bound to the node. */
   pods(): readonly Pod[];
   isShuttingDown(): boolean;
-  /** Why node pressure rejects the pod; undefined if it does not. */
+  /** Returns the rejection if node pressure prevents the pod from being admitted, and otherwise undefined. */
   pressureRejectionOf(pod: Pod): PodFailure | undefined;
 }
 
 export function createPodAdmission(options: PodAdmissionOptions): PodAdmission {
   const { client } = options;
   const { nodeName, labels, allocatable } = options.node;
-  /** Keyed by UID. A pod holds its resources from admission on, even before its status has a start time. */
+  /**
+   * The UIDs of the admitted pods. A pod's resources are reserved from admission on, even before its status has a start
+   * time.
+   */
   let admitted: ReadonlySet<string> = new Set();
   const holdsResources = (pod: Pod): boolean =>
     (wasAdmitted(pod) || admitted.has(podIdentityOf(pod).uid)) && !isFinished(pod);
@@ -79,21 +89,25 @@ export function createPodAdmission(options: PodAdmissionOptions): PodAdmission {
 interface NodeSources {
   readonly client: ApiClient;
   readonly nodeName: string;
-  /** The labels that the kubelet itself gives its node. */
+  /** The labels that the kubelet sets on its Node. */
   readonly labels: Readonly<Record<string, string>>;
-  /** The Node as it was last seen. */
+  /** The kubelet's cached copy of its Node, if it has one. */
   readonly known: Node | undefined;
   readonly signal: AbortSignal;
 }
 
-/** A kubelet restart must not reject pods that are already running. */
+/**
+ * Returns true if the pod has already been admitted, as shown by its start time. This keeps a restarted kubelet from
+ * rejecting running pods.
+ */
 function wasAdmitted({ status }: Pod): boolean {
   return status?.startTime !== undefined;
 }
 
 /**
- * Checks OS, node affinity and taints. The scheduler may have seen a new label before the kubelet has, so a rejection is
- * confirmed against a fresh read of the Node. A static pod does not wait for the API server.
+ * Checks the pod against the node's OS, labels and taints, and returns the rejection if it does not match. The
+ * scheduler may have seen a new label before the kubelet has, so a rejection is confirmed against a fresh read of the
+ * Node. Static pods skip that read, because they must not depend on the API server.
  */
 async function placementRejectionOf(pod: Pod, sources: NodeSources): Promise<PodFailure | undefined> {
   const { nodeName: name, labels, known } = sources;
@@ -119,7 +133,10 @@ async function readNode({ client, nodeName: name, signal }: NodeSources): Promis
   }
 }
 
-/** Others write extended resources to the Node, so it is read if the pod requests one that the kubelet does not measure. */
+/**
+ * Returns the allocatable resources to check a pod against. Other components write extended resources to the Node, so
+ * the Node is fetched if the pod requests a resource that the kubelet does not measure itself.
+ */
 async function allocatableFor(pod: Pod, measured: Capacity, sources: NodeSources): Promise<ResourceList> {
   const requestsExtended = Object.keys(podResources(pod.spec, 'requests')).some((resource) => !(resource in measured));
   if (!requestsExtended || wasAdmitted(pod) || isStatic(pod)) return measured;
@@ -157,7 +174,7 @@ function fitRejectionOf(question: FitCheck): PodFailure | undefined {
 function resizeRejectionOf(question: FitCheck): PodFailure | undefined {
   const [shared] = sharedLimits(question.pod);
   if (shared !== undefined)
-    return { reason: 'Infeasible', message: `Containers can't share the pod's limit of ${shared}` };
+    return { reason: 'Infeasible', message: `Cannot resize a pod whose containers share a pod-level ${shared} limit` };
   const shortage = findResourceShortage('cpu', question) ?? findResourceShortage('memory', question);
   return shortage && { reason: shortage.isTooLarge ? 'Infeasible' : 'Deferred', message: shortage.rejection.message };
 }

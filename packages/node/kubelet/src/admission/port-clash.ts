@@ -1,8 +1,9 @@
 /**
- * When pods share the machine's ports, the proxy holds a service's port on one address. A program then cannot listen on
- * that port on all addresses. This file finds such clashes, so that the pod's owner is told before the program starts.
+ * Detects port conflicts between a container and Services. When pods share the machine's ports, the Service proxy
+ * listens on a Service's port at one address, so no program can bind that port on all addresses (0.0.0.0). The kubelet
+ * warns the pod's owner about such a conflict before the program starts.
  *
- * Node.js programs are exempt: the runtime makes them bind to the pod IP.
+ * Node.js programs are exempt, because the runtime makes them bind to the pod IP.
  */
 import { basename } from 'node:path';
 import { matchesLabels, requirementsOfMap, type Container, type Pod, type Service } from '@flotilla/api';
@@ -47,7 +48,10 @@ function selects({ metadata, spec }: Service, pod: Pod): boolean {
   return matchesLabels(requirementsOfMap(spec.selector), pod.metadata.labels);
 }
 
-/** Without root, the proxy serves addresses in 127.0.0.0/8 only. */
+/**
+ * Returns true if a cluster IP is in 127.0.0.0/8. Without root, the Service proxy listens only on cluster IPs in that
+ * range.
+ */
 function isLoopback(clusterIP: string | undefined): boolean {
   return clusterIP?.startsWith('127.') === true;
 }

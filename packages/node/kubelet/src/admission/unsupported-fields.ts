@@ -1,7 +1,8 @@
 /**
- * Checks a pod for fields that the node's runtime does not support. An ignored field causes a warning event. A rejected
- * field keeps the containers waiting, because the pod would lack something it needs or run without a limit that it asks
- * for. The pod is not failed: its controller would replace it at once, in an endless loop.
+ * Checks a pod for fields that the node's runtime does not support. An ignored field causes a warning Event. A rejected
+ * field keeps the containers waiting, because the pod would otherwise lack something that it needs, or run without a
+ * limit that it specifies. The pod is not marked as failed, because its controller would replace it immediately, in an
+ * endless loop.
  */
 import { type Container, type Pod, type SecurityContext, type VolumeMount, podResources } from '@flotilla/api';
 import { isRecord, memoizedWeakly } from '@flotilla/base';
@@ -10,23 +11,32 @@ import { sharedLimits } from '../pod/pod-limits.ts';
 import { exceededLimit } from '../pod/pod-size.ts';
 import type { Waiting } from '../status/container-statuses.ts';
 
-/** The checks of one pod. Each finding is recorded as an event only once. */
+/** Checks one pod for unsupported fields. Each finding is recorded as an Event only once. */
 export interface FieldChecks {
-  /** May find more on a later call, because ephemeral containers are added while the pod runs. */
+  /**
+   * Records a warning Event for the ignored fields that the pod uses. A later call may find more fields, because
+   * ephemeral containers can be added to a running pod.
+   */
   warnAboutIgnored(pod: Pod): void;
-  /** Why the container must not start; undefined if it may. */
+  /**
+   * Returns the waiting state of a container that must not start because of unsupported fields, or undefined if it may
+   * start.
+   */
   rejectionOf(pod: Pod, container: Container): Waiting | undefined;
 }
 
 export interface FieldChecksOptions {
-  /** Fields qualified by their struct, e.g. `SecurityContext.privileged`. */
+  /** The fields that the runtime ignores, each qualified by its struct, e.g. `SecurityContext.privileged`. */
   readonly ignores: readonly string[];
   readonly rejects: readonly string[];
-  /** The resources whose limit a pod's containers can share. Default: none. */
+  /** The resources for which the runtime can enforce a pod-level limit that the containers share. Default: none. */
   readonly podLimits?: readonly string[] | undefined;
-  /** Says why the runtime can't give a pod `hostUsers: false`. Default: `rejects` decides. */
+  /**
+   * Returns the reason why the runtime cannot run pods with `hostUsers: false`, or undefined if it can. Default: such
+   * pods are rejected only if `rejects` lists the field.
+   */
   readonly userNamespaceProblem?: (() => string | undefined) | undefined;
-  /** Default: none. */
+  /** Pod annotations that the runtime ignores. They cause the same warning as ignored fields. Default: none. */
   readonly ignoredAnnotations?: readonly string[];
   readonly recordEvent: RecordPodEvent;
 }
@@ -35,7 +45,8 @@ export function createFieldChecks(options: FieldChecksOptions): FieldChecks {
   const { ignores, ignoredAnnotations = [], recordEvent } = options;
   const reportedFields = new Set<string>();
   const reportedRejections = new Set<string>();
-  // All containers of a pod get the same answer, except for the ephemeral ones.
+  // Cache the rejection message per pod, because it is the same for all containers. Only ephemeral containers have
+  // separate entries.
   const messagesOf = memoizedWeakly<Pod, Map<string, string | undefined>>(() => new Map());
   const messageFor = (pod: Pod, container: Container): string | undefined => {
     const messages = messagesOf(pod);
@@ -78,7 +89,8 @@ function rejectedFields(
   container: Container,
   { rejects, podLimits = [], userNamespaceProblem }: FieldChecksOptions,
 ): readonly string[] {
-  // An ephemeral container cannot be removed, so its fields must not block the other containers.
+  // Leave out the fields of other ephemeral containers. An ephemeral container cannot be removed, so its fields must
+  // not block the other containers.
   const ephemeralContainers = (pod.spec.ephemeralContainers ?? []).map((one) =>
     one.name === container.name ? one : { name: one.name },
   );
@@ -98,14 +110,14 @@ function rejectedFields(
 
 type Path = readonly [struct: string, object: object | undefined, path: string];
 
-/** Values that every runtime supports. */
+/** Field values that need no special support from the runtime, and so count as unset. */
 const defaults: readonly unknown[] = [undefined, false, 0, '', 'None', 'Default', 'Merge'];
 
 function confines(profile: unknown): boolean {
   return isRecord(profile) && profile['type'] !== 'Unconfined';
 }
 
-/** Fields with their own rule for which values need runtime support. */
+/** Special rules for some fields. Each function returns true if the field's value needs support from the runtime. */
 const rules: Readonly<Record<string, (value: unknown) => boolean>> = {
   'PodSpec.hostUsers': (value) => value === false,
   'PodSpec.dnsPolicy': (value) => value === 'None' || value === 'ClusterFirstWithHostNet',
@@ -113,7 +125,7 @@ const rules: Readonly<Record<string, (value: unknown) => boolean>> = {
   'PodSecurityContext.seccompProfile': confines,
   'SecurityContext.appArmorProfile': confines,
   'SecurityContext.seccompProfile': confines,
-  // The API accepts an empty name, which must not pass for no profile (CVE-2023-2431).
+  // The API accepts an empty profile name, which must not be treated as if no profile were set (CVE-2023-2431).
   'SeccompProfile.localhostProfile': (value) => value !== undefined,
   'VolumeMount.mountPropagation': (value) => value === 'Bidirectional',
   'SecurityContext.allowPrivilegeEscalation': (value) => value === false,
@@ -180,7 +192,10 @@ function profilesOf(
   ];
 }
 
-/** No program writes to a projected volume, so it does not matter if the runtime cannot make it read-only. */
+/**
+ * Returns true if the mount is of a projected, Secret, ConfigMap or downward API volume. Programs do not write to such
+ * volumes, so it is harmless if the runtime cannot make them read-only.
+ */
 function isProjected({ spec }: Pod, mount: VolumeMount | undefined): boolean {
   return mount !== undefined && projectedVolumes(spec).has(mount.name);
 }

@@ -1,6 +1,7 @@
 /**
- * The credential with which a kubelet calls the API server. A new machine has only a bootstrap credential, such as a
- * token. The kubelet uses that to request its own certificate, and keeps the certificate in its kubeconfig.
+ * Obtains the credential with which a kubelet calls the API server. A new machine has only a bootstrap credential, such
+ * as a token. The kubelet uses the bootstrap credential to request a client certificate, and writes a kubeconfig that
+ * refers to the certificate.
  */
 import { X509Certificate } from 'node:crypto';
 import { existsSync } from 'node:fs';
@@ -17,17 +18,21 @@ import type { NodeCertificate } from './node-certificate.ts';
 import { getCertificate } from './renewal.ts';
 
 export interface JoinOptions {
-  /** Written by the kubelet when it joins. */
+  /** The path of the kubelet's kubeconfig. The kubelet writes this file when it joins the cluster. */
   readonly kubeconfig: string;
-  /** Undefined: the kubeconfig must be there. */
+  /** The path of the kubeconfig with the bootstrap credential. If it is undefined, `kubeconfig` must already exist. */
   readonly bootstrapKubeconfig: string | undefined;
   readonly transport: ApiClientOptions['transport'];
-  /** The certificate to ask for. */
+  /** The client certificate to request. */
   readonly certificate: NodeCertificate;
   readonly logger: Logger;
 }
 
-/** Waits until the certificate is approved. @throws OperatingError `INVALID_KUBECONFIG` */
+/**
+ * Returns the kubelet's kubeconfig. If there is no usable one yet, it requests a client certificate with the bootstrap
+ * credential, and waits until the certificate is issued.
+ * @throws OperatingError `INVALID_KUBECONFIG` if a kubeconfig is invalid
+ */
 export async function joinCluster(options: JoinOptions): Promise<KubeconfigOptions> {
   const { kubeconfig, bootstrapKubeconfig, transport, certificate, logger } = options;
   if (bootstrapKubeconfig === undefined) return loadKubeconfig(kubeconfig);
@@ -38,7 +43,7 @@ export async function joinCluster(options: JoinOptions): Promise<KubeconfigOptio
   const client = createApiClient({ server, tls, token, transport, grpcEngine: 'builtin', fieldManager: 'kubelet' });
   const asking = { client, certificate, logger, clock: systemClock, randomness: systemRandomness };
   try {
-    // Only the end of the process ends this wait.
+    // The signal is never aborted, so this call waits until the certificate is issued or the process exits.
     await getCertificate({ ...asking, onRenewed: () => undefined }, new AbortController().signal);
   } finally {
     client.close();
@@ -55,7 +60,10 @@ export async function joinCluster(options: JoinOptions): Promise<KubeconfigOptio
   return loadKubeconfig(kubeconfig);
 }
 
-/** Returns the credential of an earlier start, unless it has expired or can't be read. */
+/**
+ * Returns the kubeconfig that an earlier run has written. Returns undefined if it is missing or unreadable, or if its
+ * certificate has expired.
+ */
 async function goodCredential(kubeconfig: string, logger: Logger): Promise<KubeconfigOptions | undefined> {
   if (!existsSync(kubeconfig)) return undefined;
   try {

@@ -1,4 +1,7 @@
-/** The two certificates of a node: the kubelet's client certificate for the API server, and its serving certificate. */
+/**
+ * Describes the two certificates of a node: the kubelet's client certificate for the API server, and its serving
+ * certificate.
+ */
 import { X509Certificate } from 'node:crypto';
 import { join } from 'node:path';
 import type { KeyPair, Subject } from '@flotilla/base/certificate';
@@ -10,15 +13,15 @@ export interface NodeCertificate {
   readonly signerName: string;
   readonly usages: readonly string[];
   readonly subject: Subject;
-  /** Names and addresses of the server; none for a client. */
+  /** The DNS names and IP addresses of a serving certificate. Empty for a client certificate. */
   readonly hosts: readonly string[];
-  /** The file in which the kubelet keeps the certificate and its key. */
+  /** The file in which the kubelet stores the certificate and its key. */
   readonly file: string;
 }
 
 interface NodeOptions {
   readonly nodeName: string;
-  /** The directory of certificates. */
+  /** The directory in which the kubelet stores its certificates. */
   readonly directory: string;
 }
 
@@ -36,7 +39,10 @@ export function clientCertificate({ nodeName, directory }: NodeOptions): NodeCer
   };
 }
 
-/** @param hosts the names and addresses that the Node object lists */
+/**
+ * Describes the kubelet's serving certificate.
+ * @param hosts the DNS names and IP addresses that the Node object lists
+ */
 export function servingCertificate({ nodeName, directory }: NodeOptions, hosts: readonly string[]): NodeCertificate {
   return {
     signerName: 'kubernetes.io/kubelet-serving',
@@ -47,7 +53,11 @@ export function servingCertificate({ nodeName, directory }: NodeOptions, hosts: 
   };
 }
 
-/** Returns the stored certificate, if it is valid now. @param authorities PEM: the CAs that may have issued it; undefined: any */
+/**
+ * Returns the stored certificate and key if they are currently valid, and otherwise undefined.
+ * @param authorities the PEM certificates of the CAs that may have issued the certificate. If undefined, any issuer is
+ *   accepted.
+ */
 export function keptCertificate(
   { file, subject, hosts }: NodeCertificate,
   { authorities, nowMs }: { readonly authorities: string | undefined; readonly nowMs: number },

@@ -1,4 +1,7 @@
-/** A certificate with its key in one file, as Kubernetes' kubelet keeps them: `kubelet-client-current.pem`. */
+/**
+ * Reads and writes a certificate and its key as one PEM file, such as `kubelet-client-current.pem`, as Kubernetes'
+ * kubelet does.
+ */
 import { mkdirSync, readFileSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { errorCodeOf, writeFileAtomically } from '@flotilla/base';
@@ -6,11 +9,15 @@ import type { KeyPair } from '@flotilla/base/certificate';
 
 export function writePair(file: string, { certificate, key }: KeyPair): void {
   mkdirSync(dirname(file), { recursive: true });
-  // The temporary file holds a private key. With a fixed name, the next write removes the one that a killed process has left.
+  // The temporary file contains a private key. Its name is fixed, so that the next write replaces any copy that a
+  // killed process has left behind.
   writeFileAtomically(file, certificate + key, { temporary: `${file}.tmp` });
 }
 
-/** Undefined where there is no such file. Both parts are the whole file: readers of PEM take the block that they need. */
+/**
+ * Reads a certificate and key from one file, or returns undefined if the file does not exist. Both fields contain the
+ * whole file, because PEM parsers pick the block that they need.
+ */
 export function readPair(file: string): KeyPair | undefined {
   try {
     const text = readFileSync(file, 'utf8');

@@ -1,4 +1,7 @@
-/** The metrics of a certificate that the kubelet rotates. */
+/**
+ * Records the metrics of a certificate that the kubelet rotates: the time until it expires, and the number of failed
+ * renewals.
+ */
 import { X509Certificate } from 'node:crypto';
 import type { Clock } from '@flotilla/base';
 import { type Metrics, buildGauge } from '@flotilla/base/metrics';

@@ -1,7 +1,7 @@
 /**
- * Renews a node's certificate. A kubelet without one requests it at once. It requests the next one after 70 to 90 % of
- * the current one's life, as Kubernetes' kubelet does. The random share keeps nodes that started together from renewing
- * together.
+ * Renews a node's certificate. A kubelet that has no certificate requests one immediately. It requests the next
+ * certificate after 70 to 90 % of the current certificate's lifetime, as Kubernetes' kubelet does. The jitter keeps
+ * nodes that started together from renewing at the same time.
  */
 import { X509Certificate } from 'node:crypto';
 import type { ApiClient } from '@flotilla/api-client';
@@ -19,16 +19,22 @@ export interface RenewalOptions {
   readonly clock: Clock;
   readonly randomness: Randomness;
   readonly logger: Logger;
-  /** Called with each new certificate, which is already stored in its file. */
+  /** Called with each new certificate, after it has been written to its file. */
   onRenewed(pair: KeyPair): void;
-  /** Called after each attempt that has failed. */
+  /** Called after each failed attempt to obtain a certificate. */
   onFailed?(): void;
 }
 
-/** Waits between attempts that failed: an approver that refuses now may be told to agree later. */
+/**
+ * The backoff between failed certificate requests. Denied requests are retried too, because the approver may be
+ * reconfigured later.
+ */
 const retries = { initialMs: 1_000, maxMs: 300_000 };
 
-/** A timer can't wait for a date: the clock may jump, and a laptop may sleep. */
+/**
+ * The interval at which the wall clock is checked while a renewal is not yet due. One long timer would be wrong if the
+ * clock jumps or the machine is suspended.
+ */
 const clockCheckMs = 20_000;
 
 /** Renews the certificate until the signal is aborted. */
@@ -39,7 +45,10 @@ export async function keepRenewed(options: RenewalOptions, signal: AbortSignal):
   }
 }
 
-/** Requests a certificate until one is issued. @returns undefined if the signal was aborted first */
+/**
+ * Requests a certificate, retrying with backoff until one is issued, and writes it to its file.
+ * @returns undefined if the signal is aborted first
+ */
 export async function getCertificate(
   { client, certificate, clock, randomness, logger, onRenewed, onFailed }: Omit<RenewalOptions, 'kept'>,
   signal: AbortSignal,
@@ -63,7 +72,10 @@ export async function getCertificate(
   return undefined;
 }
 
-/** Also ends when the clock has gone back to before the certificate's start. */
+/**
+ * Waits until a certificate is due for renewal. Returns early if the clock is set back to before the start of the
+ * certificate's validity.
+ */
 async function untilDue(
   { certificate }: KeyPair,
   { clock, randomness }: RenewalOptions,
@@ -72,7 +84,8 @@ async function untilDue(
   const { validFrom, validTo } = new X509Certificate(certificate);
   const [fromMs, toMs] = [Date.parse(validFrom), Date.parse(validTo)];
   const dueMs = fromMs + (toMs - fromMs) * (0.7 + 0.2 * randomness.next());
-  // A certificate from a signer whose clock is ahead must not be replaced again and again.
+  // If the signer's clock is ahead, a new certificate is not valid yet. Use the current time as the lower bound then,
+  // or the certificate would be replaced in a loop.
   const earliestMs = Math.min(fromMs, clock.wallMs());
   for (let nowMs = clock.wallMs(); earliestMs <= nowMs && nowMs < dueMs && !signal.aborted; nowMs = clock.wallMs()) {
     await sleep(clock, Math.min(dueMs - nowMs, clockCheckMs), signal);

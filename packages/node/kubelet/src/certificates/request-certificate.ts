@@ -1,4 +1,7 @@
-/** Gets a certificate through the API: makes a request, and waits until somebody has approved it and its signer has signed. */
+/**
+ * Obtains a certificate through the API: it creates a CertificateSigningRequest, and waits until the request is
+ * approved and signed.
+ */
 import { type CertificateSigningRequest, certificateSigningRequests } from '@flotilla/api';
 import { createInformer, type ApiClient } from '@flotilla/api-client';
 import { OperatingError, createTaskGroup } from '@flotilla/base';
@@ -6,16 +9,20 @@ import type { KeyPair } from '@flotilla/base/certificate';
 import type { NodeCertificate } from './node-certificate.ts';
 
 interface Wanted extends Pick<NodeCertificate, 'hosts' | 'signerName' | 'subject' | 'usages'> {
-  /** The private key, as PEM. Default: a new one. */
+  /** The private key in PEM format. Default: a new key is generated. */
   readonly key?: string;
 }
 
-/** @throws ApiError when the request is refused, OperatingError `CERTIFICATE_DENIED`, `CERTIFICATE_REQUEST_GONE`, `ABORTED` */
+/**
+ * Creates a CertificateSigningRequest, and returns the issued certificate with its key.
+ * @throws ApiError if the API server rejects the request
+ * @throws OperatingError `CERTIFICATE_DENIED`, `CERTIFICATE_REQUEST_GONE`, `ABORTED`
+ */
 export async function requestCertificate(client: ApiClient, wanted: Wanted, signal: AbortSignal): Promise<KeyPair> {
   const { signerName, usages, subject, hosts } = wanted;
   const { makeSigningRequest } = await import('@flotilla/base/certificate-signing-request');
   const { request, key } = await makeSigningRequest(subject, hosts, wanted.key);
-  // The server fills in the requester.
+  // The spec omits the requesting user and groups, because the API server fills them in.
   const spec = { request: Buffer.from(request).toString('base64'), signerName, usages };
   const asked: CertificateSigningRequest = {
     apiVersion: certificateSigningRequests.apiVersion,
@@ -28,7 +35,7 @@ export async function requestCertificate(client: ApiClient, wanted: Wanted, sign
   return { certificate: Buffer.from(certificate, 'base64').toString('utf8'), key };
 }
 
-/** The certificate of a request, in base64. */
+/** Waits until a CertificateSigningRequest has been signed, and returns its certificate in base64. */
 async function issued(client: ApiClient, name: string, signal: AbortSignal): Promise<string> {
   const group = createTaskGroup();
   const informer = createInformer(client, certificateSigningRequests, { fieldSelector: `metadata.name=${name}` });

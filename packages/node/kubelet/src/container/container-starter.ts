@@ -1,4 +1,7 @@
-/** Starts the sandbox and the containers of a pod: image pull, CRI calls, postStart hook, and an event for each step. */
+/**
+ * Starts the sandbox and the containers of a pod. It pulls images, makes the CRI calls, runs the postStart hook, and
+ * records an Event for each step.
+ */
 import { missingImageVolumes, runtimeClasses, type Container, type Pod } from '@flotilla/api';
 import type { ApiClient } from '@flotilla/api-client';
 import { OperatingError, errorCodeOf, errorMessageOf } from '@flotilla/base';
@@ -18,7 +21,7 @@ import { withoutSecrets } from '../pod/secret-references.ts';
 import type { ContainerStops } from './container-stops.ts';
 import { type ImagePuller, ensureVolumeImages } from './image-pull.ts';
 
-/** Resolves to undefined after a failure, which is recorded as an event. */
+/** Starts a pod's sandbox. On failure, it records an Event and resolves to undefined. */
 export type StartSandbox = (pod: Pod, attempt: number, signal: AbortSignal) => Promise<SandboxView | undefined>;
 
 export interface SandboxStarterOptions {
@@ -27,7 +30,7 @@ export interface SandboxStarterOptions {
   readonly configs: RuntimeConfigs;
   readonly recordEvent: RecordPodEvent;
   readonly allowedUnsafeSysctls: readonly string[];
-  /** Resolves once the NetworkPolicies that may apply to the pod are in force. */
+  /** Resolves once the NetworkPolicies that may apply to the pod are being enforced. */
   readonly awaitPolicies: (pod: Pod, signal: AbortSignal) => Promise<void>;
 }
 
@@ -38,7 +41,8 @@ export function sandboxStarter(options: SandboxStarterOptions): StartSandbox {
 
   return async (pod, attempt, signal) => {
     try {
-      // The pod may have been admitted under another allow list.
+      // Check the sysctls again, because the kubelet may have been restarted with a different allow list since the pod
+      // was admitted.
       const forbidden = findForbiddenSysctl(pod, options.allowedUnsafeSysctls);
       if (forbidden !== undefined) throw new OperatingError('SANDBOX_CONFIG', forbidden);
       await awaitPolicies(pod, signal);
@@ -55,7 +59,10 @@ export function sandboxStarter(options: SandboxStarterOptions): StartSandbox {
   };
 }
 
-/** `retry`: the container cannot start now, and the value is its waiting state. */
+/**
+ * Creates and starts a container. If the container cannot start now, the result's `retry` holds the waiting state to
+ * report.
+ */
 export type StartContainer = (request: StartRequest) => Promise<'started' | { readonly retry: Waiting }>;
 
 interface StartRequest extends ContainerStart {
@@ -68,21 +75,24 @@ interface StartRequest extends ContainerStart {
 export interface ContainerStarterOptions {
   readonly runtime: RuntimeService;
   readonly configs: RuntimeConfigs;
-  /** For containers, which may also run host programs. */
+  /**
+   * Pulls the images of containers. Unlike `volumePuller`, it may let a container run host programs instead of an
+   * image.
+   */
   readonly puller: ImagePuller;
   readonly volumePuller: ImagePuller;
   readonly logs: Pick<PodLogs, 'link'>;
   readonly stops: ContainerStops;
   readonly runHook: RunHook;
   readonly recordEvent: RecordPodEvent;
-  /** Returns a warning for each of the container's ports that a Service already holds on the host. */
+  /** Returns a warning for each of the container's ports on which a Service already listens on the host. */
   portClashes(pod: Pod, container: Container): readonly string[];
 }
 
-/** A hook that never returns must not block a pod forever. */
+/** The timeout of a postStart hook, so that a hook that never returns cannot block a pod forever. */
 const postStartTimeoutMs = 300_000;
 
-/** Error code → waiting reason of a container that could not be created. */
+/** Maps the error code of a failed container creation to the container's waiting reason. */
 const createFailures: Readonly<Record<string, string>> = {
   CONTAINER_CONFIG: 'CreateContainerConfigError',
   INVALID_CONTAINER: 'CreateContainerError',
@@ -93,7 +103,10 @@ const createFailures: Readonly<Record<string, string>> = {
 export function containerStarter(options: ContainerStarterOptions): StartContainer {
   const { runtime, configs, puller, volumePuller, stops, runHook, recordEvent, portClashes } = options;
 
-  /** Resolves to the container's ID, or to the reason why it cannot be created now. */
+  /**
+   * Pulls the images and creates the container. Resolves to the container's ID, or to the reason why it cannot be
+   * created now.
+   */
   const create = async (request: StartRequest): Promise<string | { readonly retry: Waiting }> => {
     const { pod, container, sandbox, signal } = request;
     const sandboxConfig = configs.forSandbox(pod, sandbox.attempt);
@@ -120,7 +133,10 @@ export function containerStarter(options: ContainerStarterOptions): StartContain
     }
   };
 
-  /** A container whose postStart hook fails is stopped; the restart policy decides what happens next. */
+  /**
+   * Runs a container's postStart hook. If the hook fails, the container is stopped, and the restart policy decides what
+   * happens next.
+   */
   const runPostStart = async (
     { pod, container, sandbox, signal }: StartRequest,
     containerId: string,
@@ -147,7 +163,8 @@ export function containerStarter(options: ContainerStarterOptions): StartContain
       await runtime.startContainer({ container_id: created });
     } catch (thrown) {
       const error = withoutSecrets(thrown, container);
-      // The runtime reports the container as exited, so the restart policy decides what happens next.
+      // A failed start counts as started, because the runtime reports the container as exited and the restart policy
+      // then applies.
       if (errorCodeOf(error) !== 'CONTAINER_START_FAILED') throw error;
       recordEvent(pod, { type: 'Warning', reason: 'Failed', message: `Error: ${errorMessageOf(error)}` });
       return 'started';

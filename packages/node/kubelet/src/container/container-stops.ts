@@ -1,6 +1,7 @@
 /**
- * The only way to stop a container: an event, the preStop hook, SIGTERM, SIGKILL. The hook and SIGTERM share the grace
- * period. A container that is asked to stop twice is stopped once, by the earlier deadline.
+ * Stops containers gracefully, and is the kubelet's only code path for that. It records an Event, runs the preStop
+ * hook, and then sends SIGTERM and SIGKILL. The hook and SIGTERM share the grace period. Two requests to stop the same
+ * container are merged, and the earlier deadline applies.
  */
 import type { Container, Pod } from '@flotilla/api';
 import { errorMessageOf, type Clock, type Logger } from '@flotilla/base';
@@ -19,7 +20,10 @@ export interface StopRequest {
 }
 
 export interface ContainerStops {
-  /** Resolves when the container has exited, or the signal is aborted. @throws OperatingError `CONTAINER_STOP_FAILED` */
+  /**
+   * Stops a container. Resolves when the container has exited or the signal is aborted.
+   * @throws OperatingError `CONTAINER_STOP_FAILED` if the container survives SIGKILL
+   */
   stop(request: StopRequest): Promise<void>;
   isStopping(containerId: string): boolean;
   /** Shortens the remaining grace period of all stopping containers to at most this many seconds. */
@@ -39,10 +43,16 @@ interface Stop {
   shorten(graceSeconds: number): void;
 }
 
-/** The time that a container still gets when its hook has used up the grace period, as in Kubernetes. */
+/**
+ * The time between SIGTERM and SIGKILL that a container still gets if its preStop hook has used up the grace period, as
+ * in Kubernetes.
+ */
 const minGraceSeconds = 2;
 
-/** @param signal cancels the wait; containers that were not signaled by then keep running. */
+/**
+ * Creates the object that stops containers and tracks the stops in progress.
+ * @param signal cancels all waits. Containers that have not been sent their stop signal by then keep running.
+ */
 export function createContainerStops(options: ContainerStopsOptions, signal: AbortSignal): ContainerStops {
   const inProgress = new Map<string, Stop>();
   return {
@@ -72,7 +82,7 @@ function beginStop(options: ContainerStopsOptions, request: StopRequest, signal:
   const shortened = new AbortController();
   let { graceSeconds } = request;
   let deadlineMs = clock.monotonicMs() + graceSeconds * 1000;
-  /** Once the runtime was asked to stop the container, it enforces the deadline. */
+  /** True once `stopContainer` has been called. From then on, the runtime enforces the deadline. */
   let isSignaled = false;
   const stopContainer = (timeout: number): Promise<void> => {
     isSignaled = true;

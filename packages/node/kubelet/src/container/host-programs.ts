@@ -1,9 +1,10 @@
 /**
- * Decides which containers run the host's programs instead of an image: those with the image `none`, and with
- * `--image-fallback` those whose image is unavailable.
+ * Decides which containers run the host's programs instead of an image. These are the containers with the image `none`
+ * and, with `--image-fallback`, those whose image is unavailable.
  *
- * Such a container reads the host's /usr and /opt with the kubelet's rights, much as through a hostPath volume. Pod
- * Security admission cannot know that, so the kubelet refuses it in a namespace that enforces `baseline` or `restricted`.
+ * Such a container can read the host's /usr and /opt with the kubelet's permissions, much like through a hostPath
+ * volume. Pod Security admission cannot detect that, so the kubelet refuses to run such a container in a namespace that
+ * enforces `baseline` or `restricted`.
  */
 import type { Pod } from '@flotilla/api';
 import type { ApiClient } from '@flotilla/api-client';
@@ -20,11 +21,14 @@ export interface HostProgramOptions {
   readonly recordEvent: RecordPodEvent;
 }
 
-/** Adds host programs to the puller of one pod. */
+/** Wraps the image puller of one pod, so that its containers can run host programs instead of an image. */
 export function withHostPrograms(puller: ImagePuller, options: HostProgramOptions): ImagePuller {
   const { runtime, imageFallback, client, recordEvent } = options;
   if (runtime.hasProgram === undefined) return puller;
-  /** As with admission, a label that is added later does not affect the pod. */
+  /**
+   * True once the pod has passed the Pod Security check. As with admission, a label that is added to the namespace
+   * later does not affect the pod.
+   */
   let isAllowed = false;
 
   const useHost = async ({ pod, signal }: ImageRequest): Promise<ImageOutcome> => {
@@ -53,7 +57,7 @@ export function withHostPrograms(puller: ImagePuller, options: HostProgramOption
   };
 }
 
-/** Why the pod must not see the host's files; undefined if it may. */
+/** Returns the reason why the pod must not access the host's files, or undefined if it may. */
 async function refusalOf(client: ApiClient, pod: Pod, signal: AbortSignal): Promise<string | undefined> {
   try {
     const level = await readEnforcedLevel(client, pod, signal);

@@ -22,38 +22,40 @@ export interface ImageRequest {
   readonly pod: Pod;
   readonly container: Container;
   readonly sandboxConfig: PodSandboxConfig;
-  /** True if the container can do without its image, so that a failure needs no event. */
+  /** True if the container can fall back to a host program. A failed pull then records no Event. */
   readonly isOptional?: boolean;
   readonly signal: AbortSignal;
 }
 
 export type ImageOutcome =
-  /** `image` is absent for `hostImage`. */
+  /** The image is ready to use. `image` is absent if the container runs host programs (`hostImage`). */
   | { readonly imageRef: string; readonly image?: Image | undefined }
-  /** The image is unavailable for now. */
+  /** The image is currently unavailable. `retry` is the container's waiting state. */
   | { readonly retry: Waiting };
 
-/** The images of one pod. */
+/** Makes sure that the images of one pod are present, and pulls them if needed. */
 export interface ImagePuller {
   ensure(request: ImageRequest): Promise<ImageOutcome>;
 }
 
 export interface ImagePullerOptions {
-  /** Undefined for a runtime without images. */
+  /** The runtime's image service. Undefined for a runtime without images. */
   readonly images: ImageService | undefined;
-  /** Undefined if the cluster shares no images. */
+  /** Looks up the images that are shared through the API server. Undefined if the cluster shares no images. */
   readonly sharedImages: SharedImages | undefined;
-  /** Reads the pod's `imagePullSecrets`. */
+  /** The API client, which is used to read the pod's `imagePullSecrets`. */
   readonly client: ApiClient;
   readonly targets: TargetChecks;
   readonly recordEvent: RecordPodEvent;
   readonly clock: Clock;
 }
 
-/** The pull back-off: 10 s, 20 s, … 5 min. */
+/** The backoff after a failed pull starts at 10 s and doubles up to 5 min. */
 const initialDelayMs = 10_000;
 const maxDelayMs = 300_000;
-/** For this long a pod shows why the pull failed. After that it shows the back-off. */
+/**
+ * How long a container's status shows the error of a failed pull (ErrImagePull) before it changes to ImagePullBackOff.
+ */
 const reasonShownMs = 5_000;
 
 interface PullRequest extends ImageRequest {
@@ -66,7 +68,7 @@ interface FailedPull {
   readonly retry: Waiting;
 }
 
-/** Error code → waiting reason. */
+/** Maps the error code of a failed image inspection to the container's waiting reason. */
 const inspectFailures: Readonly<Record<string, string>> = {
   IMAGE_NAME_INVALID: 'InvalidImageName',
   IMAGE_PULL_FAILED: 'ImageInspectError',
@@ -78,10 +80,13 @@ const noImages =
 
 export function createImagePuller(options: ImagePullerOptions): ImagePuller {
   const { images, sharedImages, recordEvent, clock } = options;
-  /** The last failed pull of each image name or shared digest; the next pull of that image waits for `delayMs`. */
+  /**
+   * The last failed pull for each namespace and image name or shared digest. The next pull of that image is delayed by
+   * `delayMs`.
+   */
   const failures = new Map<string, FailedPull>();
 
-  /** Records the failure as events, unless the container does without its image. */
+  /** Returns the outcome of a failed pull, and records Events for it unless the image is optional. */
   const fail = ({ pod, isOptional = false }: ImageRequest, retry: Waiting, event: EventDraft): ImageOutcome => {
     if (isOptional) return { retry };
     recordEvent(pod, event);
@@ -104,7 +109,8 @@ export function createImagePuller(options: ImagePullerOptions): ImagePuller {
 
   const pull = async (request: PullRequest): Promise<ImageOutcome> => {
     const { image = '' } = request.container;
-    // Wrong credentials in one namespace must not delay the pulls of another.
+    // The backoff key includes the namespace, so that wrong credentials in one namespace do not delay the pulls of
+    // another.
     const key = `${request.pod.metadata.namespace} ${request.shared?.digest ?? image}`;
     const failed = failures.get(key);
     const sinceMs = clock.monotonicMs() - (failed?.failedAtMs ?? 0);
@@ -145,7 +151,8 @@ export function createImagePuller(options: ImagePullerOptions): ImagePuller {
         const event = { type: 'Warning', reason: 'InspectFailed', message } as const;
         return fail(request, { reason, message }, event);
       }
-      // A shared image counts as loaded on every node, whatever the policy says.
+      // A shared image ignores the pull policy, as if it had been loaded on every node: it is pulled only if the node
+      // lacks that exact image.
       if (present && (shared ? present.id === shared.id : policy !== 'Always')) {
         const message = `Container image "${image}" already present on machine`;
         recordEvent(request.pod, { type: 'Normal', reason: 'Pulled', message });
@@ -159,7 +166,10 @@ export function createImagePuller(options: ImagePullerOptions): ImagePuller {
   };
 }
 
-/** Pulls the image volumes that a container mounts. @returns their image IDs by volume name */
+/**
+ * Pulls the images of the image volumes that a container mounts.
+ * @returns the image IDs by volume name, or the waiting state if an image is unavailable
+ */
 export async function ensureVolumeImages(
   puller: ImagePuller,
   request: ImageRequest,
@@ -179,7 +189,10 @@ export async function ensureVolumeImages(
   return { volumeImages };
 }
 
-/** A registry or a runtime may quote the credentials that it rejects. */
+/**
+ * Returns a copy of a pull error with the credentials redacted, because a registry or a runtime may quote the
+ * credentials that it rejects.
+ */
 function withoutCredentials(error: unknown, auth: AuthConfig): OperatingError {
   const { username, password, identity_token: identityToken, registry_token: registryToken } = auth;
   const message = redact(errorMessageOf(error), [
@@ -191,10 +204,13 @@ function withoutCredentials(error: unknown, auth: AuthConfig): OperatingError {
   return new OperatingError(errorCodeOf(error) ?? 'IMAGE_PULL_FAILED', message);
 }
 
-/** The keys of the two Secret types that hold a Docker config. */
+/** The data keys under which the two Secret types for Docker configs store the config. */
 const dockerConfigKeys = ['.dockerconfigjson', '.dockercfg'];
 
-/** A missing or malformed Secret only causes an event: the image may not need it. */
+/**
+ * Reads the credentials in a pod's `imagePullSecrets`. A missing or malformed Secret only causes an Event, because the
+ * pull may succeed without it.
+ */
 async function readPullSecrets(
   { client, recordEvent }: ImagePullerOptions,
   pod: Pod,
@@ -220,7 +236,7 @@ async function readPullSecrets(
   return found;
 }
 
-/** Tries each matching credential until the registry accepts one. */
+/** Pulls an image and returns its reference. It tries each matching credential until the registry accepts one. */
 async function pullWith(options: ImagePullerOptions, service: ImageService, request: PullRequest): Promise<string> {
   const { sharedImages } = options;
   const { container, sandboxConfig, signal } = request;

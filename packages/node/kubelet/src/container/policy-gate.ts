@@ -1,15 +1,22 @@
-/** After a boot the kernel has no rules, so a pod that started before the proxy had written them would escape its NetworkPolicies. */
+/**
+ * Delays the start of pods until the node's proxy has loaded the NetworkPolicies. After a boot the kernel has no rules,
+ * so a pod that started earlier would not be restricted by its NetworkPolicies.
+ */
 import { existsSync } from 'node:fs';
 import type { Pod } from '@flotilla/api';
 import { type Clock, OperatingError, sleep } from '@flotilla/base';
 
 const pollMs = 100;
-/** After this time the pod gets an event, and its start is tried again. */
+/**
+ * How long a pod waits for the NetworkPolicies to be loaded. After this time the pod gets an Event, and its start is
+ * retried.
+ */
 const timeoutMs = 30_000;
 
 /**
- * Returns a function that resolves once a pod's sandbox may start, and rejects with `POLICIES_NOT_LOADED` if that takes long.
- * @param file the file that the proxy creates when it has loaded the policies; undefined if no pod shall wait
+ * Returns a function that resolves once a pod's sandbox may start. That function rejects with `POLICIES_NOT_LOADED`
+ * after `timeoutMs`.
+ * @param file the file that the proxy creates when it has loaded the policies. If undefined, pods never wait.
  */
 export function createPolicyGate(file: string | undefined, clock: Clock) {
   return async (pod: Pod, signal: AbortSignal): Promise<void> => {

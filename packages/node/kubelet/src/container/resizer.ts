@@ -1,6 +1,7 @@
 /**
- * In-place resize of one pod's containers, after a write to `pods/resize`. A resize that does not fit on the node stays
- * pending, and a pod condition says so. One that needs a container restart is left to the caller.
+ * Resizes the containers of one pod in place, after a write to `pods/resize`. A resize that does not fit on the node
+ * stays pending, which a pod condition reports. If a resize needs a container restart, the caller must restart the
+ * container.
  */
 import { type Container, type Pod, type ResourceRequirements, deepEqual, quantityUnits } from '@flotilla/api';
 import { errorMessageOf } from '@flotilla/base';
@@ -14,16 +15,19 @@ import type { ResizeCondition } from '../status/pod-status.ts';
 export interface ResizerOptions {
   readonly runtime: RuntimeService;
   readonly stats: StatsService;
-  /** Why the pod's new resources do not fit on the node; undefined if they do. */
+  /** Returns the reason why the pod's new resources do not fit on the node, or undefined if they do. */
   rejectionOf(pod: Pod): PodFailure | undefined;
 }
 
 export interface Resizer {
-  /** @returns the containers that must be restarted to be resized */
+  /**
+   * Applies the pod's resource changes to its running containers.
+   * @returns the containers that must be restarted to be resized
+   */
   run(pod: Pod, view: PodView): Promise<readonly ContainerView[]>;
   /** Returns a container's current resources. */
   resourcesOf(view: ContainerView): ResourceRequirements;
-  /** Why the resize has not been applied yet. */
+  /** The pod condition that explains why a resize has not been applied yet. Undefined if no resize is outstanding. */
   readonly condition: ResizeCondition | undefined;
 }
 
@@ -31,14 +35,14 @@ const resizable = ['cpu', 'memory'] as const;
 type Resizable = (typeof resizable)[number];
 
 export function createResizer(options: ResizerOptions): Resizer {
-  /** Container id → its resources since the last resize. */
+  /** Maps the ID of each resized container to the resources that were last applied to it. */
   const resized = new Map<string, ResourceRequirements>();
   let condition: ResizeCondition | undefined;
 
   const resourcesOf = ({ id, createdFrom }: ContainerView): ResourceRequirements =>
     resized.get(id) ?? createdFrom?.resources ?? {};
 
-  /** Returns the reason if the resize fails. */
+  /** Resizes one container. Returns an error message on failure, and undefined on success. */
   const resize = async (view: ContainerView, { resources = {} }: Container): Promise<string | undefined> => {
     const [before, after] = [resourcesOf(view).limits?.['memory'], resources.limits?.['memory']];
     if (after !== undefined && quantityUnits(after) < quantityUnits(before ?? after)) {

@@ -1,4 +1,7 @@
-/** Looks up which digest an administrator has shared under an image's name (docs/machines.md). */
+/**
+ * Looks up the digest of the image that an administrator has shared with all nodes under a given name
+ * (docs/machines.md).
+ */
 import { type Pod, configMaps } from '@flotilla/api';
 import { type ApiClient, unlessNotFound } from '@flotilla/api-client';
 import { OperatingError, errorMessageOf, timeoutSignal } from '@flotilla/base';
@@ -7,7 +10,10 @@ import { type SharedImage, formatImageName, parseImageName, parseSharedImages, s
 import { isStatic } from '../pod/pod-source.ts';
 
 export interface SharedImages {
-  /** Undefined for an image that is not shared. @throws OperatingError `IMAGE_NAME_INVALID`, `IMAGE_PULL_FAILED` */
+  /**
+   * Returns the shared image with the given name, or undefined if the image is not shared.
+   * @throws OperatingError `IMAGE_NAME_INVALID`, `IMAGE_PULL_FAILED`
+   */
   find(image: string, pod: Pod, signal: AbortSignal): Promise<SharedImage | undefined>;
   servers(): Promise<ImageServers>;
 }
@@ -20,9 +26,14 @@ export async function readSharedImages(client: ApiClient, stop?: AbortSignal): P
   return parseSharedImages((await unlessNotFound(client.resource(configMaps).get(sharedImagesMap, { signal })))?.data);
 }
 
-/** The list is read for each container, so that a reloaded tag takes effect at once. */
+/**
+ * Creates the lookup for shared images. It reads the list again for each container, so that a newly loaded version of a
+ * tag takes effect immediately.
+ */
 export function createSharedImages(client: ApiClient, servers: SharedImages['servers']): SharedImages {
-  /** Serves while the API server does not, so that containers still restart. */
+  /**
+   * The last list that was read. It is used while the API server is unavailable, so that containers can still restart.
+   */
   let known: readonly SharedImage[] | undefined;
   return {
     servers,
@@ -31,7 +42,8 @@ export function createSharedImages(client: ApiClient, servers: SharedImages['ser
       try {
         known = await readSharedImages(client, stop);
       } catch (error) {
-        // A registry may have something else under the same name.
+        // Without any list, fail instead of pulling from a registry, which may have a different image under the same
+        // name.
         if (known === undefined && !isStatic(pod)) {
           throw new OperatingError('IMAGE_PULL_FAILED', `failed to list the shared images: ${errorMessageOf(error)}`, {
             cause: error,

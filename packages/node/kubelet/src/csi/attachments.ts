@@ -1,6 +1,7 @@
 /**
- * The kubelet's half of attaching. It lists a volume in the Node's `volumesInUse` before it looks at `volumesAttached`, and until
- * the volume is unstaged. The controller does the reverse, so a mounted volume is never detached.
+ * Implements the kubelet's part of volume attachment. The kubelet adds a volume to the Node's `volumesInUse` before it
+ * checks `volumesAttached`, and removes it only after the volume is unstaged. The attach/detach controller uses the
+ * opposite order, so a mounted volume is never detached.
  */
 import { type Node, deepEqual, nodes, volumeAttachments } from '@flotilla/api';
 import type { ApiClient } from '@flotilla/api-client';
@@ -11,13 +12,14 @@ import type { VolumeRecords } from './volume-records.ts';
 
 export interface Attachments {
   /**
-   * Call it once the volume has a record.
-   * @returns the `publish_context` @throws OperatingError `MOUNT_FAILED` if the volume is not attached within some seconds
+   * Reports the volume as in use, and waits until it is attached to the node. The volume must already be in `records`.
+   * @returns the `publish_context`
+   * @throws OperatingError `MOUNT_FAILED` if the volume is not attached within some seconds
    */
   waitFor(volume: VolumeId, signal: AbortSignal): Promise<Readonly<Record<string, string>>>;
-  /** Writes `volumesInUse` as the records have it. */
+  /** Sets the Node's `volumesInUse` to the recorded volumes that need attachment. */
   reportInUse(): Promise<Node>;
-  /** Repairs `volumesInUse` after a failed write, or in a new Node. */
+  /** Runs a loop that corrects the Node's `volumesInUse` after a write has failed or the Node has been recreated. */
   run(): Promise<void>;
 }
 
@@ -27,12 +29,18 @@ export interface AttachmentOptions {
   readonly records: VolumeRecords;
   readonly clock: Clock;
   readonly logger: Logger;
-  /** The kubelet's own. A write that a pod had aborted could overtake the next one. */
+  /**
+   * The kubelet's shutdown signal. Writes to the Node do not use a pod's signal, because an aborted write could still
+   * be applied after the next write.
+   */
   readonly signal: AbortSignal;
   currentNode(): Node | undefined;
 }
 
-/** After these pauses the pod gets an event, and its worker tries again. */
+/**
+ * The delays between the checks of whether a volume is attached. After the last one, the pod gets an Event and its
+ * worker retries.
+ */
 const pausesMs = [100, 200, 400, 800, 1500, 2000, 2000, 2000, 2000, 2000, 2000];
 const repairMs = 10_000;
 

@@ -1,4 +1,4 @@
-/** The calls to a driver about one volume of one pod. Each reads its Secret anew. */
+/** Makes the CSI calls to a driver for one volume of one pod. Each call reads its Secret again. */
 import { type CSIDriverSpec, type FsStats, type Pod, type SecretReference, timestamp } from '@flotilla/api';
 import type { ApiClient } from '@flotilla/api-client';
 import { clampInteger } from '@flotilla/wire';
@@ -11,14 +11,14 @@ import { type VolumeSpec, buildVolumeCapability, podInfoVolumeContext } from './
 export interface VolumeCall {
   readonly client: ApiClient;
   readonly driver: DriverClient;
-  /** The spec of the CSIDriver; empty if there is none. */
+  /** The spec of the driver's CSIDriver object. Empty if that object does not exist. */
   readonly settings: CSIDriverSpec;
   readonly pod: Pod;
   readonly spec: VolumeSpec;
   readonly targetPath: string;
-  /** Undefined if the volume is not staged. */
+  /** The path at which the volume is staged. Undefined for a volume that does not use staging. */
   readonly stagingPath: string | undefined;
-  /** Ends waits and API requests, but no call to the driver. */
+  /** Aborts waits and API requests, but not calls to the driver. */
   readonly signal: AbortSignal;
 }
 
@@ -49,7 +49,8 @@ export async function publishVolume(call: VolumeCall, publishContext: Strings, t
     volume_capability: await capabilityFor(call, await groupForDriver(call)),
     readonly: spec.readOnly,
     secrets: { ...(await readSecret(call, spec.publishSecret)), ...(areTokensSecret && tokenEntry) },
-    // These come last, so that the attributes of an inline volume can't pose as another pod.
+    // The pod info and tokens come last, so that the attributes of an inline volume cannot override them to impersonate
+    // another pod.
     volume_context: {
       ...spec.attributes,
       ...(settings.podInfoOnMount === true && podInfoVolumeContext(pod, spec)),
@@ -72,7 +73,9 @@ export async function expandVolume(call: VolumeCall, bytes: number): Promise<voi
   await driver.call('NodeExpandVolume', request);
 }
 
-/** Undefined if the driver has no statistics. */
+/**
+ * Returns a volume's usage as reported by the driver, or undefined if the driver does not support volume statistics.
+ */
 export async function readVolumeStats(
   { driver, spec, targetPath }: VolumeCall,
   nowMs: number,
@@ -92,7 +95,7 @@ export async function readVolumeStats(
   };
 }
 
-/** The pod's `fsGroup`, if the driver applies it in place of the kubelet. */
+/** Returns the pod's `fsGroup` if the driver applies it instead of the kubelet, and otherwise undefined. */
 export async function groupForDriver({ driver, pod }: VolumeCall): Promise<number | undefined> {
   return (await driver.supports('VOLUME_MOUNT_GROUP')) ? pod.spec.securityContext?.fsGroup : undefined;
 }

@@ -1,4 +1,7 @@
-/** Calls to a plugin's Unix socket. As in Kubernetes each call has its own connection, so a driver may restart at any time. */
+/**
+ * Makes gRPC calls to a plugin's Unix socket. As in Kubernetes, each call opens a new connection, so a driver may
+ * restart at any time.
+ */
 import { OperatingError, errorMessageOf, redact } from '@flotilla/base';
 import {
   type CallOptions,
@@ -20,14 +23,20 @@ type RequestOf<M extends Method> = Parameters<NodeClient[M]>[0];
 type ResponseOf<M extends Method> = Awaited<ReturnType<NodeClient[M]>>;
 
 export interface DriverClient {
-  /** @throws OperatingError `CSI_CALL_FAILED`, whose cause is the RpcError */
+  /**
+   * Calls a method of the driver's CSI Node service.
+   * @throws OperatingError `CSI_CALL_FAILED`, whose cause is the RpcError
+   */
   call<M extends Method>(method: M, request: RequestOf<M>): Promise<ResponseOf<M>>;
   supports(capability: Capability): Promise<boolean>;
 }
 
 /** Kubernetes' timeout for each call to a driver. */
 const callTimeoutMs = 120_000;
-/** Go's servers disconnect a client that pings more often than every 5 minutes. */
+/**
+ * The interval of keepalive pings. It is long because Go's gRPC servers disconnect a client that pings more often than
+ * every 5 minutes.
+ */
 const keepaliveMs = 600_000;
 
 export async function withService<T extends ServiceTable, R>(
@@ -43,7 +52,11 @@ export async function withService<T extends ServiceTable, R>(
   }
 }
 
-/** @param signal the kubelet's own. No pod cancels a call: the driver might finish it after the call that undoes it. */
+/**
+ * Creates a client for the CSI driver that listens on `socket`.
+ * @param signal the kubelet's shutdown signal. A pod's signal must not cancel a call, because the driver might still
+ *   complete that call after the later call that undoes it.
+ */
 export function createDriverClient(socket: string, signal: AbortSignal): DriverClient {
   let capabilities: ReadonlySet<number | null | undefined> | undefined;
   const call = <M extends Method>(method: M, request: RequestOf<M>): Promise<ResponseOf<M>> =>
@@ -52,7 +65,8 @@ export function createDriverClient(socket: string, signal: AbortSignal): DriverC
       return send(request, { signal, timeoutMs: callTimeoutMs });
     }).catch((error: unknown) => {
       const code = Object.entries(StatusCode).find(([, status]) => isRpcError(error, status))?.[0] ?? 'UNKNOWN';
-      // A driver may quote the Secret that it was given. The cause is logged too, so it gets the same message.
+      // Redact the Secret's values, which a driver may quote in its error. The error's cause is logged too, so it gets
+      // the same redacted message.
       const { secrets } = request as { readonly secrets?: Readonly<Record<string, string>> | null };
       const message = redact(errorMessageOf(error), Object.values(secrets ?? {}));
       const cause = isRpcError(error) ? new RpcError(error.status, message) : error;
@@ -71,7 +85,7 @@ export function failedWith(error: unknown, statuses: readonly (keyof typeof Stat
   return error instanceof OperatingError && statuses.some((name) => isRpcError(error.cause, StatusCode[name]));
 }
 
-/** True if the failed call may have taken effect, or may still take it. */
+/** Returns true if a failed call may have taken effect in the driver anyway, or may still do so. */
 export function isUncertain(error: unknown): boolean {
   return failedWith(error, ['CANCELLED', 'DEADLINE_EXCEEDED', 'UNAVAILABLE', 'RESOURCE_EXHAUSTED', 'ABORTED']);
 }

@@ -1,6 +1,6 @@
 /**
- * The node's half of growing a volume. The driver's resizer grows the PersistentVolume and marks the claim `NodeResizePending`;
- * the kubelet then grows the file system, and writes the new capacity to the claim's status.
+ * Implements the node's part of volume expansion. The driver's resizer expands the PersistentVolume and marks the claim
+ * `NodeResizePending`. The kubelet then expands the filesystem, and writes the new capacity to the claim's status.
  */
 import { type PersistentVolumeClaim, persistentVolumeClaims, quantityUnits, timestamp } from '@flotilla/api';
 import { type Clock, OperatingError, errorMessageOf } from '@flotilla/base';
@@ -22,18 +22,22 @@ export function claimCapacityOf({ status }: PersistentVolumeClaim): number {
   return quantityUnits(status?.capacity?.['storage'] ?? '0');
 }
 
-/** @returns the new size in bytes; undefined if there was nothing to do */
+/**
+ * Expands a volume on this node if an expansion is pending.
+ * @returns the new size in bytes, or undefined if there was nothing to do
+ */
 export async function expandIfPending(call: VolumeCall, expansion: Expansion): Promise<number | undefined> {
   const { claim, persistentVolume, knownBytes } = expansion;
   const { allocatedResources, allocatedResourceStatuses } = claim.status ?? {};
   const volumeSize = persistentVolume.spec.capacity?.['storage'] ?? '0';
   if (quantityUnits(volumeSize) <= knownBytes || !(await call.driver.supports('EXPAND_VOLUME'))) return undefined;
-  // Older resizers write neither of the two fields.
+  // Older resizers set neither `allocatedResources` nor `allocatedResourceStatuses`.
   const size = allocatedResources?.['storage'] ?? volumeSize;
   const state = allocatedResourceStatuses?.['storage'];
   const bytes = quantityUnits(size);
   if (claimCapacityOf(claim) >= bytes) {
-    // Another node has finished the claim, but each node must expand its own mount of a shared volume.
+    // Another node has already updated the claim's capacity, but each node must still expand its own mount of a shared
+    // volume.
     const isNeeded =
       bytes > knownBytes &&
       call.spec.accessModes.includes('ReadWriteMany') &&
@@ -55,7 +59,7 @@ async function expandClaim(call: VolumeCall, { claim, clock }: Expansion, size: 
   const { client, signal } = call;
   const hasState = claim.status?.allocatedResourceStatuses !== undefined;
   let current = claim;
-  /** Fails if the resizer has written meanwhile. */
+  /** Patches the claim's status. Fails with a conflict if the resizer has changed the claim in the meantime. */
   const write = async (state: string | null, more: ClaimStatus = {}): Promise<void> => {
     const { namespace, name, resourceVersion } = current.metadata;
     const status = { ...(hasState && { allocatedResourceStatuses: { storage: state } }), ...more };

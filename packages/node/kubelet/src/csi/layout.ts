@@ -1,4 +1,7 @@
-/** The paths that the kubelet shares with drivers. They are Kubernetes' own, because the drivers' manifests mount them. */
+/**
+ * Defines the paths that the kubelet shares with CSI drivers. They are the same as in Kubernetes, because the drivers'
+ * manifests mount them.
+ */
 import { createHash } from 'node:crypto';
 import { join } from 'node:path';
 import { csiMountsName } from '../volume/csi-volumes.ts';
@@ -12,7 +15,10 @@ export interface VolumeId {
   readonly handle: string;
 }
 
-/** The directory of the volume records, which is the kubelet's alone. It exists once a pod has had a CSI volume. */
+/**
+ * Returns the directory of the volume records, which is not shared with drivers. It exists only once a pod has used a
+ * CSI volume.
+ */
 export function csiRecordsIn(dataDirectory: string): string {
   return join(dataDirectory, 'csi-volumes');
 }
@@ -21,7 +27,7 @@ export function sha256(text: string): string {
   return createHash('sha256').update(text).digest('hex');
 }
 
-/** The name of a volume in the status of a Node. */
+/** Returns the name under which a volume is listed in a Node's status. */
 export function uniqueVolumeName({ driver, handle }: VolumeId): string {
   return `kubernetes.io/csi/${driver}^${handle}`;
 }
@@ -30,7 +36,10 @@ export function stagingPathOf(directory: string, { driver, handle }: VolumeId): 
   return join(directory, 'plugins/kubernetes.io/csi', driver, sha256(handle), 'globalmount');
 }
 
-/** @param name that of the PersistentVolume, or of an inline volume in its pod */
+/**
+ * Returns the path at which a volume is published for a pod.
+ * @param name the name of the PersistentVolume, or the name of an inline volume in its pod
+ */
 export function targetPathOf(
   directory: string,
   { uid, name }: { readonly uid: string; readonly name: string },

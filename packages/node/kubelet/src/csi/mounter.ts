@@ -21,7 +21,11 @@ import type { VolumeRecord, VolumeRecords } from './volume-records.ts';
 import { takesGroup } from './volume-spec.ts';
 
 export interface Mounter {
-  /** @param name the volume's name in the pod @returns the `publish_context` */
+  /**
+   * Waits for the volume's attachment, and then stages and publishes the volume.
+   * @param name the volume's name in the pod
+   * @returns the `publish_context`
+   */
   mount(call: VolumeCall, name: string, tokens: PodTokens): Promise<Readonly<Record<string, string>>>;
   unmount(record: VolumeRecord): Promise<void>;
 }
@@ -34,10 +38,16 @@ export interface MounterOptions {
 }
 
 export function createMounter({ records, attachments, plugins, runtime }: MounterOptions): Mounter {
-  /** The staging paths that this process has staged. A new kubelet stages again, because the machine may have rebooted. */
+  /**
+   * The paths at which this process has staged volumes. A restarted kubelet stages its volumes again, because the
+   * machine may have rebooted.
+   */
   const staged = new Set<string>();
 
-  /** Records a step before it is taken, and takes the record back if the step has certainly failed. */
+  /**
+   * Writes the record `after` and then runs the step. If the step has definitely failed, it restores the record
+   * `before`.
+   */
   const attempt = async (before: VolumeRecord, after: VolumeRecord, step: () => Promise<void>): Promise<void> => {
     records.set(after);
     try {
@@ -124,7 +134,10 @@ async function applyGroup(call: VolumeCall, { fileOwners }: MounterOptions['runt
   });
 }
 
-/** Also removes up to `parents` directories above it, while they are empty. Throws if the path is still mounted or has files. */
+/**
+ * Removes an empty mount point, and up to `parents` directories above it if they are empty too. Throws if the path is
+ * still mounted or contains files.
+ */
 function removeMountPoint(path: string, parents: number): void {
   const remove = (directory: string, tolerated: readonly string[]): void => {
     try {

@@ -1,6 +1,7 @@
 /**
- * CSI on demand. Until a driver shows up, a node loads none of the other code in this folder, creates no directory, watches
- * nothing and has no CSINode. A driver shows up as a pod that mounts the plugin registry, or by creating that directory.
+ * Loads CSI support on demand. Until a driver appears, the node loads no other code from this folder, creates no
+ * directories, watches nothing and has no CSINode. A driver appears when a pod mounts the plugin registry directory, or
+ * when that directory is created.
  */
 import { existsSync, mkdirSync } from 'node:fs';
 import { basename, join, resolve } from 'node:path';

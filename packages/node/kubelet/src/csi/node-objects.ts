@@ -1,12 +1,12 @@
-/** A node's drivers in the API: its CSINode, and labels and annotations of the Node. */
+/** Publishes a node's CSI drivers in the API: in its CSINode, and in labels and annotations of the Node. */
 import { type CSINode, type CSINodeDriver, type Node, csiNodes, deepEqual, nodes } from '@flotilla/api';
 import { type ApiClient, unlessNotFound } from '@flotilla/api-client';
 
-/** A driver's answer to `NodeGetInfo`. */
+/** A CSI driver's name and its response to `NodeGetInfo`. */
 export interface DriverInfo {
   readonly name: string;
   readonly nodeId: string;
-  /** 0 for no limit. */
+  /** The maximum number of the driver's volumes on this node. 0 means no limit. */
   readonly maxVolumes: number;
   readonly topology: Readonly<Record<string, string>>;
 }
@@ -18,7 +18,10 @@ export interface NodeDrivers {
 
 const maxInt32 = 2 ** 31 - 1;
 
-/** Topology labels stay when their driver goes, as in Kubernetes. */
+/**
+ * Writes the list of drivers to the CSINode, and their node IDs and topology labels to the Node. As in Kubernetes,
+ * topology labels are not removed when their driver is.
+ */
 export async function writeDrivers(
   client: ApiClient,
   { node, drivers }: NodeDrivers,
@@ -32,7 +35,8 @@ export async function writeDrivers(
       'volumes.kubernetes.io/controller-managed-attach-detach': 'true',
     },
   };
-  // The CSINode comes first: the attacher needs the node's id as soon as the annotation lets attachments be made.
+  // Write the CSINode first, because the attacher needs the node ID from it as soon as the Node's annotation enables
+  // attachments.
   await writeCsiNode(client, { node, drivers }, signal);
   const patch = { type: 'application/merge-patch+json', body: { metadata } } as const;
   await client.resource(nodes).patch({ name: node.metadata.name }, patch, { signal });
@@ -54,9 +58,10 @@ async function writeCsiNode(client: ApiClient, { node, drivers }: NodeDrivers, s
   }
   const update = ({ metadata }: CSINode, list: readonly CSINodeDriver[]): Promise<CSINode> =>
     resource.update({ ...known, metadata: { ...metadata, ownerReferences }, spec: { drivers: list } }, { signal });
-  // Kubernetes sends null for an empty list.
+  // `drivers` can be null, because Kubernetes' API server sends null for an empty list.
   const before: readonly CSINodeDriver[] = known.spec.drivers ?? [];
-  // An entry is immutable, so one that has changed is removed first.
+  // The driver entries of a CSINode are immutable, so a changed entry is removed in one update and added again in the
+  // next.
   const kept = before.filter((old) => entries.some((entry) => deepEqual(comparable(entry), comparable(old))));
   const current = kept.length < before.length ? await update(known, kept) : known;
   if (kept.length < entries.length || current.metadata.ownerReferences?.[0]?.uid !== uid)

@@ -1,6 +1,7 @@
 /**
- * Registers the drivers whose sockets appear in the plugin registry: `GetInfo`, `NodeGetInfo`, the CSINode, and then
- * `NotifyRegistrationStatus`. A driver stays registered until its socket is removed or replaced.
+ * Registers the CSI drivers whose sockets appear in the plugin registry directory. For each socket it calls `GetInfo`
+ * and `NodeGetInfo`, updates the CSINode, and calls `NotifyRegistrationStatus`. A driver stays registered until its
+ * socket is removed or replaced.
  */
 import { type FSWatcher, existsSync, readdirSync, statSync, watch } from 'node:fs';
 import { join } from 'node:path';
@@ -21,7 +22,10 @@ import { type DriverClient, createDriverClient, withService } from './driver-cli
 import { type DriverInfo, writeDrivers } from './node-objects.ts';
 
 export interface PluginRegistry {
-  /** Waits for the first scan. @throws OperatingError `CSI_DRIVER_MISSING` */
+  /**
+   * Returns the client of a registered driver, after waiting for the first scan of the registry directory.
+   * @throws OperatingError `CSI_DRIVER_MISSING` if no such driver is registered
+   */
   driver(name: string): Promise<DriverClient>;
   run(signal: AbortSignal): Promise<void>;
 }
@@ -31,13 +35,13 @@ export interface PluginRegistryOptions {
   readonly client: ApiClient;
   readonly clock: Clock;
   readonly logger: Logger;
-  /** Undefined until the Node is registered. */
+  /** Returns the kubelet's Node, or undefined until the Node is registered. */
   currentNode(): Node | undefined;
 }
 
 interface Socket {
   readonly path: string;
-  /** Differs for a new socket at the same path. */
+  /** Identifies the socket file. It changes when a new socket is created at the same path. */
   readonly id: string;
 }
 
@@ -45,7 +49,7 @@ interface Plugin {
   readonly socket: Socket;
   readonly client: DriverClient;
   readonly info: DriverInfo;
-  /** When `NodeGetInfo` is due again, by the monotonic clock. */
+  /** The monotonic time at which `NodeGetInfo` should be called again. */
   readonly askAtMs: number;
 }
 
@@ -54,9 +58,11 @@ const registrationTimeoutMs = 10_000;
 
 export function createPluginRegistry(options: PluginRegistryOptions): PluginRegistry {
   const { directory, client, clock, logger, currentNode } = options;
-  /** The newest comes last. During an upgrade a driver may have two sockets. */
+  /** The registered plugins, oldest first. During an upgrade, one driver may have two sockets. */
   let plugins: readonly Plugin[] = [];
-  /** The drivers as last written to the API. */
+  /**
+   * The Node's UID and the list of drivers that were last written to the API, to skip writes that would change nothing.
+   */
   let written: unknown;
   let markScanned: () => void = () => undefined;
   const scanned = new Promise<void>((resolve) => {
@@ -72,7 +78,10 @@ export function createPluginRegistry(options: PluginRegistryOptions): PluginRegi
     written = wanted;
   };
 
-  /** Returns true if every socket is registered. */
+  /**
+   * Registers new sockets in the directory and drops the plugins whose sockets were removed. Returns true if every
+   * socket is registered.
+   */
   const scan = async (node: Node, signal: AbortSignal): Promise<boolean> => {
     const sockets = socketsIn(directory);
     plugins = plugins.filter(({ socket }) => sockets.some(({ id }) => id === socket.id));
@@ -135,7 +144,10 @@ export function createPluginRegistry(options: PluginRegistryOptions): PluginRegi
   };
 }
 
-/** Without a watch, the periodic scan finds the sockets. */
+/**
+ * Watches the plugin registry directory. Returns undefined if that fails, in which case the periodic scan still finds
+ * new sockets.
+ */
 function tryWatch({ directory, logger }: PluginRegistryOptions, changed: () => void): FSWatcher | undefined {
   try {
     return watch(directory, changed).on('error', changed);
@@ -198,7 +210,10 @@ async function describe(
   };
 }
 
-/** The kubelet's calls to one plugin: its registration, the outcome of that, and later updates of its description. */
+/**
+ * Returns the functions that call a plugin: `greet` registers it, `notify` sends it the result of the registration, and
+ * `update` refreshes its `NodeGetInfo`.
+ */
 function pluginProtocol(options: PluginRegistryOptions) {
   const { clock, logger } = options;
   const warn = (socket: Socket, error: unknown): void =>
@@ -209,7 +224,7 @@ function pluginProtocol(options: PluginRegistryOptions) {
       return plugin.NotifyRegistrationStatus(status, { signal, timeoutMs: registrationTimeoutMs });
     });
 
-  /** Returns undefined for a plugin that can't be registered now. */
+  /** Queries and validates the plugin at a new socket. Returns undefined if the plugin cannot be registered now. */
   const greet = async (socket: Socket, node: Node, signal: AbortSignal): Promise<Plugin | undefined> => {
     try {
       const limits = { signal, timeoutMs: registrationTimeoutMs };

@@ -1,6 +1,6 @@
 /**
- * The CSI volumes of a node. Pod workers drive it: there is no loop of its own that mounts or unmounts. At most one operation
- * runs on a volume at a time, as CSI demands.
+ * Manages the CSI volumes of a node. It has no reconcile loop: pod workers call it to mount and unmount volumes. At
+ * most one operation runs on a volume at a time, as CSI requires.
  */
 import { dirname, join } from 'node:path';
 import { type Node, type Pod, type VolumeStats, csiDrivers } from '@flotilla/api';
@@ -32,7 +32,7 @@ import { type VolumeRecord, type VolumeRecords, openVolumeRecords } from './volu
 import { type VolumeSpec, checkLifecycle, buildVolumeSpec } from './volume-spec.ts';
 
 export interface CsiOptions {
-  /** The absolute path that drivers know as the kubelet's directory. */
+  /** The absolute path that CSI drivers are configured with as the kubelet directory. */
   readonly directory: string;
   readonly recordsDirectory: string;
   readonly nodeName: string;
@@ -42,7 +42,7 @@ export interface CsiOptions {
   readonly group: TaskGroup;
   readonly clock: Clock;
   readonly logger: Logger;
-  /** Undefined until the Node is registered. */
+  /** Returns the kubelet's Node, or undefined until the Node is registered. */
   currentNode(): Node | undefined;
 }
 
@@ -50,7 +50,7 @@ export interface CsiOptions {
 interface Mounted {
   readonly publishContext: Readonly<Record<string, string>>;
   readonly tokens: PodTokens;
-  /** See `Expansion`. */
+  /** The claim's capacity in bytes when this node last mounted or expanded the volume. */
   knownBytes: number;
   stats: VolumeStats | undefined;
 }
@@ -79,9 +79,12 @@ interface ManagerOptions extends CsiOptions {
 class VolumeManager implements CsiVolumes {
   readonly #options: ManagerOptions;
   readonly #exclusively = createKeyedLock();
-  /** Keyed by target path. */
+  /** The volumes that this process has mounted, keyed by target path. */
   readonly #mounted = new Map<string, Mounted>();
-  /** The refreshes in progress, by the pod's uid. `next` is a version of the pod that came meanwhile. */
+  /**
+   * The volume refreshes in progress, keyed by pod UID. `next` is a newer version of the pod that arrived during the
+   * refresh.
+   */
   readonly #refreshes = new Map<string, { readonly abort: AbortController; next: Pod | undefined }>();
 
   constructor(options: ManagerOptions) {
@@ -160,7 +163,8 @@ class VolumeManager implements CsiVolumes {
       ...all.map(({ targetPath }) => targetPath),
       ...all.flatMap(({ stagingPath }) => stagingPath ?? []),
     ]) {
-      // The mount of a stopped FUSE driver can't be examined, but its parent can.
+      // Unmount everything below the parent directory, because the mount point itself cannot be inspected if its FUSE
+      // driver has stopped.
       await unmountBelow(dirname(path));
     }
   }
@@ -173,7 +177,10 @@ class VolumeManager implements CsiVolumes {
     return targetPathOf(this.#options.directory, { uid: podIdentityOf(pod).uid, name });
   }
 
-  /** Rejects once the signal is aborted: an operation that has waited for the lock must not follow the pod's teardown. */
+  /**
+   * Collects the arguments for the driver calls of one volume. Rejects if the signal is aborted, so that an operation
+   * that was waiting for the volume's lock does not run after the pod's teardown.
+   */
   async #callOf(pod: Pod, spec: VolumeSpec, signal: AbortSignal): Promise<VolumeCall> {
     const { client, plugins, directory } = this.#options;
     const driver = await plugins.driver(spec.driver);
@@ -196,7 +203,10 @@ class VolumeManager implements CsiVolumes {
     return mounted;
   }
 
-  /** Never rejects: a failure is an event, and the next refresh tries again. */
+  /**
+   * Refreshes one volume of a pod: it remounts, republishes or expands the volume as needed, and reads its statistics.
+   * Never rejects: a failure is recorded as an Event, and the next refresh retries.
+   */
   async #refresh(pod: Pod, record: VolumeRecord, signal: AbortSignal): Promise<void> {
     const { client, recordEvent } = this.#options;
     const volume = pod.spec.volumes?.find(({ name }) => name === record.name);
@@ -217,7 +227,9 @@ class VolumeManager implements CsiVolumes {
     }
   }
 
-  /** A volume that fails to grow is still usable, so the pod only gets an event. */
+  /**
+   * Expands a volume if an expansion is pending. A failure only causes an Event, because the volume is still usable.
+   */
   async #expand(call: VolumeCall, { bound }: CsiVolume, mounted: Mounted): Promise<void> {
     if (!bound) return;
     const { nodeName, clock, recordEvent } = this.#options;

@@ -1,6 +1,7 @@
 /**
- * A file for each CSI volume of each pod, with all that is needed to tear it down after the pod and its PersistentVolume are
- * gone. A step is recorded before the driver is called, so a record may claim too much but never too little.
+ * Stores one file for each CSI volume of each pod, with everything that is needed to tear the volume down after the pod
+ * and the PersistentVolume have been deleted. Each step is recorded before the driver is called, so a record may list a
+ * step that did not happen, but never misses one that did.
  */
 import { existsSync, readdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
@@ -13,10 +14,12 @@ export interface VolumeRecord extends VolumeId {
   readonly uid: string;
   /** The volume's name in the pod. */
   readonly name: string;
-  /** Identifies the record. */
+  /** The path at which the volume is published for the pod. It is the record's key. */
   readonly targetPath: string;
   readonly needsAttachment: boolean;
-  /** Set if the volume may be staged. */
+  /**
+   * The volume's staging path. It is set before staging starts, so the volume is possibly, but not certainly, staged.
+   */
   readonly stagingPath?: string | undefined;
   readonly mayBePublished: boolean;
 }
@@ -33,7 +36,8 @@ export function openVolumeRecords(directory: string): VolumeRecords {
   const records = new Map<string, VolumeRecord>();
   for (const name of existsSync(directory) ? readdirSync(directory) : []) {
     const record = name.endsWith('.json') ? readJson(join(directory, name), isVolumeRecord) : undefined;
-    // A file that a power loss has damaged describes mounts that are gone too.
+    // An unreadable file can be deleted. It was damaged by a power loss, which also removed the mounts that it
+    // described.
     if (record) records.set(record.targetPath, record);
     else rmSync(join(directory, name), { force: true });
   }
@@ -51,7 +55,7 @@ export function openVolumeRecords(directory: string): VolumeRecords {
   };
 }
 
-/** Checks only the shape, because we wrote the file. */
+/** Checks a parsed volume record only superficially, because the kubelet itself wrote the file. */
 function isVolumeRecord(value: unknown): value is VolumeRecord {
   return isRecord(value) && typeof value['targetPath'] === 'string';
 }

@@ -6,7 +6,7 @@ import { podIdentityOf } from '../pod/pod-identity.ts';
 import type { CsiVolume } from '../volume/csi-volumes.ts';
 import { type VolumeId, sha256 } from './layout.ts';
 
-/** An inline volume and a PersistentVolume in one shape. */
+/** A common representation of an inline CSI volume and a CSI PersistentVolume. */
 export interface VolumeSpec extends VolumeId {
   readonly lifecycle: 'Persistent' | 'Ephemeral';
   /** The name of the PersistentVolume, or of the inline volume. */
@@ -21,7 +21,10 @@ export interface VolumeSpec extends VolumeId {
   readonly expandSecret?: SecretReference | undefined;
 }
 
-/** @throws OperatingError `VOLUME_UNSUPPORTED` */
+/**
+ * Builds the `VolumeSpec` of an inline CSI volume or a bound claim.
+ * @throws OperatingError `VOLUME_UNSUPPORTED` if the PersistentVolume is not a CSI volume, or is a block volume
+ */
 export function buildVolumeSpec(pod: Pod, { volume, bound }: CsiVolume): VolumeSpec {
   const { uid, namespace } = podIdentityOf(pod);
   if (volume.csi) {
@@ -49,7 +52,8 @@ export function buildVolumeSpec(pod: Pod, { volume, bound }: CsiVolume): VolumeS
     };
   }
   const { metadata, spec } = bound?.persistentVolume ?? {};
-  if (!metadata || !spec?.csi) throw new OperatingError('VOLUME_UNSUPPORTED', 'it is no longer a CSI volume');
+  if (!metadata || !spec?.csi)
+    throw new OperatingError('VOLUME_UNSUPPORTED', 'the PersistentVolume is no longer a CSI volume');
   if (spec.volumeMode === 'Block') throw new OperatingError('VOLUME_UNSUPPORTED', 'volumeMode Block is not supported');
   return {
     lifecycle: 'Persistent',
@@ -57,7 +61,7 @@ export function buildVolumeSpec(pod: Pod, { volume, bound }: CsiVolume): VolumeS
     driver: spec.csi.driver,
     handle: spec.csi.volumeHandle,
     fsType: spec.csi.fsType ?? '',
-    // The PersistentVolume's own `readOnly` is for the attacher.
+    // Use the pod's `readOnly` here. The PersistentVolume's own `readOnly` applies only to attaching.
     readOnly: volume.persistentVolumeClaim?.readOnly === true,
     accessModes: spec.accessModes ?? [],
     mountOptions: spec.mountOptions ?? [],
@@ -68,7 +72,11 @@ export function buildVolumeSpec(pod: Pod, { volume, bound }: CsiVolume): VolumeS
   };
 }
 
-/** @param settings empty for a driver without a CSIDriver @throws OperatingError `VOLUME_UNSUPPORTED` */
+/**
+ * Checks that the driver supports the volume's lifecycle mode (Persistent or Ephemeral).
+ * @param settings the spec of the CSIDriver object, or empty if there is none
+ * @throws OperatingError `VOLUME_UNSUPPORTED` if the mode is not supported
+ */
 export function checkLifecycle({ driver, lifecycle }: VolumeSpec, settings: CSIDriverSpec): void {
   if ((settings.volumeLifecycleModes ?? ['Persistent']).includes(lifecycle)) return;
   const message = `volume mode "${lifecycle}" not supported by driver ${driver}: a CSIDriver must list it in volumeLifecycleModes`;
@@ -76,13 +84,13 @@ export function checkLifecycle({ driver, lifecycle }: VolumeSpec, settings: CSID
 }
 
 export interface CapabilityOptions {
-  /** The driver has the capability `SINGLE_NODE_MULTI_WRITER`. */
+  /** True if the driver has the capability `SINGLE_NODE_MULTI_WRITER`. */
   readonly countsWriters: boolean;
   /** The `fsGroup` that the driver applies. */
   readonly group?: number | undefined;
 }
 
-/** Only the first access mode counts. */
+/** Builds the CSI `VolumeCapability` of a volume. Only the first access mode is used. */
 export function buildVolumeCapability(
   { fsType, mountOptions, accessModes }: VolumeSpec,
   { countsWriters, group }: CapabilityOptions,
@@ -100,7 +108,7 @@ export function buildVolumeCapability(
   };
 }
 
-/** The volume context of `podInfoOnMount`. */
+/** Returns the volume context entries that describe the pod, for drivers with `podInfoOnMount`. */
 export function podInfoVolumeContext(pod: Pod, { lifecycle }: VolumeSpec): Readonly<Record<string, string>> {
   const { name, namespace, uid } = podIdentityOf(pod);
   return {

@@ -1,20 +1,23 @@
-/** The devices that containers hold, and the checkpoint from which the next kubelet knows them. */
+/**
+ * Tracks which devices are allocated to which containers, and stores that in a checkpoint file that survives kubelet
+ * restarts.
+ */
 import type { Pod } from '@flotilla/api';
 import { isRecord, writeFileAtomically } from '@flotilla/base';
 import { readJson } from '@flotilla/linux';
 import { isSidecar } from '../pod/pod-spec.ts';
 import type { ContainerEdits } from './container-edits.ts';
 
-/** The devices of one resource that one container holds until its pod has terminated. */
+/** The devices of one resource that are allocated to one container, until its pod has terminated. */
 export interface Allocation {
   readonly podUid: string;
   readonly container: string;
   readonly resource: string;
   readonly ids: readonly string[];
-  /** The plugin's answer to `Allocate`, which also applies to the container's restarts. */
+  /** The plugin's response to `Allocate`. It is reused when the container restarts. */
   readonly edits: ContainerEdits;
   readonly needsPreStart: boolean;
-  /** The boot in which the plugin last vouched for the devices. */
+  /** The ID of the boot during which the plugin last allocated these devices or reported them as healthy. */
   readonly bootId: string;
 }
 
@@ -30,20 +33,26 @@ export function readCheckpoint(file: string): Checkpoint {
   return readJson(file, isCheckpoint) ?? { resources: [], allocations: [] };
 }
 
-/** The file is synced: if a power loss emptied it, containers would start without their devices. */
+/**
+ * Writes the checkpoint atomically and with fsync. If a power loss left the file empty, containers would start without
+ * their devices.
+ */
 export function writeCheckpoint(file: string, checkpoint: Checkpoint): void {
   writeFileAtomically(file, JSON.stringify(checkpoint), { flush: true });
 }
 
 interface Candidates {
-  /** Held by init containers of the pod that have ended. The container gets these first. */
+  /**
+   * The devices that are allocated only to the pod's init containers, which exit before the next container starts. They
+   * are used first.
+   */
   readonly reusable: readonly string[];
   readonly free: readonly string[];
 }
 
 /**
- * The devices that the pod's next container may get.
- * @param allocations all allocations of the resource
+ * Returns the healthy devices that can be allocated to the pod's next container.
+ * @param allocations all existing allocations of the resource
  */
 export function findCandidates(pod: Pod, healthy: readonly string[], allocations: readonly Allocation[]): Candidates {
   const initNames = (pod.spec.initContainers ?? []).filter((one) => !isSidecar(one)).map(({ name }) => name);

@@ -1,6 +1,7 @@
 /**
- * Resolves the devices of the Container Device Interface, for a runtime that does not read the machine's CDI specs itself. A spec's
- * variables, device nodes and bind mounts fit into CRI. A device that needs more, such as a hook, is refused.
+ * Resolves Container Device Interface (CDI) devices for a runtime that does not read the machine's CDI specs itself.
+ * The environment variables, device nodes and bind mounts of a spec can be expressed in CRI. A device that needs
+ * anything else, such as a hook, is rejected.
  */
 import { existsSync, readFileSync, readdirSync, statSync } from 'node:fs';
 import { join } from 'node:path';
@@ -9,7 +10,10 @@ import type { Device, Mount } from '@flotilla/cri';
 import { parse } from 'yaml';
 import { type ContainerEdits, mergeEdits, noEdits } from './container-edits.ts';
 
-/** A device of an earlier directory overrides one of the same name in a later one. */
+/**
+ * The directories that contain CDI specs. A device in an earlier directory overrides a device of the same name in a
+ * later directory.
+ */
 const specDirectories = ['/var/run/cdi', '/etc/cdi'];
 /** Plugins that predate `cdi_devices` list their devices in annotations with this prefix. */
 const annotationPrefix = 'cdi.k8s.io/';
@@ -17,13 +21,19 @@ const annotationPrefix = 'cdi.k8s.io/';
 type Fields = Readonly<Record<string, unknown>>;
 
 interface Specs {
-  /** In the order of their precedence. */
+  /** The parsed CDI specs, highest precedence first. */
   readonly specs: readonly Fields[];
-  /** Why files could not be read. They matter only if a device is missing. */
+  /**
+   * An error message for each spec file that could not be read. They are reported only if a requested device is not
+   * found.
+   */
   readonly problems: readonly string[];
 }
 
-/** Returns the edits with those of their CDI devices in place of the names. @throws OperatingError `CDI_FAILED` */
+/**
+ * Replaces the CDI device names in `edits` with the variables, device nodes and mounts that their specs define.
+ * @throws OperatingError `CDI_FAILED` if a device is unknown or needs an unsupported feature
+ */
 export function resolveCdiDevices(edits: ContainerEdits, directories = specDirectories): ContainerEdits {
   const annotated = Object.entries(edits.annotations).flatMap(([key, names]) =>
     key.startsWith(annotationPrefix) ? names.split(',') : [],
@@ -31,7 +41,7 @@ export function resolveCdiDevices(edits: ContainerEdits, directories = specDirec
   const names = [...new Set([...edits.cdiDevices, ...annotated])];
   if (names.length === 0) return edits;
   const specs = readSpecs(directories);
-  // As in a runtime, the edits of a spec override the plugin's own.
+  // The edits from CDI specs come first and so override the plugin's own edits, as they do in a container runtime.
   return mergeEdits([...names.flatMap((name) => editsOfDevice(name, specs)), { ...edits, cdiDevices: [] }]);
 }
 
@@ -52,7 +62,7 @@ function readSpecs(directories: readonly string[]): Specs {
   return { specs, problems };
 }
 
-/** The edits of the device itself, and those that its spec makes for any of its devices. */
+/** Returns the container edits of a CDI device: its own edits, and those that its spec applies for all its devices. */
 function editsOfDevice(name: string, { specs, problems }: Specs): readonly ContainerEdits[] {
   for (const spec of specs) {
     const device = recordsIn(spec['devices']).find((one) => `${String(spec['kind'])}=${String(one['name'])}` === name);
@@ -79,13 +89,16 @@ function toEdits(device: string, { env, deviceNodes, mounts, ...others }: Fields
     ...noEdits,
     variables: Object.fromEntries(variables),
     devices: recordsIn(deviceNodes).map(
-      (node) => toDevice(node) ?? refuse(`a node ${String(node['path'])} that the machine does not have`),
+      (node) => toDevice(node) ?? refuse(`a device node ${String(node['path'])} that does not exist on the machine`),
     ),
     mounts: recordsIn(mounts).map((mount) => toMount(mount) ?? refuse(`a mount of the type ${String(mount['type'])}`)),
   };
 }
 
-/** Undefined unless the machine has a node with all that the spec says about it: CRI can only pass on an existing node. */
+/**
+ * Converts a CDI device node to a CRI device. Returns undefined unless the machine has a device node with the specified
+ * numbers, owner and mode, because CRI can only pass an existing node through.
+ */
 function toDevice(node: Fields): Device | undefined {
   const [path = '', hostPath = path] = stringsIn([node['path'], node['hostPath']]);
   const found = statSync(hostPath, { throwIfNoEntry: false });
@@ -98,7 +111,7 @@ function toDevice(node: Fields): Device | undefined {
   return { container_path: path, host_path: hostPath, permissions: stringsIn([permissions])[0] ?? 'rwm' };
 }
 
-/** Undefined for anything but a bind mount. */
+/** Converts a CDI mount to a CRI mount. Returns undefined if it is not a bind mount. */
 function toMount({ hostPath, containerPath, type = 'bind', options }: Fields): Mount | undefined {
   if (!['bind', 'none', ''].includes(String(type))) return undefined;
   const readonly = stringsIn(options).some((option) => option === 'ro' || option === 'rro');

@@ -1,4 +1,4 @@
-/** The changes that devices make to a container's config. */
+/** Defines, merges and applies the changes that devices make to a container's config. */
 import { resolve } from 'node:path';
 import type { ContainerConfig, Device, Mount } from '@flotilla/cri';
 
@@ -7,13 +7,16 @@ export interface ContainerEdits {
   readonly mounts: readonly Mount[];
   readonly devices: readonly Device[];
   readonly annotations: Readonly<Record<string, string>>;
-  /** Names such as `vendor.com/gpu=0`. */
+  /** The names of CDI devices, such as `vendor.com/gpu=0`. */
   readonly cdiDevices: readonly string[];
 }
 
 export const noEdits: ContainerEdits = { variables: {}, mounts: [], devices: [], annotations: {}, cdiDevices: [] };
 
-/** As in Kubernetes, the first of several edits of one variable or path counts. */
+/**
+ * Merges several sets of container edits. If more than one sets the same variable or path, the first wins, as in
+ * Kubernetes.
+ */
 export function mergeEdits(all: readonly ContainerEdits[]): ContainerEdits {
   const lastFirst = all.toReversed();
   return {
@@ -25,7 +28,10 @@ export function mergeEdits(all: readonly ContainerEdits[]): ContainerEdits {
   };
 }
 
-/** Applies all edits but the variables, which the container's arguments may refer to. The pod's own mounts take precedence. */
+/**
+ * Applies device edits to a container's config. The pod's own mounts take precedence. Environment variables are not
+ * applied here: the caller adds them earlier, because the container's arguments may refer to them.
+ */
 export function applyEdits(config: ContainerConfig, edits: ContainerEdits): ContainerConfig {
   if (edits === noEdits) return config;
   const depthOf = ({ container_path: path }: Mount): number => path.split('/').filter(Boolean).length;

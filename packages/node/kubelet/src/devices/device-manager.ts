@@ -1,8 +1,9 @@
 /**
- * Gives containers the devices of device plugins, and counts them for the node's status.
+ * Allocates the devices of device plugins to containers, and counts the devices for the node's status.
  *
- * A pod gets its devices before its first container starts, and keeps them until it has terminated. The checkpoint has an allocation
- * before any container uses it, so no kubelet gives a device away twice. While devices are missing, the container waits.
+ * A pod's devices are allocated before its first container starts, and stay allocated until the pod has terminated.
+ * Each allocation is written to the checkpoint before any container uses it, so a restarted kubelet never allocates a
+ * device twice. A container waits while its devices are unavailable.
  */
 import { type Container, type Pod, type ResourceList, canonicalQuantity, quantityUnits } from '@flotilla/api';
 import { OperatingError, errorMessageOf, unlessAborted } from '@flotilla/base';
@@ -17,11 +18,19 @@ import type { DevicePlugin } from './plugin-protocol.ts';
 import { type PluginRegistry, type PluginRegistryOptions, createPluginRegistry } from './plugin-registry.ts';
 
 export interface DeviceManager extends Pick<PluginRegistry, 'listen' | 'close'> {
-  /** All devices, and the healthy ones, of each resource that a plugin has ever registered. */
+  /**
+   * Returns the number of all devices (`capacity`) and of healthy devices (`allocatable`) for each resource that a
+   * plugin has ever registered.
+   */
   counts(): { readonly capacity: ResourceList; readonly allocatable: ResourceList };
-  /** Prepares the devices for one start of a container. @throws OperatingError `CONTAINER_CONFIG` */
+  /**
+   * Allocates and prepares the devices for one start of a container, and returns the changes to its config.
+   * @throws OperatingError `CONTAINER_CONFIG` if the devices are unavailable or the plugin fails
+   */
   prepare(pod: Pod, container: Container, signal: AbortSignal): Promise<ContainerEdits>;
-  /** Frees the devices of pods whose containers no longer run. */
+  /**
+   * Frees the devices of the pods for which `isChosen` returns true. The containers of those pods must have stopped.
+   */
   release(isChosen: (podUid: string) => boolean): void;
 }
 
@@ -29,11 +38,11 @@ export interface DeviceManagerOptions extends Omit<PluginRegistryOptions, 'chang
   readonly checkpointFile: string;
   /** True if the runtime resolves CDI devices itself. */
   readonly injectsCdiDevices: boolean;
-  /** Called when the counts may have changed. */
+  /** Called when the number of devices or of healthy devices may have changed. */
   changed(): void;
 }
 
-/** One container's need of one resource. */
+/** One container's request for a number of devices of one resource. */
 interface DeviceRequest {
   readonly pod: Pod;
   readonly container: string;
@@ -47,7 +56,10 @@ export function createDeviceManager(options: DeviceManagerOptions): DeviceManage
   const withLock = createKeyedLock();
   let state = readCheckpoint(checkpointFile);
 
-  /** For changes that the next kubelet would make again, and that a full disk must not hold up. */
+  /**
+   * Updates the state, and only logs a failure to write the checkpoint. It is for changes that a restarted kubelet
+   * would make again, and that a full disk must not block.
+   */
   const change = (next: Checkpoint): void => {
     state = next;
     try {
@@ -71,7 +83,8 @@ export function createDeviceManager(options: DeviceManagerOptions): DeviceManage
       const known = held.find((one) => one.podUid === podIdentityOf(pod).uid && one.container === container);
       if (known?.bootId === readBootId()) return known;
       const next = known ? confirmAfterBoot(plugins, known) : await allocate(plugins, request, held);
-      // The pod may have released its devices meanwhile.
+      // Do not save the allocation if the signal is aborted, because the pod's devices may have been released in the
+      // meantime.
       signal.throwIfAborted();
       const saved = { ...state, allocations: [...state.allocations.filter((one) => one !== known), next] };
       writeCheckpoint(checkpointFile, saved);
@@ -114,7 +127,10 @@ export function createDeviceManager(options: DeviceManagerOptions): DeviceManage
   };
 }
 
-/** In the order in which the containers start, so that later ones can reuse the devices of init containers. */
+/**
+ * Returns a pod's device requests in the order in which its containers start, so that later containers can reuse the
+ * devices of init containers.
+ */
 function listRequests(pod: Pod, resources: readonly string[]): readonly Omit<DeviceRequest, 'signal'>[] {
   return allContainers(pod).flatMap(({ name: container, resources: own }) =>
     resources
@@ -123,7 +139,10 @@ function listRequests(pod: Pod, resources: readonly string[]): readonly Omit<Dev
   );
 }
 
-/** @param held all allocations of the resource */
+/**
+ * Chooses the devices for a request and calls the plugin's `Allocate`.
+ * @param held all existing allocations of the resource
+ */
 async function allocate(
   plugins: PluginRegistry,
   request: DeviceRequest,
@@ -146,7 +165,10 @@ async function allocate(
   return { podUid: podIdentityOf(pod).uid, container, resource, ids, edits, needsPreStart, bootId: readBootId() };
 }
 
-/** After a boot, a device may have no driver yet. Its plugin lists it as healthy once it works. */
+/**
+ * Revalidates an allocation from before a reboot, and throws unless the plugin reports all its devices as healthy.
+ * Right after a boot, a device's driver may not be loaded yet.
+ */
 function confirmAfterBoot(plugins: PluginRegistry, allocation: Allocation): Allocation {
   const { resource, ids } = allocation;
   const missing = ids.filter((id) => plugins.devicesOf(resource).get(id) !== true);

@@ -1,4 +1,7 @@
-/** The kubelet's side of the device plugin API: it serves `Register`, and calls the plugins. Loaded when the first plugin connects. */
+/**
+ * Implements the kubelet's side of the device plugin API: it serves `Register`, and calls the plugins. This module is
+ * loaded only when the first plugin connects.
+ */
 import { join } from 'node:path';
 import { isExtended } from '@flotilla/api';
 import { type Logger, errorMessageOf } from '@flotilla/base';
@@ -15,12 +18,15 @@ import {
 import { devicePluginService, deviceRegistrationService } from '@flotilla/wire/device-plugin';
 import type { ContainerEdits } from './container-edits.ts';
 
-/** A registered plugin. Its methods reject with an RpcError. */
+/** The client of a registered device plugin. Its methods reject with an RpcError on failure. */
 export interface DevicePlugin {
   readonly needsPreStart: boolean;
-  /** Yields the health of all devices by their IDs, at first and after each change. The connection is closed when it ends. */
+  /**
+   * Yields a map from device ID to health, once initially and again after each change. The connection to the plugin is
+   * closed when the iteration ends.
+   */
   watch(signal: AbortSignal): AsyncIterable<ReadonlyMap<string, boolean>>;
-  /** The devices that the plugin would choose. Empty if it has no preferences. */
+  /** Returns the IDs of the devices that the plugin prefers to allocate, or an empty list if it has no preference. */
   prefer(choice: DeviceChoice, signal: AbortSignal): Promise<readonly string[]>;
   allocate(ids: readonly string[], signal: AbortSignal): Promise<ContainerEdits>;
   preStart(ids: readonly string[], signal: AbortSignal): Promise<void>;
@@ -36,15 +42,24 @@ export interface RegistrationOptions {
   /** The directory of the plugins' sockets. */
   readonly directory: string;
   readonly logger: Logger;
-  /** Must call `watch` of the plugin. */
+  /**
+   * Called when a plugin has registered. The callback must call the plugin's `watch`, because the connection is closed
+   * only when that watch ends.
+   */
   registered(resource: string, plugin: DevicePlugin): void;
 }
 
 const apiVersion = 'v1beta1';
-/** Kubernetes' timeouts for the connection and for `PreStartContainer`. It has none for the other calls. */
+/**
+ * The timeouts for connecting to a plugin and for `PreStartContainer`, the same as in Kubernetes. Kubernetes has no
+ * timeout for the other calls.
+ */
 const [connectTimeoutMs, preStartTimeoutMs] = [10_000, 30_000];
 const callTimeoutMs = 120_000;
-/** Go's servers disconnect a client that pings more often than every 5 minutes. */
+/**
+ * The interval of keepalive pings. It is long because Go's gRPC servers disconnect a client that pings more often than
+ * every 5 minutes.
+ */
 const keepaliveMs = 600_000;
 
 export function createRegistrationServer({ directory, logger, registered }: RegistrationOptions): RpcServer {
@@ -120,7 +135,8 @@ async function allocate(
 ): Promise<ContainerEdits> {
   const request = { container_requests: [{ devices_ids: [...ids] }] };
   const [answer] = (await plugin.Allocate(request, { signal, timeoutMs: callTimeoutMs })).container_responses;
-  if (!answer) throw new RpcError(StatusCode.UNKNOWN, 'the answer to Allocate has no container');
+  if (!answer)
+    throw new RpcError(StatusCode.UNKNOWN, "the plugin's response to Allocate has no entry for the container");
   const pathsOf = (one: { container_path?: string | null; host_path?: string | null }) => ({
     container_path: one.container_path ?? '',
     host_path: one.host_path ?? '',

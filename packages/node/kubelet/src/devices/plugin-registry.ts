@@ -1,4 +1,4 @@
-/** The device plugins of a node, and the health of their devices. Plugins register on `kubelet.sock`. */
+/** Tracks the device plugins of a node and the health of their devices. Plugins register through `kubelet.sock`. */
 import { mkdirSync, readdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { type Clock, type Logger, type TaskGroup, errorMessageOf } from '@flotilla/base';
@@ -7,13 +7,16 @@ import type { RpcServer } from '@flotilla/wire';
 import type { DevicePlugin } from './plugin-protocol.ts';
 
 export interface PluginRegistry {
-  /** A failure is logged: the node runs its other pods without device plugins. */
+  /**
+   * Starts listening on `kubelet.sock`. A failure is only logged, because the node can still run pods that need no
+   * devices.
+   */
   listen(): Promise<void>;
-  /** Stops listening. The connections to the plugins end with the task group. */
+  /** Stops listening for registrations. The connections to plugins are closed when the task group is closed. */
   close(): Promise<void>;
-  /** Undefined while the resource has no plugin. */
+  /** Returns the plugin that serves a resource, or undefined if none is currently registered. */
   pluginOf(resource: string): DevicePlugin | undefined;
-  /** The health of the resource's devices, by their IDs. */
+  /** Returns the devices of a resource, as a map from device ID to whether the device is healthy. */
   devicesOf(resource: string): ReadonlyMap<string, boolean>;
 }
 
@@ -22,7 +25,7 @@ export interface PluginRegistryOptions {
   readonly group: TaskGroup;
   readonly clock: Clock;
   readonly logger: Logger;
-  /** Called when a plugin has registered, has listed its devices, or is gone. */
+  /** Called when a resource's plugin has registered, has sent its list of devices, or has disconnected. */
   changed(resource: string): void;
 }
 
@@ -31,7 +34,10 @@ type Resource = { readonly devices: ReadonlyMap<string, boolean> } & (
   | { readonly plugin: undefined; readonly lostAtMs: number }
 );
 
-/** As in Kubernetes, the devices of a plugin that is gone count as unhealthy for so long, and then no longer at all. */
+/**
+ * How long the devices of a disconnected plugin are reported as unhealthy before they are removed from the node's
+ * capacity, as in Kubernetes.
+ */
 const lostGraceMs = 300_000;
 
 export function createPluginRegistry({
@@ -62,7 +68,7 @@ export function createPluginRegistry({
     const signal = AbortSignal.any([closed, replaced.signal]);
     update(name, { plugin, replaced, devices: devicesOf(name) });
     logger.info('registered a device plugin', { resource: name });
-    let reason = 'it ended ListAndWatch';
+    let reason = 'the plugin ended its ListAndWatch stream';
     try {
       for await (const devices of plugin.watch(signal))
         if (!signal.aborted) update(name, { plugin, replaced, devices });
@@ -86,7 +92,7 @@ export function createPluginRegistry({
     async listen() {
       try {
         mkdirSync(directory, { recursive: true, mode: 0o750 });
-        // A plugin registers again when its socket is removed.
+        // Remove the plugins' old sockets, which is the signal for running plugins to register again.
         for (const entry of readdirSync(directory, { withFileTypes: true }))
           if (entry.isSocket()) rmSync(join(directory, entry.name), { force: true });
         stopListening = await listenPrivately(join(directory, 'kubelet.sock'), (socket) => {

@@ -1,6 +1,7 @@
 /**
- * Keeps the node alive when it runs out of memory, disk or processes: it sets a condition, frees unused resources, and
- * then evicts pods one by one until enough is free. A pod that exceeds its own storage limits is evicted at any time.
+ * Implements node-pressure eviction. When the node runs low on memory, disk or PIDs, it sets a node condition, frees
+ * unused resources, and then evicts pods one by one until enough is free. A pod that exceeds its own storage limits is
+ * evicted even without node pressure.
  */
 import { deepEqual, isFinished, tolerates, qosClassOf, type Pod } from '@flotilla/api';
 import type { EventDraft } from '@flotilla/api-client';
@@ -24,19 +25,25 @@ import { brokenLimit, hasStorageLimit } from './storage-limits.ts';
 import type { EvictionSettings, Threshold } from './thresholds.ts';
 
 export interface EvictionsOptions {
-  /** Absent: the node is never under pressure. Limits of storage hold anyway. */
+  /**
+   * The eviction thresholds. If undefined, the node never reports pressure, but the storage limits of pods are still
+   * enforced.
+   */
   readonly settings: EvictionSettings | undefined;
   readonly usage: Usage;
   readonly disk: PodDiskOptions;
   readonly clock: Clock;
-  /** Called with the signal, such as `memory.available`, for which a pod is evicted. */
+  /**
+   * Called when a pod is evicted for node pressure, with the eviction signal that caused it, such as
+   * `memory.available`.
+   */
   onPressureEviction(signal: string): void;
   readonly logger: Logger;
   /** Returns the pods of the node. */
   pods(): readonly Pod[];
-  /** Resolves when the pod has terminated. */
+  /** Evicts a pod. Resolves when the pod has terminated. */
   evict(pod: Pod, request: KillRequest): Promise<void>;
-  /** Removes what no pod uses from the disk. */
+  /** Frees disk space by removing data that no pod uses, such as unused images. */
   freeDisk(): Promise<void>;
   /** Called when the pressure conditions have changed. */
   changed(): void;
@@ -47,17 +54,17 @@ export interface EvictionsOptions {
 export interface Evictions {
   readonly conditions: ReadonlySet<PressureCondition>;
   start(group: TaskGroup): void;
-  /** Why node pressure rejects the pod at admission; undefined if it does not. */
+  /** Returns the rejection if node pressure prevents the pod from being admitted, and otherwise undefined. */
   rejectionOf(pod: Pod): PodFailure | undefined;
 }
 
-/** A pod with containers that run. */
+/** A pod that has running containers, with their resource usage. */
 interface ActivePod {
   readonly pod: Pod;
   readonly containers: readonly ContainerUsage[];
 }
 
-/** A pod, with its usage of the resource that is short. */
+/** A pod, with its usage of the resource that the node is low on. */
 interface MeasuredPod extends ActivePod {
   readonly used: number;
   usedBy(containerName: string): number | undefined;
@@ -67,23 +74,32 @@ interface Eviction {
   readonly pod: Pod;
   readonly message: string;
   readonly graceSeconds: number;
-  /** Whether the pod is evicted for the node's sake, and not for exceeding its own limits. */
+  /** True if the pod is evicted because of node pressure, and false if it has exceeded its own limits. */
   readonly isDisruption: boolean;
 }
 
 const reason = 'Evicted';
 const monitoringIntervalMs = 10_000;
-/** Reading all containers is most of an idle kubelet's work. Without pressure it is needed only for the CPU rates. */
+/**
+ * The interval at which the usage of all containers is read while there is no pressure. It is long because that read is
+ * most of an idle kubelet's work, and is then needed only to compute CPU rates.
+ */
 const readContainersEveryMs = 30_000;
-/** The pause after an eviction or a cleanup, until a new reading of the usage is available. */
+/** The delay before the next check after an eviction or a cleanup, so that fresh usage data is available. */
 const recheckMs = 1_000;
-/** The longest wait for an evicted pod to terminate, so that it cannot block other evictions. */
+/** The maximum time to wait for an evicted pod to terminate, so that a stuck pod cannot block other evictions. */
 const terminationTimeoutMs = 30_000;
-/** The grace period of pods that must be evicted at once. */
+/** The termination grace period of a pod that is evicted for a hard threshold or a storage limit. */
 const hardGraceSeconds = 1;
-/** The pause after a measurement of the pods' storage, as a multiple of its duration. */
+/**
+ * After the pods' storage has been measured, the next measurement is delayed by this multiple of the time that the
+ * measurement took.
+ */
 const measuringPauseFactor = 20;
-/** A pod can make one measurement slow, with many files or processes. That must not suspend all limits for long. */
+/**
+ * The maximum delay between two measurements of the pods' storage. Without it, a pod that slows a measurement down with
+ * many files or processes could suspend all storage limits for a long time.
+ */
 const measuringPauseMaxMs = 30_000;
 
 export function createEvictions(options: EvictionsOptions): Evictions {
@@ -102,7 +118,10 @@ export function createEvictions(options: EvictionsOptions): Evictions {
 
   const enforceStorageLimits = storageLimitEnforcer(options, evict);
 
-  /** Frees some of the scarce resource. Returns the milliseconds until the next check. */
+  /**
+   * Reclaims the resource of a crossed threshold, by freeing disk space or by evicting one pod. Returns the delay in
+   * milliseconds until the next check.
+   */
   const reclaim = async (
     threshold: Threshold,
     observations: Observations,
@@ -197,7 +216,9 @@ async function measured(disk: PodDiskOptions, active: ActivePod, resource: Starv
   }
 }
 
-/** Returns a function that evicts the pods which exceed their storage limits, and tells whether there were any. */
+/**
+ * Returns a function that evicts the pods that exceed their storage limits, and resolves to true if it has evicted any.
+ */
 function storageLimitEnforcer(options: EvictionsOptions, evict: (eviction: Eviction) => Promise<void>) {
   const { disk, clock } = options;
   let measureLimitsAtMs = 0;
@@ -205,7 +226,8 @@ function storageLimitEnforcer(options: EvictionsOptions, evict: (eviction: Evict
     const beganMs = clock.monotonicMs();
     if (beganMs < measureLimitsAtMs) return false;
     const broken: Eviction[] = [];
-    // A container that writes and exits between two checks must not escape them.
+    // Check all unfinished pods, not only those with running containers. Otherwise a container could evade its limit by
+    // writing and exiting between two checks.
     for (const pod of options.pods().filter((one) => hasStorageLimit(one) && !isCritical(one) && !isFinished(one))) {
       const containers = active.find((one) => one.pod.metadata.uid === pod.metadata.uid)?.containers ?? [];
       const message = brokenLimit(pod, await measurePodDisk(disk, pod, containers));
@@ -222,7 +244,7 @@ function rejectUnderPressure(
   pod: Pod,
   conditions: ReadonlySet<PressureCondition>,
 ): ReturnType<Evictions['rejectionOf']> {
-  // A pod that already runs is not rejected just because the kubelet was restarted.
+  // Pods with a start time are exempt, so that a kubelet restart does not reject pods that are already running.
   if (conditions.size === 0 || pod.status?.startTime !== undefined || isCritical(pod)) return undefined;
   const isOnlyMemory = conditions.size === 1 && conditions.has('MemoryPressure');
   const taint = { key: 'node.kubernetes.io/memory-pressure', effect: 'NoSchedule' };

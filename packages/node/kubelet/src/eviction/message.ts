@@ -1,4 +1,4 @@
-/** Why a pod was evicted, in Kubernetes' words. */
+/** Builds the message that explains why a pod was evicted, with Kubernetes' wording. */
 import { formatQuantity, quantityUnits, type Pod } from '@flotilla/api';
 import { signals, type Observations, type StarvedResource } from './signals.ts';
 import { amountIn, type Threshold } from './thresholds.ts';
@@ -6,7 +6,7 @@ import { amountIn, type Threshold } from './thresholds.ts';
 export interface EvictionFacts {
   readonly threshold: Threshold;
   readonly observations: Observations;
-  /** Returns the usage of the resource by a container, or undefined where that is not known. */
+  /** Returns how much of the scarce resource a container uses, or undefined if that is not known. */
   usedBy(containerName: string): number | undefined;
 }
 

@@ -1,14 +1,15 @@
 /**
- * The order of eviction, by Kubernetes' rule: first pods that use more than they requested, then those of lower
- * priority, then those furthest above their request. Processes cannot be requested, so for them priority comes first.
- * Memory that was only lent is taken back before all that: batch pods go first.
+ * Ranks pods for eviction by Kubernetes' rule: first the pods that use more than they requested, then by lowest
+ * priority, then by the largest usage above the request. PIDs cannot be requested, so under PID pressure priority
+ * decides first. Under memory pressure, batch pods are evicted before all others, because they only borrow memory that
+ * other pods have requested.
  */
 import { isBatchPod, podResources, quantityUnits, type Pod } from '@flotilla/api';
 import type { StarvedResource } from './signals.ts';
 
 export interface PodUse {
   readonly pod: Pod;
-  /** Bytes, files or processes. */
+  /** The pod's usage of the scarce resource, in bytes, inodes or processes. */
   readonly used: number;
 }
 
@@ -31,7 +32,7 @@ export function evictionOrder<T extends PodUse>(uses: readonly T[], resource: St
     .map(({ use }) => use);
 }
 
-/** 0 for what can't be requested. */
+/** Returns a pod's request for the resource. It is 0 for inodes and PIDs, which cannot be requested. */
 function requestedOf({ spec }: Pod, resource: StarvedResource): number {
   return quantityUnits(podResources(spec, 'requests')[resource] ?? '0');
 }

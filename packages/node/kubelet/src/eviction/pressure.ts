@@ -1,6 +1,8 @@
 /**
- * Whether a node is under pressure, and since when. Pure: observations and time come in. A condition begins with the first threshold that is
- * crossed, and ends some time after the last one was; pods go once a threshold's grace is over, until enough is free again.
+ * Decides whether a node is under pressure. The logic is pure: the caller passes in the observations and the time. A
+ * pressure condition is set as soon as one of its thresholds is crossed, and is cleared after the transition period has
+ * passed without a crossed threshold. Pods are evicted once a threshold's grace period is over, until enough of the
+ * resource is free again.
  */
 import { signals, type Observations, type PressureCondition } from './signals.ts';
 import { isBelow, wantsMore, type EvictionSettings, type Threshold } from './thresholds.ts';
@@ -13,7 +15,7 @@ export interface Verdict {
 
 export class Pressure {
   readonly #settings: EvictionSettings;
-  /** For each threshold that is crossed now, the time at which it was crossed. */
+  /** Maps each currently crossed threshold to the time at which it was first crossed. */
   #crossedAtMs: ReadonlyMap<Threshold, number> = new Map();
   #due: readonly Threshold[] = [];
   readonly #conditionSeenAtMs = new Map<PressureCondition, number>();

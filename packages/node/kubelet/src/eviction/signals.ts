@@ -1,4 +1,4 @@
-/** The resources that a node can run out of, by Kubernetes' names. */
+/** Defines the eviction signals: the resources that a node can run low on, with their Kubernetes names. */
 import type { DiskUsage } from '../stats/machine-usage.ts';
 import type { NodeTotals } from '../stats/usage.ts';
 
@@ -13,7 +13,10 @@ export interface SignalFacts {
 const bytes = { resource: 'ephemeral-storage', condition: 'DiskPressure' } as const;
 const files = { resource: 'inodes', condition: 'DiskPressure' } as const;
 
-/** In the order in which they are attended to: memory runs out first. */
+/**
+ * The eviction signals, in the order in which crossed thresholds are handled. Memory comes first because it is the most
+ * urgent.
+ */
 export const signals = {
   'memory.available': { resource: 'memory', condition: 'MemoryPressure' },
   'nodefs.available': bytes,
@@ -27,7 +30,7 @@ export type Signal = keyof typeof signals;
 
 export const signalNames = Object.keys(signals) as readonly Signal[];
 
-/** Bytes, files or processes. */
+/** The available amount and the capacity of one eviction signal, in bytes, inodes or processes. */
 export interface Observation {
   readonly available: number;
   readonly capacity: number;
@@ -35,7 +38,10 @@ export interface Observation {
 
 export type Observations = Partial<Readonly<Record<Signal, Observation>>>;
 
-/** Resources whose amounts are not known are absent. */
+/**
+ * Computes the current value of each eviction signal from the node's usage. Signals whose values are unknown are
+ * omitted.
+ */
 export function observeEvictionSignals({ machine, disk, imageDisk }: NodeTotals): Observations {
   const { memory, processes } = machine;
   return {
@@ -47,12 +53,18 @@ export function observeEvictionSignals({ machine, disk, imageDisk }: NodeTotals)
   };
 }
 
-/** Some file systems, such as ramfs and many of FUSE, report no size. */
+/**
+ * Returns the observation of a filesystem's free bytes. It is omitted if the filesystem reports no size, as ramfs and
+ * many FUSE filesystems do.
+ */
 function bytesOf(signal: Signal, disk: DiskUsage): Observations {
   return disk.capacity === 0 ? {} : { [signal]: disk };
 }
 
-/** Some file systems have no limit on the number of files. */
+/**
+ * Returns the observation of a filesystem's free inodes. It is omitted if the filesystem has no limit on the number of
+ * inodes.
+ */
 function filesOf(signal: Signal, { inodes, inodesFree }: DiskUsage): Observations {
   return inodes === 0 ? {} : { [signal]: { available: inodesFree, capacity: inodes } };
 }

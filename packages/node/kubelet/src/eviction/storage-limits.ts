@@ -1,4 +1,6 @@
-/** Finds pods that exceed a storage limit: that of an empty directory, of a container, or of the whole pod. */
+/**
+ * Finds pods that exceed an ephemeral storage limit: that of an emptyDir volume, of a container, or of the whole pod.
+ */
 import { canonicalQuantity, podResources, quantityUnits, type Pod } from '@flotilla/api';
 import type { PodDisk } from '../stats/pod-disk.ts';
 
@@ -11,7 +13,10 @@ export function hasStorageLimit({ spec }: Pod): boolean {
   );
 }
 
-/** In Kubernetes' words; undefined for a pod that keeps its limits. */
+/**
+ * Returns the eviction message, with Kubernetes' wording, for a pod that exceeds a storage limit. Returns undefined if
+ * the pod is within its limits.
+ */
 export function brokenLimit({ spec }: Pod, { containers, emptyDirs, total }: PodDisk): string | undefined {
   for (const { name, emptyDir } of spec.volumes ?? []) {
     const limit = emptyDir?.sizeLimit;
@@ -32,7 +37,7 @@ export function brokenLimit({ spec }: Pod, { containers, emptyDirs, total }: Pod
   return undefined;
 }
 
-/** A limit of 0 is none. */
+/** Returns true if the usage is above the limit. A limit of 0 means no limit. */
 function exceeds(bytes: number | undefined, limit: string | undefined): boolean {
   const most = quantityUnits(limit ?? '0');
   return bytes !== undefined && most > 0 && bytes > most;

@@ -1,18 +1,21 @@
 /**
- * The thresholds below which a node is under pressure, as flags give them: `memory.available<100Mi`,
- * `nodefs.available<10%`.
+ * Parses and evaluates the eviction thresholds below which a node is under pressure. Flags specify them as
+ * `memory.available<100Mi` or `nodefs.available<10%`.
  */
 import { quantityUnits } from '@flotilla/api';
 import { OperatingError, durationMs, errorMessageOf } from '@flotilla/base';
 import { signalNames, type Observation, type Signal } from './signals.ts';
 
-/** A number of bytes, files or processes, or a fraction of the capacity. */
+/** An absolute number of bytes, inodes or processes, or a fraction of the capacity. */
 export type Amount = { readonly units: number } | { readonly fraction: number };
 
 export interface Threshold {
   readonly signal: Signal;
   readonly below: Amount;
-  /** How long the node may stay below before pods are evicted. 0: not at all, and pods get no time to end. */
+  /**
+   * How long the signal may stay below the threshold before pods are evicted. 0 marks a hard threshold: pods are
+   * evicted immediately, without their termination grace period.
+   */
   readonly graceMs: number;
   /** The amount that an eviction must free beyond the threshold. */
   readonly reclaim: Amount;
@@ -22,7 +25,7 @@ export interface EvictionSettings {
   readonly thresholds: readonly Threshold[];
   /** Maximum termination grace period of a pod that is evicted for a soft threshold. */
   readonly maxPodGraceSeconds: number;
-  /** How long a pressure condition stays after the pressure has ended. */
+  /** How long a pressure condition stays set after the pressure has ended. */
   readonly pressureTransitionMs: number;
 }
 
@@ -41,12 +44,18 @@ export function isBelow({ below }: Threshold, { available, capacity }: Observati
   return available < amountIn(below, capacity);
 }
 
-/** Whether an eviction has freed too little yet. */
+/**
+ * Returns true if evictions must continue, because the available amount is still below the threshold plus the minimum
+ * reclaim.
+ */
 export function wantsMore({ below, reclaim }: Threshold, { available, capacity }: Observation): boolean {
   return available < amountIn(below, capacity) + amountIn(reclaim, capacity);
 }
 
-/** Parses the flags. @throws OperatingError `INVALID_OPTIONS`, listing every problem */
+/**
+ * Parses the `--eviction-*` flags.
+ * @throws OperatingError `INVALID_OPTIONS`, with a message that lists every problem
+ */
 export function evictionSettings(flags: EvictionFlags): EvictionSettings {
   const problems: string[] = [];
   const read = <T>(flag: ListFlag, sign: '<' | '=', valueOf: (text: string) => T): Map<Signal, T> => {
@@ -84,7 +93,7 @@ export function evictionSettings(flags: EvictionFlags): EvictionSettings {
   };
 }
 
-/** `0` and `0%` switch a threshold off. */
+/** Parses a quantity or a percentage. Both `0` and `0%` give zero units, which disables a threshold. */
 function amountOf(text: string): Amount {
   if (!text.endsWith('%')) {
     const units = quantityUnits(text);

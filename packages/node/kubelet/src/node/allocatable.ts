@@ -1,4 +1,6 @@
-/** Node allocatable: capacity minus the reserved resources and the hard eviction thresholds. */
+/**
+ * Computes a node's allocatable resources: its capacity minus the reserved resources and the hard eviction thresholds.
+ */
 import { formatQuantity, parseQuantity } from '@flotilla/api';
 import { OperatingError } from '@flotilla/base';
 import type { Signal } from '../eviction/signals.ts';
@@ -15,7 +17,7 @@ export interface Capacity {
 const reservable = ['cpu', 'memory', 'ephemeral-storage'] as const;
 type Reservable = (typeof reservable)[number];
 
-/** Nano-units. */
+/** The reserved amount of each resource, in billionths of its unit (cores or bytes). */
 export type Reserved = Partial<Readonly<Record<Reservable, bigint>>>;
 
 const signalOf: Partial<Readonly<Record<Reservable, Signal>>> = {
@@ -38,7 +40,10 @@ export function computeAllocatable(
   return { ...capacity, ...Object.fromEntries(left) };
 }
 
-/** Parses `cpu=100m,memory=256Mi`. @throws OperatingError `INVALID_OPTIONS` */
+/**
+ * Parses the value of a reservation flag, such as `cpu=100m,memory=256Mi`.
+ * @throws OperatingError `INVALID_OPTIONS` if a resource cannot be reserved
+ */
 export function parseReserved(flag: string, pairs: readonly string[]): Reserved {
   const reserved: Partial<Record<Reservable, bigint>> = {};
   for (const pair of pairs) {

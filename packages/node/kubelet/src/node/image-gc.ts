@@ -1,9 +1,10 @@
 /**
- * Removes images that no container uses. When the disk is too full, the least recently used go first. An image that was
- * unused for longer than the maximum age is always removed. Uses are known only since the kubelet's start.
+ * Garbage collects images that no container uses. When the disk is too full, the least recently used images are removed
+ * first. An image that has been unused for longer than the maximum age is always removed. Image use is tracked only
+ * since the kubelet started.
  *
- * An image that was built or loaded is the user's data, and is never removed while it has a tag: on this node, or in the
- * cluster's list of shared images.
+ * An image that was built or loaded locally is the user's data. It is never removed while it has a tag, either on this
+ * node or in the cluster's list of shared images.
  */
 import {
   OperatingError,
@@ -24,9 +25,9 @@ export interface ImageGcLimits {
   readonly imageGCHighThresholdPercent: number;
   /** Disk usage in percent that garbage collection tries to reach. */
   readonly imageGCLowThresholdPercent: number;
-  /** Younger images are never collected. */
+  /** The minimum age of an image before it may be removed to free disk space. */
   readonly imageMinimumGCAgeMs: number;
-  /** An image that was unused for this long is removed. 0: never. */
+  /** An image that has been unused for this long is removed regardless of disk usage. 0 disables this rule. */
   readonly imageMaximumGCAgeMs: number;
 }
 
@@ -44,7 +45,10 @@ interface ImageGcFlags {
   readonly 'maximum-image-ttl-duration': string;
 }
 
-/** Parses the flags. @throws OperatingError `INVALID_OPTIONS` */
+/**
+ * Parses the flags for image garbage collection.
+ * @throws OperatingError `INVALID_OPTIONS` if the flags contradict each other
+ */
 export function imageGcLimits(flags: ImageGcFlags): ImageGcLimits {
   const [high, low] = [flags['image-gc-high-threshold'], flags['image-gc-low-threshold']];
   const minimumMs = durationMs(flags['minimum-image-ttl-duration']) ?? 0;
@@ -66,14 +70,14 @@ export function imageGcLimits(flags: ImageGcFlags): ImageGcLimits {
 
 export interface KnownImage {
   readonly id: string;
-  /** Bytes. */
+  /** The size of the image in bytes. */
   readonly size: number;
-  /** Milliseconds of a monotonic clock. */
+  /** When the image was first seen and last used, in milliseconds of the monotonic clock. */
   readonly firstSeenMs: number;
   readonly lastUsedMs: number;
 }
 
-/** Bytes. */
+/** The capacity and free space of the image filesystem, in bytes. */
 export interface Disk {
   readonly capacity: number;
   readonly available: number;
@@ -81,7 +85,7 @@ export interface Disk {
 
 export interface Removal {
   readonly ids: readonly string[];
-  /** Bytes that should be free and won't be. */
+  /** The number of bytes by which the removal falls short of the target for free space. */
   readonly missing: number;
 }
 
@@ -108,7 +112,10 @@ export interface ImageGcOptions {
   readonly runtime: RuntimeService;
   readonly images: ImageService;
   readonly limits: ImageGcLimits;
-  /** Returns the ids of the images that the cluster shares now. Undefined if it shares none. */
+  /**
+   * Returns the IDs of the images that are currently shared in the cluster. Undefined if the cluster does not use
+   * shared images.
+   */
   readonly sharedImageIds: (() => Promise<readonly string[]>) | undefined;
   /** Records an event about the node. */
   record(event: EventDraft): void;
@@ -152,7 +159,8 @@ async function removeAllUnused(options: ImageGcOptions): Promise<void> {
     imageMinimumGCAgeMs: 0,
     imageMaximumGCAgeMs: 0,
   };
-  // The target of an empty disk cannot be reached, so no event reports that it was missed.
+  // Suppress Events, because the target of 0 % disk usage can never be reached and would always cause a
+  // FreeDiskSpaceFailed warning.
   await collectOnce({ ...options, limits, record: () => undefined }, []);
 }
 
@@ -162,7 +170,8 @@ async function collectOnce(options: ImageGcOptions, known: readonly KnownImage[]
   const { images } = await service.listImages({});
   const nowMs = clock.monotonicMs();
   const used = new Set(containers.map(({ image }) => image.image));
-  // An image is also pinned when another node of the machine uses it.
+  // Keep images that are pinned, local or in use. The runtime also marks an image as pinned if another node on the same
+  // machine uses it.
   const isKept = new Map(images.map(({ id, pinned, isLocal }) => [id, pinned || isLocal === true || used.has(id)]));
   const current = images.map(({ id, size }): KnownImage => {
     const before = known.find((one) => one.id === id);
@@ -173,12 +182,14 @@ async function collectOnce(options: ImageGcOptions, known: readonly KnownImage[]
   const [filesystem] = (await service.imageFsInfo()).image_filesystems;
   if (!filesystem) return current;
   const disk = diskUsage(filesystem.fs_id.mountpoint);
-  // The list is read only if there is something to remove. If it can't be read, nothing is removed.
+  // Read the list of shared images only if there is something to remove. If the read fails, the error ends this pass
+  // and nothing is removed.
   const shared = planRemoval(unused, disk, limits, nowMs).ids.length > 0 ? await options.sharedImageIds?.() : undefined;
   const removable = unused.filter(({ id }) => shared?.includes(id) !== true);
   const { ids, missing } = planRemoval(removable, disk, limits, nowMs);
   for (const id of ids) {
-    // Removing images takes a while, and the user may have tagged or loaded this one meanwhile.
+    // Check the image again, because removing images takes a while and the user may have tagged or loaded this one in
+    // the meantime.
     if ((await service.listImages({})).images.some((one) => one.id === id && one.isLocal === true)) continue;
     logger.info('removing an unused image', { image: id });
     await service.removeImage({ image: { image: id } });

@@ -1,4 +1,4 @@
-/** The facts about a node that stay fixed while its kubelet runs. */
+/** Collects the facts about a node that do not change while its kubelet runs. */
 import { existsSync, readFileSync } from 'node:fs';
 import { availableParallelism, hostname, release, totalmem } from 'node:os';
 import { canonicalQuantity, gitVersion, quantityUnits, type NodeSystemInfo } from '@flotilla/api';
@@ -13,12 +13,12 @@ export interface NodeDescription {
   readonly hostname: string;
   /** The labels that the kubelet itself sets. */
   readonly labels: Readonly<Record<string, string>>;
-  /** One per IP family. */
+  /** The node's IP addresses, one per IP family. */
   readonly hostAddresses: readonly string[];
   readonly capacity: Capacity;
   readonly allocatable: Capacity;
   readonly memoryBytes: number;
-  /** The prefix of container IDs in pod statuses. */
+  /** The name of the container runtime, which is the prefix of container IDs in pod statuses. */
   readonly runtimeName: string;
   readonly nodeInfo: NodeSystemInfo;
 }
@@ -28,11 +28,11 @@ export interface NodeSettings {
   readonly labels: Readonly<Record<string, string>>;
   readonly hostAddresses: readonly string[];
   readonly maxPods: number;
-  /** Its filesystem provides the ephemeral storage. */
+  /** The kubelet's data directory. The size of its filesystem is the node's ephemeral storage capacity. */
   readonly dataDirectory: string;
   readonly reserved: readonly Reserved[];
   readonly thresholds: readonly Threshold[];
-  /** Appended to the runtime's version. */
+  /** A hint for the user that is appended to the Node's `containerRuntimeVersion`. */
   readonly runtimeAdvice: string | undefined;
 }
 

@@ -1,7 +1,7 @@
 /**
- * The node's heartbeat: its Lease in kube-node-lease, renewed every quarter of its duration. While the main thread is too busy for
- * that, the thread that renews leaders' leases does it, until the process counts as hung. A renewal also says whether the kubelet is
- * starved of CPU time.
+ * Sends the node's heartbeat by renewing its Lease in kube-node-lease every quarter of the Lease's duration. While the
+ * main thread is too busy, the worker thread that also renews leader election leases takes over, until the process is
+ * considered hung. Each renewal also reports in an annotation whether the kubelet is starved of CPU time.
  */
 import { leases, microTimestamp, type Lease, type Node } from '@flotilla/api';
 import { isAlreadyExists, isConflict, isNotFound, type ApiClient } from '@flotilla/api-client';
@@ -19,10 +19,16 @@ import { errorMessageOf, sleep, untilSharedMoment, type Clock, type Logger } fro
 export interface NodeLeaseOptions {
   readonly client: ApiClient;
   readonly nodeName: string;
-  /** The lease's owner. A lease whose owner was deleted is collected, so each renewal names the current Node. */
+  /**
+   * Returns the current Node, which owns the Lease. Each renewal updates the owner reference, because the Lease would
+   * be garbage collected if it pointed to a deleted Node.
+   */
   node(): Node | undefined;
   readonly durationSeconds: number;
-  /** Returns the API server and the present credential, for the renewal thread. Default: there is no thread. */
+  /**
+   * Returns the API server's address and the current credential, for the thread that renews the Lease while the main
+   * thread is busy. Default: no such thread is used.
+   */
   readonly threadAccess?: (() => GrpcAccess) | undefined;
   readonly clock: Clock;
   readonly logger: Logger;
@@ -30,7 +36,9 @@ export interface NodeLeaseOptions {
 
 export const nodeLeaseNamespace = 'kube-node-lease';
 
-/** A renewal that failed is tried again this soon: the lease must not run out over one lost answer. */
+/**
+ * The delay before a failed renewal is retried. It is short, so that one lost response does not let the Lease expire.
+ */
 const retryMs = 500;
 
 /** Renews the lease until the signal is aborted. */
@@ -48,7 +56,8 @@ export async function keepNodeLease(options: NodeLeaseOptions, signal: AbortSign
       held = await renew(options, { held, processor: meter.read(), signal });
     } catch (error) {
       if (signal.aborted) break;
-      // The renewal thread or someone else wrote it: read it again at once.
+      // A conflict means that the renewal thread or another writer has updated the Lease. In that case, read the Lease
+      // again and retry without a delay.
       const wasStale = held !== undefined && isConflict(error);
       held = undefined;
       if (!isConflict(error))
@@ -66,7 +75,11 @@ export async function keepNodeLease(options: NodeLeaseOptions, signal: AbortSign
   meter.close();
 }
 
-/** @param ageMs how long ago the last renewal was sent */
+/**
+ * Starts the backup renewal, which renews the Lease from a worker thread while the main thread is busy. Returns
+ * undefined if no thread is configured.
+ * @param ageMs the time since the last renewal was sent
+ */
 function renewWhileBusy(options: NodeLeaseOptions, ageMs: number): BackupRenewal | undefined {
   const { nodeName: name, durationSeconds, threadAccess, logger } = options;
   if (!threadAccess) return undefined;
@@ -88,7 +101,8 @@ async function renew(options: NodeLeaseOptions, { held, processor, signal }: Ren
   try {
     return await resource.create(lease, { signal });
   } catch (error) {
-    // Created by an attempt whose answer was lost.
+    // AlreadyExists means that an earlier attempt created the Lease but its response was lost, so update the Lease
+    // instead.
     if (!isAlreadyExists(error)) throw error;
     return resource.update(renewed(options, await read(options, signal), processor), { signal });
   }

@@ -1,6 +1,7 @@
 /**
- * Registers the Node, and keeps its labels, capacity and conditions up to date. The status is written when it differs,
- * also after somebody else changed it, and otherwise every five minutes: the heartbeat is the node lease.
+ * Registers the Node, and keeps its labels, capacity and conditions up to date. The status is written whenever it
+ * differs from the desired status, even if another writer has changed it. Otherwise it is written only every five
+ * minutes, because the node's Lease serves as the heartbeat.
  */
 import { timestamp, deepEqual, isReason, nodes, type Node, type NodeCondition, type NodeStatus } from '@flotilla/api';
 import { createInformer, isAlreadyExists, isNotFound, type ApiClient, type Informer } from '@flotilla/api-client';
@@ -25,10 +26,12 @@ export interface NodeStatusOptions {
   readonly images: ImageService | undefined;
   readonly node: NodeDescription;
   readonly devices: Pick<DeviceManager, 'counts'>;
-  /** One per IP family. */
+  /** The node's pod CIDRs, one per IP family. */
   readonly podCidrs: readonly string[];
   readonly kubeletPort: number;
-  /** Why the node is not ready, apart from the runtime's own status; undefined if it is. */
+  /**
+   * Returns a reason, other than the runtime's status, why the node is not ready. Returns undefined if there is none.
+   */
   unready(): string | undefined;
   pressure(): ReadonlySet<PressureCondition>;
   readonly clock: Clock;
@@ -43,14 +46,20 @@ export interface NodeStatusUpdater {
   flush(signal: AbortSignal): Promise<void>;
   /** Resolves once the Node is registered and Ready. */
   registered(signal: AbortSignal): Promise<void>;
-  /** The Node as last written or seen: another one after somebody deleted it. Undefined before it is registered. */
+  /**
+   * Returns the Node as it was last written or observed, or undefined before it is registered. If the Node was deleted
+   * and registered again, this is the new object.
+   */
   current(): Node | undefined;
 }
 
 const [maxImages, maxNamesPerImage] = [50, 5];
 const checkMs = 10_000;
 const heartbeatMs = 300_000;
-/** The pause between writes, so that two writers that disagree about a field do not loop at full speed. */
+/**
+ * The minimum delay between two writes, so that two writers that disagree about a field do not overwrite each other in
+ * a tight loop.
+ */
 const writePauseMs = 500;
 
 export function createNodeStatusUpdater(options: NodeStatusOptions): NodeStatusUpdater {
@@ -59,7 +68,10 @@ export function createNodeStatusUpdater(options: NodeStatusOptions): NodeStatusU
   const informer = createInformer(client, nodes, { fieldSelector: `metadata.name=${name}`, clock, logger });
   let nudge = new AbortController();
   let current: Node | undefined;
-  /** Callers of `flush` wait for a pass that begins after their call. */
+  /**
+   * The resolve functions of pending `flush` calls. Each is called only after a sync that started after the `flush`
+   * call.
+   */
   const flushers: (() => void)[] = [];
   let settle: () => void = () => undefined;
   const registered = new Promise<void>((resolve) => {
@@ -120,12 +132,15 @@ export function createNodeStatusUpdater(options: NodeStatusOptions): NodeStatusU
 
 interface Pass {
   readonly informer: Informer<Node>;
-  /** The periodic write is due. */
+  /** True if the periodic status write is due, even though nothing may have changed. */
   readonly due: boolean;
   readonly signal: AbortSignal;
 }
 
-/** Returns the Node as written, or undefined when no write was needed. */
+/**
+ * Creates the Node if needed, and updates its labels and status. Returns the updated Node, or undefined if no write was
+ * needed.
+ */
 async function converge(options: NodeStatusOptions, { informer, due, signal }: Pass): Promise<Node | undefined> {
   const { client, clock } = options;
   const { nodeName: name, labels } = options.node;
@@ -147,7 +162,8 @@ async function converge(options: NodeStatusOptions, { informer, due, signal }: P
   const hasImages = images === undefined || deepEqual(known.status?.images ?? [], images);
   if (!due && hasImages && isCurrent(known.status, wanted)) return node;
   const heartbeat = timestamp(clock.wallMs());
-  // Addresses are merged by their type, and a dual-stack node has two of one type.
+  // Replace the whole list, because a strategic merge patch merges addresses by type, and a dual-stack node has two
+  // addresses of the same type.
   const addresses = [...(wanted.addresses ?? []), { $patch: 'replace' }];
   const body = {
     status: {
@@ -164,7 +180,10 @@ async function converge(options: NodeStatusOptions, { informer, due, signal }: P
   });
 }
 
-/** NodeIsolation refuses an address that another Node lists. Two machines that have swapped theirs would wait for each other. */
+/**
+ * Removes the addresses that this node no longer has from its status. NodeIsolation admission rejects an address that
+ * another Node lists, so two machines that have swapped addresses would otherwise block each other forever.
+ */
 async function releaseOldAddresses(options: NodeStatusOptions, known: Node, signal: AbortSignal): Promise<void> {
   const [listed, own] = [known.status?.addresses ?? [], fixedStatusOf(options).addresses ?? []];
   const addresses = listed.filter((one) => own.some(({ address }) => address === one.address));
@@ -208,7 +227,10 @@ function fixedStatusOf({ node, devices, kubeletPort }: NodeStatusOptions): NodeS
   return { capacity, allocatable, addresses, daemonEndpoints: { kubeletEndpoint: { Port: kubeletPort } }, nodeInfo };
 }
 
-/** The largest images, as Kubernetes lists them. Undefined if the runtime has no images, or does not answer. */
+/**
+ * Returns the node's largest images for its status, as Kubernetes does. Returns undefined if the runtime has no image
+ * service or the call fails.
+ */
 async function imagesOf({ images: service, logger }: NodeStatusOptions): Promise<NodeStatus['images']> {
   const listed = await service?.listImages({}).catch((error: unknown) => {
     logger.debug('failed to list images', { reason: errorMessageOf(error) });
@@ -223,7 +245,10 @@ async function imagesOf({ images: service, logger }: NodeStatusOptions): Promise
     .filter(({ names }) => names.length > 0);
 }
 
-/** Why the runtime cannot start containers, in Kubernetes' wording. */
+/**
+ * Returns the reason why the runtime cannot start containers, with Kubernetes' wording, or undefined if the runtime is
+ * ready.
+ */
 async function runtimeProblem(runtime: RuntimeService): Promise<string | undefined> {
   const answer = await runtime.status().catch((error: unknown) => errorMessageOf(error));
   if (typeof answer === 'string') return `container runtime is down: ${answer}`;
@@ -235,7 +260,7 @@ async function runtimeProblem(runtime: RuntimeService): Promise<string | undefin
 }
 
 interface NodeHealth {
-  /** Why the node is not ready, or undefined. */
+  /** The reason why the node is not ready, or undefined if it is ready. */
   readonly problem: string | undefined;
   readonly pressure: ReadonlySet<PressureCondition>;
   readonly nowMs: number;
@@ -284,7 +309,10 @@ const pressureVerdicts: readonly PressureVerdict[] = [
   },
 ];
 
-/** True if the node status is up to date. Fields that others added are ignored. */
+/**
+ * Returns true if the Node's status already matches the desired status. Fields that other writers have added are
+ * ignored.
+ */
 function isCurrent(known: NodeStatus | undefined, wanted: NodeStatus): boolean {
   const { conditions = [], ...rest } = wanted;
   if (!includes(known, rest)) return false;

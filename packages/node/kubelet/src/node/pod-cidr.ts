@@ -1,4 +1,7 @@
-/** The pod CIDR that the controller manager allocates to a Node. The runtime needs it before the kubelet starts. */
+/**
+ * Waits for the pod CIDR that the controller manager allocates to a Node. The runtime needs that CIDR before the
+ * kubelet starts.
+ */
 import { type Node, nodes } from '@flotilla/api';
 import { type ApiClient, unlessNotFound } from '@flotilla/api-client';
 import { type Clock, type Logger, createBackoff, errorMessageOf, sleep, systemRandomness } from '@flotilla/base';

@@ -1,6 +1,7 @@
 /**
- * Applies the rule of `targetRefusal` to the targets that a pod's author chooses for the kubelet: the `host` of a probe or hook, and
- * registries. The rule holds in namespaces that enforce a Pod Security level. Elsewhere a pod could use the machine's network itself.
+ * Restricts the addresses that a pod's author can make the kubelet connect to: the `host` of a probe or hook, and image
+ * registries. It applies `targetRefusal`, but only in namespaces that enforce a Pod Security level. In other
+ * namespaces, a pod could use the host's network directly anyway.
  */
 import {
   type Node,
@@ -17,29 +18,37 @@ import { type Clock, type TargetCheck, isOwnAddress, targetRefusal } from '@flot
 import { readEnforcedLevel } from './pod-security.ts';
 
 export interface TargetChecks {
-  /** The check for a pod's pulls; undefined if it needs none. */
+  /** Returns the address check for a pod's image pulls, or undefined if they are unrestricted. */
   forPulls(pod: Pod, signal: AbortSignal): Promise<TargetCheck | undefined>;
-  /** The check for the `host` of a pod's probes and hooks; undefined if it needs none. */
+  /**
+   * Returns the address check for the `host` of a pod's probes and hooks, or undefined if that field is unrestricted.
+   */
   forProbes(pod: Pod, signal: AbortSignal): Promise<TargetCheck | undefined>;
 }
 
 export interface TargetCheckOptions {
   readonly client: ApiClient;
   readonly services: { listSynced(): Promise<readonly Service[]> };
-  /** The CIDRs of all pods, where the kubelet knows them. */
+  /** The CIDRs of all pods in the cluster. Empty if the kubelet does not know them. */
   readonly podCidrs: readonly string[];
-  /** The pods of this node. A CNI plugin may give them addresses outside of all known CIDRs. */
+  /**
+   * Returns the pods of this node. They are needed because a CNI plugin may give pods addresses outside all known
+   * CIDRs.
+   */
   pods(): readonly Pod[];
   currentNode(): Node | undefined;
   readonly clock: Clock;
 }
 
-/** A probe may run every second, so what was read from the API server is used for this long. */
+/** How long data from the API server is cached. The cache is needed because a probe may run every second. */
 const keepMs = 10_000;
 
 export function createTargetChecks(options: TargetCheckOptions): TargetChecks {
   const { client, services, podCidrs, clock } = options;
-  /** The key is the pod object, which is replaced whenever the pod changes. */
+  /**
+   * Caches whether each pod's namespace enforces a Pod Security level. The key is the pod object, so the entry is
+   * dropped whenever the pod changes.
+   */
   const levels = new WeakMap<Pod, { readonly isEnforced: boolean; readonly atMs: number }>();
 
   const isTenant = async (pod: Pod, signal: AbortSignal): Promise<boolean> => {
@@ -51,12 +60,14 @@ export function createTargetChecks(options: TargetCheckOptions): TargetChecks {
       return isEnforced;
     } catch {
       signal.throwIfAborted();
-      // A probe must not start to fail because the API server is away. A namespace that was never read may enforce a level.
+      // Use the last known result, so that probes do not start failing while the API server is unreachable. Without
+      // one, assume that the namespace enforces a level.
       return known?.isEnforced ?? true;
     }
   };
 
-  // A node that may not list the others knows only itself. A local cluster has no allow list.
+  // The reads below can fail normally: a kubelet that may not list Nodes falls back to its own Node, and a local
+  // cluster has no allow list.
   const listNodes = cachedRead(clock, {
     read: async () => (await client.resource(nodes).list({ resourceVersion: '0' })).items,
     fallback: (): readonly Node[] => [options.currentNode()].filter((node) => node !== undefined),
@@ -78,7 +89,10 @@ export function createTargetChecks(options: TargetCheckOptions): TargetChecks {
       const holder = known === 'outside' && (await isOwnAddress(address)) ? 'machine' : known;
       return targetRefusal(address, { holder, trust: 'tenant' });
     };
-  /** Pulls share their connections, so their check is the same for all namespaces: it allows only addresses outside the cluster. */
+  /**
+   * The address check for image pulls, which allows only addresses outside the cluster. It is the same for all
+   * namespaces, because pulls share their connections.
+   */
   const pullCheck = checkFor(undefined);
 
   return {
@@ -91,7 +105,10 @@ export function createTargetChecks(options: TargetCheckOptions): TargetChecks {
   };
 }
 
-/** Returns a function that reads at most once in `keepMs`. If a read fails, it returns the last result, or else the fallback. */
+/**
+ * Wraps `read` in a cache, so that it is called at most once per `keepMs`. If a read fails, the wrapper returns the
+ * last result, or `fallback()` if there is none.
+ */
 function cachedRead<T>(clock: Clock, { read, fallback }: { read(): Promise<T>; fallback(): T }): () => Promise<T> {
   let latest: { readonly result: Promise<T>; readonly atMs: number } | undefined;
   return () => {

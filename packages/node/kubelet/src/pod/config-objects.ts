@@ -1,4 +1,4 @@
-/** ConfigMaps and Secrets of a pod's namespace, as the API server has them at the moment. */
+/** Reads a pod's ConfigMaps and Secrets directly from the API server, without a cache. */
 import { configMaps, secrets } from '@flotilla/api';
 import { isNotFound, type ApiClient } from '@flotilla/api-client';
 import { OperatingError } from '@flotilla/base';
@@ -10,19 +10,19 @@ export interface ConfigObjectKey {
 }
 
 export interface ConfigObjectName extends ConfigObjectKey {
-  /** An absent object is then no error. */
+  /** If true, it is not an error if the object does not exist. */
   readonly optional: boolean;
 }
 
 export interface ConfigObject {
-  /** Its `resourceVersion`. */
+  /** The object's `resourceVersion`. */
   readonly revision: string | undefined;
   readonly values: ReadonlyMap<string, Buffer>;
 }
 
 /**
- * Reads an object; undefined when an optional one is absent.
- * @throws OperatingError `CONTAINER_CONFIG` when it is absent
+ * Reads a ConfigMap or Secret. Returns undefined if the object is optional and does not exist.
+ * @throws OperatingError `CONTAINER_CONFIG` if a required object does not exist
  */
 export async function readConfigObject(
   client: ApiClient,

@@ -1,10 +1,13 @@
-/** Reads the annotations by which a pod asks for Docker's treatment of its image (`dockerAnnotations`). */
+/**
+ * Reads the annotations (`dockerAnnotations`) with which a pod opts into Docker's behavior, such as the image's
+ * HEALTHCHECK and VOLUME instructions.
+ */
 import { posix } from 'node:path';
 import { type Container, type Pod, type Probes, dockerAnnotations, healthcheckProbes } from '@flotilla/api';
 import { OperatingError, isRecord } from '@flotilla/base';
 import type { Image, Mount } from '@flotilla/cri';
 
-/** These need a runtime with images. */
+/** The annotations that only a runtime with images can honor. */
 export const imageAnnotations: readonly string[] = [
   dockerAnnotations.healthcheck,
   dockerAnnotations.fillVolumes,
@@ -17,7 +20,10 @@ function listOf({ metadata }: Pod, annotation: string): readonly string[] {
   return metadata.annotations?.[annotation]?.split(',') ?? [];
 }
 
-/** A user who is not sure to be other than root must not get past `runAsNonRoot`, so that setting wins, as `runAsUser` does. */
+/**
+ * Returns the user from the pod's Docker user annotation. The annotation is ignored if `runAsUser` is set. It is also
+ * ignored with `runAsNonRoot`, because the named user could be root.
+ */
 export function annotatedUserName({ metadata, spec }: Pod, { securityContext }: Container): string | undefined {
   const { runAsUser, runAsNonRoot } = { ...spec.securityContext, ...securityContext };
   return runAsUser === undefined && runAsNonRoot !== true
@@ -25,14 +31,21 @@ export function annotatedUserName({ metadata, spec }: Pod, { securityContext }: 
     : undefined;
 }
 
-/** Filling writes, so it never applies to a directory of the host or a read-only claim. */
+/**
+ * Returns true if the named volume should be populated with the image's files. That writes to the volume, so it never
+ * applies to a hostPath or a read-only claim.
+ */
 export function isFilledFromImage(pod: Pod, name: string): boolean {
   const { emptyDir, persistentVolumeClaim: claim } = pod.spec.volumes?.find((volume) => volume.name === name) ?? {};
   const isWritable = emptyDir !== undefined || (claim !== undefined && claim.readOnly !== true);
   return isWritable && listOf(pod, dockerAnnotations.fillVolumes).includes(name);
 }
 
-/** The domain in which the cluster DNS has the aliases on the pod's networks: `front.back.2.shop.net.cluster.local`. */
+/**
+ * Returns the DNS search domain under which the aliases on the pod's Docker networks resolve, e.g.
+ * `front.back.2.shop.net.cluster.local`. The list is empty if the pod has no such networks or the name would be too
+ * long.
+ */
 export function networkDomains(pod: Pod, clusterDomain: string): readonly string[] {
   const names = listOf(pod, dockerAnnotations.networks).filter((name) => /^[a-z][-a-z0-9]{0,62}$/.test(name));
   const domain = [...names, names.length, pod.metadata.namespace, 'net', clusterDomain].join('.');
@@ -48,7 +61,10 @@ function volumeDirectories(image: Image | undefined): readonly string[] {
   return (image?.volumes ?? []).map((path) => posix.resolve('/', path)).filter((path) => path !== '/');
 }
 
-/** Returns the image's VOLUME directories that the pod's first container does not mount, if the pod has promised to mount them all. */
+/**
+ * Returns the image's VOLUME directories that the pod's first container does not mount. This applies only to pods with
+ * the `imageVolumes` annotation, which declares that all of them are mounted.
+ */
 export function unmountedImageVolumes(pod: Pod, container: Container, image: Image | undefined): readonly string[] {
   if (pod.metadata.annotations?.[dockerAnnotations.imageVolumes] === undefined || !isFirst(pod, container)) return [];
   const mounted = (container.volumeMounts ?? []).map(({ mountPath }) => posix.resolve('/', mountPath));
@@ -56,8 +72,9 @@ export function unmountedImageVolumes(pod: Pod, container: Container, image: Ima
 }
 
 /**
- * Leaves out the mounts that the pod has only for a VOLUME directory which this image does not declare.
- * @throws OperatingError `CONTAINER_CONFIG`
+ * Removes the mounts that were added for an image's VOLUME directory (see the `imageVolumes` annotation) if the current
+ * image no longer declares that directory.
+ * @throws OperatingError `CONTAINER_CONFIG` if the annotation is malformed
  */
 export function withoutStaleImageVolumes(
   pod: Pod,
@@ -75,20 +92,24 @@ export function withoutStaleImageVolumes(
   return mounts.filter(({ container_path: path }) => !paths.includes(path) || declared.includes(path));
 }
 
-/** Whether the container's program waits until a client has attached. */
+/** Returns true if the container's program must not start until a client has attached. */
 export function hasStartGate(pod: Pod, container: Container): boolean {
   const isAsked = pod.metadata.annotations?.[dockerAnnotations.startGate] === 'true';
   return isAsked && container.stdin === true && isFirst(pod, container);
 }
 
-/** The other containers of a Compose service's pod were injected, or are there for debugging. */
+/**
+ * Returns true if this is the pod's first container. In the pod of a Compose service, that is the service's own
+ * container, and any others are injected sidecars or debug containers.
+ */
 export function isFirst({ spec }: Pod, { name }: Container): boolean {
   return spec.containers[0]?.name === name;
 }
 
 /**
- * The probes of the image's HEALTHCHECK, if the pod asks for them and the container has none.
- * @throws OperatingError `CONTAINER_CONFIG`
+ * Converts the image's HEALTHCHECK to probes. Returns undefined unless the pod requests that with an annotation and the
+ * container has no probes of its own.
+ * @throws OperatingError `CONTAINER_CONFIG` if the annotation is malformed
  */
 export function probesFromImageHealthcheck(
   pod: Pod,

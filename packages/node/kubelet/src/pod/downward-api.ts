@@ -1,4 +1,4 @@
-/** The downward API: resolves `fieldRef` and `resourceFieldRef` for environment variables and volumes. */
+/** Implements the downward API: it resolves `fieldRef` and `resourceFieldRef` for environment variables and volumes. */
 import { quantityMillis, quantityUnits, type Container, type Pod, type ResourceFieldSelector } from '@flotilla/api';
 import { OperatingError, memoizedWeakly } from '@flotilla/base';
 import { findContainer } from './pod-spec.ts';
@@ -6,18 +6,21 @@ import { findContainer } from './pod-spec.ts';
 export interface DownwardNode {
   readonly nodeName: string;
   readonly hostAddresses: readonly string[];
-  /** The default for the limits of a container that sets none. */
+  /** The node's allocatable resources, which are reported as the limits of a container that sets none. */
   readonly allocatable: Readonly<Record<string, string>>;
 }
 
 export interface PodPlacement extends DownwardNode {
-  /** One per IP family. */
+  /** The pod's IP addresses, one per IP family. */
   readonly podAddresses: readonly string[];
 }
 
 const mapField = /^metadata\.(labels|annotations)\['(.+)'\]$/;
 
-/** @throws OperatingError `CONTAINER_CONFIG` for an unsupported path */
+/**
+ * Returns the value of a `fieldRef` path, such as `metadata.name`.
+ * @throws OperatingError `CONTAINER_CONFIG` if the path is not supported
+ */
 export function fieldValue(pod: Pod, path: string, placement: PodPlacement): string {
   const [, map, key] = mapField.exec(path) ?? [];
   if (map !== undefined && key !== undefined) {
@@ -52,8 +55,10 @@ export function fieldValue(pod: Pod, path: string, placement: PodPlacement): str
 }
 
 /**
- * `limits.cpu` and the like of one container, in units of the divisor, rounded up.
- * @param own the default for a selector without `containerName`. @throws OperatingError `CONTAINER_CONFIG`
+ * Returns the value of a `resourceFieldRef`, such as a container's `limits.cpu`, in units of the divisor and rounded
+ * up.
+ * @param own the container to use if the selector has no `containerName`
+ * @throws OperatingError `CONTAINER_CONFIG` if the resource is not supported or the container does not exist
  */
 export function resourceValue(
   pod: Pod,
@@ -72,7 +77,7 @@ export function resourceValue(
   return String(Math.ceil(measure(amount ?? '0') / measure(divisor === '0' ? '1' : divisor)));
 }
 
-/** `key="value"` lines sorted by key, as in a downward API volume. */
+/** Formats labels or annotations as `key="value"` lines sorted by key, as in a downward API volume. */
 const mapLines = memoizedWeakly((map: Readonly<Record<string, string>>): string =>
   Object.entries(map)
     .sort(([a], [b]) => (a < b ? -1 : 1))

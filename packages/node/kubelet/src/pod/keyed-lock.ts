@@ -1,4 +1,4 @@
-/** Runs the work of one key in the order of the calls, one at a time. */
+/** A lock per key: calls with the same key run one at a time, in the order in which they were made. */
 export type KeyedLock = <T>(key: string, work: () => Promise<T>) => Promise<T>;
 
 export function createKeyedLock(): KeyedLock {

@@ -1,11 +1,17 @@
-/** How the kubelet tells a pod's owner what it does to the pod: events, and the reason why it fails the pod. */
+/**
+ * Defines how the kubelet reports its actions to a pod's owner: through Events, and through the reason with which it
+ * fails a pod.
+ */
 import type { Pod } from '@flotilla/api';
 import type { EventDraft, EventRecorder } from '@flotilla/api-client';
 import { explainSystemError } from '@flotilla/base';
 
 export type RecordPodEvent = (pod: Pick<Pod, 'metadata'>, event: EventDraft) => void;
 
-/** The reasons of the events that report a failure of the node. Others may quote the errors of a pod's own programs. */
+/**
+ * The Event reasons that report a failure on the node. Only their messages get an explanation of system errors, because
+ * other Events may quote errors from the pod's own programs.
+ */
 const nodeFailures = new Set(['Failed', 'FailedCreatePodSandBox', 'FailedMount']);
 
 export function podEventRecorder(events: EventRecorder): RecordPodEvent {
@@ -15,17 +21,23 @@ export function podEventRecorder(events: EventRecorder): RecordPodEvent {
   };
 }
 
-/** Why the kubelet rejects or kills a pod. It goes into an event and into the pod's status. */
+/**
+ * The reason and message with which the kubelet rejects or kills a pod. They appear in an Event and in the pod's
+ * status.
+ */
 export interface PodFailure {
   readonly reason: string;
   readonly message: string;
-  /** Sets the `DisruptionTarget` condition, so that a controller that counts failures may ignore this one. */
+  /**
+   * If true, the pod gets the `DisruptionTarget` condition, so that a controller that counts pod failures can ignore
+   * this failure.
+   */
   readonly isDisruption?: boolean;
 }
 
 /** The kubelet's decision to terminate a pod, for an eviction or a node shutdown. */
 export interface KillRequest {
   readonly failure: PodFailure;
-  /** Caps the pod's own grace period. */
+  /** The maximum termination grace period in seconds. The pod's own grace period applies if it is shorter. */
   readonly graceSeconds: number;
 }

@@ -1,4 +1,7 @@
-/** A pod's identity, and the names that Kubernetes derives from it: CRI labels and the log directory. */
+/**
+ * Defines a pod's identity, and the names that Kubernetes derives from that identity: the CRI labels and the log
+ * directory.
+ */
 import { join } from 'node:path';
 import type { Pod } from '@flotilla/api';
 
@@ -7,7 +10,7 @@ export const podNamespaceLabel = 'io.kubernetes.pod.namespace';
 export const podUidLabel = 'io.kubernetes.pod.uid';
 export const containerNameLabel = 'io.kubernetes.container.name';
 
-/** Names are reused; UIDs never are. */
+/** Identifies one pod. It includes the UID, because a name can be reused by a later pod. */
 export interface PodIdentity {
   readonly namespace: string;
   readonly name: string;
@@ -22,7 +25,7 @@ export function podLabels({ namespace, name, uid }: PodIdentity): Readonly<Recor
   return { [podNameLabel]: name, [podNamespaceLabel]: namespace, [podUidLabel]: uid };
 }
 
-/** Returns the directory in which a kubelet has a folder for each pod's uid. */
+/** Returns the directory that contains one subdirectory per pod, named after the pod's UID. */
 export function podsDirectoryIn(dataDirectory: string): string {
   return join(dataDirectory, 'pods');
 }

@@ -1,10 +1,11 @@
 /**
- * Limits of a whole pod (`spec.resources`). A container without a limit of its own gets the pod's. If the limits of the containers that run
- * together then add up to more, the containers share the pod's limit, which takes a cgroup for the pod.
+ * Applies pod-level limits (`spec.resources`). A container without its own limit inherits the pod's limit. If the
+ * limits of the containers that run at the same time then add up to more than the pod's limit, the containers share
+ * that limit, which requires a cgroup for the pod.
  */
 import { type Container, type Pod, type ResourceList, parseQuantity, podResources } from '@flotilla/api';
 
-/** The pod as its node runs it. */
+/** Returns a copy of the pod in which each container without its own limit has the pod-level limit. */
 export function withPodLimits(pod: Pod): Pod {
   const { containers, initContainers, ephemeralContainers, resources } = pod.spec;
   if (!resources?.limits) return pod;
@@ -21,7 +22,10 @@ export function withPodLimits(pod: Pod): Pod {
   return { ...pod, spec };
 }
 
-/** The resources of which the containers together could use more than the pod may. */
+/**
+ * Returns the resources whose pod-level limit the containers must share, because their own limits add up to more than
+ * that limit.
+ */
 export function sharedLimits(pod: Pod): readonly string[] {
   const { containers, initContainers = [], resources } = withPodLimits(pod).spec;
   const together: ResourceList = podResources({ containers, initContainers }, 'limits');

@@ -1,11 +1,12 @@
 /**
- * The containers' logs in the node's /var/log, laid out as log collectors expect them:
+ * Manages the container logs in the node's /var/log, in the layout that log collectors expect:
  *
  *     pods/NAMESPACE_POD_UID/CONTAINER/0.log
  *     containers/POD_NAMESPACE_CONTAINER-ID.log → /var/log/pods/NAMESPACE_POD_UID/CONTAINER/0.log
  *
- * The runtime writes and rotates the files. The kubelet makes the links, and removes both. Another kubelet may have left logs in the
- * same place, so a pod's logs count as ours only if the pod has a directory in our data directory.
+ * The runtime writes and rotates the files. The kubelet creates the symlinks, and removes both files and symlinks.
+ * Another kubelet may have left logs in the same place, so this kubelet treats a pod's logs as its own only if the pod
+ * has a directory in its data directory.
  */
 import {
   existsSync,
@@ -23,7 +24,7 @@ import { type Logger, errorCodeOf, errorMessageOf } from '@flotilla/base';
 import { type RuntimeService, removeLog } from '@flotilla/cri';
 import { type PodIdentity, podLogDirectory, podsDirectoryIn } from './pod-identity.ts';
 
-/** One start of a container. */
+/** Identifies one run (attempt) of a container, which has its own log file. */
 interface LoggedContainer {
   readonly id: string;
   readonly name: string;
@@ -31,9 +32,12 @@ interface LoggedContainer {
 }
 
 export interface PodLogs {
-  /** Links the log of a container that has started. A failure is logged, because the container works without the link. */
+  /**
+   * Creates the symlink in `containers` to the log of a started container. A failure is only logged, because the
+   * container works without the symlink.
+   */
   link(pod: PodIdentity, container: LoggedContainer): void;
-  /** Links the logs of the containers that an earlier kubelet started. */
+  /** Creates the log symlinks for the containers that an earlier kubelet process has started. */
   linkAll(runtime: RuntimeService): Promise<void>;
   removeContainer(pod: PodIdentity, container: LoggedContainer): void;
   removePod(pod: PodIdentity): void;
@@ -41,18 +45,21 @@ export interface PodLogs {
 }
 
 export interface PodLogsOptions {
-  /** The node's /var/log on the machine. */
+  /** The host path of the directory that acts as the node's /var/log. */
   readonly directory: string;
-  /** The path of `directory` for the pods that mount it, which the links use. */
+  /** The path at which pods, such as log collectors, see `directory`. The symlinks point to files below this path. */
   readonly pathInPods: string;
   /** The directory in which earlier releases kept the pods' logs. */
   readonly formerDirectory: string;
   readonly logger: Logger;
 }
 
-/** A file name has at most 255 bytes, and ends in `.log`. */
+/** The maximum length of a symlink's name without `.log`. A file name can have at most 255 bytes. */
 const maxStemLength = 251;
-/** Collectors recognize a link by an ID of this length. Earlier releases made shorter ones. */
+/**
+ * Log collectors expect a container ID of this length in a symlink's name. Shorter IDs from earlier releases are padded
+ * with zeros.
+ */
 const idLength = 64;
 
 export function openPodLogs({ directory, pathInPods, formerDirectory, logger }: PodLogsOptions): PodLogs {
@@ -104,7 +111,10 @@ export function openPodLogs({ directory, pathInPods, formerDirectory, logger }: 
   };
 }
 
-/** Removes the logs of all pods of a stopped kubelet, with their links, from its node's /var/log. Those of other kubelets stay. */
+/**
+ * Removes the logs and log symlinks of all pods of a stopped kubelet from its node's /var/log. The logs of other
+ * kubelets are kept.
+ */
 export function removeLogsOfKubelet({
   logDirectory,
   dataDirectory,
@@ -120,7 +130,7 @@ function removePodLogs(directory: string, isChosen: (uid: string) => boolean): v
   if (removePodDirectories(join(directory, 'pods'), isChosen) > 0) removeDanglingLinks(directory);
 }
 
-/** Returns the number of removed directories. */
+/** Removes the log directories of the pods whose UID `isChosen` accepts. Returns the number of removed directories. */
 function removePodDirectories(root: string, isChosen: (uid: string) => boolean): number {
   const chosen = namesIn(root).filter((name) => {
     const [, , uid] = name.split('_');
@@ -130,7 +140,10 @@ function removePodDirectories(root: string, isChosen: (uid: string) => boolean):
   return chosen.length;
 }
 
-/** A link counts as dangling once its pod's directory is gone. The file itself is missing for a moment in each rotation. */
+/**
+ * Removes the log symlinks whose pod's log directory no longer exists. It does not check the log file itself, because
+ * that file is briefly missing during each rotation.
+ */
 function removeDanglingLinks(directory: string, prefix = ''): void {
   const links = join(directory, 'containers');
   for (const name of namesIn(links).filter((one) => one.startsWith(prefix))) {
@@ -142,8 +155,9 @@ function removeDanglingLinks(directory: string, prefix = ''): void {
 }
 
 /**
- * The runtime keeps writing to the former path of a pod that an earlier release started, so both paths must lead to one directory. The
- * directory moves and leaves a link behind. If it is on another file system, it stays and the new path is the link.
+ * Migrates the log directories that an earlier release has created. The runtime keeps writing to the old path of a
+ * running pod, so both paths must lead to the same directory. The directory is moved, and the old path becomes a
+ * symlink. If the paths are on different filesystems, the directory stays and the new path becomes the symlink.
  */
 function adoptFormerLogs(formerDirectory: string, pods: string): void {
   for (const name of namesIn(formerDirectory)) {
@@ -155,7 +169,7 @@ function adoptFormerLogs(formerDirectory: string, pods: string): void {
   }
 }
 
-/** Returns false if the paths are on different mounts. */
+/** Renames a file or directory. Returns false if that is impossible because the paths are on different mounts. */
 function tryMove(from: string, to: string): boolean {
   try {
     renameSync(from, to);

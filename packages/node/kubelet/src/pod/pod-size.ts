@@ -1,6 +1,6 @@
 /**
- * Bounds the size of a pod. Kubernetes limits only its bytes, but each container and volume costs the kubelet memory,
- * descriptors and watches that are charged to nobody.
+ * Limits the number of containers and volumes in a pod. Kubernetes limits only the size of the object in bytes, but
+ * each container and volume uses kubelet memory, file descriptors and watches that no quota accounts for.
  */
 import type { Container, Pod } from '@flotilla/api';
 import { allContainers } from './pod-spec.ts';
@@ -9,8 +9,9 @@ const maxContainers = 64;
 const maxVolumes = 256;
 
 /**
- * The limit that the pod exceeds, e.g. `64 containers`; undefined if it exceeds none.
- * @param starting ephemeral containers count only up to this one: they can't be removed, and must not block the others
+ * Returns a description of the limit that the pod exceeds, e.g. `64 containers`, or undefined if it exceeds none.
+ * @param starting the container that is about to start. Ephemeral containers after it are not counted, because they
+ *   cannot be removed and must not block the other containers.
  */
 export function exceededLimit(pod: Pod, starting?: Container): string | undefined {
   const { ephemeralContainers = [], volumes = [] } = pod.spec;
@@ -23,7 +24,10 @@ export function exceededLimit(pod: Pod, starting?: Container): string | undefine
   return hasTooManyMounts ? `${maxVolumes} volumeMounts in a container` : undefined;
 }
 
-/** Cuts each list of containers just beyond the limit, so that refusing a huge pod is cheap and its status small. */
+/**
+ * Truncates each of a pod's container lists to one more than the limit. The pod is still rejected, but that is cheap
+ * and its status stays small.
+ */
 export function truncatePod(pod: Pod): Pod {
   const { spec } = pod;
   const cut = (['initContainers', 'containers', 'ephemeralContainers'] as const)

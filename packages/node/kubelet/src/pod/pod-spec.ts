@@ -1,8 +1,11 @@
-/** Reads a pod's spec: its containers, its grace period, and `$(NAME)` references. */
+/**
+ * Contains accessors for a pod's spec: its containers and its grace period. Also expands `$(NAME)` references to
+ * variables.
+ */
 import type { Container, Pod } from '@flotilla/api';
 import { execBudget } from './size-budget.ts';
 
-/** All containers in start order: init, regular, ephemeral. */
+/** Returns all containers of a pod in start order: init, regular, and ephemeral containers. */
 export function allContainers({ spec }: Pod): readonly Container[] {
   const { initContainers = [], containers, ephemeralContainers = [] } = spec;
   return [...initContainers, ...containers, ...ephemeralContainers];
@@ -12,7 +15,7 @@ export function findContainer(pod: Pod, name: string): Container | undefined {
   return allContainers(pod).find((container) => container.name === name);
 }
 
-/** Applies to init containers only. */
+/** Returns true if an init container is a sidecar. The result is meaningless for other kinds of container. */
 export function isSidecar(container: Container): boolean {
   return container.restartPolicy === 'Always';
 }
@@ -26,7 +29,10 @@ export const defaultGraceSeconds = 30;
 /** Matches `$$` and `$(NAME)`. */
 const referencePattern = /\$(?:\$|\(([^)]*)\))/g;
 
-/** After the last `)`, each `$(` would make the pattern search the whole rest. */
+/**
+ * Returns the offset after the last `)` in a text. Only the part before it is searched for references, because each
+ * later `$(` would make the pattern scan the whole rest of the text.
+ */
 const endOfReferences = (text: string): number => text.lastIndexOf(')') + 1;
 
 /** Returns the names of the variables that {@link expandVariables} would look up. */
@@ -35,8 +41,9 @@ export function referencedVariables(text: string): string[] {
 }
 
 /**
- * Expands `$(NAME)` in a command, argument or value. An undefined variable is left as is, and `$$` escapes `$`.
- * @param spend is charged for the values that are inserted
+ * Expands `$(NAME)` in a command, argument or value. A reference to an undefined variable is left unchanged, and `$$`
+ * escapes `$`.
+ * @param spend is called with the length of each inserted value, and throws if the total gets too large
  */
 export function expandVariables(
   text: string,

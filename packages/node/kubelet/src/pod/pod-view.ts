@@ -1,4 +1,7 @@
-/** The runtime's state of one pod, newest first. Together with the pod it is all that a worker decides on. */
+/**
+ * Reads the runtime's state of one pod: its sandboxes and containers, newest first. A pod worker decides what to do
+ * from this view and the Pod object alone.
+ */
 import type { Container, Probes, ResourceRequirements } from '@flotilla/api';
 import { isRecord } from '@flotilla/base';
 import type { ContainerState, PodSandboxStatus, RuntimeService } from '@flotilla/cri';
@@ -9,7 +12,7 @@ export interface SandboxView {
   readonly attempt: number;
   readonly ready: boolean;
   readonly address: string;
-  /** The primary address first, then those of other IP families. */
+  /** The sandbox's IP addresses: the primary address first, and then those of other IP families. */
   readonly addresses: readonly string[];
 }
 
@@ -19,7 +22,7 @@ export interface ContainerView {
   /** Number of earlier starts of the container. */
   readonly attempt: number;
   readonly sandboxId: string;
-  /** Identifies the exact image; empty if there is none. */
+  /** The runtime's reference to the exact image of the container. Empty if the container has no image. */
   readonly imageRef: string;
   readonly state: ContainerState;
   readonly startedAtMs: number;
@@ -31,11 +34,14 @@ export interface ContainerView {
   readonly createdFrom?: CreatedFrom | undefined;
 }
 
-/** The mutable fields of a container's spec as of its creation. An annotation keeps them across kubelet restarts. */
+/**
+ * The mutable fields of a container's spec, as they were when the container was created. They are stored in a CRI
+ * annotation, so they survive kubelet restarts.
+ */
 export interface CreatedFrom {
   readonly image: string;
   readonly resources: ResourceRequirements;
-  /** The probes that come from the image. */
+  /** The probes that were derived from the image's HEALTHCHECK. */
   readonly probes?: Probes | undefined;
 }
 
@@ -90,12 +96,12 @@ async function readContainer(runtime: RuntimeService, id: string): Promise<Conta
   };
 }
 
-/** The sandbox that containers may start in. */
+/** Returns the pod's ready sandbox, in which containers can be started, or undefined if there is none. */
 export function readySandbox({ sandboxes }: PodView): SandboxView | undefined {
   return sandboxes.find(({ ready }) => ready);
 }
 
-/** All attempts of one container, newest first. */
+/** Returns all attempts (runs) of the named container, newest first. */
 export function containerAttempts({ containers }: PodView, name: string): readonly ContainerView[] {
   return containers.filter((container) => container.name === name);
 }
@@ -109,7 +115,10 @@ export function createdFromAnnotation(
   return { [annotation]: JSON.stringify({ image, resources, probes }) };
 }
 
-/** Undefined for a container that an older kubelet created. */
+/**
+ * Parses the annotation that records what a container was created from. Returns undefined if an older kubelet has
+ * created the container without it.
+ */
 function createdFrom(annotations: Readonly<Record<string, string>>): CreatedFrom | undefined {
   const text = annotations[annotation];
   const value: unknown = text === undefined ? undefined : JSON.parse(text);

@@ -1,9 +1,11 @@
 /**
- * Keeps the values of Secrets out of a pod's status, its Events and the kubelet's log, which more users may read than the Secrets.
+ * Keeps the values of Secrets out of a pod's status, its Events and the kubelet's log, because more users may read
+ * those than may read the Secrets.
  *
- * An error from setting up a container may quote the name of its program and the paths of its mounts, whole, in part or escaped. If one
- * of those is made from a Secret, the error is therefore replaced and not filtered. The decision depends only on the spec, so it still
- * holds after the Secret has changed or the kubelet has restarted.
+ * An error from setting up a container may quote the name of its program or the paths of its mounts, in full, in part
+ * or escaped. If any of those is derived from a Secret, the whole error message is therefore replaced instead of being
+ * filtered. The decision depends only on the pod's spec, so it stays valid after the Secret has changed or the kubelet
+ * has restarted.
  */
 import type { Container } from '@flotilla/api';
 import { OperatingError, errorCodeOf } from '@flotilla/base';
@@ -25,19 +27,26 @@ export function withheldErrorMessage(container: Container): string | undefined {
   return undefined;
 }
 
-/** Returns `error`, or an error with the same code and without the text and the cause that may quote a Secret. */
+/**
+ * Returns `error` unchanged if it cannot quote a Secret. Otherwise returns a new error with the same code, a generic
+ * message and no cause.
+ */
 export function withoutSecrets(error: unknown, container: Container): unknown {
   const message = withheldErrorMessage(container);
   return message === undefined ? error : new OperatingError(errorCodeOf(error) ?? 'CONTAINER_CONFIG', message);
 }
 
-/** The keys of an `envFrom` Secret are not in the spec, so any variable that `env` does not define may be one of them. */
+/**
+ * Returns a function that checks whether a container's variable may contain data from a Secret. The keys of an
+ * `envFrom` Secret are not in the spec, so any variable that `env` does not define may come from that Secret.
+ */
 function secretVariableTest({ env = [], envFrom = [] }: Container): (name: string) => boolean {
   const hasWholeSecret = envFrom.some(({ secretRef }) => secretRef !== undefined);
   const defined = new Map<string, boolean>();
   const mayBeSecret = (name: string): boolean => defined.get(name) ?? hasWholeSecret;
   for (const { name, value = '', valueFrom } of env) {
-    // An optional source that is absent leaves the earlier value in place.
+    // A variable that may have been secret stays so after a `valueFrom`, because a missing optional source leaves the
+    // earlier value in place.
     const isSecret = valueFrom
       ? valueFrom.secretKeyRef !== undefined || mayBeSecret(name)
       : referencedVariables(value).some(mayBeSecret);

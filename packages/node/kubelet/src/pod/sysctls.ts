@@ -1,8 +1,8 @@
-/** The sysctls that a pod may set: Kubernetes' safe ones, and those that the kubelet's allow list names. */
+/** Decides which sysctls a pod may set: those that Kubernetes considers safe, and those on the kubelet's allow list. */
 import { type Pod, parseDockerOptions } from '@flotilla/api';
 import { sysctlNamespaceOf } from '@flotilla/cri';
 
-/** They affect no other pod, and give the pod no resources beyond its limits. */
+/** The sysctls that every pod may set. They affect no other pod, and give the pod no resources beyond its limits. */
 const safeSysctls = [
   'kernel.shm_rmid_forced',
   'net.ipv4.ip_local_port_range',
@@ -18,12 +18,18 @@ const safeSysctls = [
   'net.ipv4.tcp_wmem',
 ];
 
-/** As in sysctl.d(5), dots and slashes swap their roles if the first separator is a slash: `net/ipv4/conf/eth0.1` is `net.ipv4.conf.eth0/1`. */
+/**
+ * Converts a sysctl name to the form with dots. As in sysctl.d(5), dots and slashes are swapped if the first separator
+ * is a slash: `net/ipv4/conf/eth0.1` becomes `net.ipv4.conf.eth0/1`.
+ */
 export function normalizeSysctl(name: string): string {
   return /^[^.]*\//.test(name) ? name.replaceAll(/[./]/g, (separator) => (separator === '.' ? '/' : '.')) : name;
 }
 
-/** Why the entries, such as `net.core.somaxconn` or `kernel.msg*`, are no valid allow list; undefined if they are. */
+/**
+ * Validates the entries of a sysctl allow list, such as `net.core.somaxconn` or `kernel.msg*`. Returns an error
+ * message, or undefined if all are valid.
+ */
 export function allowedSysctlsProblem(patterns: readonly string[]): string | undefined {
   const malformed = patterns.find((pattern) => !/^[a-z0-9][-_a-z0-9./]*\*?$/.test(pattern));
   if (malformed !== undefined) return `"${malformed}" is neither the name of a sysctl nor a prefix that ends in *`;
@@ -32,11 +38,15 @@ export function allowedSysctlsProblem(patterns: readonly string[]): string | und
   return `the sysctls "${global}" are not known to be namespaced: only net.*, kernel.shm*, kernel.msg*, kernel.sem and fs.mqueue.* are`;
 }
 
-/** Why the node does not set the pod's sysctls, beginning with Kubernetes' wording; undefined if it does. */
+/**
+ * Returns an error message if the pod sets a sysctl that the node forbids, and otherwise undefined. The message starts
+ * with Kubernetes' wording.
+ */
 export function findForbiddenSysctl(pod: Pod, allowedUnsafe: readonly string[]): string | undefined {
   const { spec } = pod;
   const options = parseDockerOptions(pod);
-  // Where Pod Security admits a pod with an unsafe sysctl, it also admits a privileged one, which could set the sysctl itself.
+  // It is safe to let the pod's own `anySysctl` option bypass the allow list: wherever Pod Security admits an unsafe
+  // sysctl, it also admits a privileged pod, which could set the sysctl itself.
   const allowsAll = typeof options !== 'string' && options.anySysctl === true;
   const patterns = allowsAll ? ['*'] : [...safeSysctls, ...allowedUnsafe.map(normalizeSysctl)];
   for (const name of (spec.securityContext?.sysctls ?? []).map((sysctl) => normalizeSysctl(sysctl.name))) {

@@ -1,6 +1,6 @@
 /**
- * The termination message of a container: what it wrote to the file of `terminationMessagePath`, or the end of its log
- * if the pod says so and it failed.
+ * Reads a container's termination message: the contents of the file at `terminationMessagePath`. With the policy
+ * `FallbackToLogsOnError`, a failed container that has written no message reports the end of its log instead.
  */
 import { chmodSync, closeSync, fstatSync, mkdirSync, openSync, readSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
@@ -17,14 +17,14 @@ const logMaxBytes = 2048;
 const logMaxLines = 80;
 const defaultPath = '/dev/termination-log';
 
-/** One start of one container. */
+/** Identifies one run (attempt) of a container. */
 interface Attempt {
   readonly pod: Pod;
   readonly name: string;
   readonly attempt: number;
 }
 
-/** The directory with the termination logs of all attempts of a container. */
+/** Returns the directory that contains the termination logs of all attempts of a container. */
 export function terminationLogDirectory(podsDirectory: string, pod: Pod, name: string): string {
   return join(podsDirectory, podIdentityOf(pod).uid, 'containers', name);
 }
@@ -33,7 +33,10 @@ function fileOf(podsDirectory: string, { pod, name, attempt }: Attempt): string 
   return join(terminationLogDirectory(podsDirectory, pod, name), String(attempt));
 }
 
-/** Makes the file that the container finds at its path; any of its users may write there. */
+/**
+ * Creates an empty termination log, and returns its mount at the container's `terminationMessagePath`. The file is
+ * writable by every user in the container.
+ */
 export function terminationMount(podsDirectory: string, container: Container, of: Omit<Attempt, 'name'>): Mount {
   const path = fileOf(podsDirectory, { ...of, name: container.name });
   mkdirSync(dirname(path), { recursive: true });
@@ -42,7 +45,10 @@ export function terminationMount(podsDirectory: string, container: Container, of
   return { container_path: container.terminationMessagePath || defaultPath, host_path: path, readonly: false };
 }
 
-/** The runtime's own message comes first, if it has one. */
+/**
+ * Adds the termination message to the view of an exited container. If the runtime has reported a message too, that
+ * message comes first.
+ */
 export function withTerminationMessage(podsDirectory: string, pod: Pod, view: ContainerView): ContainerView {
   if (view.state !== 'CONTAINER_EXITED') return view;
   const container = findContainer(pod, view.name);
@@ -55,7 +61,7 @@ export function withTerminationMessage(podsDirectory: string, pod: Pod, view: Co
 }
 
 function endOfLog(path: string): string {
-  // Entries carry their time before the text.
+  // Read more than `logMaxBytes`, because each log entry has a timestamp and other fields before its text.
   const lines = endOf(path, 4 * logMaxBytes)
     .toString('latin1')
     .split('\n')
@@ -72,7 +78,7 @@ function endOf(path: string, maxBytes: number): Buffer {
   try {
     fd = openSync(path, 'r');
   } catch (error) {
-    // The container may have taken all rights from its file.
+    // EACCES is possible because the container can remove all permissions from its termination log.
     if (['ENOENT', 'EACCES'].includes(errorCodeOf(error) ?? '')) return Buffer.alloc(0);
     throw error;
   }

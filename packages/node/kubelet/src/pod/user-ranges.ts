@@ -1,8 +1,10 @@
 /**
- * The ids of pods with `hostUsers: false`. Each gets 65,536 that no other pod has, and keeps them as long as it has a directory.
+ * Allocates host uids and gids to pods with `hostUsers: false`. Each pod gets an exclusive range of 65,536 IDs, and
+ * keeps it as long as the pod's directory exists.
  *
- * A claim is a symlink from the range's number to that directory, so it ends with the pod, and nodes that share a machine can share the
- * claims. No file has these ids as its owner, because all mounts are idmapped: another pod can get them at once.
+ * A claim on a range is a symlink from the range's number to the pod's directory. So the claim ends when the pod is
+ * removed, and nodes on the same machine can share one claims directory. A range can be reused immediately, because all
+ * mounts are idmapped and so no file is owned by these IDs.
  */
 import { randomInt } from 'node:crypto';
 import { existsSync, mkdirSync, readlinkSync, realpathSync, rmSync, symlinkSync, lstatSync } from 'node:fs';
@@ -11,7 +13,10 @@ import { OperatingError, errorCodeOf } from '@flotilla/base';
 import type { UserNamespaceOption } from '@flotilla/cri';
 
 const idsPerPod = 65_536;
-/** Neither useradd, for subordinate ids, nor systemd, for containers, hands out the ids from here to 0x7ffdffff. */
+/**
+ * The first host ID that is allocated to pods. Neither useradd (for subordinate IDs) nor systemd (for containers)
+ * allocates IDs between this value and 0x7ffdffff.
+ */
 const firstId = 0x7000_0000;
 const rangeCount = 4094;
 
@@ -20,7 +25,10 @@ interface RangePlaces {
   readonly podDirectory: string;
 }
 
-/** Returns the same range for each call. @throws OperatingError `SANDBOX_CONFIG` */
+/**
+ * Returns a pod's uid and gid mappings, and allocates a range on the first call. Later calls return the same range.
+ * @throws OperatingError `SANDBOX_CONFIG` if all ranges are in use
+ */
 export function claimUserRange(places: RangePlaces): UserNamespaceOption {
   const own = join(places.podDirectory, 'user-range');
   if (!lstatSync(own, { throwIfNoEntry: false })) symlinkSync(String(claimFreeRange(places)), own);
@@ -28,7 +36,10 @@ export function claimUserRange(places: RangePlaces): UserNamespaceOption {
   return { uids: map, gids: map };
 }
 
-/** Begins at random, so that two clusters on one machine are unlikely to meet. */
+/**
+ * Claims a free range and returns its number. The search starts at a random range, so that two clusters on one machine
+ * are unlikely to pick the same range.
+ */
 function claimFreeRange({ claimsDirectory, podDirectory }: RangePlaces): number {
   for (const directory of [claimsDirectory, podDirectory]) mkdirSync(directory, { recursive: true });
   const target = relative(realpathSync(claimsDirectory), realpathSync(podDirectory));
@@ -37,13 +48,13 @@ function claimFreeRange({ claimsDirectory, podDirectory }: RangePlaces): number 
     const index = (start + offset) % rangeCount;
     const claim = join(claimsDirectory, String(index));
     if (existsSync(claim)) continue;
-    // The link may be that of a pod which is gone.
+    // Remove a dangling symlink, which is the stale claim of a deleted pod.
     if (lstatSync(claim, { throwIfNoEntry: false })) rmSync(claim, { force: true });
     try {
       symlinkSync(target, claim);
       return index;
     } catch (error) {
-      // Another node was faster.
+      // EEXIST means that another node on this machine has just claimed the range, so try the next one.
       if (errorCodeOf(error) !== 'EEXIST') throw error;
     }
   }

@@ -1,4 +1,4 @@
-/** Runs one probe or lifecycle hook: `httpGet`, `tcpSocket`, `exec` and `grpc`. */
+/** Runs the action of one probe or lifecycle hook: `httpGet`, `tcpSocket`, `exec` or `grpc`. */
 import type { Socket } from 'node:net';
 import {
   type Container,
@@ -18,11 +18,11 @@ import { expandVariables } from '../pod/pod-spec.ts';
 import { execBudget } from '../pod/size-budget.ts';
 import { httpGet } from './http-get.ts';
 
-/** The means of reaching a container. */
+/** The dependencies that probes and hooks need in order to reach a container. */
 interface CheckOptions {
   readonly runtime: RuntimeService;
   readonly dial: NodeRuntime['dial'];
-  /** Restricts the `host` of the actions of a request's `pod`. Default: any host is dialed. */
+  /** Restricts the addresses that the `host` field of a pod's probe or hook may name. Default: any host is allowed. */
   readonly targets?: TargetChecks | undefined;
   readonly clock: Clock;
 }
@@ -37,26 +37,30 @@ interface CheckRequest {
 }
 
 interface CheckTarget extends CheckOptions, CheckRequest {
-  /** True for a lifecycle hook. Default: a probe. */
+  /** True if the action is a lifecycle hook. Default: false, meaning a probe. */
   readonly isHook?: boolean;
 }
 
-/** A failed check is an outcome, not an error. */
+/** The result of a probe or hook. A failure is returned as a value, not thrown. */
 export type CheckResult =
   | { readonly success: true; readonly warning?: string }
   | { readonly success: false; readonly message: string };
 
 /**
- * The output of a command is read up to here, for messages. It also limits a gRPC health response, which has two bytes:
- * with gRPC's usual 4 MiB, the probes of one pod could keep the kubelet's only thread busy decoding.
+ * The maximum number of bytes of a command's output that are used in a message. It also limits the size of a gRPC
+ * health response, which normally has two bytes. With gRPC's default limit of 4 MiB, the probes of one pod could keep
+ * the kubelet's only thread busy with decoding.
  */
 const outputMaxBytes = 10 * 1024;
-/** For all frames of a gRPC probe's connection together. */
+/** The maximum number of bytes that a server may send in total on the connection of a gRPC probe. */
 const connectionMaxBytes = 128 * 1024;
 
 export type RunHook = (hook: LifecycleHandler, request: CheckRequest) => Promise<CheckResult>;
 
-/** Runs postStart and preStop hooks: the action of a probe, or a sleep. */
+/**
+ * Returns a function that runs postStart and preStop hooks. A hook is either a `sleep` or one of the actions that
+ * probes use.
+ */
 export function hookRunner(options: CheckOptions): RunHook {
   return async (hook, request) => {
     if (!hook.sleep) return runProbeAction(hook, { ...request, ...options, isHook: true });
@@ -65,7 +69,10 @@ export function hookRunner(options: CheckOptions): RunHook {
   };
 }
 
-/** As in Kubernetes, a probe expands the variables whose values stand in the spec, and a hook none. */
+/**
+ * Returns the command of an exec action. As in Kubernetes, a probe's command expands the variables that have literal
+ * values in the spec, and a hook's command is not expanded.
+ */
 function commandOf(command: readonly string[], { container, isHook }: CheckTarget): readonly string[] {
   if (isHook === true) return command;
   const variables = new Map((container.env ?? []).map(({ name, value = '' }) => [name, value]));
@@ -100,10 +107,13 @@ async function checkExec(command: readonly string[], target: CheckTarget): Promi
   return { success: false, message: output === '' ? `command exited with code ${exitCode}` : output };
 }
 
-/** Pod Security forbids a `host` only since version 1.34, and a namespace may pin an older one. So the host is checked here too. */
+/**
+ * Returns the dial function for a probe or hook, which checks an explicit `host` before it connects. The kubelet must
+ * check it, because Pod Security forbids `host` only since version 1.34, and a namespace may pin an older version.
+ */
 function dialFor(host: string | undefined, { dial, targets, pod, podAddress, signal }: CheckTarget): Dial {
   return async (address, options) => {
-    // Node would dial `localhost`.
+    // Reject an empty host, because Node would connect to `localhost` instead.
     if (address.host === '') throw new OperatingError('PROBE_ADDRESS', 'the pod has no address');
     const isChosen = Boolean(host) && host !== podAddress;
     const addressCheck = isChosen && pod ? await targets?.forProbes(pod, options?.signal ?? signal) : undefined;
@@ -123,7 +133,7 @@ async function checkTcp({ host, port }: TCPSocketAction, target: CheckTarget): P
 const userAgent = `kube-probe/${kubernetesVersion.major}.${kubernetesVersion.minor}`;
 const hookUserAgent = `kube-lifecycle/${kubernetesVersion.major}.${kubernetesVersion.minor}`;
 
-/** Asks the standard service `grpc.health.v1.Health`. */
+/** Runs a gRPC probe by calling the standard service `grpc.health.v1.Health`. */
 async function checkGrpc({ port, service = '' }: GRPCAction, target: CheckTarget): Promise<CheckResult> {
   const address = { host: target.podAddress, port };
   const name = `${address.host}:${port}`;
@@ -144,7 +154,10 @@ async function checkGrpc({ port, service = '' }: GRPCAction, target: CheckTarget
   return { success: false, message: `service unhealthy (responded with "${statuses[status]}")` };
 }
 
-/** A pod chooses its probe's timeout, and could send frames without any message for all that time. */
+/**
+ * Destroys the socket once the server has sent more than `connectionMaxBytes`. A pod chooses its probe's timeout, and
+ * could otherwise send frames that carry no message for all that time.
+ */
 function limitInput(socket: Socket): Socket {
   let bytes = 0;
   return socket.on('data', (chunk: Buffer) => {
@@ -172,7 +185,10 @@ async function checkHttp(action: HTTPGetAction, target: CheckTarget): Promise<Ch
   };
 }
 
-/** Aborts the work after the check's time. @throws OperatingError `PROBE_TIMEOUT` with the message given */
+/**
+ * Runs `work` with a signal that is aborted after the timeout of the probe or hook.
+ * @throws OperatingError `PROBE_TIMEOUT` with `timeoutMessage` if the work times out
+ */
 async function withinTime<T>(
   { clock, timeoutMs, signal }: CheckTarget,
   timeoutMessage: string,
@@ -196,7 +212,10 @@ async function withinTime<T>(
   }
 }
 
-/** A number, or the name of one of the container's ports. @throws OperatingError `PROBE_PORT` */
+/**
+ * Resolves a probe's port, which is a number or the name of one of the container's ports.
+ * @throws OperatingError `PROBE_PORT` if the container has no port with that name
+ */
 function portNumber(port: string | number, container: Container): number {
   const number = Number(port);
   if (Number.isInteger(number)) return number;

@@ -1,4 +1,7 @@
-/** The request of an `httpGet` action as Kubernetes sends it. Redirects are followed as long as they stay on the first host. */
+/**
+ * Sends the request of an `httpGet` probe or hook in the same way as Kubernetes. Redirects are followed only while they
+ * stay on the original host.
+ */
 import { request as httpRequest, type RequestOptions } from 'node:http';
 import { request as httpsRequest } from 'node:https';
 import { isIP } from 'node:net';
@@ -18,21 +21,25 @@ export interface HttpGet {
 
 export interface HttpAnswer {
   readonly statusCode: number;
-  /** The first characters, for messages. */
+  /** The first characters of the response body, for use in messages. */
   readonly body: string;
   readonly location: string | undefined;
 }
 
-/** The headers, by their names in lower case. */
+/** Request headers, keyed by their lower-case names. */
 type Headers = ReadonlyMap<string, { readonly name: string; readonly values: readonly string[] }>;
 
 const redirectCodes: ReadonlySet<number> = new Set([301, 302, 303, 307, 308]);
-/** Go's client gives up at the tenth redirect. */
+/** The maximum number of redirects. Go's HTTP client, which Kubernetes uses, also fails at the tenth redirect. */
 const redirectLimit = 10;
 const bodyMaxBytes = 10 * 1024;
 const bodyShownLength = 200;
 
-/** Returns the last answer. @throws OperatingError `PROBE_REDIRECT`, and Node's own errors of connections */
+/**
+ * Sends the request, follows redirects, and returns the final response. Connection errors are thrown as Node.js system
+ * errors.
+ * @throws OperatingError `PROBE_REDIRECT` if there are too many redirects, or one has an unsupported scheme
+ */
 export async function httpGet(request: HttpGet): Promise<HttpAnswer> {
   const first = urlOf(request);
   const headers = new Map(headersOf(request));
@@ -45,19 +52,25 @@ export async function httpGet(request: HttpGet): Promise<HttpAnswer> {
     if (!['http:', 'https:'].includes(url.protocol)) {
       throw new OperatingError('PROBE_REDIRECT', `Get "${url.href}": unsupported protocol scheme`);
     }
-    // The pod's own `Host` holds for relative redirects only.
+    // A `Host` header from the probe's spec is kept for relative redirects, but dropped for absolute ones.
     if (URL.canParse(answer.location)) headers.delete('host');
   }
   throw new OperatingError('PROBE_REDIRECT', `Get "${url.href}": stopped after ${redirectLimit} redirects`);
 }
 
-/** A path may lack its first slash, and may hold characters that a request must escape. */
+/**
+ * Builds the request's URL. It adds a missing leading slash to the path, and escapes characters that are not valid in a
+ * URL.
+ */
 function urlOf({ action: { path = '', scheme }, host, port }: HttpGet): URL {
   const origin = `${scheme === 'HTTPS' ? 'https' : 'http'}://${isIP(host) === 6 ? `[${host}]` : host}:${port}`;
   return new URL(`${origin}${path.startsWith('/') ? '' : '/'}${path.replaceAll(/%(?![\da-f]{2})/gi, '%25')}`);
 }
 
-/** A header may be repeated. The pod's header replaces a default of the same name, and an empty one removes that default. */
+/**
+ * Builds the request's headers. A name may occur several times. A header from the spec replaces the default header of
+ * the same name, and an empty value removes that default.
+ */
 function headersOf({ action, userAgent }: HttpGet): Headers {
   const headers = new Map<string, { name: string; values: string[] }>();
   for (const { name, value } of action.httpHeaders ?? []) {
@@ -96,7 +109,10 @@ function withoutBrackets(host: string): string {
   return host.replace(/^\[(.*)\]$/, '$1');
 }
 
-/** Probes do not verify certificates: they ask about health, not identity. */
+/**
+ * Starts TLS on a connection without verifying the certificate, because a probe checks the server's health and not its
+ * identity.
+ */
 function secured(connection: Duplex, hostHeader: string): Duplex {
   const name = withoutBrackets(hostHeader.replace(/:\d+$/, ''));
   return connectTls({

@@ -1,10 +1,10 @@
 /**
- * The probes of one pod's containers. Each runs in a loop of its own from the container's start to its end; changes are
- * reported.
+ * Runs the probes of one pod's containers, and reports changes in their results. Each probe runs in its own loop for as
+ * long as its container runs.
  *
- * A startup probe holds back the other two. A readiness probe that has never succeeded is tried more often than its
- * period for half a minute, so that a server that needs half a second is not unready for ten. A probe that counts
- * several successes keeps its period.
+ * Liveness and readiness probes start only after the startup probe has succeeded. A readiness probe that has never
+ * succeeded runs more often than its period for the first 30 seconds, so that a server that starts in half a second
+ * does not stay unready for ten. A probe with a `successThreshold` above 1 always keeps its period.
  */
 import type { Container, Pod, Probe } from '@flotilla/api';
 import { sleep, type Clock } from '@flotilla/base';
@@ -22,13 +22,13 @@ export interface ProbedContainer {
 export interface Prober {
   /** Starts probing a container. Idempotent. */
   watch(probed: ProbedContainer): void;
-  /** Stops probing all containers except these. */
+  /** Stops probing all containers except those with the given IDs. */
   keep(containerIds: ReadonlySet<string>): void;
   healthOf(containerId: string): ContainerHealth;
   isReady(containerId: string): boolean;
-  /** Probe results so far, summed over the restarts of each container. */
+  /** Returns the number of probe results so far, summed over the restarts of each container. */
   counts(): readonly ProbeCount[];
-  /** Resolves when no probe runs any more. */
+  /** Stops all probes, and resolves when none is running anymore. */
   close(): Promise<void>;
 }
 
@@ -40,21 +40,21 @@ export interface ProberOptions extends ProbeListener {
 }
 
 export interface ProbeListener {
-  /** A container's health or readiness changed. */
+  /** Called when a container's health or readiness has changed. */
   changed(): void;
-  /** A probe failed. Called at most once per period. */
+  /** Called when a probe has failed, but at most once per probe period. */
   failed(container: Container, kind: ProbeKind, message: string): void;
-  /** A probe succeeded with a warning, e.g. on a redirect that it did not follow. */
+  /** Called when a probe has succeeded with a warning, e.g. about a redirect that it did not follow. */
   warned(container: Container, kind: ProbeKind, message: string): void;
 }
 
-/** A probe whose failure restarts the container. */
+/** The kinds of probe whose failure restarts the container. */
 export type FatalProbe = 'Liveness' | 'Startup';
 
 export interface ContainerHealth {
-  /** The startup probe, if any, has succeeded. */
+  /** True if the startup probe has succeeded, or if the container has none. */
   readonly started: boolean;
-  /** The probe that has reached its failure threshold. */
+  /** The kind of probe that has reached its failure threshold, or undefined if none has. */
   readonly failure: FatalProbe | undefined;
 }
 
@@ -71,18 +71,21 @@ interface ProbeState {
   started: boolean;
   ready: boolean;
   failure: FatalProbe | undefined;
-  /** Without a readiness probe a container is ready from its start on. */
+  /** True if the container has no readiness probe, and so becomes ready as soon as it has started. */
   readonly readyOnceStarted: boolean;
   readonly controller: AbortController;
 }
 
 /**
- * A container that was never ready is probed with growing pauses, up to this one, or up to its own period if that is
- * shorter.
+ * A container that has never been ready is probed at intervals that double from `eagerMinMs` up to this maximum, or up
+ * to the probe's period if that is shorter.
  */
 const eagerMaxMs = 500;
 const eagerMinMs = 50;
-/** A command costs more than a connection. */
+/**
+ * The first early interval of an exec readiness probe. It is longer than for other probes, because running a command is
+ * more expensive than opening a connection.
+ */
 const eagerExecMinMs = 250;
 const eagerForMs = 30_000;
 
@@ -108,7 +111,7 @@ export function createProber({ runtime, dial, targets, clock, changed, failed, w
     let failures = 0;
     let eagerMs = probe.exec ? eagerExecMinMs : eagerMinMs;
     let eagerUntilMs = kind === 'Readiness' && successThreshold === 1 ? clock.monotonicMs() + eagerForMs : -Infinity;
-    // The first readiness failures are not reported: a container needs a moment to start serving.
+    // Readiness failures during the first period are not reported, because a container needs a moment to start serving.
     let toldAtMs = kind === 'Readiness' ? clock.monotonicMs() : -Infinity;
     while (!signal.aborted) {
       const timeoutMs = timeoutSeconds * 1000;
@@ -118,7 +121,7 @@ export function createProber({ runtime, dial, targets, clock, changed, failed, w
       count({ container: container.name, kind, result: result.success ? 'successful' : 'failed' });
       successes = result.success ? successes + 1 : 0;
       failures = result.success ? 0 : failures + 1;
-      // A failure is reported once a period, not for every early try.
+      // Report a failure at most once per period, even though early readiness probes run more often.
       if (!result.success && clock.monotonicMs() - toldAtMs >= periodSeconds * 1000) {
         toldAtMs = clock.monotonicMs();
         failed(container, kind, result.message);

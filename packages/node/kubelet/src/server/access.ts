@@ -1,4 +1,4 @@
-/** Decides who may call a kubelet, by delegated authentication and authorization. */
+/** Decides who may call the kubelet's server, by delegating authentication and authorization to the API server. */
 import type { IncomingMessage } from 'node:http';
 import type { ApiClient } from '@flotilla/api-client';
 import { anonymousUser, createDelegatedAccess } from '@flotilla/api-client/monitoring';
@@ -13,7 +13,7 @@ export interface AccessOptions {
   readonly nodeName: string;
   /** `Webhook`: the API server decides. `AlwaysAllow`: every authenticated client may do everything. */
   readonly authorizationMode: AuthorizationMode;
-  /** Whether a client without any credential is `system:anonymous` instead of being refused. */
+  /** If true, a client without credentials is treated as `system:anonymous`. If false, it is rejected. */
   readonly anonymousAuth: boolean;
   readonly clock: Clock;
   readonly logger: Logger;
@@ -21,8 +21,9 @@ export interface AccessOptions {
 
 export interface Access {
   /**
-   * @throws HttpProblem 401 for an unknown client, 403 for a client without the right, 500 when the API server can't be
-   * asked
+   * Authenticates and authorizes a request.
+   * @throws HttpProblem 401 if the client is not authenticated, 403 if it is not authorized, or 500 if the review by
+   *   the API server fails
    */
   check(request: IncomingMessage): Promise<void>;
 }

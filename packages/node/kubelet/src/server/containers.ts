@@ -1,4 +1,4 @@
-/** The containers that requests speak of, by the names of pod and container. */
+/** Finds the containers that a request to the kubelet refers to, by namespace, pod name and container name. */
 import type { Container, RuntimeService } from '@flotilla/cri';
 import { containerNameLabel, podNameLabel, podNamespaceLabel } from '../pod/pod-identity.ts';
 
@@ -11,7 +11,7 @@ export interface ContainerTarget extends PodTarget {
   readonly container: string;
 }
 
-/** All containers of that name that ever started, newest first. */
+/** Returns all started instances of the named container that the runtime still has, newest first. */
 export async function startedContainers(
   runtime: RuntimeService,
   { namespace, pod, container }: ContainerTarget,

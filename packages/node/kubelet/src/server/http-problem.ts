@@ -1,4 +1,4 @@
-/** A request that can't be served: the message is the answer. */
+/** Defines the error for a request that cannot be served. Its status and message become the HTTP response. */
 export class HttpProblem extends Error {
   readonly status: number;
 

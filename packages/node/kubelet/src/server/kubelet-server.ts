@@ -1,6 +1,7 @@
 /**
- * The kubelet's HTTPS server: logs, health, usage, pods and volumes' files, and exec, attach and port forwarding. A client of this server can
- * run programs, so by default nothing is open: `access` authenticates and authorizes each request.
+ * Implements the kubelet's HTTPS server. It serves logs, health, resource usage, the list of pods, the files of
+ * volumes, exec, attach and port forwarding. Clients of this server can run programs, so `access` authenticates and
+ * authorizes every request.
  */
 import { createServer, type Server } from 'node:https';
 import type { IncomingMessage, ServerResponse } from 'node:http';
@@ -32,7 +33,7 @@ import { serveVolumes } from './volume-routes.ts';
 
 export interface KubeletServerOptions {
   readonly host: string;
-  /** 0 for any. */
+  /** The port to listen on. 0 picks a free port. */
   readonly port: number;
   readonly tls: KubeletTls;
   readonly access: Access;
@@ -40,7 +41,7 @@ export interface KubeletServerOptions {
   readonly streaming: StreamingService;
   readonly clock: Clock;
   readonly logger: Logger;
-  /** The pods of the node, for `/pods`. */
+  /** Returns the pods of the node, which are served at `/pods`. */
   pods(): readonly Pod[];
   readonly nodeName: string;
   readonly usage: Usage;
@@ -49,38 +50,44 @@ export interface KubeletServerOptions {
   readonly metrics: Metrics;
   readonly slis: HealthMetrics;
   probeCounts(): readonly PodProbeCount[];
-  /** For `/configz`. */
+  /** The kubelet's configuration, which is served at `/configz`. */
   readonly configuration: object;
-  /** Measures the node for `/flotilla/report`. Default: that path is not served. */
+  /** Measures the node and returns the response body for `/flotilla/report`. Default: that path is not served. */
   readonly report?: (query: URLSearchParams) => Promise<object>;
 }
 
-/** PEM. */
+/** The TLS certificate, key and client CA of the kubelet's server, in PEM format. */
 export interface KubeletTls {
-  /** Undefined while the kubelet waits for its first certificate: until then every connection fails. */
+  /**
+   * The serving certificate. Undefined while the kubelet waits for its first certificate, and every connection fails
+   * until then.
+   */
   readonly cert: string | Buffer | undefined;
   readonly key: string | Buffer | undefined;
-  /** Verifies client certificates. */
+  /** The CA bundle that verifies client certificates. */
   readonly clientCa: string | Buffer;
 }
 
 export interface KubeletServer {
   readonly port: number;
-  /** New connections get this certificate; PEM. */
+  /** Replaces the serving certificate and key, given in PEM format. Only new connections are affected. */
   useCertificate(pair: { readonly certificate: string; readonly key: string }): void;
   close(): Promise<void>;
 }
 
 /**
- * As in Kubernetes, and far longer than the API server keeps an idle connection. With Node's default, a client has a margin of one
- * second: a kubelet that stalls for longer closes connections on which a request is waiting.
+ * The keep-alive timeout of the server. It is the same as in Kubernetes, and far longer than the API server keeps an
+ * idle connection. Node's default leaves a client a margin of only one second, so a kubelet that stalled for longer
+ * would close connections on which a request is waiting.
  */
 const idleTimeoutMs = 90_000;
 
-/** @throws Node's own listen errors, e.g. code `EADDRINUSE` */
+/**
+ * Starts the kubelet's HTTPS server. If it cannot listen, it rejects with a Node.js system error, e.g. `EADDRINUSE`.
+ */
 export async function startKubeletServer(options: KubeletServerOptions): Promise<KubeletServer> {
   const { cert, key, clientCa } = options.tls;
-  // A client without a certificate may have a token.
+  // Request a client certificate but do not require one, because a client may authenticate with a token instead.
   const common = {
     ca: clientCa,
     requestCert: true,
@@ -130,7 +137,8 @@ async function answer(
     await route(options, request, response);
   } catch (error) {
     if (response.headersSent) {
-      // The client has left, or the rest cannot be read. Cutting off the answer signals that.
+      // The response has already started, so the only way to signal the error is to abort it. Either the client has
+      // disconnected, or the rest of the log cannot be read.
       if (errorCodeOf(error) !== 'ABORT_ERR')
         options.logger.warn('log stream interrupted', { reason: errorMessageOf(error) });
       response.destroy();
@@ -161,7 +169,7 @@ interface ServedDocument {
   readonly text: string;
 }
 
-/** Documents that are answered at once and as a whole, by path. */
+/** The handlers of the endpoints that return one complete document instead of a stream, keyed by path. */
 const documents: Readonly<Record<string, (options: KubeletServerOptions) => ServedDocument | Promise<ServedDocument>>> =
   {
     '/healthz': ({ slis }) => {
@@ -193,7 +201,7 @@ function findDocument({ report }: KubeletServerOptions, url: URL): (typeof docum
 async function route(options: KubeletServerOptions, request: IncomingMessage, response: ServerResponse): Promise<void> {
   const url = new URL(request.url ?? '/', 'https://kubelet');
   if (url.pathname.startsWith('/volumes/')) return serveVolumes(options, { url, request, response });
-  if (request.method !== 'GET') throw new HttpProblem(405, 'only GET is served');
+  if (request.method !== 'GET') throw new HttpProblem(405, 'only the GET method is supported');
   const document = findDocument(options, url);
   if (document) {
     const { type, text } = await document(options);

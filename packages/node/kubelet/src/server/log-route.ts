@@ -1,4 +1,7 @@
-/** `GET /containerLogs/<namespace>/<pod>/<container>`: the query is PodLogOptions, as the API server forwards it. */
+/**
+ * Serves `GET /containerLogs/<namespace>/<pod>/<container>`. The query parameters are the PodLogOptions that the API
+ * server forwards.
+ */
 import type { ServerResponse } from 'node:http';
 import { once } from 'node:events';
 import { type Pod, queryFlag } from '@flotilla/api';
@@ -14,7 +17,11 @@ export interface LogRoute {
   readonly clock: Clock;
 }
 
-/** @throws HttpProblem for a bad query or an unknown container, before anything is answered. */
+/**
+ * Streams a container's log to the response.
+ * @throws HttpProblem if the query is invalid or the container is not found. This happens before the response has
+ *   started.
+ */
 export async function serveLog(
   { runtime, clock, pods }: LogRoute,
   {
@@ -49,7 +56,7 @@ interface Absence {
   readonly pods: readonly Pod[];
 }
 
-/** Why there is no log, in Kubernetes' words. */
+/** Returns the error that explains why a container has no log, with Kubernetes' wording. */
 function absence({ target, previous, pods }: Absence): HttpProblem {
   const { namespace, pod: name, container } = target;
   const where = `container "${container}" in pod "${name}"`;

@@ -1,15 +1,16 @@
 /**
- * The rights that a request to a kubelet needs, as Kubernetes asks it: a verb on a subresource of the node. Where there are several, each is enough:
- * `proxy` once was the right to all that a kubelet does, and still is.
+ * Maps a request to the kubelet to the permission that it needs, as Kubernetes does: a verb on a subresource of the
+ * node. If several subresources are listed, permission for any one is enough. `proxy` is accepted in addition to the
+ * finer subresources, because it has always granted access to those endpoints.
  */
 
 export interface RequestRights {
   readonly verb: string;
-  /** The subresources of `nodes` of which one must be allowed. */
+  /** The subresources of `nodes` that authorize the request. The user needs the verb on at least one of them. */
   readonly subresources: readonly string[];
 }
 
-/** The subresources that a request may need, by the first part of its path. */
+/** The subresources of `nodes` that authorize a request, keyed by the first segment of its path. */
 const subresources: Readonly<Record<string, readonly string[]>> = {
   stats: ['stats'],
   metrics: ['metrics'],
@@ -29,7 +30,10 @@ const verbs: Readonly<Record<string, string>> = {
   DELETE: 'delete',
 };
 
-/** A websocket begins with GET, but a way into a container needs the right to create, so that read-only users can't run programs. */
+/**
+ * The endpoints that always need the verb `create`. A WebSocket upgrade uses GET, so read-only users could otherwise
+ * run programs in containers.
+ */
 const doneByAsking: ReadonlySet<string> = new Set(['exec', 'attach', 'portForward', 'run']);
 
 export function rightsFor({ method, path }: { readonly method: string; readonly path: string }): RequestRights {

@@ -1,9 +1,10 @@
 /**
- * Serves the requests that upgrade to a stream: `/exec` and `/attach` for a container, `/portForward` for a pod. The
- * client chooses WebSocket or SPDY, and negotiates a subprotocol.
+ * Serves the requests that upgrade to a stream: `/exec` and `/attach` for a container, and `/portForward` for a pod.
+ * The client chooses WebSocket or SPDY, and negotiates a subprotocol.
  *
- * `/exec/NAMESPACE/POD/CONTAINER/as/USER` runs the command as another user. No request to `pods/exec` leads to that path, because it
- * would get a tenant past `runAsNonRoot`. It takes the right to create `nodes/proxy`.
+ * `/exec/NAMESPACE/POD/CONTAINER/as/USER` runs the command as another user. The API server's `pods/exec` never forwards
+ * to that path, because it would let a tenant bypass `runAsNonRoot`. A client needs `create` permission on
+ * `nodes/proxy` to use it.
  */
 import type { IncomingMessage } from 'node:http';
 import type { Duplex } from 'node:stream';
@@ -33,7 +34,9 @@ export interface StreamingOptions {
   readonly logger: Logger;
 }
 
-/** The connection, with the bytes of the new protocol that have already arrived. */
+/**
+ * An HTTP upgrade request with its connection. `head` holds the bytes of the new protocol that have already arrived.
+ */
 export interface Upgrade {
   readonly request: IncomingMessage;
   readonly socket: Duplex;
@@ -44,7 +47,10 @@ const forwardProtocol = 'portforward.k8s.io';
 const tunnelProtocol = `SPDY/3.1+${forwardProtocol}`;
 const messageMaxBytes = 16 << 20;
 
-/** Resolves when the connection is over. @throws HttpProblem before anything is answered */
+/**
+ * Serves an exec, attach or port-forward request. Resolves when the connection has ended.
+ * @throws HttpProblem if the request is rejected, which happens before any response is sent
+ */
 export async function answerUpgrade(options: StreamingOptions, upgrade: Upgrade): Promise<void> {
   const url = new URL(upgrade.request.url ?? '/', 'https://kubelet');
   const [action, namespace = '', pod = '', container = '', ...more] = url.pathname
@@ -105,7 +111,10 @@ function asksForSpdy({ request }: Upgrade): boolean {
   return request.headers.upgrade?.toLowerCase() === 'spdy/3.1';
 }
 
-/** @throws HttpProblem when the client speaks none of the protocols */
+/**
+ * Completes the upgrade to SPDY with the first of `protocols` that the client offers.
+ * @throws HttpProblem if the client offers none of them
+ */
 function acceptSpdy({ request, socket, head }: Upgrade, protocols: readonly string[]): SpdySession {
   const offered = headerWords(request.headers['x-stream-protocol-version']);
   const chosen = protocols.find((protocol) => offered.includes(protocol));
@@ -121,7 +130,10 @@ function acceptSpdy({ request, socket, head }: Upgrade, protocols: readonly stri
   return spdySession(socket);
 }
 
-/** The library would refuse the slash in this protocol's name, so it is negotiated here. */
+/**
+ * Accepts a WebSocket that tunnels SPDY. The subprotocol is negotiated by hand, because the `ws` library rejects the
+ * slash in its name.
+ */
 function acceptTunnel(upgrade: Upgrade): Promise<WebSocket> {
   delete upgrade.request.headers['sec-websocket-protocol'];
   return acceptWebSocket(upgrade, [], [`Sec-WebSocket-Protocol: ${tunnelProtocol}`]);
@@ -147,7 +159,7 @@ function acceptWebSocket(
   });
 }
 
-/** A field that came several times is one text. */
+/** Splits a comma-separated header, which may have been sent several times, into its individual values. */
 function headerWords(field: string | readonly string[] | undefined): readonly string[] {
   return [field ?? []].flat().flatMap((text) => text.split(',').map((word) => word.trim()));
 }
@@ -160,10 +172,16 @@ export function refuseUpgrade(socket: Duplex, error: unknown): void {
   socket.end(`${[`HTTP/1.1 ${status} Refused`, ...fields].join('\r\n')}\r\n\r\n${text}`);
 }
 
-/** One byte identifies the channel, and each port has two channels. */
+/**
+ * The maximum number of ports that one WebSocket can forward. One byte identifies the channel, and each port uses two
+ * channels.
+ */
 const portsMax = 128;
 
-/** @throws HttpProblem */
+/**
+ * Returns the ports in the `port` query parameters.
+ * @throws HttpProblem 400 if a port is invalid or there are too many
+ */
 function wantedPorts(query: URLSearchParams): readonly number[] {
   const ports = query.getAll('port').flatMap((list) => list.split(',').map(Number));
   if (ports.length <= portsMax && ports.every(isPort)) return ports;

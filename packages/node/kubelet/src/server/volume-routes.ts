@@ -1,8 +1,10 @@
 /**
- * `POST /volumes/OPERATION`: the files of the node's volumes. `VolumeAnswers` describes the operations.
+ * Serves `POST /volumes/OPERATION`, which gives access to the files of the node's volumes. `VolumeAnswers` describes
+ * the operations.
  *
- * Reading is a POST too. The API server authorizes a proxied request by its method, and monitoring roles have `get nodes/proxy`.
- * A POST needs `create nodes/proxy`, which nodes and monitoring roles lack, and which already allows running programs in the node's pods.
+ * Even reads use POST. The API server authorizes a proxied request by its method, and monitoring roles have
+ * `get nodes/proxy`. A POST needs `create nodes/proxy`, which nodes and monitoring roles lack, and which already allows
+ * running programs in the node's pods.
  */
 import { once } from 'node:events';
 import type { IncomingMessage, ServerResponse } from 'node:http';
@@ -17,7 +19,7 @@ interface VolumeCall extends Pick<VolumeService, 'usersOf'> {
   readonly directory: string;
   readonly query: URLSearchParams;
   readonly body: Buffer;
-  /** Aborted when the client has left. */
+  /** Aborted when the client disconnects. */
   readonly signal: AbortSignal;
   send(bytes: Buffer): Promise<void>;
 }
@@ -49,10 +51,14 @@ const operations: { readonly [Name in keyof VolumeAnswers]: (call: VolumeCall) =
 
 const isOperation = (name: string): name is keyof VolumeAnswers => Object.hasOwn(operations, name);
 
-/** Lets the client tell a slow disk from a lost connection. */
+/** The interval of keepalive frames, which let the client distinguish a slow disk from a lost connection. */
 const keepaliveMs = 5_000;
 
-/** @throws HttpProblem before the response has begun. Later failures are sent as an error frame. */
+/**
+ * Runs a volume operation and streams its result as frames. A failure after the response has started is sent as an
+ * error frame.
+ * @throws HttpProblem if the request is rejected before the response has started
+ */
 export async function serveVolumes(
   { volumes: { files, usersOf }, clock }: { readonly volumes: VolumeService; readonly clock: Clock },
   {
@@ -62,7 +68,7 @@ export async function serveVolumes(
   }: { readonly url: URL; readonly request: IncomingMessage; readonly response: ServerResponse },
 ): Promise<void> {
   const name = url.pathname.slice('/volumes/'.length);
-  if (request.method !== 'POST') throw new HttpProblem(405, 'volumes are served only to POST');
+  if (request.method !== 'POST') throw new HttpProblem(405, 'volume operations must use the POST method');
   if (!isOperation(name)) throw new HttpProblem(404, '404 page not found');
   if (!files) throw new HttpProblem(404, 'this kubelet keeps no volumes');
   const left = new AbortController();

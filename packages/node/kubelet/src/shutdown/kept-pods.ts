@@ -1,6 +1,7 @@
 /**
- * The pods that a kubelet leaves running when it exits. It records their specs in its directory, so that they can get their
- * preStop hooks and grace periods while no kubelet runs, or while no API server answers.
+ * Handles the pods that a kubelet leaves running when it exits. The kubelet saves their specs in its data directory, so
+ * that the pods can later be stopped with their preStop hooks and grace periods, even without a running kubelet or API
+ * server.
  */
 import { join } from 'node:path';
 import type { Pod } from '@flotilla/api';
@@ -20,20 +21,23 @@ export function writeKeptPods(dataDirectory: string, pods: readonly Pod[]): void
   );
 }
 
-/** Returns the pods that the last kubelet has recorded. Some of them may have ended since. */
+/** Returns the pods that the previous kubelet left running and saved. Some of them may have terminated since then. */
 export function readKeptPods(dataDirectory: string): readonly Pod[] {
   return readJson(keptPodsFile(dataDirectory), (value): value is Pod[] => Array.isArray(value)) ?? [];
 }
 
 export interface KeptPodStopperOptions {
-  /** The directory of the kubelet that has left the pods running. */
+  /** The data directory of the kubelet that has left the pods running. */
   readonly dataDirectory: string;
   readonly runtime: NodeRuntime;
   readonly clock: Clock;
   readonly logger: Logger;
 }
 
-/** Returns a stopper for the pods of a node whose kubelet does not run. Events go to the log instead of the API server. */
+/**
+ * Returns a `PodStopper` for a node whose kubelet is not running. Events are written to the log instead of the API
+ * server.
+ */
 export function createKeptPodStopper({ dataDirectory, clock, logger, ...options }: KeptPodStopperOptions): PodStopper {
   const { containers: runtime, dial } = options.runtime;
   const specs = readKeptPods(dataDirectory);

@@ -1,7 +1,8 @@
 /**
- * The end of a node's pods. By default each pod gets its own grace period, and the next kubelet starts it again: see
- * `stop-pods.ts`. With shutdown periods, this is Kubernetes' graceful node shutdown instead: pods terminate in groups by
- * priority, the lowest first, each group has its own time limit, and the pods end as Failed.
+ * Stops a node's pods when the node shuts down. By default, each pod gets its own grace period, and the next kubelet
+ * starts the pod again (see `stop-pods.ts`). If shutdown periods are configured, Kubernetes' graceful node shutdown
+ * applies instead: pods terminate in groups by priority, lowest first, each group has its own time limit, and the pods
+ * end as Failed.
  */
 import { isFinished, type Pod } from '@flotilla/api';
 import {
@@ -19,18 +20,20 @@ import { systemCriticalPriority } from '../pod/pod-source.ts';
 import { readKeptPods, writeKeptPods } from './kept-pods.ts';
 import { type PodStopper, findKilledPods, listRunningPods } from './stop-pods.ts';
 
-/** The shutdown grace period of the pods from this priority up to that of the next period. */
+/**
+ * The shutdown grace period for pods whose priority is at least `priority`, and below the priority of the next period.
+ */
 export interface ShutdownPeriod {
   readonly priority: number;
   readonly graceSeconds: number;
 }
 
 export interface NodeShutdown extends PodStopper {
-  /** True once the node reports NotReady because it shuts down. */
+  /** Returns true once the node has started to report NotReady because it is shutting down. */
   isInProgress(): boolean;
   /** Stops the pod workers, and then the pods: within the shutdown periods if there are any, and otherwise within 1.5 s. */
   closeAndStopPods(): Promise<void>;
-  /** Stops the pod workers, and records the pods that keep running. */
+  /** Stops the pod workers, leaves the pods running, and saves their specs to disk. */
   closeAndKeepPods(): Promise<void>;
 }
 
@@ -52,7 +55,7 @@ export interface NodeShutdownOptions {
   readonly logger: Logger;
   /** Called when `isInProgress` becomes true. */
   started(): void;
-  /** Writes the status of the node. */
+  /** Writes the Node's current status to the API server. */
   flushNodeStatus(signal: AbortSignal): Promise<unknown>;
 }
 
@@ -71,13 +74,19 @@ const failure = {
 /** How long the node tries to report its shutdown and the final statuses of its pods. */
 const flushTimeoutMs = 3_000;
 
-/** The time that pods get from a kubelet that is closed without a shutdown, as when its supervisor was killed. */
+/**
+ * The grace period of pods when the kubelet is closed without a node shutdown, for example because its supervisor was
+ * killed.
+ */
 const closeGraceMs = 1_500;
 
 export function createNodeShutdown(options: NodeShutdownOptions): NodeShutdown {
   const { periods, pods, runtime, dataDirectory, clock, logger } = options;
   let isInProgress = false;
-  /** The API server's versions come last, so they replace those that an earlier kubelet has recorded. */
+  /**
+   * Returns all known pod specs. The current pods come last, so that they override the specs that an earlier kubelet
+   * has saved.
+   */
   const specs = (): readonly Pod[] => [...readKeptPods(dataDirectory), ...pods.list()];
   const runningPods = () => listRunningPods(runtime, specs());
   const markNotReady = (): void => {
@@ -144,7 +153,10 @@ async function killByPriority(pods: readonly Pod[], options: NodeShutdownOptions
   }
 }
 
-/** Parses the flags. @throws OperatingError `INVALID_OPTIONS` */
+/**
+ * Parses the `--shutdown-grace-period*` flags.
+ * @throws OperatingError `INVALID_OPTIONS` if a flag is malformed or the flags contradict each other
+ */
 export function shutdownPeriods(flags: ShutdownFlags): readonly ShutdownPeriod[] {
   const secondsOf = (flag: 'shutdown-grace-period' | 'shutdown-grace-period-critical-pods'): number =>
     (durationMs(flags[flag]) ?? 0) / 1_000;

@@ -1,6 +1,6 @@
 /**
- * Stops all pods of a node, because its cluster or its machine stops. Each pod gets its preStop hooks and its own grace
- * period. The pods' objects are not changed, so the next kubelet starts the same pods again.
+ * Stops all pods of a node when its cluster or its machine shuts down. Each pod gets its preStop hooks and its own
+ * grace period. The Pod objects are not changed, so the next kubelet starts the same pods again.
  */
 import type { Pod } from '@flotilla/api';
 import { type Clock, OperatingError, sleep } from '@flotilla/base';
@@ -12,15 +12,15 @@ import { defaultGraceSeconds, graceSecondsOf } from '../pod/pod-spec.ts';
 import { createPodTermination, stopSandbox } from '../worker/pod-termination.ts';
 
 export interface RunningPod {
-  /** `namespace/name`. */
+  /** The pod's name, in the form `namespace/name`. */
   readonly name: string;
   readonly graceSeconds: number;
 }
 
 export interface StopPodsRequest {
-  /** Aborted to kill the pods that are still running. */
+  /** When this signal is aborted, the pods that are still running are killed immediately. */
   readonly kill: AbortSignal;
-  /** Whether the node reports NotReady, so that the rest of the cluster stops sending it traffic and new pods. */
+  /** If true, the node reports NotReady, so that the rest of the cluster stops sending it traffic and new pods. */
   readonly marksNotReady: boolean;
 }
 
@@ -28,13 +28,13 @@ export interface PodStopper {
   /** Lists the pods that have a running container. */
   runningPods(): Promise<readonly RunningPod[]>;
   /**
-   * Stops all pods, and starts none from then on. Resolves when none of their containers runs.
-   * @returns `namespace/name` of each pod that had to be killed
+   * Stops all pods, and prevents new ones from starting. Resolves when no container is running anymore.
+   * @returns the `namespace/name` of each pod that had to be killed
    */
   stopPods(request: StopPodsRequest): Promise<readonly string[]>;
 }
 
-/** A pod with running containers. Its `pod` is undefined if the kubelet does not know its spec. */
+/** A pod that has running containers in the runtime. `pod` is undefined if the kubelet does not have the pod's spec. */
 export interface PodInRuntime extends RunningPod {
   readonly pod: Pod | undefined;
   readonly sandboxId: string;
@@ -44,18 +44,24 @@ export interface PodInRuntime extends RunningPod {
 export interface StopAllPodsOptions {
   readonly runtime: RuntimeService;
   readonly clock: Clock;
-  /** Aborted to kill the pods that are still running. */
+  /** When this signal is aborted, the pods that are still running are killed immediately. */
   readonly kill: AbortSignal;
   createStops(signal: AbortSignal): ContainerStops;
 }
 
-/** The runtime enforces each grace period. This margin only ends the wait for a runtime that does not answer. */
+/**
+ * The extra time to wait beyond the longest grace period. The runtime enforces the grace periods itself, so this
+ * matters only if the runtime hangs.
+ */
 const runtimeMarginSeconds = 10;
-/** A machine's shutdown waits for the sandboxes, so a runtime that hangs must not hold it up for ever. */
+/**
+ * The maximum time to wait for the runtime to stop all sandboxes, so that a hung runtime cannot block the machine's
+ * shutdown forever.
+ */
 const teardownTimeoutSeconds = 60;
 const killedExitCode = 137;
 
-/** Lists the pods that have a running container, with their specs as far as `specs` has them. */
+/** Lists the pods that have a running container. Each result includes the pod's spec if `specs` contains it. */
 export async function listRunningPods(runtime: RuntimeService, specs: readonly Pod[]): Promise<PodInRuntime[]> {
   const { items } = await runtime.listPodSandbox({});
   const { containers } = await runtime.listContainers({ filter: { state: 'CONTAINER_RUNNING' } });
@@ -70,8 +76,9 @@ export async function listRunningPods(runtime: RuntimeService, specs: readonly P
 }
 
 /**
- * Stops every sandbox of the runtime. Critical pods, such as a CSI driver, stop last because the others may need them.
- * @throws OperatingError `RUNTIME_FAILED` if the runtime hangs, and what the runtime throws
+ * Stops every sandbox of the runtime. Critical pods, such as CSI drivers, stop last because other pods may need them.
+ * Errors of the runtime are passed on.
+ * @throws OperatingError `RUNTIME_FAILED` if the runtime hangs
  */
 export async function stopAllPods(specs: readonly Pod[], options: StopAllPodsOptions): Promise<void> {
   const { runtime } = options;
@@ -98,7 +105,8 @@ async function terminateTogether(group: readonly PodInRuntime[], options: StopAl
   const { runtime, clock, kill } = options;
   const done = new AbortController();
   const stops = options.createStops(done.signal);
-  // A pod whose termination fails is killed with its sandbox afterwards.
+  // Failures can be ignored here, because a pod that fails to terminate is killed afterwards, when its sandbox is
+  // stopped.
   const terminated = Promise.allSettled(
     group.map(({ pod, sandboxId, graceSeconds }) =>
       pod
@@ -111,11 +119,11 @@ async function terminateTogether(group: readonly PodInRuntime[], options: StopAl
   done.abort();
 }
 
-/** Returns the names of those stopped pods in which a container has ended by SIGKILL. */
+/** Returns the names of the given pods in which at least one container was terminated by SIGKILL. */
 export async function findKilledPods(runtime: RuntimeService, pods: readonly PodInRuntime[]): Promise<string[]> {
   const killed: string[] = [];
   for (const { name, containerIds } of pods) {
-    // The containers of a pod that was deleted meanwhile are gone.
+    // Ignore failed status calls, because the containers of a pod that was deleted in the meantime no longer exist.
     const statuses = await Promise.allSettled(containerIds.map((id) => runtime.containerStatus({ container_id: id })));
     const exitCodes = statuses.flatMap((one) => (one.status === 'fulfilled' ? one.value.status.exit_code : []));
     if (exitCodes.includes(killedExitCode)) killed.push(name);

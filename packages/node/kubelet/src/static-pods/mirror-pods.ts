@@ -1,6 +1,6 @@
 /**
- * Keeps a mirror pod in the API server for each static pod: creates it, creates it again after a deletion, and deletes
- * it with its pod.
+ * Maintains a mirror pod in the API server for each static pod. It creates the mirror pod, recreates it if it is
+ * deleted, and deletes it when the static pod is removed.
  */
 import { pods, type Node, type Pod } from '@flotilla/api';
 import { isAlreadyExists, isNotFound, type ApiClient } from '@flotilla/api-client';
@@ -12,18 +12,18 @@ export interface MirrorPodsOptions {
   readonly client: ApiClient;
   readonly clock: Clock;
   readonly logger: Logger;
-  /** The owner of the mirror pods. Undefined until the node is registered. */
+  /** Returns the Node, which owns the mirror pods, or undefined until the Node is registered. */
   node(): Node | undefined;
-  /** Undefined until the manifests have been read. */
+  /** Returns the node's static pods, or undefined until the manifests have been read. */
   staticPods(): readonly Pod[] | undefined;
-  /** The node's mirror pods in the API server. */
+  /** Returns the node's mirror pods that exist in the API server. */
   mirrors(): readonly Pod[];
 }
 
 export interface MirrorPods {
   /** Triggers a sync. */
   resync(): void;
-  /** Runs until the signal is aborted. */
+  /** Syncs the mirror pods periodically and on demand, until the signal is aborted. */
   run(signal: AbortSignal): Promise<void>;
 }
 
@@ -52,7 +52,8 @@ export function createMirrorPods(options: MirrorPodsOptions): MirrorPods {
     }
     for (const pod of wanted.values()) {
       await resource.create(buildMirrorPod(pod, nodeUid), { signal }).catch((error: unknown) => {
-        // The previous mirror may not be gone yet, or the watch is late.
+        // AlreadyExists is harmless: either the previous mirror pod is still being deleted, or the informer has not
+        // seen the new one yet.
         if (!isAlreadyExists(error)) throw error;
       });
     }

@@ -1,6 +1,7 @@
 /**
- * Static pods: pods defined by manifest files on the node, such as those that the cluster needs in order to start. Each
- * file holds one pod, in YAML or JSON. Changing a file replaces its pod, and deleting it terminates the pod.
+ * Reads static pods, which are defined by manifest files on the node, such as the pods that the cluster needs in order
+ * to start. Each file contains one pod, in YAML or JSON. Changing a file replaces its pod, and deleting the file
+ * terminates the pod.
  */
 import { createHash } from 'node:crypto';
 import { existsSync, readFileSync, readdirSync } from 'node:fs';
@@ -20,12 +21,18 @@ export interface StaticPodsOptions {
   changed(pods: readonly Pod[]): void;
 }
 
-/** Without any notification, the directory is read again after this time. */
+/** The interval at which the manifest directory is read again if no filesystem notification arrives. */
 const rereadMs = 20_000;
-/** A file may be written in pieces, so the directory is read only this long after a notification. */
+/**
+ * The delay between a filesystem notification and reading the directory, because a file may be written in several
+ * steps.
+ */
 const settleMs = 100;
 
-/** Runs until the signal is aborted. An invalid file is reported once, and the pod that it described before stays. */
+/**
+ * Watches the manifest directory until the signal is aborted. An invalid file is logged once, and the pod from its last
+ * valid version keeps running.
+ */
 export async function followStaticPods(options: StaticPodsOptions, signal: AbortSignal): Promise<void> {
   const { directory, clock, logger } = options;
   const known = new Map<string, { readonly text: string; readonly pod: Pod | undefined }>();
@@ -55,7 +62,10 @@ export async function followStaticPods(options: StaticPodsOptions, signal: Abort
   }
 }
 
-/** @throws ApiError or Error if the manifest is invalid */
+/**
+ * Parses a static pod's manifest, applies defaults, and validates the pod.
+ * @throws ApiError or Error if the manifest is invalid
+ */
 export function readStaticPod(text: string, { nodeName, clock }: Pick<StaticPodsOptions, 'nodeName' | 'clock'>): Pod {
   const { object } = decodeObject(pods, parse(text));
   const hash = createHash('sha256').update(nodeName).update(text).digest('hex').slice(0, 32);
@@ -75,7 +85,7 @@ export function readStaticPod(text: string, { nodeName, clock }: Pick<StaticPods
         [sourceAnnotation]: 'file',
       },
     },
-    // Static pods stay on their node, whatever happens to the node.
+    // Tolerate all NoExecute taints, because a static pod must keep running whatever the state of its node.
     spec: {
       ...spec,
       nodeName,
@@ -87,7 +97,10 @@ export function readStaticPod(text: string, { nodeName, clock }: Pick<StaticPods
   return pod;
 }
 
-/** The mirror pod, which shows a static pod in the API server. Changing it does not affect the static pod. */
+/**
+ * Builds the mirror pod that represents a static pod in the API server. Changes to the mirror pod do not affect the
+ * static pod.
+ */
 export function buildMirrorPod({ metadata, ...pod }: Pod, nodeUid: string): Pod {
   const { name, namespace, labels, annotations, uid = '' } = metadata;
   const owner = { apiVersion: 'v1', kind: 'Node', name: pod.spec.nodeName ?? '', uid: nodeUid, controller: true };

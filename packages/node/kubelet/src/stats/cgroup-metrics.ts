@@ -1,4 +1,7 @@
-/** The metrics of cAdvisor that CRI does not report. They are read from the cgroups, and absent for a container without one. */
+/**
+ * Provides the cAdvisor metrics that CRI does not report. They are read from each container's cgroup, and are omitted
+ * for a container that has no cgroup of its own.
+ */
 import { basename } from 'node:path';
 import { type Metric, buildCounter } from '@flotilla/base/metrics';
 import type { StatsService } from '@flotilla/cri';
@@ -46,7 +49,10 @@ export function cgroupMetrics(containers: readonly LabeledContainer[], stats: St
   ];
 }
 
-/** In a hierarchy where the container has no cgroup, its processes are in one that says nothing about it. */
+/**
+ * Returns the container's cgroup in each hierarchy in which it has its own. In other hierarchies, its processes are in
+ * a shared cgroup whose figures do not describe the container.
+ */
 function ownCgroup(id: string, stats: StatsService): Cgroup {
   const [pid] = stats.processesOf({ container_id: id });
   return pid === undefined ? [] : readProcessCgroup(pid).filter(({ path }) => basename(path).includes(id));
@@ -55,7 +61,7 @@ function ownCgroup(id: string, stats: StatsService): Cgroup {
 function figuresOf(cgroup: Cgroup) {
   const [cpu, memory] = [readCgroupFile(cgroup, 'cpu.stat'), readCgroupFile(cgroup, 'memory.stat')];
   const periods = numberIn(cpu, /^nr_periods (\d+)/m);
-  // As in cAdvisor, a container without a CPU limit has neither figure.
+  // As in cAdvisor, the two CFS period metrics are omitted for a container without a CPU limit.
   const hasQuota = periods !== undefined && periods > 0;
   return {
     periods: hasQuota ? periods : undefined,

@@ -1,9 +1,9 @@
 /**
- * The rate of a counter of processor time. It is measured over at least a few seconds, so that a short burst does not
- * dominate. A younger counter is measured from its start.
+ * Computes CPU usage rates from cumulative CPU time counters. A rate is measured over at least a few seconds, so that a
+ * short burst does not dominate. If the counter started more recently than that, the rate is measured from its start.
  */
 
-/** One sample of a counter. */
+/** One sample of a cumulative CPU time counter. */
 export interface CpuReading {
   readonly atMs: number;
   readonly totalNs: bigint;
@@ -16,20 +16,30 @@ export interface CpuRate {
 }
 
 const windowMinMs = 5_000;
-/** Processor time is counted in steps of 10 ms: a rate over less than this says nothing. */
+/**
+ * The shortest window over which a rate is reported at all. CPU time is counted in steps of 10 ms, so a shorter window
+ * would be too imprecise.
+ */
 const windowOfYoungMinMs = 1_000;
 
 export class CpuRates {
-  /** Oldest first. All but the first are younger than the shortest window. */
+  /** The recent readings of each counter, oldest first. All except the first are more recent than `windowMinMs`. */
   readonly #readings = new Map<string, CpuReading[]>();
   readonly #sinceMs: number;
 
-  /** @param sinceMs counters that started after this time are known from their start */
+  /**
+   * Creates an empty tracker.
+   * @param sinceMs when tracking began. For a counter that starts after this time, the value 0 at its start counts as
+   *   the first reading.
+   */
   constructor(sinceMs: number) {
     this.#sinceMs = sinceMs;
   }
 
-  /** Adds a reading; undefined while the rate is not known. @param startedAtMs when the counter was 0 */
+  /**
+   * Adds a reading of a counter, and returns the counter's rate. Returns undefined if there is not enough data yet.
+   * @param startedAtMs the time at which the counter was 0
+   */
   rateOf(key: string, now: CpuReading, startedAtMs: number): CpuRate | undefined {
     const fromStart = startedAtMs >= this.#sinceMs ? [{ atMs: startedAtMs, totalNs: 0n }] : [];
     const known = this.#readings.get(key) ?? fromStart;
@@ -41,12 +51,13 @@ export class CpuRates {
     this.#readings.set(key, [...readings, now]);
     if (!base || now.atMs - base.atMs < windowOfYoungMinMs) return undefined;
     const windowMs = now.atMs - base.atMs;
-    // The total can go down: the time of a process is lost if its parent did not wait for it.
+    // Clamp at 0, because the total can decrease: the CPU time of an exited process is lost if its parent did not wait
+    // for it.
     const usedNs = Math.max(0, Number(now.totalNs - base.totalNs));
     return { nanoCores: Math.round((usedNs * 1_000) / windowMs), windowMs };
   }
 
-  /** Forgets all counters but these. */
+  /** Drops the readings of all counters except those with the given keys. */
   keep(keys: ReadonlySet<string>): void {
     for (const key of this.#readings.keys()) if (!keys.has(key)) this.#readings.delete(key);
   }

@@ -1,4 +1,7 @@
-/** Usage as Prometheus reads it: `/metrics/resource`, and `/metrics/cadvisor` with cAdvisor's names. */
+/**
+ * Formats resource usage as Prometheus metrics, for `/metrics/resource` and, with cAdvisor's metric names, for
+ * `/metrics/cadvisor`.
+ */
 import { availableParallelism } from 'node:os';
 import { type Metric, type Sample, formatExposition } from '@flotilla/base/metrics';
 import type { StatsService } from '@flotilla/cri';
@@ -6,7 +9,7 @@ import type { NetworkInterfaceUsage } from '@flotilla/linux';
 import { cgroupMetrics } from './cgroup-metrics.ts';
 import { podUsages, type ContainerUsage, type NodeUsage } from './usage.ts';
 
-/** Returns the metrics that metrics-server and others that scale by usage read. */
+/** Returns the body of `/metrics/resource`, which metrics-server and other sources of autoscaling metrics scrape. */
 export function resourceMetrics(usage: NodeUsage): string {
   const { atMs, machine, containers } = usage;
   const { memory, cpuNs } = machine;
@@ -122,7 +125,10 @@ function namesOf({ name, pod }: ContainerUsage): Record<string, string> {
   return { container: name, namespace: pod.namespace, pod: pod.name };
 }
 
-/** In cAdvisor `id` is the container's cgroup. Its readers use it only to tell containers apart. */
+/**
+ * Returns the labels that identify a container in cAdvisor metrics. In cAdvisor, `id` is the cgroup path. The container
+ * ID works as well, because consumers use that label only to distinguish containers.
+ */
 function identityOf(usage: ContainerUsage): Record<string, string> {
   return { ...namesOf(usage), id: `/${usage.id}`, image: usage.image, name: usage.id };
 }

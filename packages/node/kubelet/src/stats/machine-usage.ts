@@ -1,22 +1,25 @@
-/** Measures the machine by its system's counters. Nodes that share a machine all see the whole of it. */
+/**
+ * Measures the machine's CPU, memory, process and disk usage from the operating system's counters. Nodes that share a
+ * machine each report the usage of the whole machine.
+ */
 import { readFileSync, statfsSync } from 'node:fs';
 import { cpus, freemem, totalmem } from 'node:os';
 
 export interface MachineUsage {
-  /** Processor time since the boot. */
+  /** The CPU time that the machine has used since it booted, in nanoseconds. */
   readonly cpuNs: bigint;
-  /** Bytes. */
+  /** The machine's total and available memory, in bytes. */
   readonly memory: { readonly capacity: number; readonly available: number };
-  /** Processes and threads; absent where the system does not tell. */
+  /** The maximum and current number of processes and threads. Undefined on systems other than Linux. */
   readonly processes: { readonly max: number; readonly current: number } | undefined;
 }
 
-/** A file system: bytes, and files where it counts them. */
+/** The size and usage of a filesystem, in bytes and in inodes. */
 export interface DiskUsage {
   readonly capacity: number;
   readonly available: number;
   readonly used: number;
-  /** 0 for a file system that has no limit. */
+  /** The total number of inodes, or 0 if the filesystem has no such limit. */
   readonly inodes: number;
   readonly inodesFree: number;
 }
@@ -41,7 +44,10 @@ export function diskUsage(path: string): DiskUsage {
   };
 }
 
-/** `0.20 0.18 0.12 1/80 11206`: after the slash, how many processes and threads there are. */
+/**
+ * Returns the maximum and current number of processes and threads. The current number follows the slash in
+ * /proc/loadavg, e.g. 80 in `0.20 0.18 0.12 1/80 11206`.
+ */
 function processCounts(): { readonly max: number; readonly current: number } {
   const limitOf = (name: string): number => Number(readFileSync(`/proc/sys/kernel/${name}`, 'utf8'));
   const [, current = '0'] = /\/(\d+)/.exec(readFileSync('/proc/loadavg', 'utf8')) ?? [];

@@ -1,4 +1,7 @@
-/** Metrics of the kubelet itself (`/metrics`) and of its probes (`/metrics/probes`), under Kubernetes' names. */
+/**
+ * Defines the metrics of the kubelet itself (`/metrics`) and of its probes (`/metrics/probes`), with the same names as
+ * in Kubernetes.
+ */
 import { type VolumeStats, gitVersion } from '@flotilla/api';
 import type { Clock } from '@flotilla/base';
 import {
@@ -34,7 +37,8 @@ export function kubeletMetrics(metrics: Metrics, { nodeName, runtime, clock }: K
     buildInfo(gitVersion),
     buildGauge('kubelet_node_name', 'Always 1; the label names the node', [{ labels: { node: nodeName }, value: 1 }]),
   ]);
-  // A runtime that is down shows in its error counter, which must still be served.
+  // Ignore runtime errors here, so that `/metrics` is still served while the runtime is down and can show the runtime's
+  // error counter.
   metrics.collect(() => runningMetrics(runtime).catch(() => []));
   return {
     volumes: createVolumeMetrics(metrics, clock),
@@ -60,7 +64,10 @@ export function kubeletMetrics(metrics: Metrics, { nodeName, runtime, clock }: K
   };
 }
 
-/** As with Kubernetes' evented PLEG, events report the changes, and a relist is the rarer periodic list of the runtime's pods. */
+/**
+ * Returns a function that times a relist for the PLEG metrics. As with Kubernetes' evented PLEG, changes arrive as
+ * events, and a relist is only an infrequent periodic listing of the runtime's pods.
+ */
 function relistTimer(metrics: Metrics, clock: Clock) {
   const histogram = (name: string, help: string) => metrics.histogram({ name, help, buckets: defaultBuckets }).with();
   const durations = histogram('kubelet_pleg_relist_duration_seconds', 'Duration of a relist of pods in seconds');
@@ -101,7 +108,9 @@ const volumeGauges = [
   ['inodes_used', 'inodesUsed', 'Used inodes of the volume'],
 ] as const;
 
-/** A claim that several pods use counts once. */
+/**
+ * Returns the `kubelet_volume_stats_*` metrics. A PersistentVolumeClaim that several pods use is reported only once.
+ */
 export function volumeMetrics(volumes: readonly VolumeStats[]): readonly Metric[] {
   const claims = new Map<string, { readonly labels: Record<string, string>; readonly stats: VolumeStats }>();
   for (const stats of volumes) {

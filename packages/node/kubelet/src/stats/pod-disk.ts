@@ -1,6 +1,6 @@
 /**
- * Measures a pod's part of the node's disk: its containers' own files, logs and termination logs, its volumes on disk,
- * and the files that its processes have deleted but still hold.
+ * Measures a pod's usage of the node's disk. That includes its containers' writable layers, logs and termination logs,
+ * its disk-backed volumes, and the files that its processes have deleted but still hold open.
  */
 import { existsSync, realpathSync } from 'node:fs';
 import { join } from 'node:path';
@@ -22,11 +22,11 @@ import { nfsMountsName } from '../volume/nfs.ts';
 import type { ContainerUsage } from './usage.ts';
 
 export interface PodDisk {
-  /** The files and logs of each container, by the container's name. */
+  /** The disk usage of each container's writable layer and logs, keyed by container name. */
   readonly containers: ReadonlyMap<string, DirectoryUsage>;
-  /** The use of each `emptyDir` volume, in memory or on disk, by the volume's name. */
+  /** The usage of each `emptyDir` volume, whether in memory or on disk, keyed by volume name. */
   readonly emptyDirs: ReadonlyMap<string, DirectoryUsage>;
-  /** All that is on the disk. */
+  /** The pod's total usage of the disk. Memory-backed volumes are not included. */
   readonly total: DirectoryUsage;
 }
 
@@ -36,7 +36,10 @@ export interface PodDiskOptions {
   readonly logsDirectory: string;
 }
 
-/** @param running the pod's containers */
+/**
+ * Measures the disk usage of a pod, of each of its containers and of each `emptyDir` volume.
+ * @param running the pod's running containers
+ */
 export async function measurePodDisk(
   { stats, podsDirectory, logsDirectory }: PodDiskOptions,
   pod: Pod,
@@ -44,11 +47,12 @@ export async function measurePodDisk(
 ): Promise<PodDisk> {
   const { uid } = podIdentityOf(pod);
   const logsPath = podLogDirectory(logsDirectory, pod);
-  // The path is a link if the pod's logs have stayed where an earlier release kept them.
+  // Resolve the path, which is a symlink if the pod's logs are still in the directory that an earlier release used.
   const logs = existsSync(logsPath) ? realpathSync(logsPath) : logsPath;
   const containers = new Map<string, DirectoryUsage>();
   const unlinked = new Map<string, UnlinkedFile>();
-  // The pod's directory has only links to the volumes in memory.
+  // Exclude CSI and NFS mounts. Memory-backed volumes need no exclusion, because the pod's directory contains only
+  // symlinks to them.
   const mounts = [csiMountsName, nfsMountsName].map((name) => join(podsDirectory, uid, 'volumes', name));
   const own = await measureDirectoryUsage(join(podsDirectory, uid), ...mounts);
   let total = addUsage(own, await measureDirectoryUsage(logs));
@@ -66,7 +70,7 @@ export async function measurePodDisk(
   const emptyDirs = new Map<string, DirectoryUsage>();
   for (const { name, emptyDir } of pod.spec.volumes ?? []) {
     const path = join(podsDirectory, uid, 'volumes', name);
-    // A pod that waits for one volume lacks the later ones.
+    // The volume may not exist yet, because volumes are set up in order and the pod may be waiting for an earlier one.
     if (!emptyDir || !existsSync(path)) continue;
     const isOnDisk = emptyDir.medium !== 'Memory';
     const inVolume = [...unlinked.values()].filter((file) =>
@@ -82,16 +86,23 @@ async function usageOf(directories: readonly string[]): Promise<DirectoryUsage> 
   return (await Promise.all(directories.map((path) => measureDirectoryUsage(path)))).reduce(addUsage, noUsage);
 }
 
-/** True if the file lay in a directory of the node whose path ends with `directory`: it is mounted, or used as it is. */
+/**
+ * Returns true if a deleted file was inside a host directory whose path ends with `directory`, whether the container
+ * accessed that directory through a mount or directly.
+ */
 function isFrom({ mount, path }: UnlinkedFile, directory: string): boolean {
   return [mount?.root ?? '', path].some((place) => `${place}/`.includes(`/${directory}/`));
 }
 
-/** True for a file of the container's root file system. A process in a chroot hides its mounts, so all its files count. */
+/**
+ * Returns true if a deleted file was on the container's root filesystem. The mounts of a process in a chroot are not
+ * visible, so all its files on disk count.
+ */
 function isOnRoot({ mount, path, isInMemory }: UnlinkedFile, podsDirectory: string): boolean {
   if (!mount) return !isInMemory;
   if (mount.type !== 'overlay' || mount.point !== '/') return false;
-  // A plain process has the node's root, and its volumes may lie there.
+  // Exclude files in the pod's volumes: a plain process uses the node's root filesystem, which may be an overlay that
+  // also contains those volumes.
   return !path.startsWith(podsDirectory) || mount.id !== findContainingMount('/')?.id;
 }
 

@@ -1,9 +1,9 @@
-/** Counts and times the kubelet's calls to its runtime. */
+/** Records metrics for the number, errors and duration of the kubelet's calls to its container runtime. */
 import type { Clock } from '@flotilla/base';
 import { type Metrics, exponentialBuckets } from '@flotilla/base/metrics';
 import type { ImageService, NodeRuntime, RuntimeService } from '@flotilla/cri';
 
-/** Method → Kubernetes' value of the label `operation_type`. */
+/** Maps each method of a runtime service to the value that Kubernetes uses for the metric label `operation_type`. */
 type Operations<Service> = Partial<Record<keyof Service, string>>;
 
 const containerOperations: Operations<RuntimeService> = {

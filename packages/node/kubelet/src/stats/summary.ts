@@ -1,4 +1,7 @@
-/** Builds the answer of `/stats/summary`: the usage of node, pods and containers in Kubernetes' form. */
+/**
+ * Builds the response of `/stats/summary`: the resource usage of the node, its pods and their containers, in
+ * Kubernetes' format.
+ */
 import { uptime } from 'node:os';
 import {
   timestamp,
@@ -67,7 +70,7 @@ function podStats({ pod, containers }: PodUsage): PodStatsSummary {
   };
 }
 
-/** The first interface is the one that counts, as for Kubernetes. */
+/** Returns a pod's network statistics. As in Kubernetes, the top-level figures are those of the first interface. */
 function networkStats(atMs: number, usages: readonly NetworkInterfaceUsage[]): Pick<PodStatsSummary, 'network'> {
   const interfaces = usages.map(({ name, ...usage }) => ({
     name,

@@ -1,6 +1,7 @@
 /**
- * The usage of the node and its containers, read from machine and runtime when somebody asks. The node itself asks every 30 s (`evictions.ts`),
- * so that there is always an earlier reading to take a rate from.
+ * Reads the resource usage of the node and its containers on demand, from the operating system and the runtime. The
+ * eviction loop (`evictions.ts`) also reads it every 30 s, so there is always an earlier reading from which to compute
+ * CPU rates.
  */
 import type { VolumeStats } from '@flotilla/api';
 import { createTtlCache, type Clock } from '@flotilla/base';
@@ -22,35 +23,35 @@ export interface ContainerUsage {
   readonly image: string;
   readonly pod: PodIdentity;
   readonly startedAtMs: number;
-  /** When it was read. */
+  /** The time of this reading, in milliseconds since the epoch. */
   readonly atMs: number;
   readonly cpuNs: bigint;
   readonly cpuRate: CpuRate | undefined;
   readonly workingSetBytes: number;
   readonly rssBytes: number;
   readonly processes: number;
-  /** The interfaces of its pod's network; empty where they are not known. */
+  /** The usage of the pod's network interfaces. Empty if it is not known. */
   readonly interfaces: readonly NetworkInterfaceUsage[];
 }
 
 /** The part of a node's usage that can be read without inspecting any process. */
 export interface NodeTotals {
   readonly machine: MachineUsage;
-  /** The disk with volumes and logs. */
+  /** The usage of the filesystem that contains volumes and logs. */
   readonly disk: DiskUsage;
-  /** The disk with the images; absent for a runtime without any. */
+  /** The usage of the filesystem that contains the images. Undefined for a runtime without images. */
   readonly imageDisk: DiskUsage | undefined;
 }
 
 export interface NodeUsage extends NodeTotals {
   readonly atMs: number;
   readonly cpuRate: CpuRate | undefined;
-  /** The running containers. */
+  /** The usage of each running container. */
   readonly containers: readonly ContainerUsage[];
   volumesOf(podUid: string): readonly VolumeStats[];
 }
 
-/** The running containers of one pod, one at least. */
+/** The usage of the running containers of one pod. There is always at least one container. */
 export interface PodUsage {
   readonly pod: PodIdentity;
   readonly containers: readonly ContainerUsage[];
@@ -70,14 +71,17 @@ export function podUsages({ containers }: NodeUsage): readonly PodUsage[] {
 
 export interface UsageOptions {
   readonly runtime: NodeRuntime;
-  /** Holds volumes and logs. */
+  /** A directory on the filesystem that contains volumes and logs. */
   readonly directory: string;
   readonly clock: Clock;
   volumesOf(podUid: string): readonly VolumeStats[];
 }
 
 export interface Usage {
-  /** The result is at most a second old. Concurrent callers share it. */
+  /**
+   * Returns the usage of the node and its containers. The result is cached for one second, and concurrent callers share
+   * it.
+   */
   read(): Promise<NodeUsage>;
   totals(): Promise<NodeTotals>;
 }

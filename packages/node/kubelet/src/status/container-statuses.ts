@@ -14,15 +14,18 @@ export interface Waiting {
   readonly message?: string;
 }
 
-/** `ephemeral`: a user added the container to a running pod. */
+/**
+ * The list of the pod's spec that a container is in. An `ephemeral` container is one that a user has added to a running
+ * pod.
+ */
 type ContainerKind = 'init' | 'main' | 'ephemeral';
 
 export interface StatusSources {
   readonly pod: Pod;
   readonly view: PodView;
-  /** Prefix of container ids: the runtime's name. */
+  /** The runtime's name, which is the prefix of container IDs in the status. */
   readonly runtimeName: string;
-  /** Why a container is not running. */
+  /** Returns the waiting state of the named container, or undefined if the container is not waiting. */
   waitingOf(name: string): Waiting | undefined;
   isReady(containerId: string): boolean;
   isStarted(containerId: string): boolean;
@@ -48,7 +51,8 @@ function containerStatus(container: Container, sources: StatusSources, kind: Con
   const image = latest?.createdFrom?.image ?? container.image ?? '';
   const common = { name: container.name, image, imageID: latest?.imageRef ?? '' };
   if (!latest) {
-    // The runtime lost its records, but the API still has the terminated state.
+    // The runtime has no record of the container. If the pod's status says that it has terminated, the record was lost,
+    // so keep that status.
     if (known?.state?.terminated && !waiting) return { ...known, ready: false };
     const state = { waiting: waiting ?? initialWaiting(pod, kind) };
     return { ...common, ready: false, started: false, restartCount: known?.restartCount ?? 0, state, lastState: {} };
@@ -72,7 +76,10 @@ function sizeOf(resources: ResourceRequirements): Pick<ContainerStatus, 'resourc
   return { resources, ...(requests && { allocatedResources: requests }) };
 }
 
-/** A regular container or a sidecar is ready while it serves, an init container once it is done. */
+/**
+ * Returns a container's `ready` status. A regular container or sidecar is ready while it runs and passes its probes. An
+ * init container is ready once it has exited successfully.
+ */
 function isReady(
   latest: ContainerView,
   { kind, sources }: { readonly kind: string; readonly sources: StatusSources },

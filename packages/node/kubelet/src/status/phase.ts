@@ -1,4 +1,4 @@
-/** The phase of a pod, from its containers' states, by Kubernetes' own rules. */
+/** Computes the phase of a pod from the states of its containers, by Kubernetes' rules. */
 import { type ContainerStatus, type Pod, restartsAfter } from '@flotilla/api';
 import { findContainer, isSidecar } from '../pod/pod-spec.ts';
 
@@ -8,9 +8,12 @@ export interface PhaseInput {
   readonly pod: Pod;
   readonly init: readonly ContainerStatus[];
   readonly main: readonly ContainerStatus[];
-  /** The pod is being terminated, so nothing will be restarted. */
+  /** True if the pod is being terminated, in which case no container will be restarted. */
   readonly terminating: boolean;
-  /** A container was stopped for a restart, so its successful exit does not mean that its work is done. */
+  /**
+   * True if the kubelet has stopped a container in order to restart it. That container's exit code 0 then does not mean
+   * that the pod has succeeded.
+   */
   readonly awaitsReplacement?: boolean;
 }
 

@@ -1,4 +1,7 @@
-/** Computes the status that the kubelet reports for a pod. Pure; conditions that others own are left alone. */
+/**
+ * Computes the status that the kubelet reports for a pod. The computation is pure, and does not touch conditions that
+ * other components own.
+ */
 import {
   timestamp,
   type ContainerStatus,
@@ -18,7 +21,7 @@ export interface PodProgress {
   readonly pod: Pod;
   readonly view: PodView;
   readonly terminating: boolean;
-  /** Set if the kubelet itself rejected or killed the pod. */
+  /** The reason why the kubelet has rejected or killed the pod, or undefined if it has not. */
   readonly failure: PodFailure | undefined;
 }
 
@@ -31,7 +34,7 @@ export interface ResizeCondition {
 export interface PodStatusInput extends PodProgress, StatusSources {
   readonly hostAddresses: readonly string[];
   readonly nowMs: number;
-  /** Whether a container was stopped in order to be restarted. */
+  /** Returns true if the container was stopped in order to be restarted. */
   isReplaced(containerId: string): boolean;
   readonly resize: ResizeCondition | undefined;
 }
@@ -64,7 +67,7 @@ export function computePodStatus(input: PodStatusInput): PodStatus {
   return { ...status, conditions: conditionsOf(input, { phase, init, main, sandboxReady: sandbox !== undefined }) };
 }
 
-/** Phase and reason. They never change once the pod has reached a final phase. */
+/** Returns the pod's phase, reason and message. They never change once the pod is Succeeded or Failed. */
 function verdictOf(
   { pod, view, failure, terminating, isReplaced }: PodStatusInput,
   statuses: Pick<Findings, 'init' | 'main'>,
@@ -142,7 +145,7 @@ function containersReadyOf({ phase, init, main }: Findings, pod: Pod): Verdict {
   return { holds: false, reason: 'ContainersNotReady', message: `containers with unready status: [${names}]` };
 }
 
-/** Readiness gates: conditions that others must set before the pod is ready. */
+/** Checks the pod's readiness gates: the conditions that other controllers must set to True before the pod is ready. */
 function gatesOf(pod: Pod): Verdict {
   const conditions = new Map((pod.status?.conditions ?? []).map(({ type, status }) => [type, status]));
   const missing = (pod.spec.readinessGates ?? []).filter(

@@ -1,6 +1,6 @@
 /**
- * Writes pod statuses to the API server: only the latest of each pod, as a patch, retried until it succeeds. The
- * patch carries the pod's UID, so that it never changes a newer pod of the same name.
+ * Writes pod statuses to the API server. Only the latest status of each pod is written, as a patch that is retried
+ * until it succeeds. The patch includes the pod's UID, so that it never changes a newer pod with the same name.
  */
 import { deepEqual, pods, type Pod, type PodStatus } from '@flotilla/api';
 import {
@@ -18,16 +18,25 @@ import { podIdentityOf } from '../pod/pod-identity.ts';
 
 export interface StatusManager {
   start(group: TaskGroup): void;
-  /** Makes sure that `status` reaches the API server. Writes it again if another writer has changed it. */
+  /**
+   * Queues a pod's status to be written to the API server. The same status is written again if another writer has
+   * changed it.
+   */
   set(pod: Pod, status: PodStatus): void;
-  /** The pod with the status from the API server's last response, if that is newer than the informer's. */
+  /**
+   * Returns the pod with the status from the API server's last response, if that is newer than the informer's copy.
+   * Otherwise returns the pod unchanged.
+   */
   newest(pod: Pod): Pod;
-  /** Resolves when the latest status is written, or the pod is gone, or the signal is aborted. */
+  /** Resolves when the pod's latest status has been written, the pod has been deleted, or the signal is aborted. */
   delivered(pod: Pod, signal: AbortSignal): Promise<void>;
   forget(uid: string): void;
 }
 
-/** Invariant: `response` answers a patch of ours, and is never older than the one before. */
+/**
+ * The status manager's state for one pod. `response` is the API server's response to the manager's latest patch, and is
+ * never replaced by an older response.
+ */
 interface Entry {
   readonly pod: Pod;
   readonly wanted: PodStatus;
@@ -89,7 +98,8 @@ export function createStatusManager(options: { readonly client: ApiClient; reado
     set(pod, wanted) {
       const { uid } = podIdentityOf(pod);
       const before = entries.get(uid);
-      // The first start time stays. A second one, taken before the first was written, could flap with it forever.
+      // Keep the first start time. Otherwise a second one, computed before the first was written, could alternate with
+      // it forever.
       const startTime = before?.wanted.startTime ?? wanted.startTime;
       entries.set(uid, { pod, wanted: { ...wanted, startTime }, response: before?.response, delivered: false });
       queue.add(uid);
@@ -115,13 +125,19 @@ export function createStatusManager(options: { readonly client: ApiClient; reado
 type Conditions = NonNullable<PodStatus['conditions']>;
 
 interface StatusChange {
-  /** Undefined for a static pod, because its mirror pod has a different UID. */
+  /**
+   * The UID that the patch requires the pod to have. Undefined for a static pod, because its mirror pod has a different
+   * UID.
+   */
   readonly uid: string | undefined;
   readonly before: PodStatus;
   readonly wanted: PodStatus;
 }
 
-/** The changed fields, or undefined when there are none. Conditions merge by type: those of others stay. */
+/**
+ * Returns a patch with the status fields that have changed, or undefined if none has. Conditions are merged by type, so
+ * conditions that other components own are preserved.
+ */
 function statusPatch({ uid, before: old, wanted }: StatusChange): Patch | undefined {
   const changed: Record<string, unknown> = {};
   for (const [field, value] of Object.entries(wanted)) {
@@ -138,7 +154,8 @@ function statusPatch({ uid, before: old, wanted }: StatusChange): Patch | undefi
 }
 
 /**
- * A patch merges lists of addresses too, but a pod with a new sandbox has a new address that must replace the old one.
+ * Returns the patch value for one status field. Lists of IP addresses are replaced instead of merged, because a pod
+ * with a new sandbox has a new address that must replace the old one.
  */
 function patched(field: string, value: unknown, before: unknown): unknown {
   if (field === 'conditions') {
@@ -148,7 +165,7 @@ function patched(field: string, value: unknown, before: unknown): unknown {
   return field === 'podIPs' || field === 'hostIPs' ? [{ $patch: 'replace' }, ...(value as readonly unknown[])] : value;
 }
 
-/** Conditions that are removed, rather than set to False, when they no longer hold. */
+/** The pod conditions that are removed, instead of being set to False, when they no longer apply. */
 const transient: readonly string[] = ['PodResizePending', 'PodResizeInProgress'];
 
 function staleConditions(before: unknown, value: unknown): readonly string[] {
@@ -157,7 +174,10 @@ function staleConditions(before: unknown, value: unknown): readonly string[] {
   return typesOf(before).filter((type) => transient.includes(type) && !current.includes(type));
 }
 
-/** Merged by type, a condition keeps what a patch leaves out: `null` removes it. */
+/**
+ * Sets the missing `reason` and `message` of each condition to `null`. A merge patch keeps omitted fields, so only
+ * `null` removes their old values.
+ */
 function withRemovals(conditions: unknown): readonly unknown[] {
   return (conditions as Conditions).map((one) => ({
     ...one,

@@ -1,14 +1,16 @@
 /**
- * Files that change all at once, in Kubernetes' own layout, which programs watch:
+ * Updates all files of a volume atomically. It uses the same layout as Kubernetes, because programs watch for changes
+ * to that layout:
  *
  *     colour -> ..data/colour
  *     ..data -> ..2026_11_20_23_08_22.123456789
  *     ..2026_11_20_23_08_22.123456789/colour
  *
- * A reader sees the old files or the new ones, never some of each, and a kubelet that dies in between leaves either. Other names in the
- * directory are mount points, and stay. No link is followed: on a runtime without read-only mounts a container can change every one of them.
+ * A reader sees either all old files or all new files, even if the kubelet crashes during an update. Any other entries
+ * in the directory are mount points, and are left alone. Symlinks are never followed, because on a runtime without
+ * read-only mounts a container can change any of them.
  *
- * A ConfigMap may have a hundred thousand keys, so every loop over files lets the kubelet's other work run in between.
+ * A ConfigMap may have a hundred thousand keys, so every loop over files regularly yields to the event loop.
  */
 import {
   chmodSync,
@@ -36,7 +38,10 @@ export interface AtomicFilesOptions {
   prepare?(directory: string): Promise<void>;
 }
 
-/** Does nothing if the directory already has these files. @returns whether anything was written */
+/**
+ * Atomically replaces the files in a volume's directory. Does nothing if the directory already has these files.
+ * @returns true if anything was written
+ */
 export async function writeFilesAtOnce(
   directory: string,
   files: VolumeFiles,
@@ -79,7 +84,7 @@ export async function writeFilesAtOnce(
   return true;
 }
 
-/** `..2026_11_20_23_08_22`. */
+/** Returns the timestamped name prefix of a version directory, such as `..2026_11_20_23_08_22`. */
 function versionName(nowMs: number): string {
   return `..${new Date(nowMs).toISOString().slice(0, 19).replaceAll(/[-T:]/g, '_')}`;
 }
@@ -88,7 +93,10 @@ function linkTarget(path: string): string | undefined {
   return lstatSync(path, { throwIfNoEntry: false })?.isSymbolicLink() === true ? readlinkSync(path) : undefined;
 }
 
-/** Undefined unless `..data` leads to a directory that this module could have made. */
+/**
+ * Returns the directory that `..data` points to. Returns undefined unless that is a real directory with a name that
+ * this module could have created.
+ */
 function currentVersion(directory: string): string | undefined {
   const name = linkTarget(join(directory, dataLink)) ?? '';
   if (!/^\.\.\d[^/]*$/.test(name)) return undefined;
@@ -107,7 +115,10 @@ async function hasFiles(directory: string, files: VolumeFiles, pace: Pacer): Pro
   return true;
 }
 
-/** Without root, the kubelet can't read a token that it has given to the pod's user. Such a file counts as changed. */
+/**
+ * Returns true if a file has exactly these bytes. An unreadable file counts as changed: without root, the kubelet
+ * cannot read a token whose owner it has changed to the pod's user.
+ */
 function hasContent(file: string, bytes: Uint8Array): boolean {
   try {
     return lstatSync(file).size === bytes.length && readFileSync(file).equals(bytes);

@@ -1,4 +1,4 @@
-/** Resolves persistent volume claims. */
+/** Resolves a pod's PersistentVolumeClaims to their PersistentVolumes and host paths. */
 import { realpathSync } from 'node:fs';
 import {
   type HostPathVolumeSource,
@@ -27,8 +27,9 @@ export interface BoundClaim {
 }
 
 /**
- * The claim that a volume names, or that was made for it; undefined for other volumes.
- * @throws OperatingError `MOUNT_FAILED` while it is not bound
+ * Reads the claim of a `persistentVolumeClaim` or `ephemeral` volume, and its PersistentVolume. Returns undefined for
+ * other kinds of volume.
+ * @throws OperatingError `MOUNT_FAILED` if the claim is not bound, or if the pod does not own its ephemeral claim
  */
 export async function readClaim({ client, pod, volume, signal }: ClaimRequest): Promise<BoundClaim | undefined> {
   const { namespace, name: podName, uid } = podIdentityOf(pod);
@@ -47,12 +48,16 @@ export async function readClaim({ client, pod, volume, signal }: ClaimRequest): 
 
 export interface ClaimedPath {
   readonly path: string;
-  /** As in Kubernetes, `fsGroup` changes the files of a `local` volume, and never those of a `hostPath`. */
+  /**
+   * True if the pod's `fsGroup` is applied to the volume's files. As in Kubernetes, that is so for a `local` volume but
+   * never for a `hostPath`.
+   */
   readonly takesGroup: boolean;
 }
 
 /**
- * For a PersistentVolume that is a path on the machine, and not of the built-in provisioner.
+ * Prepares a `hostPath` or `local` PersistentVolume that is not from the built-in provisioner, and returns its path on
+ * the machine.
  * @throws OperatingError `MOUNT_FAILED`, `VOLUME_UNSUPPORTED`
  */
 export function prepareClaimedPath(

@@ -1,6 +1,6 @@
 /**
- * Reports changes of the ConfigMaps and Secrets that volumes hold. Each object is watched by itself, because a node may
- * see no others, and once for all pods of the node.
+ * Watches the ConfigMaps and Secrets that are mounted as volumes. Each object has its own watch, because a node may
+ * read only the objects that its pods use. All pods of the node share that watch.
  */
 import { configMaps, secrets, type KubeObject } from '@flotilla/api';
 import { createInformer, type ApiClient, type Informer } from '@flotilla/api-client';
@@ -9,8 +9,9 @@ import type { ConfigObjectKey } from '../pod/config-objects.ts';
 
 export interface ConfigWatches {
   /**
-   * Calls `seen` with the object's revision now and after each change; with undefined when it is deleted. @returns a
-   * function that stops the calls
+   * Calls `seen` with the object's resourceVersion, initially and after each change. It passes undefined when the
+   * object is deleted.
+   * @returns a function that stops the calls
    */
   follow(key: ConfigObjectKey, seen: (revision: string | undefined) => void): () => void;
   close(): Promise<void>;

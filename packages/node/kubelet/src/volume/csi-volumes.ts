@@ -1,36 +1,50 @@
-/** CSI volumes as the rest of the kubelet sees them. `csi/` implements this. */
+/** Declares the interface through which the rest of the kubelet uses CSI volumes. The code in `csi/` implements it. */
 import type { Pod, Volume, VolumeStats } from '@flotilla/api';
 import type { BoundClaim } from './claims.ts';
 
-/** The entry of a pod's `volumes` directory that holds its CSI mounts. */
+/** The name of the subdirectory of a pod's `volumes` directory that contains its CSI mounts. */
 export const csiMountsName = 'kubernetes.io~csi';
 
 /** A volume of a pod that a CSI driver provides. */
 export interface CsiVolume {
   readonly volume: Volume;
-  /** Undefined for an inline volume. */
+  /** The volume's claim and PersistentVolume. Undefined for an inline volume. */
   readonly bound: BoundClaim | undefined;
 }
 
 export interface CsiVolumes {
   /**
-   * Waits for the attachment, stages and publishes the volume, and applies `fsGroup`. Idempotent.
-   * @returns its host path
+   * Waits until the volume is attached, stages and publishes it, and applies `fsGroup`. Idempotent.
+   * @returns the volume's path on the host
    */
   setUp(pod: Pod, volume: CsiVolume, signal: AbortSignal): Promise<string>;
-  /** In the background: expands the pod's volumes, publishes them again if their driver asks for it, and measures them. */
+  /**
+   * Starts a background task that expands the pod's volumes, republishes them if their driver requires it, and reads
+   * their statistics.
+   */
   refresh(pod: Pod): void;
-  /** Unpublishes the pod's volumes, and unstages those that no other pod uses. Rejects while any is still mounted. */
+  /**
+   * Unpublishes the pod's volumes, and unstages those that no other pod uses. Rejects if any volume could not be
+   * unmounted.
+   */
   tearDown(uid: string): Promise<void>;
-  /** Tears down the volumes of pods that were deleted while no kubelet ran. @returns the pods that still have volumes */
+  /**
+   * Tears down the volumes of pods that were deleted while the kubelet was not running.
+   * @returns the UIDs of the pods that still have volumes
+   */
   tearDownOrphans(isOrphan: (uid: string) => boolean): Promise<ReadonlySet<string>>;
-  /** The usage of the pod's volumes at their last refresh. */
+  /** Returns the usage of the pod's volumes as of their last refresh. */
   statsOf(uid: string): readonly VolumeStats[];
-  /** Unmounts all volumes without their drivers, which were stopped with the other pods. */
+  /**
+   * Unmounts all volumes directly, without calling their drivers. It is used at shutdown, when the drivers' pods have
+   * already been stopped.
+   */
   unmountAll(): Promise<void>;
 }
 
 export interface NodeCsi extends CsiVolumes {
-  /** If the pod is a driver's, creates the directories that it mounts and begins to look for its socket. */
+  /**
+   * If the pod runs a CSI driver, creates the directories that it mounts, and starts watching for the driver's socket.
+   */
   expectDriver(pod: Pod): void;
 }

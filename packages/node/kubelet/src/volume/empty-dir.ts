@@ -1,4 +1,7 @@
-/** Empty directories: below the pod's own directory, or in memory with a link in their place. */
+/**
+ * Creates emptyDir volumes. A volume is either a subdirectory of the pod's directory, or a directory in memory with a
+ * symlink to it in the pod's directory.
+ */
 import { chmodSync, existsSync, mkdirSync, realpathSync } from 'node:fs';
 import type { EmptyDirVolumeSource } from '@flotilla/api';
 import { OperatingError } from '@flotilla/base';
@@ -11,7 +14,10 @@ export interface EmptyDirPlace {
   readonly name: string;
 }
 
-/** @throws OperatingError `VOLUME_UNSUPPORTED` */
+/**
+ * Creates an emptyDir volume if it does not exist yet, and returns its host path.
+ * @throws OperatingError `VOLUME_UNSUPPORTED` if the medium is not available
+ */
 export function prepareEmptyDir({ medium = '' }: EmptyDirVolumeSource, place: EmptyDirPlace): string {
   const { directories, uid, name } = place;
   if (medium !== '' && medium !== 'Memory') {
@@ -22,7 +28,7 @@ export function prepareEmptyDir({ medium = '' }: EmptyDirVolumeSource, place: Em
   return existsSync(path) ? realpathSync(path) : makeOpenDirectory(path);
 }
 
-/** Containers may have any user. */
+/** Creates a world-writable directory, because containers may run as any user. */
 function makeOpenDirectory(path: string): string {
   mkdirSync(path, { recursive: true });
   chmodSync(path, 0o777);

@@ -1,7 +1,9 @@
-// Gives a volume to an fsGroup. Arguments: the group, the volume, the mode bits to add, and "always" or "unless-given".
+// A script that applies a pod's fsGroup to all files of a volume. Arguments: the group, the volume's path, the mode
+// bits to add, and "always" or "unless-given".
 //
-// A pod that shares the volume can replace any file with a symlink at any moment, and chmod(1) would follow it. So each file is
-// opened once and then named by its descriptor. Other systems than Linux have only the process runtime, whose pods are trusted.
+// Another pod that shares the volume can replace any file with a symlink at any moment, and chmod(1) would follow it.
+// So each file is opened once and then accessed through its descriptor. Systems other than Linux skip that, because
+// they have only the process runtime, whose pods are trusted.
 const fs = require('node:fs');
 
 const [group, volume, bits, policy] = process.argv.slice(1);

@@ -1,8 +1,10 @@
 /**
- * Volumes that are paths of the machine. If the path is missing, some types create it, and others wait for it.
+ * Prepares hostPath volumes. If the path does not exist, some hostPath types create it, and with the other types the
+ * pod waits for it.
  *
- * Tutorials name paths such as /mnt/data, which an ordinary user can't create. A node that is not the machine then uses a directory of its
- * own, as a node of kind or minikube does. Whenever the machine has the path, that one is used.
+ * Tutorials use paths such as /mnt/data, which a non-root user cannot create. A node that is not a whole machine then
+ * substitutes a directory in its own state, much like a node of kind or minikube. If the path exists on the machine,
+ * that path is always used.
  */
 import { chmodSync, existsSync, mkdirSync, readdirSync, statSync, writeFileSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
@@ -16,7 +18,7 @@ import { type NodeDirectories, locateHostPath } from './node-directories.ts';
 type Test = 'isDirectory' | 'isFile' | 'isSocket' | 'isCharacterDevice' | 'isBlockDevice';
 
 interface HostPathType {
-  /** Default: any kind of file will do. */
+  /** The `fs.Stats` method that must return true for the path. Default: any kind of file is accepted. */
   readonly test?: Test;
   /** The expected kind of file, for the error message. */
   readonly what: string;
@@ -42,7 +44,10 @@ const types: Readonly<Record<string, HostPathType>> = {
   BlockDevice: { test: 'isBlockDevice', what: 'a block device' },
 };
 
-/** Returns the path to mount. @throws OperatingError `MOUNT_FAILED` while the path is not what the pod needs */
+/**
+ * Checks or creates a hostPath, and returns the path to mount.
+ * @throws OperatingError `MOUNT_FAILED` if the path is missing or has the wrong type
+ */
 export type PrepareHostPath = (pod: Pod, source: HostPathVolumeSource) => string;
 
 interface HostPathsOptions {
@@ -50,7 +55,7 @@ interface HostPathsOptions {
   readonly recordEvent: RecordPodEvent;
 }
 
-/** For one pod, which gets each event once. */
+/** Returns the function that prepares the hostPath volumes of one pod. It records each distinct Event only once. */
 export function createHostPaths({ nodeDirectories, recordEvent }: HostPathsOptions): PrepareHostPath {
   const reported = new Set<string>();
   return (pod, source) => {
@@ -71,7 +76,11 @@ interface PreparedPath {
   readonly event?: EventDraft;
 }
 
-/** @param nodeRoot stands in for the root directory. Undefined if the node is the machine. */
+/**
+ * Checks or creates a hostPath. Returns the path to mount, and possibly an Event for the pod.
+ * @param nodeRoot the directory that substitutes for `/` if the path cannot be created on the machine. Undefined if the
+ *   node is a whole machine.
+ */
 function prepareHostPath({ path, type = '' }: HostPathVolumeSource, nodeRoot: string | undefined): PreparedPath {
   // A missing path without a type becomes a directory, as with other container runtimes.
   const kind: HostPathType = types[type] ?? { make: makeDirectory, what: '' };
@@ -80,7 +89,7 @@ function prepareHostPath({ path, type = '' }: HostPathVolumeSource, nodeRoot: st
   if (problem === undefined) {
     checkType(path, path, kind);
     if (own === undefined || resolve(path) === '/' || !hasContent(own)) return { path };
-    const message = `The hostPath ${path} is the machine's. What pods wrote while the machine had no such path is still in ${own}`;
+    const message = `The hostPath ${path} now exists on the machine, and is mounted from there. The files that pods wrote before it existed are still in ${own}`;
     return { path, event: { type: 'Warning', reason: 'HostPathOnMachine', message } };
   }
   if (nodeRoot === undefined || own === undefined || (!kind.make && !existsSync(own))) {
@@ -89,29 +98,32 @@ function prepareHostPath({ path, type = '' }: HostPathVolumeSource, nodeRoot: st
     throw new OperatingError('MOUNT_FAILED', `hostPath type check failed: ${reason}${hint}`);
   }
   if (!existsSync(own)) {
-    // As in Kubernetes, a file needs its directory.
+    // As in Kubernetes, `FileOrCreate` does not create a missing parent directory.
     if (kind.test === 'isFile' && problem === 'ENOENT' && !existsSync(dirname(own)))
       throw new OperatingError('MOUNT_FAILED', `hostPath type check failed: ${path} ${causes.ENOENT}`);
-    // Setuid programs that a container's root creates must be unreachable for host users.
+    // Use mode 0700, so that other host users cannot reach setuid programs that a container's root creates.
     mkdirSync(nodeRoot, { recursive: true, mode: 0o700 });
     mkdirSync(dirname(own), { recursive: true });
     kind.make?.(own);
   }
   checkType(own, path, kind);
   const message =
-    `The hostPath ${path} is ${own} on this machine, because Flotilla can't create or reach it as ${userName()}. ` +
+    `The hostPath ${path} is mapped to ${own} on this machine, because Flotilla can't create or reach the original path as ${userName()}. ` +
     'That directory belongs to the node, and is removed with the cluster';
   return { path: own, event: { type: 'Normal', reason: 'HostPathOnNode', message } };
 }
 
 const causes = {
-  ENOENT: 'lies in a directory that does not exist',
-  EACCES: 'lies in a directory that is closed to the kubelet',
-  EPERM: 'lies in a directory that is closed to the kubelet',
-  EROFS: "lies on a read-only file system, and can't be created",
+  ENOENT: 'is in a directory that does not exist',
+  EACCES: 'is in a directory that the kubelet has no permission to access',
+  EPERM: 'is in a directory that the kubelet has no permission to access',
+  EROFS: "is on a read-only file system, and can't be created",
 } as const;
 
-/** Returns why the machine has no such path; undefined if it has one now. */
+/**
+ * Checks that a path exists on the machine, and creates it if its hostPath type allows that. Returns undefined on
+ * success, and otherwise the error code.
+ */
 function findOrMake(path: string, { make }: HostPathType): keyof typeof causes | undefined {
   try {
     if (statSync(path, { throwIfNoEntry: false })) return undefined;
@@ -124,7 +136,10 @@ function findOrMake(path: string, { make }: HostPathType): keyof typeof causes |
   }
 }
 
-/** @param name the path in the pod's spec */
+/**
+ * Throws if the file at `path` is not of the kind that the hostPath type requires.
+ * @param name the path as written in the pod's spec, for the error message
+ */
 function checkType(path: string, name: string, { test, what }: HostPathType): void {
   if (test !== undefined && !statSync(path)[test]())
     throw new OperatingError('MOUNT_FAILED', `hostPath type check failed: ${name} is not ${what}`);

@@ -1,21 +1,33 @@
-/** Limits the writable layers that no pod uses. No eviction frees their disk space, and no quota counts it. */
+/**
+ * Limits the kept writable layers that no pod is using. They need their own limits, because eviction does not free
+ * their disk space and no quota counts it.
+ */
 import { type DirectoryUsage, addUsage, noUsage } from '@flotilla/linux';
 
 export interface IdleLayer {
   readonly namespace: string;
-  /** The `ephemeral-storage` limit of its last container; absent or 0 if that had none. */
+  /**
+   * The `ephemeral-storage` limit, in bytes, of the last container that used the layer. Absent or 0 if that container
+   * had no limit.
+   */
   readonly limitBytes?: number | undefined;
-  /** Whether its namespace enforced `baseline` or `restricted`. Other pods could fill the disk through a hostPath anyway. */
+  /**
+   * True if the layer's namespace enforced the Pod Security level `baseline` or `restricted`. Only such namespaces are
+   * limited, because pods in other namespaces could fill the disk through a hostPath anyway.
+   */
   readonly isTenant?: boolean | undefined;
   readonly usage: DirectoryUsage;
 }
 
-/** The most that one node keeps for a tenant's namespace. */
+/**
+ * The limits on the number, total size and total inodes of the unused layers that one node keeps for a tenant's
+ * namespace.
+ */
 const tenantMax = { layers: 100, gibibytes: 1, inodes: 100_000 };
 
 /**
- * Returns the layers that must be removed, each with the reason.
- * @param layers the most recently used one first
+ * Returns the unused layers that exceed a limit and must be removed, each with the reason.
+ * @param layers the unused layers, most recently used first
  */
 export function findExcessLayers<Layer extends IdleLayer>(layers: readonly Layer[]): ReadonlyMap<Layer, string> {
   const excess = new Map<Layer, string>();
@@ -35,7 +47,7 @@ export function findExcessLayers<Layer extends IdleLayer>(layers: readonly Layer
     else
       excess.set(
         layer,
-        `a node keeps ${count} unused layers with ${gibibytes} GiB and ${inodes} files for a namespace that enforces Pod Security`,
+        `a node keeps at most ${count} unused layers, with a total of ${gibibytes} GiB and ${inodes} files, for a namespace that enforces Pod Security`,
       );
   }
   return excess;

@@ -1,14 +1,18 @@
 /**
- * Writable layers that outlive their containers and pods, as the files of a stopped Docker container do. A pod asks for one with the
- * annotation `dockerAnnotations.keptLayer`.
+ * Manages kept layers: writable layers that outlive their containers and pods, like the files of a stopped Docker
+ * container. A pod requests a kept layer with the annotation `dockerAnnotations.keptLayer`.
  *
- * - A layer belongs to a namespace, which comes from the pod's metadata and never from the annotation.
- * - One pod at a time uses a layer, and only on top of the image with which the layer was created. A pod uses one layer at a time,
+ * - A layer belongs to a namespace, which is taken from the pod's metadata and never from the annotation.
+ * - Only one pod uses a layer at a time, and only on top of the image with which the layer was created. A pod uses one
+ *   layer at a time,
  *   which counts as its ephemeral storage.
- * - A pod with `dockerAnnotations.visitsLayer` gets a layer whatever its image is. A new layer would displace the one that it came for.
- * - A layer that no pod uses is removed unless a Service of its namespace lists it in `dockerAnnotations.keptLayers`. The list is on a
- *   Service because every node may read Services, also after it was switched off for a while.
- * - It is also removed if it exceeds the limits of `kept-layer-limits.ts`.
+ * - A pod with `dockerAnnotations.visitsLayer` gets an existing layer even if its image differs. It needs that layer's
+ *   files, and a new
+ *   layer would cause the existing layer to be removed.
+ * - An unused layer is removed unless a Service in its namespace lists it in `dockerAnnotations.keptLayers`. The list
+ *   is on a Service
+ *   because every node may read Services, even a node that has been switched off for a while.
+ * - An unused layer is also removed if it exceeds the limits in `kept-layer-limits.ts`.
  */
 import { randomUUID } from 'node:crypto';
 import { existsSync, mkdirSync, readdirSync, renameSync } from 'node:fs';
@@ -22,11 +26,16 @@ import { type IdleLayer, findExcessLayers } from './kept-layer-limits.ts';
 
 export interface KeptLayers {
   /**
-   * Returns the directory of the layer for the pod's first container, or undefined if the pod asks for none.
-   * @throws OperatingError `CONTAINER_CONFIG` for an invalid annotation, `KEPT_LAYER_IN_USE` for a visitor; the errors of `isTenantPod`
+   * Returns the directory of the kept layer for the pod's first container, or undefined if the pod does not request
+   * one. Errors of `isTenantPod` are passed on.
+   * @throws OperatingError `CONTAINER_CONFIG` if the annotation is invalid, or `KEPT_LAYER_IN_USE` if a pod with
+   *   `visitsLayer` needs a layer that another pod is using
    */
   acquire(pod: Pod, imageId: string, signal: AbortSignal): Promise<string | undefined>;
-  /** Removes the unused layers that their Service does not list, or that are too large. The node's pods must be known by then. */
+  /**
+   * Removes the unused layers that their Service does not list, or that exceed a limit. Call it only after the kubelet
+   * has listed the node's pods.
+   */
   removeUnwanted(): Promise<void>;
 }
 
@@ -34,14 +43,14 @@ export interface KeptLayersOptions {
   readonly directory: string;
   readonly clock: Clock;
   listPods(): readonly Pod[];
-  /** Returns undefined while the Services are not known. */
+  /** Returns the Services of all namespaces, or undefined until their cache has synced. */
   listServices(): readonly Service[] | undefined;
   /** Whether the pod's namespace enforces `baseline` or `restricted`. */
   isTenantPod(pod: Pod, signal: AbortSignal): Promise<boolean>;
   readonly recordEvent: RecordPodEvent;
 }
 
-/** The record of a layer's last use, which is stored in its directory. */
+/** The record of the last use of a kept layer. It is stored in the layer's directory. */
 interface LayerUse extends Omit<IdleLayer, 'usage'> {
   readonly service: string;
   readonly key: string;
@@ -49,7 +58,7 @@ interface LayerUse extends Omit<IdleLayer, 'usage'> {
   readonly podUid: string;
   readonly podName?: string;
   readonly usedAtMs: number;
-  /** True if the pod went on without it, after a change of its image or annotation. */
+  /** True if the pod has stopped using this layer because its image or annotation has changed. */
   readonly isReleased?: boolean;
 }
 
@@ -58,7 +67,7 @@ interface Layer extends LayerUse {
 }
 
 const recordName = 'use.json';
-/** A layer is renamed first, so that no pod gets one that is half removed. */
+/** The suffix that a layer's directory gets before it is deleted, so that no pod can get a partly deleted layer. */
 const removedSuffix = '.removed';
 /** An unused layer is measured again after this long, because the container of a force-deleted pod may still have been writing. */
 const measurementMaxAgeMs = 60_000;
@@ -67,7 +76,7 @@ export function createKeptLayers(options: KeptLayersOptions): KeptLayers {
   const { directory, clock, listPods, listServices, recordEvent } = options;
   const paths = (): string[] =>
     existsSync(directory) ? readdirSync(directory).map((name) => join(directory, name)) : [];
-  /** The most recently used layer comes first. */
+  /** Reads the records of all kept layers, most recently used first. */
   const readLayers = (): Layer[] =>
     paths()
       .filter((path) => !path.endsWith(removedSuffix))
@@ -76,13 +85,13 @@ export function createKeptLayers(options: KeptLayersOptions): KeptLayers {
         return use ? [{ ...use, path }] : [];
       })
       .sort((a, b) => b.usedAtMs - a.usedAtMs);
-  /** Returns a test for the node's pods as they are now. */
+  /** Returns a function that checks whether a layer is in use by one of the node's current, unfinished pods. */
   const useTest = (): ((layer: Layer) => boolean) => {
     const active = new Set(listPods().flatMap((pod) => (isFinished(pod) ? [] : podIdentityOf(pod).uid)));
     return ({ podUid, isReleased }) => active.has(podUid) && !isReleased;
   };
 
-  /** Keyed by `measurementKey`. */
+  /** The last measured disk usage of each unused layer, keyed by `measurementKey`. */
   let measurements = new Map<string, { readonly usage: DirectoryUsage; readonly atMs: number }>();
   async function measureIdleLayers(): Promise<void> {
     const isInUse = useTest();
@@ -95,7 +104,10 @@ export function createKeptLayers(options: KeptLayersOptions): KeptLayers {
     measurements = next;
   }
 
-  /** Returns the paths of the layers that stay, and tells the owners of those that are too large. */
+  /**
+   * Returns the paths of the layers to keep. For each layer that exceeds a limit, it records an Event on the pod that
+   * last used the layer.
+   */
   function chooseKept(services: readonly Service[]): ReadonlySet<string> {
     const isInUse = useTest();
     const layers = readLayers();
@@ -121,7 +133,8 @@ export function createKeptLayers(options: KeptLayersOptions): KeptLayers {
       const request = parseRequest(pod);
       const { namespace, name: podName, uid: podUid } = podIdentityOf(pod);
       const isOwn = (layer: Layer): boolean => layer.podUid === podUid && !layer.isReleased;
-      // As with admission, a label that is added later does not affect the pod.
+      // Reuse the pod's earlier result. As with admission, a Pod Security label that is added to the namespace later
+      // does not affect the pod.
       const isTenant = request && (readLayers().find(isOwn)?.isTenant ?? (await options.isTenantPod(pod, signal)));
       const limits = { isTenant, limitBytes: storageLimitBytes(pod) };
       const use = request && { ...request, ...limits, namespace, imageId, podUid, podName, usedAtMs: clock.wallMs() };
@@ -130,12 +143,15 @@ export function createKeptLayers(options: KeptLayersOptions): KeptLayers {
       const fitting = layers.filter((one) => use && hasSameKey(one, use) && (isVisitor || one.imageId === imageId));
       const found = fitting.find(isOwn) ?? fitting.find((one) => !isInUse(one));
       if (isVisitor && !found && fitting.length > 0)
-        throw new OperatingError('KEPT_LAYER_IN_USE', 'waiting for the pod that has the writable layer to end');
+        throw new OperatingError(
+          'KEPT_LAYER_IN_USE',
+          'waiting for another pod that is using the writable layer to terminate',
+        );
       for (const { path, ...earlier } of layers.filter((layer) => isOwn(layer) && layer !== found))
         writeUse(path, { ...earlier, isReleased: true });
       if (!use) return undefined;
       const path = found?.path ?? join(directory, randomUUID());
-      // Setuid programs that a container's root creates must be unreachable for host users.
+      // Use mode 0700, so that other host users cannot reach setuid programs that a container's root creates.
       mkdirSync(path, { recursive: true, mode: 0o700 });
       writeUse(path, { ...use, imageId: found?.imageId ?? imageId });
       return path;
@@ -153,12 +169,18 @@ export function createKeptLayers(options: KeptLayersOptions): KeptLayers {
   };
 }
 
-/** A measurement is void once a pod has used the layer again. */
+/**
+ * Returns the cache key of a layer's measured usage. It includes the time of the last use, so the measurement is
+ * discarded when a pod uses the layer again.
+ */
 function measurementKey({ path, usedAtMs }: Layer): string {
   return `${path} ${usedAtMs}`;
 }
 
-/** Returns 0 if the first container's writable layer has no limit. */
+/**
+ * Returns the `ephemeral-storage` limit, in bytes, that applies to the writable layer of the pod's first container, or
+ * 0 if there is none.
+ */
 function storageLimitBytes({ spec }: Pod): number {
   const storage = 'ephemeral-storage';
   return quantityUnits(
@@ -178,14 +200,17 @@ function hasSameKey(a: LayerUse, b: LayerUse): boolean {
   return a.namespace === b.namespace && a.service === b.service && a.key === b.key;
 }
 
-/** Returns how many layers with this layer's key its Service wants a node to keep. */
+/**
+ * Returns the number of layers with the given key that a node should keep, according to the annotation on the layer's
+ * Service.
+ */
 function wantedCount({ namespace, service, key }: LayerUse, services: readonly Service[]): number {
   const owner = services.find(({ metadata }) => metadata.namespace === namespace && metadata.name === service);
   const entries = owner?.metadata.annotations?.[dockerAnnotations.keptLayers]?.split(',') ?? [];
   return Number(entries.find((entry) => entry.startsWith(`${key}=`))?.slice(key.length + 1) ?? 0);
 }
 
-/** The record is synced, because a layer whose record is lost in a power failure would be removed. */
+/** Writes a layer's record with fsync, because a layer whose record is lost in a power failure would be removed. */
 function writeUse(layer: string, use: LayerUse): void {
   writeFileAtomically(join(layer, recordName), JSON.stringify(use), { mode: 0o666, flush: true });
 }

@@ -1,11 +1,13 @@
 /**
- * Gives pods the directories of the built-in provisioner, and knows which pods have one.
+ * Provides pods with the directories of the built-in provisioner's volumes, and tracks which pods use each claim.
  *
- * A directory is created for a volume's first pod, which gets it only after the cluster has recorded that. From then on a missing
- * directory is an error: an empty one would hide the loss.
+ * A volume's directory is created for its first pod, but is mounted only after the provisioner has recorded its
+ * creation in the cluster. From then on, a missing directory is an error, because creating an empty one would hide the
+ * data loss.
  *
- * A hold relies on this order. A mount is registered before it reads the PersistentVolume, and the holder asks for the users after it
- * has written the hold. So each mount either sees the hold, or is among the users.
+ * A hold is a lock on the PersistentVolume that blocks new mounts. It relies on this order: a mount is registered
+ * before it reads the PersistentVolume, and the holder calls `usersOf` after it has written the hold. So each mount
+ * either sees the hold, or is reported by `usersOf`.
  */
 import { chmodSync, mkdirSync, realpathSync, statSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
@@ -29,29 +31,34 @@ import { podIdentityOf, podUidLabel } from '../pod/pod-identity.ts';
 import type { BoundClaim, ClaimedPath } from './claims.ts';
 
 export interface LocalMounts {
-  /** @throws OperatingError `MOUNT_FAILED` */
+  /**
+   * Returns the directory of a built-in provisioner's volume for a pod, and creates the directory on first use.
+   * @throws OperatingError `MOUNT_FAILED` if the volume is held, is on another node, or has lost its directory
+   */
   mount(pod: Pod, bound: BoundClaim, signal: AbortSignal): Promise<ClaimedPath>;
   /**
-   * For a volume that is not the provisioner's. One that shares the directory of a provisioned one can be held like that, and is relocated.
-   * @returns the volume with the path to mount
-   * @throws OperatingError `MOUNT_FAILED`
+   * Checks a PersistentVolume that is not from the built-in provisioner before it is mounted. If it shares the
+   * directory of a provisioned volume, it is subject to holds in the same way, and its path is updated to that
+   * directory's current location.
+   * @returns the PersistentVolume with the path to mount
+   * @throws OperatingError `MOUNT_FAILED` if the volume is held
    */
   admit(pod: Pod, bound: BoundClaim, signal: AbortSignal): Promise<PersistentVolume>;
-  /** Called when none of the pod's containers runs any more. */
+  /** Removes a pod from the users of its claims. Call it when all its containers have stopped. */
   release(pod: Pod): void;
-  /** The uids of the pods that may be using a claim on this node. */
+  /** Returns the UIDs of the pods on this node that may be using the claim. */
   usersOf(claim: { readonly namespace: string; readonly name: string }): Promise<readonly string[]>;
 }
 
 export interface LocalMountsOptions {
   readonly client: ApiClient;
   readonly nodeName: string;
-  /** Holds the volumes. Default: each volume's own path. */
+  /** The directory that contains the volumes' directories. Default: the path in each PersistentVolume is used. */
   readonly root: string | undefined;
   readonly runtime: RuntimeService;
   readonly clock: Clock;
   pods(): readonly Pod[];
-  /** Called after a directory was created. */
+  /** Called after a volume's directory has been created, so that the creation can be reported to the provisioner. */
   created(): void;
 }
 
@@ -86,8 +93,9 @@ export function decideMount(volume: PersistentVolume, { nodeName, root, exists }
 }
 
 /**
- * Returns a volume that shares the directory of a provisioned one with that directory's present path, and any other volume unchanged.
- * The stored path is out of date once the state directory was moved. In a copy of a cluster, it would lead to the original's data.
+ * If a PersistentVolume shares the directory of a provisioned volume, returns a copy with that directory's current
+ * path. Any other PersistentVolume is returned unchanged. The stored path is wrong after the state directory has been
+ * moved, and in a copied cluster it would point to the original cluster's data.
  */
 export function relocateSharedVolume(volume: PersistentVolume, root: string | undefined): PersistentVolume {
   const { hostPath } = volume.spec;
@@ -96,12 +104,15 @@ export function relocateSharedVolume(volume: PersistentVolume, root: string | un
 }
 
 const recordPollMs = 100;
-/** The pod's worker tries again later. */
+/**
+ * How long a mount waits for the provisioner to record a new directory. After that the mount fails, and the pod's
+ * worker retries later.
+ */
 const recordTimeoutMs = 10_000;
 
 export function createLocalMounts(options: LocalMountsOptions): LocalMounts {
   const { client, nodeName, root, runtime, clock } = options;
-  /** Pod uid → the keys of the claims whose directories it was given. */
+  /** Maps each pod's UID to the keys of the claims whose directories the pod has been given. */
   const granted = new Map<string, Set<string>>();
   const attempts = new Set<Promise<unknown>>();
   const exists = (path: string): boolean => statSync(path, { throwIfNoEntry: false })?.isDirectory() === true;
@@ -111,7 +122,10 @@ export function createLocalMounts(options: LocalMountsOptions): LocalMounts {
     granted.set(uid, (granted.get(uid) ?? new Set<string>()).add(keyOf(claim)));
   };
 
-  /** Decides by the volume as it is now. `usersOf` waits for the decision. */
+  /**
+   * Reads the current PersistentVolume and calls `decide` with it. The attempt is registered, so that `usersOf` can
+   * wait for its result.
+   */
   const attempt = <T>(bound: BoundClaim, signal: AbortSignal, decide: (volume: PersistentVolume) => T): Promise<T> => {
     const running = client.resource(persistentVolumes).get(bound.persistentVolume.metadata, { signal }).then(decide);
     attempts.add(running);
@@ -120,7 +134,7 @@ export function createLocalMounts(options: LocalMountsOptions): LocalMounts {
 
   const createDirectory = async (path: string): Promise<void> => {
     mkdirSync(path);
-    // Containers run as users of their own.
+    // Make the directory world-writable, because containers may run as any user.
     chmodSync(path, 0o777);
     for (const directory of [path, dirname(path)]) await syncDirectory(directory);
   };
@@ -160,7 +174,8 @@ export function createLocalMounts(options: LocalMountsOptions): LocalMounts {
     async usersOf(claim) {
       await Promise.allSettled(attempts);
       const users = new Set([...granted].flatMap(([uid, claims]) => (claims.has(nameKey(claim)) ? [uid] : [])));
-      // An earlier kubelet may have started a container. If its pod is unknown, it may have any claim.
+      // Also check the running containers, which an earlier kubelet may have started. If a container's pod is unknown,
+      // assume that it uses the claim.
       const { containers } = await runtime.listContainers({});
       const known = new Map(options.pods().map((pod) => [podIdentityOf(pod).uid, pod]));
       for (const { labels, state } of containers) {

@@ -1,28 +1,31 @@
-/** Assembles the kubelet's parts for the volumes of the built-in provisioner. */
+/** Assembles the kubelet's components for the volumes of the built-in provisioner. */
 import { type TaskGroup, type Logger, errorMessageOf } from '@flotilla/base';
 import { type LocalMounts, type LocalMountsOptions, createLocalMounts } from './local-mounts.ts';
 import { keepNodeVolumes } from './node-volumes.ts';
 import { type VolumeFiles, createVolumeFiles } from './volume-files.ts';
 
 export interface LocalVolumesOptions extends Omit<LocalMountsOptions, 'root' | 'created'> {
-  /** Holds the volumes of this node alone. */
+  /** The directory that contains only this node's volumes. */
   readonly volumeDirectory?: string | undefined;
-  /** Holds the volumes of all nodes, where they share a machine. */
+  /** The directory that contains the volumes of all nodes, in a cluster whose nodes share one machine. */
   readonly sharedVolumeDirectory?: string | undefined;
   readonly group: TaskGroup;
   readonly logger: Logger;
 }
 
-/** The operations that the kubelet's server offers. */
+/** The volume operations that the kubelet's HTTPS server exposes. */
 export interface VolumeService extends Pick<LocalMounts, 'usersOf'> {
-  /** Undefined if the node keeps no volumes. */
+  /** Reads and writes the files of the node's volumes. Undefined if the node stores no volumes. */
   readonly files: VolumeFiles | undefined;
 }
 
 export interface LocalVolumes {
   readonly mounts: LocalMounts;
   readonly service: VolumeService;
-  /** @param registered resolves when the Node exists */
+  /**
+   * Starts reporting the node's volume directories, and removes the leftovers of interrupted transfers.
+   * @param registered resolves when the Node exists
+   */
   start(registered: Promise<void>): void;
 }
 

@@ -1,8 +1,9 @@
 /**
- * Notices when another program removes a pod's volumes from /dev/shm, as systemd does at the user's last logout.
+ * Detects when another program removes a pod's volumes from /dev/shm, as systemd does when the user's last session
+ * ends.
  *
- * Missing files are written again. If a volume's directory is gone too, the running containers have mounted one that no longer exists, and
- * only a restart gives them the new one.
+ * Missing files are written again. If a volume's directory has been removed too, running containers still have the
+ * deleted directory mounted, and must be restarted to get the new one.
  */
 import { existsSync, lstatSync } from 'node:fs';
 import { join } from 'node:path';
@@ -13,13 +14,19 @@ import { dataLink } from './atomic-files.ts';
 import type { PodDirectories } from './pod-directories.ts';
 
 export interface MemoryVolumes {
-  /** The pod's volumes must be created through these, which note a loss before they repair it. */
+  /**
+   * A wrapper of `PodDirectories` through which the pod's volumes must be created. It records that a volume's directory
+   * was lost before it recreates the directory.
+   */
   readonly directories: PodDirectories;
-  /** Declares that the files of a projected volume were written to this path. */
+  /** Registers the path to which a projected volume's files were written, so that `areFilesMissing` checks it. */
   expectFiles(name: string, path: string): void;
-  /** True if such files have been removed since. */
+  /** Returns true if the files of a volume that was registered with `expectFiles` have been removed. */
   areFilesMissing(): boolean;
-  /** Volume name → when its directory was found missing, in milliseconds since the epoch. Has the losses since the last call. */
+  /**
+   * Returns the volumes whose directories were found missing since the last call. The map goes from volume name to the
+   * time of detection, in milliseconds since the epoch.
+   */
   takeLosses(pod: Pod): ReadonlyMap<string, number>;
 }
 

@@ -1,4 +1,4 @@
-/** The volumes of a pod at the places where one of its containers wants them. */
+/** Converts a container's `volumeMounts` to CRI mounts, and creates their mount points. */
 import { existsSync, realpathSync, statSync, writeFileSync } from 'node:fs';
 import { dirname, join, relative } from 'node:path';
 import type { Container, Pod } from '@flotilla/api';
@@ -20,14 +20,14 @@ const propagations: Readonly<Record<string, MountPropagation>> = {
 export interface MountSources {
   readonly pod: Pod;
   readonly volumes: VolumePaths;
-  /** Name of a volume that is made of an image → the id of the image. */
+  /** Maps the name of each image volume to the ID of its image. */
   readonly volumeImages: ReadonlyMap<string, string>;
   readonly variables: ReadonlyMap<string, string>;
 }
 
 /**
- * A mount comes before the mounts that lie within it.
- * @throws OperatingError `CONTAINER_CONFIG` for a mount of a volume that the pod lacks, or of a path outside of it
+ * Returns the CRI mounts of a container, sorted so that a mount comes before any mounts nested inside it.
+ * @throws OperatingError `CONTAINER_CONFIG` if a mount refers to an unknown volume, or to a subPath outside its volume
  */
 export function buildContainerMounts(
   container: Container,
@@ -68,7 +68,10 @@ export function buildContainerMounts(
   return mounts.sort((a, b) => depthOf(a) - depthOf(b));
 }
 
-/** These volumes are read-only whatever a mount says. */
+/**
+ * Returns true if a volume is always read-only, regardless of the mount's `readOnly`. That applies to projected kinds
+ * of volume, and to read-only claims and CSI volumes.
+ */
 function isReadOnly({ spec }: Pod, name: string): boolean {
   const volume = spec.volumes?.find((one) => one.name === name);
   if (!volume) return false;
@@ -80,9 +83,10 @@ function depthOf({ container_path: path }: Mount): number {
 }
 
 /**
- * A runtime can't make a mount point in a read-only mount. The kubelet makes those that lie in its own volumes: with a ConfigMap at
- * `/etc/app` and a Secret at `/etc/app/keys`, the ConfigMap's directory gets an empty directory `keys`.
- * @throws OperatingError `CONTAINER_CONFIG`
+ * Creates the mount points that are inside the kubelet's projected volumes, because a runtime cannot create one in a
+ * read-only mount. For example, with a ConfigMap at `/etc/app` and a Secret at `/etc/app/keys`, the ConfigMap's
+ * directory gets an empty directory `keys`.
+ * @throws OperatingError `CONTAINER_CONFIG` if a mount point would be outside its volume
  */
 export function prepareMountPoints(mounts: readonly Mount[], { pod, volumes }: MountSources): void {
   const own = (pod.spec.volumes ?? []).filter(toProjectedSource).map(({ name }) => volumes.get(name));
@@ -97,7 +101,10 @@ export function prepareMountPoints(mounts: readonly Mount[], { pod, volumes }: M
   }
 }
 
-/** A subPath may have got a symlink since it was resolved, so it is walked again. */
+/**
+ * Returns true if a mount's source is a directory or does not exist. A subPath is resolved again safely, because a
+ * container may have put a symlink into it since it was first resolved.
+ */
 function hasDirectorySource({ host_path: source, is_sub_path: isSubPath }: Mount, volumes: VolumePaths): boolean {
   const roots = isSubPath === true ? [...volumes.values()].filter(existsSync).map((path) => realpathSync(path)) : [];
   const volume = roots.find((root) => isBelow(source, root)) ?? source;

@@ -1,7 +1,9 @@
 /**
- * NFS volumes. The machine's `mount.nfs` mounts an export for each pod that uses it, below the pod's directory.
+ * Mounts NFS volumes. The machine's `mount.nfs` mounts an export once for each pod that uses it, below the pod's
+ * directory.
  *
- * Any access to a mount hangs while its server is down, so only child processes touch one until its server has answered.
+ * Any access to an NFS mount hangs while its server is down. So only child processes access a mount until its server
+ * has responded.
  */
 import { existsSync, mkdirSync, readdirSync, realpathSync, rmdirSync } from 'node:fs';
 import { isIPv6 } from 'node:net';
@@ -15,7 +17,7 @@ import { isInstalled, machineMounts, toolEnvironment, unmountBelow } from '@flot
 import { readEnforcedLevel } from '../pod/pod-security.ts';
 import type { ResolvedVolume } from './volume-metrics.ts';
 
-/** The entry of a pod's `volumes` directory that holds its NFS mounts. */
+/** The name of the subdirectory of a pod's `volumes` directory that contains its NFS mounts. */
 export const nfsMountsName = 'kubernetes.io~nfs';
 
 type NfsSource = NonNullable<Volume['nfs']>;
@@ -30,9 +32,9 @@ export interface NfsOptions {
 
 interface NfsRequest extends ResolvedVolume {
   readonly pod: Pod;
-  /** The `nfs` of the volume, or of its PersistentVolume. */
+  /** The `nfs` field of the pod's volume, or of its PersistentVolume. */
   readonly source: NfsSource;
-  /** The pod's directory of NFS mounts. */
+  /** The directory that contains the pod's NFS mounts. */
   readonly directory: string;
   readonly signal: AbortSignal;
 }
@@ -73,7 +75,8 @@ async function checkSupport(
     throw refusal(
       'nfs volumes are not supported on this node: they need a machine of "flotilla init" or "flotilla join"',
     );
-  // The machine would connect to any address, past all NetworkPolicies, and exports trust the machine.
+  // A tenant's pod may not name an NFS server inline. The machine would connect to any address, bypassing
+  // NetworkPolicies, and NFS exports trust the machine's address.
   const level = bound ? undefined : await readEnforcedLevel(client, pod, signal);
   if (level !== undefined)
     throw refusal(
@@ -93,8 +96,8 @@ function mountCommand(source: NfsSource, { volume, bound }: ResolvedVolume, targ
 }
 
 /**
- * Unmounts a pod's exports. The mount points are removed too, with `rmdir`, so that the `mount.nfs` of a killed kubelet can't
- * mount an export into a directory whose files are being deleted. Idempotent.
+ * Unmounts a pod's NFS volumes. Idempotent. It also removes the mount points with `rmdir`, so that a `mount.nfs` left
+ * over from a killed kubelet cannot mount an export into a directory whose files are being deleted.
  * @throws OperatingError `UNMOUNT_FAILED`
  */
 export async function unmountNfs(directory: string): Promise<void> {

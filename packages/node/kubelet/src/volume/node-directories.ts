@@ -1,32 +1,41 @@
 /**
- * The directories that the manifests of node agents expect at fixed paths. A node that is a machine has them there. Nodes that share a
- * machine keep them in their own state, and a hostPath volume with the usual path leads to the node's copy.
+ * Maps the directories that the manifests of node agents, such as log collectors, expect at fixed host paths. A node
+ * that is a whole machine has them at those paths. Nodes that share a machine each keep their own copy in their state
+ * directory, and a hostPath volume with the standard path is redirected to that copy.
  */
 import { join, relative, resolve } from 'node:path';
 import { isBelow } from '@flotilla/linux';
 
-/** Absolute paths on the machine. */
+/** The locations of a node's well-known directories, as absolute paths on the machine. */
 export interface NodeDirectories {
-  /** The node's /var/log. */
+  /** The directory that acts as the node's /var/log. */
   readonly log: string;
-  /** The sockets of the kubelet and of its device plugins. */
+  /** The directory with `kubelet.sock` and the sockets of device plugins. */
   readonly devicePlugins: string;
-  /** Stands in for the root directory, for the hostPaths that the kubelet may not create on the machine. Default: those fail. */
+  /**
+   * The directory that substitutes for `/` for hostPaths that the kubelet has no permission to create on the machine.
+   * Default: such hostPaths fail.
+   */
   readonly hostPaths?: string | undefined;
 }
 
 export const usualDirectories: NodeDirectories = { log: '/var/log', devicePlugins: '/var/lib/kubelet/device-plugins' };
 
-/** Returns the path on the machine that a hostPath volume means on this node. */
+/**
+ * Returns the machine path that a hostPath refers to on this node. Well-known paths, such as /var/log, are redirected
+ * to the node's own directories.
+ */
 export function locateHostPath(path: string, { log, devicePlugins }: NodeDirectories): string {
   const plain = resolve(path);
-  // The other entries of /var/log, such as the journal, are those of the machine's programs.
+  // Redirect /var/log itself, and below it only `pods` and `containers`. Other entries, such as the journal, belong to
+  // the machine's programs.
   if (plain === usualDirectories.log) return log;
   const ownPaths = Object.entries({
     '/var/log/pods': join(log, 'pods'),
     '/var/log/containers': join(log, 'containers'),
     [usualDirectories.devicePlugins]: devicePlugins,
-    // Collectors mount this too, in case the links lead there. An ordinary user could not create it on the machine.
+    // Log collectors also mount Docker's directory, in case the log symlinks point there. It is redirected because a
+    // non-root user could not create it on the machine.
     ...(log !== usualDirectories.log && { '/var/lib/docker/containers': join(log, 'docker') }),
   });
   const [usual, own] = ownPaths.find(([one]) => isBelow(plain, one)) ?? [];

@@ -1,7 +1,8 @@
 /**
- * The node's half of the built-in provisioner: it reports the directories that were created for a pod, so that the provisioner records
- * them, and those that are missing. It removes those of released PersistentVolumes. A directory is removed only on the word of its PersistentVolume, never because
- * there is none.
+ * Implements the node's part of the built-in provisioner. It reports in Node annotations which volume directories were
+ * created for a pod, so that the provisioner can record them, and which are missing. It also removes the directories of
+ * released PersistentVolumes. A directory is removed only if its PersistentVolume calls for that, never just because no
+ * PersistentVolume refers to it.
  */
 import { existsSync, lstatSync, mkdirSync, renameSync, rmSync, symlinkSync } from 'node:fs';
 import { dirname, join } from 'node:path';
@@ -25,7 +26,7 @@ import { removeVolumeTree } from '@flotilla/linux';
 export interface NodeVolumesOptions {
   readonly client: ApiClient;
   readonly nodeName: string;
-  /** An absolute path. */
+  /** The absolute path of the directory that contains the node's volumes. */
   readonly directory: string;
   /** Resolves when the Node exists. */
   readonly registered: Promise<void>;
@@ -33,10 +34,15 @@ export interface NodeVolumesOptions {
   readonly logger: Logger;
 }
 
-/** A disk may be mounted or lost at any time. */
+/**
+ * The interval at which the volume directories are checked again, because a disk may be mounted or lost at any time.
+ */
 const recheckMs = 30_000;
 
-/** @returns a function to call after a directory was created */
+/**
+ * Starts the loop that reports and removes the node's volume directories.
+ * @returns a function that triggers a sync, which should be called after a directory has been created
+ */
 export function keepNodeVolumes(group: TaskGroup, options: NodeVolumesOptions): () => void {
   const { client, nodeName, directory, clock, logger } = options;
   linkDirectory(directory);
@@ -85,7 +91,10 @@ export function keepNodeVolumes(group: TaskGroup, options: NodeVolumesOptions): 
   return enqueue;
 }
 
-/** A pod that still writes to a deleted claim can make the removal fail. That must not hold up the node's other volumes. */
+/**
+ * Removes a volume's directory, and returns false instead of throwing if that fails. A pod that still writes to a
+ * deleted claim can make the removal fail, and that must not block the node's other volumes.
+ */
 async function tryRemove(path: string, logger: Logger): Promise<boolean> {
   try {
     await removeVolumeTree(path);
@@ -96,10 +105,14 @@ async function tryRemove(path: string, logger: Logger): Promise<boolean> {
   }
 }
 
-/** Replaces the link in one step: a pod may be mounting a volume. */
+/**
+ * Points the symlink `nodeVolumesPath` at the node's volume directory. It is replaced atomically, because a pod may be
+ * mounting a volume at the same time.
+ */
 function linkDirectory(directory: string): void {
   const draft = `${nodeVolumesPath}.new`;
-  // The directory may be a link to a disk that is not mounted. The node must still start, and say that its volumes are missing.
+  // Use `lstat`, because the directory may be a dangling symlink to a disk that is not mounted. The node must still
+  // start, and report its volumes as missing.
   for (const path of [directory, dirname(draft)])
     if (!lstatSync(path, { throwIfNoEntry: false })) mkdirSync(path, { recursive: true, mode: 0o700 });
   rmSync(draft, { force: true });

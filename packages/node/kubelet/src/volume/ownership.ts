@@ -1,17 +1,26 @@
-/** Sets the owners of volume files as the pod's `securityContext` says, if the runtime has more than one user. */
+/**
+ * Sets the owners of volume files according to the pod's `securityContext`. It is used only if the runtime supports
+ * more than one user.
+ */
 import { findNodeProgram, readScript } from '@flotilla/base/child-process';
 import type { FileOwners } from '@flotilla/cri';
 import type { VolumeFiles } from './projection.ts';
 
-/** As in Kubernetes, a file keeps its owner. The group gets the owner's rights, or only the right to read. */
+/**
+ * The script that applies `fsGroup`. As in Kubernetes, each file keeps its owning user, and the group gets read and
+ * write access, or only read access to a read-only volume.
+ */
 const giveAll = readScript(new URL('./give-to-group.cjs', import.meta.url));
 
 export interface GroupGift {
   readonly path: string;
-  /** `fsGroup`. */
+  /** The pod's `fsGroup`, which becomes the group of all files. */
   readonly group: number;
   readonly readOnly: boolean;
-  /** Nothing is changed if the directory itself is the group's already (`OnRootMismatch`). Default: false. */
+  /**
+   * If true, nothing is changed if the volume's root directory already has the right group and mode (`OnRootMismatch`).
+   * Default: false.
+   */
   readonly unlessGiven?: boolean;
 }
 
@@ -21,7 +30,7 @@ export async function giveToGroup(owners: FileOwners, gift: GroupGift): Promise<
   await owners.run([findNodeProgram(), '-e', giveAll, '--', ...args], group);
 }
 
-/** Gives each file of `directory` to the user that it names. */
+/** Changes the owner of each file in `directory` for which `files` specifies an `owner`. */
 export async function giveToUsers(owners: FileOwners, directory: string, files: VolumeFiles): Promise<void> {
   for (const [path, { owner }] of files) {
     if (owner !== undefined) await owners.run(['chown', '--', String(owner), `${directory}/${path}`], owner);

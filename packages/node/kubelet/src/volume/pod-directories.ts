@@ -1,6 +1,7 @@
 /**
- * The files of a node's pods lie in one directory on disk and one in memory, each with a folder for each pod's uid.
- * Volumes are open to every user of a container, so these two directories keep the other users of the machine out.
+ * Manages the two directories that contain the files of a node's pods, one on disk and one in memory. Each has a
+ * subdirectory per pod UID. Volumes must be accessible to any user in a container, so it is the permissions of these
+ * two directories that keep other users of the machine out.
  */
 import { chmodSync, existsSync, lstatSync, mkdirSync, readdirSync, readlinkSync, rmSync, symlinkSync } from 'node:fs';
 import { dirname, join } from 'node:path';
@@ -8,26 +9,33 @@ import { isRootOfMachine, openMemoryDirectory, removeTree, unmountBelow } from '
 import { nfsMountsName, unmountNfs } from './nfs.ts';
 
 export interface PodDirectories {
-  /** The path of a volume on disk. */
+  /** Returns the path of a pod's volume on disk. */
   volumeOnDisk(uid: string, name: string): string;
   /**
-   * The path of a volume in memory, to which its path on disk then links. Undefined on a machine without /dev/shm.
+   * Returns the path of a pod's volume in memory, and makes the volume's path on disk a symlink to it. Returns
+   * undefined on a machine without /dev/shm.
    */
   volumeInMemory(uid: string, name: string): string | undefined;
-  /** The pods that have files in either place. */
+  /** Returns the UIDs of the pods that have files on disk or in memory. */
   uids(): readonly string[];
   remove(uid: string): Promise<void>;
-  /** Gives the memory back, when no pod runs any more. */
+  /** Removes all memory-backed volumes. Call it only when no pod is running. */
   freeMemory(): Promise<void>;
 }
 
 export interface PodDirectoriesOptions {
   readonly onDisk: string;
-  /** Containers of other users reach their volumes by the machine's paths: every user may then pass, but not list. */
+  /**
+   * If true, all users may traverse the pod directories, but not list them. That is needed if containers run as other
+   * users and access their volumes through host paths.
+   */
   readonly isPassable: boolean;
 }
 
-/** With Bidirectional propagation, a container may have mounted somebody's data inside an emptyDir. Only root's pods can. */
+/**
+ * Removes a pod's directory. As root, it first unmounts everything below it, because a container with Bidirectional
+ * propagation may have mounted other data inside an emptyDir. That is impossible without root.
+ */
 async function removePodFiles(directory: string): Promise<void> {
   if (isRootOfMachine()) await unmountBelow(directory);
   await removeTree(directory);
@@ -45,12 +53,12 @@ export function openPodDirectories({ onDisk, isPassable }: PodDirectoriesOptions
       if (!memory) return undefined;
       const link = volumeOnDisk(uid, name);
       const found = lstatSync(link, { throwIfNoEntry: false });
-      // The running containers of an older kubelet have mounted this directory.
+      // A real directory was created by an older kubelet. Keep using it, because running containers have it mounted.
       if (found?.isDirectory() === true) return link;
       const path = join(memory.path(), uid, name);
       if (found && readlinkSync(link) === path) return path;
       mkdirSync(dirname(link), { recursive: true });
-      // A link from before the machine's last boot points to nothing.
+      // Replace any existing symlink. If it is from before the machine's last boot, its target no longer exists.
       rmSync(link, { force: true });
       symlinkSync(path, link);
       return path;

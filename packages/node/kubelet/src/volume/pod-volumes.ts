@@ -1,6 +1,6 @@
 /**
- * The volumes of one pod, as host paths. They are set up before its first container starts. While the pod runs,
- * projected files follow their ConfigMaps and Secrets, and tokens are renewed before they expire.
+ * Sets up the volumes of one pod as host paths, before its first container starts. While the pod runs, projected files
+ * are updated when their ConfigMaps and Secrets change, and tokens are renewed before they expire.
  */
 import { type Pod, type ProjectedVolumeSource, type Volume, volumeDirectoryName } from '@flotilla/api';
 import { parseResourceVersion } from '@flotilla/api-client';
@@ -26,18 +26,25 @@ import { projectedFiles, projectionBudget, toProjectedSource } from './projectio
 import type { PodTokens } from './service-account-tokens.ts';
 import type { ResolvedVolume, VolumeMetrics } from './volume-metrics.ts';
 
-/** Volume name → host path. */
+/** Maps the name of each volume of a pod to its host path. */
 export type VolumePaths = ReadonlyMap<string, string>;
 
 export interface PodVolumes extends Pick<MemoryVolumes, 'areFilesMissing' | 'takeLosses'> {
-  /** Idempotent. @throws OperatingError `MOUNT_FAILED`, whose message names the volume */
+  /**
+   * Sets up all volumes of the pod, and returns their host paths. Idempotent.
+   * @throws OperatingError `MOUNT_FAILED`, whose message names the volume
+   */
   prepare(pod: Pod, signal: AbortSignal): Promise<VolumePaths>;
   /**
-   * Updates the projected files and the CSI volumes. @returns the milliseconds until the next token renewal
-   * @throws OperatingError `MOUNT_FAILED`; the files then stay as they are
+   * Updates the projected files and the CSI volumes.
+   * @returns the milliseconds until the next token renewal
+   * @throws OperatingError `MOUNT_FAILED`, in which case the volume's files are left unchanged
    */
   refresh(pod: Pod, signal: AbortSignal): Promise<number>;
-  /** Unmounts the CSI and NFS volumes, and releases the local ones. Idempotent. @throws OperatingError `UNMOUNT_FAILED` */
+  /**
+   * Unmounts the pod's CSI and NFS volumes, and releases its volumes of the built-in provisioner. Idempotent.
+   * @throws OperatingError `UNMOUNT_FAILED`
+   */
   tearDown(pod: Pod): Promise<void>;
   close(): void;
 }
@@ -50,9 +57,12 @@ export interface PodVolumesOptions extends NfsOptions {
   readonly directories: PodDirectories;
   readonly nodeDirectories: NodeDirectories;
   readonly localMounts: LocalMounts;
-  /** Undefined if all containers run as one user. */
+  /** Changes the ownership of volume files. Undefined if all containers run as one user. */
   readonly fileOwners: FileOwners | undefined;
-  /** The uid of the ordinary user who runs the node, if containers can keep it. */
+  /**
+   * The uid of the non-root user who runs the node. Set only if the runtime supports keep-id mode, in which that uid is
+   * the same inside a container.
+   */
   readonly ownUser: number | undefined;
   readonly recordEvent: RecordPodEvent;
   /** True if the runtime supports image volumes. */
@@ -63,11 +73,11 @@ export interface PodVolumesOptions extends NfsOptions {
 
 /** A ConfigMap or Secret that is projected into a volume. */
 interface Followed {
-  /** As last read; undefined if it did not exist. */
+  /** The object as it was last read, or undefined if it did not exist. */
   current: ConfigObject | undefined;
   /** False before the first read, and after the watch has reported the object's deletion. */
   isRead: boolean;
-  /** The newest revision that its watch has reported. */
+  /** The newest resourceVersion that the object's watch has reported. */
   seenRevision: number;
   leave(): void;
 }
@@ -80,19 +90,22 @@ function isConfidential({ sources }: ProjectedVolumeSource): boolean {
   return sources.some(({ secret, serviceAccountToken }) => (secret ?? serviceAccountToken) !== undefined);
 }
 
-/** @param changed called when `refresh` has work to do */
+/**
+ * Creates the volume manager of one pod.
+ * @param changed called when a projected ConfigMap or Secret has changed, so that the caller should call `refresh`
+ */
 export function createPodVolumes(options: PodVolumesOptions, changed: () => void): PodVolumes {
   const { client, csi, tokens, fileOwners, ownUser, mountsImages, node, clock } = options;
   const prepareHostPath = createHostPaths(options);
   const { directories, expectFiles, ...losses } = watchMemoryVolumes(options.directories, clock);
   const objects = followConfigObjects(options, changed);
-  /** Names of the volumes that were given to the pod's `fsGroup`. */
+  /** The names of the volumes to which the pod's `fsGroup` has already been applied. */
   const given = new Set<string>();
-  /** The pod whose files were written last. */
+  /** The version of the Pod object from which the projected files were last written. */
   let written: Pod | undefined;
-  /** The pod does not start before all volumes are there. */
+  /** True while `prepare` has started but has not yet set up all volumes. The pod cannot start until then. */
   let isWaiting = false;
-  /** Renewed for each pass over the volumes. */
+  /** The size budget for the pod's projected files. It is reset for each pass over the volumes. */
   let spend = projectionBudget();
 
   const writeFiles = async (
@@ -126,7 +139,10 @@ export function createPodVolumes(options: PodVolumesOptions, changed: () => void
     const source = volume.nfs ?? bound?.persistentVolume.spec.nfs;
     if (source) return mountNfs(options, { pod, volume, bound, source, directory: nfsMountsOf(options, pod), signal });
     const { fsGroup: group, fsGroupChangePolicy } = pod.spec.securityContext ?? {};
-    /** Once only: a container that starts later finds the modes that the others have set. */
+    /**
+     * Applies the pod's `fsGroup` to a volume, but only once, so that a later container start does not reset the file
+     * modes that other containers have set.
+     */
     const shared = async (path: string, { unlessGiven }: { readonly unlessGiven: boolean }): Promise<string> => {
       if (group === undefined || !fileOwners || given.has(name)) return path;
       await giveToGroup(fileOwners, { path, group, readOnly: false, unlessGiven });
@@ -154,7 +170,7 @@ export function createPodVolumes(options: PodVolumesOptions, changed: () => void
       csi.expectDriver(pod);
       spend = projectionBudget();
       for (const volume of pod.spec.volumes ?? []) {
-        // The runtime mounts an image when it creates a container.
+        // Skip image volumes, because the runtime mounts them when it creates a container.
         if (volume.image && mountsImages) continue;
         paths.set(volume.name, await named(volume.name, signal, mount(pod, volume, signal)));
       }
@@ -196,13 +212,13 @@ function nfsMountsOf({ directories }: PodVolumesOptions, pod: Pod): string {
   return directories.volumeOnDisk(podIdentityOf(pod).uid, nfsMountsName);
 }
 
-/** Reads the ConfigMaps and Secrets of one pod, each again only after its watch has reported a change. */
+/** Caches the ConfigMaps and Secrets of one pod. An object is read again only after its watch has reported a change. */
 function followConfigObjects({ client, configWatches }: PodVolumesOptions, changed: () => void) {
   const objects = new Map<string, Followed>();
 
   /**
-   * The watch begins before the first read, so that no change is missed; the watch also reports when an absent object
-   * appears.
+   * Starts watching an object. This happens before the first read, so that no change is missed. The watch also reports
+   * when a missing object is created.
    */
   const follow = (name: ConfigObjectName): Followed => {
     const followed: Followed = { current: undefined, isRead: false, seenRevision: 0, leave: () => undefined };
@@ -233,7 +249,7 @@ function followConfigObjects({ client, configWatches }: PodVolumesOptions, chang
   };
 }
 
-/** Writes the files of a projected volume, and gives them to their users and to the pod's `fsGroup`. */
+/** Writes the files of a projected volume, and sets their owners and the pod's `fsGroup` as their group. */
 async function writeOwnedFiles(
   { fileOwners, clock }: Pick<PodVolumesOptions, 'fileOwners' | 'clock'>,
   { pod, path, files }: { pod: Pod; path: string; files: Awaited<ReturnType<typeof projectedFiles>> },
@@ -249,7 +265,10 @@ async function writeOwnedFiles(
   });
 }
 
-/** Turns a failure into the OperatingError `MOUNT_FAILED`, which names the volume. */
+/**
+ * Awaits the setup of a volume, and wraps any failure in an OperatingError `MOUNT_FAILED` whose message names the
+ * volume.
+ */
 async function named(name: string, signal: AbortSignal, path: Promise<string>): Promise<string> {
   try {
     return await path;
@@ -260,7 +279,10 @@ async function named(name: string, signal: AbortSignal, path: Promise<string>): 
   }
 }
 
-/** Mounts a volume of the local provisioner. Any other PersistentVolume names a path of the node. */
+/**
+ * Returns the host path of a bound claim. That is either a directory of the built-in provisioner, or the path in a
+ * `hostPath` or `local` PersistentVolume.
+ */
 async function prepareBound(
   { localMounts, prepareHostPath }: PodVolumesOptions & { readonly prepareHostPath: PrepareHostPath },
   pod: Pod,

@@ -1,6 +1,7 @@
 /**
- * The files of a volume that is made of objects: keys of ConfigMaps and Secrets, fields of the pod, tokens. A `projected` volume has any
- * number of such sources; the volumes `configMap`, `secret` and `downwardAPI` are projections of one.
+ * Computes the files of a volume that is built from API data: keys of ConfigMaps and Secrets, fields of the pod, and
+ * ServiceAccount tokens. A `projected` volume has any number of such sources. A `configMap`, `secret` or `downwardAPI`
+ * volume is treated as a projected volume with one source.
  */
 import type {
   DownwardAPIVolumeFile,
@@ -19,34 +20,37 @@ import { insideVolume } from './sub-path.ts';
 export interface VolumeFile {
   readonly bytes: Buffer;
   readonly mode: number;
-  /** User id. Default: that of the directory. */
+  /** The uid of the file's owner. Default: the owner of the volume's directory. */
   readonly owner?: number | undefined;
 }
 
-/** Path within the volume → file. */
+/** The files of a volume, keyed by their path within the volume. */
 export type VolumeFiles = ReadonlyMap<string, VolumeFile>;
 
 export interface ProjectionSources {
   readonly pod: Pod;
   readonly placement: PodPlacement;
-  /** The uid of the ordinary user who runs the node. */
+  /** The uid of the non-root user who runs the node. */
   readonly ownUser?: number | undefined;
-  /** From `projectionBudget`. */
+  /** The size budget, created by `projectionBudget`, against which the files are counted. */
   readonly spend: SizeBudget;
   read(name: ConfigObjectName): Promise<ConfigObject | undefined>;
   token(wanted: NonNullable<VolumeProjection['serviceAccountToken']>): Promise<string>;
 }
 
 const defaultFileMode = 0o644;
-/** Empty files take memory too. */
+/** The overhead that each file adds to the size budget, because even empty files use memory. */
 const bytesPerFile = 512;
 
-/** One budget covers all volumes of a pod. */
+/** Creates the size budget of 64 MiB that the projected files of all volumes of a pod share. */
 export function projectionBudget(): SizeBudget {
   return sizeBudget("the files of the pod's volumes", 64);
 }
 
-/** Undefined for a volume that is made of something else. */
+/**
+ * Converts a `projected`, `configMap`, `secret` or `downwardAPI` volume to a projected volume source. Returns undefined
+ * for any other kind of volume.
+ */
 export function toProjectedSource({
   configMap,
   secret,
@@ -64,7 +68,10 @@ export function toProjectedSource({
   return undefined;
 }
 
-/** @throws OperatingError `CONTAINER_CONFIG`, `TOKEN_REFUSED`, `VOLUME_UNSUPPORTED` */
+/**
+ * Returns the contents, modes and owners of all files of a projected volume.
+ * @throws OperatingError `CONTAINER_CONFIG`, `TOKEN_REFUSED`, `VOLUME_UNSUPPORTED`
+ */
 export async function projectedFiles(
   { sources: projections, defaultMode = defaultFileMode }: ProjectedVolumeSource,
   sources: ProjectionSources,
@@ -97,13 +104,17 @@ async function filesOf(projection: VolumeProjection, sources: ProjectionSources)
   throw new OperatingError('VOLUME_UNSUPPORTED', `projected volume source ${kind} is not supported`);
 }
 
-/** The owner and mode of a token's file: if the pod sets a user or group for its files, nobody else may read the token. */
+/**
+ * Returns the owner and mode of a ServiceAccount token's file. If the pod sets `fsGroup`, or one `runAsUser` for all
+ * containers, only that group or user may read the token.
+ */
 function tokenRights({ pod: { spec }, ownUser }: ProjectionSources): Pick<ProjectedFile, 'owner' | 'mode'> {
   const containers = [...spec.containers, ...(spec.initContainers ?? [])];
   const { runAsUser, fsGroup } = spec.securityContext ?? {};
   const [owner, ...others] = new Set(containers.map(({ securityContext }) => securityContext?.runAsUser ?? runAsUser));
   const ofOne = others.length === 0 ? owner : undefined;
-  // This user has another id on the node if a container keeps the user's ids. The pod has no other user who could read the file.
+  // Do not set an owner if the pod runs as the uid of the node's user, because that uid maps to a different host uid in
+  // keep-id mode. Mode 0644 is safe, since the pod has no other user who could read the file.
   if (ofOne !== undefined && ofOne === ownUser) return { mode: 0o644 };
   return ofOne === undefined && fsGroup === undefined ? {} : { owner: ofOne, mode: 0o600 };
 }

@@ -1,6 +1,7 @@
 /**
- * Tokens that identify the programs of one pod to the API server, and to others that trust it. A token is bound to its
- * pod and short-lived: it is renewed after four fifths of its life, or after a day at the latest.
+ * Requests and renews the ServiceAccount tokens that identify one pod to the API server, and to other services that
+ * trust the API server. A token is bound to its pod and is short-lived. It is renewed after 80 % of its lifetime, or
+ * after one day at the latest.
  */
 import { serviceAccounts, type KubeObject, type Pod, type ServiceAccountTokenProjection } from '@flotilla/api';
 import type { ApiClient } from '@flotilla/api-client';
@@ -8,9 +9,13 @@ import { type Clock, type Logger, type Randomness, OperatingError, isRecord, err
 import { podIdentityOf } from '../pod/pod-identity.ts';
 
 export interface PodTokens {
-  /** @throws OperatingError `TOKEN_REFUSED` if there is no valid token and the request fails */
+  /**
+   * Returns a token for the given audience and lifetime. It requests a new one if none is cached or the cached one is
+   * due for renewal.
+   * @throws OperatingError `TOKEN_REFUSED` if there is no valid token and the request fails
+   */
   get(pod: Pod, wanted: WantedToken, signal: AbortSignal): Promise<Token>;
-  /** When the next token is due, by the wall clock; Infinity without tokens. */
+  /** Returns the wall clock time at which the next token is due for renewal, or Infinity if the pod has no tokens. */
   renewAtMs(): number;
 }
 
@@ -31,16 +36,22 @@ interface Token {
 }
 
 const longestUseMs = 24 * 3600_000;
-/** A random delay, so that pods that started together do not renew together. */
+/**
+ * The maximum random time by which a renewal is brought forward, so that pods that started together do not renew their
+ * tokens together.
+ */
 const jitterMaxMs = 10_000;
-/** After a failed request, the old token is used for this long before the next try, if it is still valid. */
+/**
+ * The delay before a failed token renewal is retried. The old token is used in the meantime, as long as it is valid.
+ */
 const retryMs = 30_000;
 const defaultSeconds = 3600;
 
 export function createPodTokens(options: PodTokensOptions): PodTokens {
   const { clock, logger } = options;
   const tokens = new Map<string, Token>();
-  // After the clock was set back, a token is not valid yet.
+  // If the clock was set back to before a token was issued, the token is not valid yet, so it must be renewed
+  // immediately.
   const dueMs = ({ issuedAtMs, renewAtMs }: Token): number => (clock.wallMs() < issuedAtMs ? -Infinity : renewAtMs);
   return {
     async get(pod, wanted, signal) {
@@ -98,7 +109,8 @@ async function requestToken(
   const nowMs = clock.wallMs();
   const askedMs = expirationSeconds * 1000;
   const expiresAtMs = typeof expirationTimestamp === 'string' ? Date.parse(expirationTimestamp) : nowMs + askedMs;
-  // The API server may grant a shorter life than was asked for, or a longer one to clients that never read their token again.
+  // Use the shorter of the requested and the granted lifetime. The API server may grant less than was requested, or
+  // more for the benefit of clients that never reread their token.
   const lifeMs = Math.min(askedMs, expiresAtMs - nowMs);
   const useMs = Math.min(lifeMs * 0.8, longestUseMs) - randomness.next() * Math.min(jitterMaxMs, lifeMs / 10);
   return { text: token, issuedAtMs: nowMs, renewAtMs: nowMs + useMs, expiresAtMs };

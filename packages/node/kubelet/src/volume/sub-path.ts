@@ -1,7 +1,8 @@
 /**
- * Paths that a pod names within its volumes. None leads out, by `..` or by a symlink that a container left there, and
- * nothing outside is even looked up: the outcome would tell the pod what exists on the host. A running container may
- * swap in a symlink at any moment, so a path is walked by descriptors, and the kernel follows no link.
+ * Safely resolves the paths that a pod specifies within its volumes, such as a subPath. No path can escape its volume,
+ * whether through `..` or through a symlink that a container has created. Nothing outside the volume is even looked up,
+ * because the result would reveal to the pod what exists on the host. A running container may swap in a symlink at any
+ * moment, so a path is walked with file descriptors, and the kernel never follows a symlink.
  */
 import {
   chmodSync,
@@ -18,10 +19,13 @@ import { join, normalize, relative, resolve } from 'node:path';
 import { OperatingError, errorMessageOf } from '@flotilla/base';
 import { O_PATH, isBelow } from '@flotilla/linux';
 
-/** Parts and symlinks of one path. */
+/** The maximum number of path components and symlinks that are followed while one path is resolved. */
 const maxSteps = 256;
 
-/** @throws OperatingError `CONTAINER_CONFIG` */
+/**
+ * Normalizes a path that is relative to a volume.
+ * @throws OperatingError `CONTAINER_CONFIG` if the path is absolute or leaves the volume through `..`
+ */
 export function insideVolume(path: string): string {
   const plain = normalize(path);
   if (plain === '..' || plain.startsWith('../') || plain.startsWith('/')) {
@@ -31,9 +35,9 @@ export function insideVolume(path: string): string {
 }
 
 /**
- * The host path, without symlinks, of the part of a volume that a container sees. Missing directories are created with
- * the mode of the volume's own.
- * @throws OperatingError `CONTAINER_CONFIG`
+ * Resolves a subPath of a volume to a host path without symlinks. Missing directories are created with the same mode as
+ * the volume's root directory.
+ * @throws OperatingError `CONTAINER_CONFIG` if the subPath escapes the volume or cannot be created
  */
 export function prepareSubPath(volume: string, subPath: string): string {
   try {
@@ -46,13 +50,20 @@ export function prepareSubPath(volume: string, subPath: string): string {
 }
 
 interface Resolved {
-  /** The host path, without symlinks. */
+  /** The resolved host path, which contains no symlinks. */
   readonly path: string;
-  /** A path that names the file whatever is renamed meanwhile. Undefined if there is no such file. */
+  /**
+   * A path through an open descriptor (`/proc/self/fd/N` on Linux), which keeps referring to the same file even if
+   * something is renamed. Undefined if the file does not exist.
+   */
   readonly pinned: string | undefined;
 }
 
-/** @throws OperatingError `CONTAINER_CONFIG`, and Node's own errors */
+/**
+ * Resolves a path within a volume, and calls `use` while the resolved file is held by a descriptor. With `creates`,
+ * missing directories are created. Node.js system errors are passed on.
+ * @throws OperatingError `CONTAINER_CONFIG` if the path escapes the volume or has too many components
+ */
 export function withResolved<T>(
   directory: string,
   within: string,
@@ -76,7 +87,7 @@ export function withResolved<T>(
       if (!found && !creates) return use({ path: join(path, name, pending.join('/')), pinned: undefined });
       if (!found) mkdirSync(entry);
       [path, pinned] = [join(path, name), cursor.moveTo(entry)];
-      // The dot fails for anything but a directory.
+      // The trailing `/.` makes `chmod` fail if a container has replaced the new directory with something else.
       if (!found) chmodSync(`${pinned}/.`, statSync(volume).mode & 0o7777);
     }
     return use({ path, pinned });
@@ -85,12 +96,16 @@ export function withResolved<T>(
   }
 }
 
-/** Holds one file at a time, without opening it: that could act on a device that a container has put there. */
+/**
+ * Creates a cursor that holds an O_PATH descriptor of one file at a time. O_PATH does not really open the file, which
+ * matters because a container may have put a device node there.
+ */
 function createCursor() {
   let fd: number | undefined;
   const close = (): void => void (fd !== undefined && closeSync(fd));
   const moveTo = (path: string): string => {
-    // Other systems have the process runtime only, whose pods are trusted.
+    // Systems other than Linux have no O_PATH. The plain path is acceptable there, because they have only the process
+    // runtime, whose pods are trusted.
     if (process.platform !== 'linux') return path;
     const next = openSync(path, O_PATH | constants.O_NOFOLLOW);
     close();

@@ -1,4 +1,8 @@
-/** Tells the runtime of an ordinary user which of a pod's volumes are the user's own files, and which are the cluster's. */
+/**
+ * Describes a pod's volumes for a rootless runtime: which are the host user's own files, and which belong to the
+ * cluster. The runtime uses that to decide on keep-id mode, in which the host user's uid and gid are the same inside a
+ * container.
+ */
 import { existsSync, realpathSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { type Container, type Pod, dockerAnnotations } from '@flotilla/api';
@@ -11,9 +15,10 @@ function asksToKeepIds({ metadata }: Pod): boolean {
 }
 
 /**
- * True if the pod's network should belong to the user namespace of the containers that keep the user's ids, so that their NET_RAW and
- * NET_ADMIN count. The kernel then gives both to every root container outside that namespace, because its uid has created the namespace. So
- * this needs something that Pod Security denies a tenant: a hostPath, or one of those capabilities.
+ * Returns true if the pod's network namespace should belong to the user namespace of keep-id containers, so that their
+ * NET_RAW and NET_ADMIN capabilities are effective. The kernel then also grants both capabilities to every root
+ * container outside that user namespace, because that container's uid created the namespace. So the pod must use
+ * something that Pod Security denies to tenants: a hostPath, or one of those capabilities.
  */
 export function mayKeepIds(pod: Pod, uid: number): boolean {
   const mayNameUser = ({ env = [], envFrom = [] }: Container): boolean =>
@@ -33,7 +38,10 @@ function asksForNetworkRights({ securityContext }: Container): boolean {
 
 interface VolumePlaces {
   readonly volumes: VolumePaths;
-  /** Holds the volumes of the built-in provisioner. A claim anywhere else is a directory of the user's. */
+  /**
+   * The directory that contains the volumes of the built-in provisioner. A claim with a path anywhere else is treated
+   * as the user's own directory, like a hostPath.
+   */
   readonly provisionedDirectory: string | undefined;
 }
 

@@ -1,8 +1,10 @@
 /**
- * Reads, writes and removes the directories of the built-in provisioner, for the kubelet's server.
+ * Reads, writes and removes the volume directories of the built-in provisioner, on behalf of the kubelet's HTTPS
+ * server.
  *
- * A directory has its name only while it is complete. An archive is unpacked under a scratch name, and renamed after it is on the
- * disk; a directory is renamed before it is removed. An existing directory is never written to.
+ * A directory exists under its real name only while it is complete. An archive is unpacked under a temporary name, and
+ * renamed after it has been synced to disk. A directory is renamed before it is deleted. An existing directory is never
+ * written to.
  */
 import { createHash, randomBytes } from 'node:crypto';
 import { chmodSync, existsSync, mkdirSync, readdirSync, renameSync, statSync } from 'node:fs';
@@ -28,23 +30,26 @@ export interface VolumeFiles {
   write(directory: string, piece: { readonly offset: number; readonly bytes: Buffer }): Promise<void>;
   finish(directory: string, end: ArchiveEnd, signal: AbortSignal): Promise<VolumeAnswers['finish']>;
   remove(directory: string): Promise<void>;
-  /** Removes what an earlier kubelet of this node was unpacking or removing. */
+  /**
+   * Removes the temporary directories that an earlier kubelet of this node left behind while it was unpacking or
+   * deleting a volume.
+   */
   removeLeftovers(): Promise<void>;
 }
 
-/** Resolves when the receiver can take more. */
+/** Sends a chunk of an archive. Resolves when the receiver is ready for more. */
 type Send = (bytes: Buffer) => Promise<void>;
 
 interface ArchiveEnd {
   readonly sha256: string;
-  /** Given if the files must be an exact copy of a directory with this checksum. */
+  /** The checksum of the source directory. If it is set, the unpacked files must match it exactly. */
   readonly originalChecksum: string | undefined;
 }
 
 export interface VolumeFilesOptions {
   readonly root: string;
   readonly nodeName: string;
-  /** Ends all uploads. */
+  /** Aborting this signal stops all uploads. */
   readonly signal: AbortSignal;
   readonly clock: Clock;
   readonly logger: Logger;
@@ -59,13 +64,13 @@ interface Upload {
   idleTimer: Timer | undefined;
 }
 
-/** An upload that gets no piece for this long is discarded. */
+/** An upload that receives no data for this long is discarded. */
 const uploadIdleMs = 600_000;
 
 const failure = (text: string): OperatingError => new OperatingError('VOLUME_TRANSFER_FAILED', text);
 
 export function createVolumeFiles({ root, nodeName, signal: closed, clock, logger }: VolumeFilesOptions): VolumeFiles {
-  // The nodes of a local cluster share the root.
+  // The names of temporary directories include the node's name, because all nodes of a local cluster share `root`.
   const scratchPrefix = `.scratch_${nodeName}_`;
   const ownPrefix = `${scratchPrefix}${randomBytes(4).toString('hex')}_`;
   let scratchCount = 0;
@@ -96,7 +101,8 @@ export function createVolumeFiles({ root, nodeName, signal: closed, clock, logge
     checksum: async (directory, signal) => ({ sha256: await checksumTree(existingPath(directory), signal) }),
     async read(directory, send, signal, subdirectory) {
       const answer = await sendArchive(existingPath(directory), send, signal, subdirectory);
-      // To `tar`, a directory that is being removed has only lost some files.
+      // Check that the directory still exists. If it was removed during the read, `tar` would not fail but only omit
+      // some files.
       existingPath(directory);
       return answer;
     },
@@ -168,14 +174,17 @@ async function sendArchive(
 
 interface UploadOptions {
   readonly root: string;
-  /** Stops all uploads when it is aborted. */
+  /** Aborting this signal stops all uploads. */
   readonly closed: AbortSignal;
   readonly pathOf: (directory: string) => string;
   /** Returns an unused path below `root`. */
   readonly scratchPath: () => string;
 }
 
-/** The uploads in progress, by the name of their directory. Each unpacks into a scratch directory. */
+/**
+ * Tracks the uploads in progress, keyed by the name of their target directory. Each upload is unpacked into a temporary
+ * directory.
+ */
 function trackUploads({ root, closed, pathOf, scratchPath }: UploadOptions) {
   const uploads = new Map<string, Upload>();
 
@@ -184,7 +193,8 @@ function trackUploads({ root, closed, pathOf, scratchPath }: UploadOptions) {
     const [path, abort] = [scratchPath(), new AbortController()];
     mkdirSync(root, { recursive: true, mode: 0o700 });
     mkdirSync(path);
-    // Containers run as users of their own. An entry for `.` overrides this.
+    // Make the directory world-writable, because containers may run as any user. An entry for `.` in the archive
+    // overrides this mode.
     chmodSync(path, 0o777);
     const tar = unpackTree(path, abort.signal);
     const upload = { path, tar, hash: createHash('sha256'), abort, receivedBytes: 0, idleTimer: undefined };
@@ -207,7 +217,7 @@ function trackUploads({ root, closed, pathOf, scratchPath }: UploadOptions) {
     await removeTree(upload.path);
   };
 
-  /** Runs a step of an upload, which is discarded if the step fails. */
+  /** Runs one step of an upload. If the step fails, the whole upload is discarded. */
   const advance = async <T>(directory: string, step: (upload: Upload) => Promise<T>): Promise<T> => {
     const upload = uploads.get(directory);
     if (!upload) throw failure('the upload has ended, because it was idle or the kubelet has restarted');

@@ -1,4 +1,7 @@
-/** The metrics of volume setup, under the names of Kubernetes' volume manager, and the usage of local PersistentVolumes. */
+/**
+ * Records the metrics of volume setup, with the same names as Kubernetes' volume manager, and reads the usage of
+ * `local` PersistentVolumes.
+ */
 import { statfs } from 'node:fs/promises';
 import { type Volume, type VolumeStats, timestamp } from '@flotilla/api';
 import type { Clock } from '@flotilla/base';
@@ -7,22 +10,25 @@ import type { BoundClaim } from './claims.ts';
 
 export interface ResolvedVolume {
   readonly volume: Volume;
-  /** Undefined unless the volume names a claim. */
+  /** The volume's claim and PersistentVolume. Undefined if the volume does not use a claim. */
   readonly bound: BoundClaim | undefined;
 }
 
 export interface VolumeMetrics {
-  /** Times the setup of a volume, which counts until its pod is forgotten. @param setUp returns the host path */
+  /**
+   * Runs and times the setup of a volume. The volume is counted in the metrics until `forget` is called for its pod.
+   * @param setUp sets the volume up and returns its host path
+   */
   mount(podUid: string, resolved: ResolvedVolume, setUp: () => Promise<string>): Promise<string>;
   forget(podUid: string): void;
-  /** The usage of the file systems of the mounted `local` volumes. */
+  /** Returns the filesystem usage of each mounted `local` volume. */
   localStats(): Promise<readonly VolumeStats[]>;
 }
 
 interface TrackedVolume {
   readonly plugin: string;
   readonly pvcRef: VolumeStats['pvcRef'];
-  /** Undefined until it is set up. */
+  /** The volume's host path. Undefined until the volume is set up. */
   path?: string;
 }
 
@@ -46,7 +52,7 @@ export function createVolumeMetrics(metrics: Metrics, clock: Clock): VolumeMetri
     labels: ['volume_plugin', 'operation_name', 'status', 'migrated'],
     buckets: [0.1, 0.25, 0.5, 1, 2.5, 5, 10, 15, 25, 50, 120, 300, 600],
   });
-  /** Keyed by pod and volume name. */
+  /** The tracked volumes, keyed by pod UID and then by volume name. */
   const pods = new Map<string, Map<string, TrackedVolume>>();
   const all = () => [...pods.values()].flatMap((volumes) => [...volumes]);
   metrics.collect(() => [totals(all().map(([, tracked]) => tracked))]);
@@ -72,7 +78,7 @@ export function createVolumeMetrics(metrics: Metrics, clock: Clock): VolumeMetri
           ? usageOf(path).then((usage) => ({ ...usage, name, pvcRef, time }))
           : [],
       );
-      // A volume whose directory is gone has no usage.
+      // Skip the volumes that cannot be measured, for example because their directory has been removed.
       return (await Promise.allSettled(reads)).flatMap((read) => (read.status === 'fulfilled' ? read.value : []));
     },
   };
@@ -100,7 +106,7 @@ function totals(volumes: readonly TrackedVolume[]) {
   );
 }
 
-/** Asynchronous, so that a disk that hangs does not block the kubelet. */
+/** Reads the usage of the filesystem at a path. It is asynchronous, so that a hung disk does not block the kubelet. */
 async function usageOf(path: string) {
   const { blocks, bfree, bavail, bsize, files, ffree } = await statfs(path);
   return {

@@ -1,4 +1,7 @@
-/** Syncs the containers of a running pod with its spec: executes `plan.ts`, and remembers why a container is waiting. */
+/**
+ * Syncs the containers of a running pod with its spec. It executes the plan that `plan.ts` computes, and records why
+ * each waiting container is not running.
+ */
 import type { Container, Pod, Probe } from '@flotilla/api';
 import { errorCodeOf, errorMessageOf, sleep, type Clock, type Logger } from '@flotilla/base';
 import type { RuntimeService } from '@flotilla/cri';
@@ -18,11 +21,14 @@ import { planPod, type ContainerReplacement, type PodPlan } from './plan.ts';
 import { createRestartBackoff } from './restart-backoff.ts';
 
 export interface ContainerSync {
-  /** `finished`: no container runs or will be restarted. Otherwise returns when to sync again. */
+  /**
+   * Runs one sync. Returns `finished` if no container is running or will be restarted, and otherwise the delay until
+   * the next sync.
+   */
   run(pod: Pod, view: PodView): Promise<'finished' | { readonly resyncMs: number }>;
-  /** Why a container is not running. */
+  /** Returns the reason why the named container is waiting, or undefined if the last sync recorded none. */
   waitingOf(name: string): Waiting | undefined;
-  /** Whether a container was stopped in order to be restarted. */
+  /** Returns true if the kubelet stopped this container in order to restart it. */
   isReplaced(containerId: string): boolean;
 }
 
@@ -42,14 +48,17 @@ export interface ContainerSyncOptions {
   readonly recordEvent: RecordPodEvent;
   readonly clock: Clock;
   readonly logger: Logger;
-  /** Nothing is started once it is aborted. */
+  /** Once this signal is aborted, no further containers are started. */
   readonly signal: AbortSignal;
-  /** Called after a container was stopped in the background. */
+  /** Wakes the pod's worker. Called after a container was stopped in the background. */
   wake(): void;
   reportStatus(): Promise<void>;
 }
 
-/** Why a running container is restarted, in Kubernetes' wording. */
+/**
+ * The end of the Event message for each reason to restart a running container. The wording is Kubernetes', where it has
+ * one.
+ */
 const reasons: Readonly<Record<ContainerReplacement['why'], string>> = {
   Image: 'definition changed, will be restarted',
   Liveness: 'failed liveness probe, will be restarted',
@@ -72,7 +81,10 @@ export function createContainerSync(steps: SyncSteps, options: ContainerSyncOpti
   const replaced = new Set<string>();
   const isReplaced = (id: string): boolean => replaced.has(id);
 
-  /** In the background: a container that is slow to stop must not keep the worker from seeing the pod's deletion. */
+  /**
+   * Stops a container so that a later sync restarts it. The stop runs in the background, because a container that is
+   * slow to stop must not delay the worker's reaction to a deletion of the pod.
+   */
   const replace = (pod: Pod, { view, why }: ContainerReplacement, podAddress: string): void => {
     const container = findContainer(pod, view.name);
     if (!container || stops.isStopping(view.id)) return;
@@ -88,7 +100,9 @@ export function createContainerSync(steps: SyncSteps, options: ContainerSyncOpti
       .finally(wake);
   };
 
-  /** Returns the plan without the containers that use unsupported fields. */
+  /**
+   * Removes the containers that use unsupported fields from the plan's starts, and marks those containers as waiting.
+   */
   const admit = (pod: Pod, plan: PodPlan): PodPlan => {
     const starts = plan.starts.filter(({ container }) => {
       const rejection = fieldChecks.rejectionOf(pod, container);
@@ -98,7 +112,10 @@ export function createContainerSync(steps: SyncSteps, options: ContainerSyncOpti
     return { ...plan, starts };
   };
 
-  /** Undefined if a volume cannot be set up: no container starts without it. */
+  /**
+   * Sets up the pod's volumes and returns their paths. Returns undefined if a volume cannot be set up, in which case no
+   * container may start.
+   */
   const prepareVolumes = async (pod: Pod, { starts }: PodPlan): Promise<VolumePaths | undefined> => {
     try {
       return await volumes.prepare(pod, signal);
@@ -111,7 +128,10 @@ export function createContainerSync(steps: SyncSteps, options: ContainerSyncOpti
     }
   };
 
-  /** Returns true if something must be retried later. */
+  /**
+   * Starts the containers of the plan, after setting up the volumes and the sandbox. Returns true if a step failed and
+   * must be retried later.
+   */
   const start = async (pod: Pod, plan: PodPlan, view: PodView): Promise<boolean> => {
     if (plan.starts.length === 0) return false;
     const paths = await prepareVolumes(pod, plan);
@@ -120,7 +140,8 @@ export function createContainerSync(steps: SyncSteps, options: ContainerSyncOpti
     const ready = readySandbox(view);
     const sandbox = ready ?? (await startSandbox(pod, plan.newSandbox ?? 0, signal));
     if (!sandbox) return true;
-    // NetworkPolicies block a pod IP until it appears in a status, and a postStart hook may need the network.
+    // Report the pod IP before starting containers: NetworkPolicies block the IP until it appears in the pod's status,
+    // and a postStart hook may need the network.
     if (!ready) await reportStatus();
     let blocked = false;
     for (const one of plan.starts) {
@@ -163,13 +184,16 @@ function failedProbe(container: Container, why: ContainerReplacement['why']): Pr
   return why === 'Liveness' ? container.livenessProbe : undefined;
 }
 
-/** Returns a function that marks the containers in back-off as waiting, with one event for each attempt. */
+/**
+ * Returns a function that marks the containers in back-off as waiting (CrashLoopBackOff), and records one BackOff Event
+ * for each failed attempt.
+ */
 function backoffReporter(
   recordEvent: ContainerSyncOptions['recordEvent'],
   backoff: ReturnType<typeof createRestartBackoff>,
   waiting: Map<string, Waiting>,
 ) {
-  /** Container name → the attempt whose back-off was reported in an event. */
+  /** Maps a container name to the container ID of the last attempt whose back-off was reported in an Event. */
   const noted = new Map<string, string>();
 
   return (pod: Pod, { waits }: PodPlan, view: PodView): void => {

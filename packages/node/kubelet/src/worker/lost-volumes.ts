@@ -1,4 +1,7 @@
-/** Finds the running containers whose volumes were removed from under them (`volume/memory-volumes.ts`). */
+/**
+ * Finds running containers whose memory-backed volumes were deleted by another program (see
+ * `volume/memory-volumes.ts`).
+ */
 import type { Pod } from '@flotilla/api';
 import type { RecordPodEvent } from '../pod/pod-events.ts';
 import { findContainer } from '../pod/pod-spec.ts';
@@ -6,11 +9,12 @@ import type { ContainerView, PodView } from '../pod/pod-view.ts';
 import type { PodVolumes } from '../volume/pod-volumes.ts';
 
 /**
- * Returns a function that lists the containers to restart, and records an event for each loss. A container that would not be started again
- * keeps running, because its work may not need the volume.
+ * Returns a function that lists the containers to restart because they lost a volume, and records an Event for each
+ * loss. A container that would not be restarted (restartPolicy Never, or an ephemeral container) is left running,
+ * because it may not need the volume.
  */
 export function lostVolumeFinder(volumes: Pick<PodVolumes, 'takeLosses'>, recordEvent: RecordPodEvent) {
-  /** Container id → the name of a volume that it has lost. */
+  /** Maps a container ID to the name of a volume that the container has lost. */
   const lost = new Map<string, string>();
 
   return (pod: Pod, { containers }: PodView): readonly ContainerView[] => {

@@ -1,10 +1,11 @@
 /**
- * Computes a pod's next actions: a pure function of its spec, its state in the runtime, and the probe results. The
- * worker executes the plan and asks again.
+ * Computes a pod's next actions as a pure function of its spec, its state in the runtime, and the probe results. The
+ * pod's worker executes the plan and then computes a new one.
  *
- * Init containers run sequentially, each to completion; those with `restartPolicy: Always` (sidecars) are only
- * started, and kept running beside the others. A pod is finished when no container runs or is to be restarted; sidecars do
- * not count. Ephemeral containers are started once, and the pod does not wait for them.
+ * Init containers run sequentially, each to completion. Sidecars (init containers with `restartPolicy: Always`) only
+ * have to start, and then keep running alongside the regular containers. A pod is finished when no container other than
+ * a sidecar is running or due to be restarted. Ephemeral containers are started once, and the pod does not wait for
+ * them.
  */
 import { type Container, type Pod, restartsAfter } from '@flotilla/api';
 import type { ContainerStart } from '../container/config/runtime-configs.ts';
@@ -24,7 +25,10 @@ export interface PlanInput {
   readonly view: PodView;
   readonly backoff: RestartBackoff;
   healthOf(containerId: string): ContainerHealth;
-  /** Whether a container was stopped for a restart. Its exit code does not matter then. */
+  /**
+   * Returns true if the kubelet stopped this container in order to restart it. Such a container is restarted whatever
+   * its exit code.
+   */
   isReplaced?(containerId: string): boolean;
   readonly nowMs: number;
 }
@@ -34,7 +38,7 @@ export interface PodPlan {
   readonly newSandbox: number | undefined;
   readonly starts: readonly ContainerStart[];
   readonly stops: readonly ContainerReplacement[];
-  /** Container name → milliseconds until its restart. */
+  /** The containers in restart back-off: maps a container name to the milliseconds until its restart. */
   readonly waits: ReadonlyMap<string, number>;
   readonly finished: boolean;
 }
@@ -79,14 +83,17 @@ function isPodFinished(input: PlanInput): boolean {
   return initFailed || pod.spec.containers.every((container) => isDone(container, input));
 }
 
-/** The container ran and is not to be started again. */
+/** Returns true if the container has exited and will not be restarted. */
 function isDone(container: Container, { pod, view, isReplaced }: PlanInput): boolean {
   const [latest] = containerAttempts(view, container.name);
   if (latest?.state !== 'CONTAINER_EXITED' || isReplaced?.(latest.id) === true) return false;
   return !restartsAfter(pod, container, latest.exitCode, latest.attempt);
 }
 
-/** Ephemeral containers start only once, even after a restart of the kubelet or in a new sandbox. */
+/**
+ * Returns the ephemeral containers to start. An ephemeral container starts only once, even after a restart of the
+ * kubelet or in a new sandbox.
+ */
 function ephemeralStarts({ pod, view }: PlanInput): readonly ContainerStart[] {
   const known = new Set(
     pod.status?.ephemeralContainerStatuses?.filter((one) => one.containerID).map(({ name }) => name),
@@ -101,11 +108,15 @@ function ephemeralStarts({ pod, view }: PlanInput): readonly ContainerStart[] {
   });
 }
 
-/** Returns true when the regular containers may run. */
+/**
+ * Adds the next steps for init containers and sidecars to the draft plan. Returns true if initialization is complete,
+ * so that the regular containers may run.
+ */
 function planInit(input: PlanInput, context: PlanContext): boolean {
   const { pod, view } = input;
   const { sandboxId } = context;
-  // A regular container in this sandbox proves that the init containers are done, even if their records were lost.
+  // If a regular container exists in this sandbox, the init containers must have completed, even if the runtime has
+  // lost their records.
   const done = pod.spec.containers.some(({ name }) => containerAttempts(view, name)[0]?.sandboxId === sandboxId);
   for (const container of pod.spec.initContainers ?? []) {
     if (isSidecar(container)) {
@@ -144,10 +155,14 @@ function planContainer(container: Container, input: PlanInput, { sandboxId, draf
   else draft.starts.push({ container, attempt: nextAttempt(input, container.name) });
 }
 
-/** If the runtime has lost its records, continues from the restart count in the API. */
+/**
+ * Returns the attempt number for the next start of a container. If the runtime has lost its records, counting continues
+ * from the restart count in the pod's status.
+ */
 function nextAttempt({ pod, view }: PlanInput, name: string): number {
   const [latest] = containerAttempts(view, name);
-  // Created but never started: a kubelet died in between.
+  // Reuse the attempt number of a container that was created but never started, which happens if the kubelet died
+  // between the two steps.
   if (latest?.state === 'CONTAINER_CREATED') return latest.attempt;
   const statuses = [...(pod.status?.containerStatuses ?? []), ...(pod.status?.initContainerStatuses ?? [])];
   const known = statuses.find((status) => status.name === name && status.containerID !== undefined)?.restartCount ?? -1;

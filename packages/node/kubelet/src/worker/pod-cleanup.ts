@@ -1,4 +1,7 @@
-/** Removes what a pod no longer needs on the node: dead containers while it runs, and everything once it is gone. */
+/**
+ * Removes what a pod no longer needs on the node: its dead containers while the pod runs, and all its containers and
+ * files once the pod is deleted.
+ */
 import type { Pod } from '@flotilla/api';
 import type { RuntimeService } from '@flotilla/cri';
 import type { DeviceManager } from '../devices/device-manager.ts';
@@ -10,13 +13,21 @@ import type { CsiVolumes } from '../volume/csi-volumes.ts';
 import type { PodDirectories } from '../volume/pod-directories.ts';
 
 export interface PodCleanup {
-  /** Keeps the newest containers with their logs, and the newest sandbox. */
+  /**
+   * Removes a pod's old containers, their logs and its unused sandboxes. Keeps the newest attempts of each container,
+   * and the newest sandbox.
+   */
   removeDeadContainers(pod: Pod): Promise<void>;
-  /** Lets other pods have the devices of a pod whose containers no longer run. */
+  /** Releases the devices of a pod whose containers have stopped, so that other pods can use them. */
   releaseDevices(pod: Pod): void;
-  /** Removes the pod's sandboxes, containers, volumes and logs. Its CSI volumes must be unmounted. */
+  /**
+   * Removes the pod's sandboxes, containers, volumes and logs. The caller must have unmounted the pod's CSI volumes.
+   */
   removePod(pod: Pod): Promise<void>;
-  /** Removes the volumes, logs and devices of pods that were deleted while no kubelet ran, and the kept layers that are no longer wanted. */
+  /**
+   * Removes the volumes, logs and device allocations of pods that were deleted while the kubelet was not running. Also
+   * removes the kept layers (writable layers that outlive their pods) that are no longer needed.
+   */
   removeOrphanedFiles(isOrphan: (uid: string) => boolean): Promise<void>;
 }
 
@@ -29,7 +40,7 @@ export interface PodCleanupOptions {
   readonly logs: PodLogs;
 }
 
-/** The newest attempt of a container, and the one before it for `logs --previous`. */
+/** How many attempts of each container are kept: the newest, and the one before it for `kubectl logs --previous`. */
 const keptAttempts = 2;
 
 export function createPodCleanup({
@@ -66,7 +77,8 @@ export function createPodCleanup({
     async removeOrphanedFiles(isOrphan) {
       devices.release(isOrphan);
       const mounted = await csi.tearDownOrphans(isOrphan);
-      // The logs of a pod that has no directory here are another kubelet's. So the logs go first, here and in `removePod`.
+      // Logs of a pod without a pod directory are assumed to belong to another kubelet, and are never removed. So a
+      // pod's logs must be removed before its directory, here and in `removePod`.
       const orphans = new Set(directories.uids().filter(isOrphan));
       logs.removeOrphans((uid) => orphans.has(uid));
       for (const uid of orphans) if (isOrphan(uid) && !mounted.has(uid)) await directories.remove(uid);

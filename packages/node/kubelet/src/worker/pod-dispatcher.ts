@@ -17,20 +17,23 @@ import type { PodWorker } from './pod-worker.ts';
 
 export interface PodDispatcher {
   start(group: TaskGroup): void;
-  /** The node's pods, including static pods but not their mirror pods. */
+  /** Returns the node's pods, including static pods but not their mirror pods. */
   list(): readonly Pod[];
-  /** Undefined before the first `setStaticPods`. */
+  /** Returns the node's static pods, or undefined before the first call of `setStaticPods`. */
   staticPods(): readonly Pod[] | undefined;
   mirrorPods(): readonly Pod[];
-  /** A static pod that is no longer listed terminates before another pod of the same name starts. */
+  /**
+   * Replaces the list of static pods. A static pod that is no longer listed is terminated before another pod of the
+   * same name starts.
+   */
   setStaticPods(pods: readonly Pod[]): void;
   /** Terminates a pod with phase Failed. Resolves when none of its containers runs any more. */
   kill(pod: Pod, request: KillRequest): Promise<void>;
-  /** The probe results of all pods, for metrics. */
+  /** Returns the counts of probe results of all pods, for metrics. */
   probeCounts(): readonly PodProbeCount[];
-  /** Stops all workers, not their pods. */
+  /** Stops all workers. Their pods keep running. */
   close(): Promise<void>;
-  /** Resolves when `list` has the pods that are bound to the node. */
+  /** Resolves when the pod informer has synced, so that `list` includes all pods that are bound to the node. */
   waitForPods(signal: AbortSignal): Promise<void>;
 }
 
@@ -44,11 +47,14 @@ export interface PodDispatcherOptions {
   readonly clock: Clock;
   readonly logger: Logger;
   createWorker(pod: Pod): PodWorker;
-  /** A static pod or a mirror pod was added, changed or deleted. */
+  /** Called when a static pod or a mirror pod was added, changed or deleted. */
   mirrorChanged(): void;
 }
 
-/** Like Kubernetes' housekeeping, but less often, because events handle the usual cases. */
+/**
+ * The interval of the periodic cleanup of orphaned pods. It is longer than Kubernetes' housekeeping period, because
+ * events handle the usual cases.
+ */
 const housekeepingMs = 10_000;
 const orphanGraceSeconds = 1;
 
@@ -77,7 +83,10 @@ export function createPodDispatcher(options: PodDispatcherOptions): PodDispatche
   };
 
   let statics: readonly Pod[] | undefined;
-  /** The termination of each static pod that is being replaced, by namespace and name. */
+  /**
+   * For each static pod that was removed or replaced, a promise that resolves when the pod has terminated. The key is
+   * `namespace/name`.
+   */
   const terminating = new Map<string, Promise<void>>();
   const terminateStatic = (pod: Pod): void => {
     const { worker } = workers.get(podIdentityOf(pod).uid) ?? {};
@@ -87,7 +96,10 @@ export function createPodDispatcher(options: PodDispatcherOptions): PodDispatche
     terminating.set(`${pod.metadata.namespace}/${pod.metadata.name}`, terminated);
   };
 
-  /** A mirror pod starts no worker. It only receives the status of its static pod. */
+  /**
+   * Passes an added or updated pod to its worker. A mirror pod gets no worker: it only receives the status of its
+   * static pod.
+   */
   const onChanged = (pod: Pod): void => {
     const uid = staticUidOf(pod);
     if (uid === undefined) return dispatch(fromApiServer(pod));
@@ -97,7 +109,8 @@ export function createPodDispatcher(options: PodDispatcherOptions): PodDispatche
   const onDeleted = (pod: Pod): void => {
     const uid = staticUidOf(pod);
     if (uid === undefined) return workers.get(podIdentityOf(pod).uid)?.worker.forget();
-    // The next mirror gets the whole status.
+    // A mirror pod was deleted. Forget the status that was sent to it, so that the next mirror pod receives the full
+    // status.
     statuses.forget(uid);
     mirrorChanged();
   };
@@ -170,13 +183,16 @@ export function createPodDispatcher(options: PodDispatcherOptions): PodDispatche
 /** The pods that belong on this node. */
 interface WantedPods {
   readonly informer: Informer<Pod>;
-  /** Undefined until the manifests are read. */
+  /** Returns the static pods, or undefined until their manifests have been read. */
   readonly statics: () => readonly Pod[] | undefined;
-  /** The key is the pod's uid. */
+  /** The running pod workers, by pod UID. */
   readonly workers: ReadonlyMap<string, unknown>;
 }
 
-/** Stops all orphaned pods at once, with a short grace period: nobody is waiting for them. */
+/**
+ * Stops and removes the sandboxes and files of pods that no longer belong on this node. All are stopped concurrently
+ * and with a short grace period, because no client is waiting for them.
+ */
 async function stopOrphans(options: PodDispatcherOptions, { informer, statics, workers }: WantedPods): Promise<void> {
   const { runtime, cleanup, logger } = options;
   const { items } = await options.metrics.timeRelist(() => runtime.listPodSandbox({}));
@@ -192,6 +208,7 @@ async function stopOrphans(options: PodDispatcherOptions, { informer, statics, w
       await runtime.removePodSandbox({ pod_sandbox_id: id });
     }),
   );
-  // Until the manifests are read, it is unknown which static pods are still wanted.
+  // Skip the removal of files until the manifests have been read, because before then the files of a static pod would
+  // look orphaned.
   if (statics()) await cleanup.removeOrphanedFiles((uid) => !known.has(uid) && !workers.has(uid));
 }

@@ -1,4 +1,6 @@
-/** Terminates pods: one pod gracefully, or an orphaned sandbox without hooks. */
+/**
+ * Terminates a pod gracefully. This file also has `stopSandbox`, which stops an orphaned sandbox without running hooks.
+ */
 import type { Container, Pod } from '@flotilla/api';
 import type { Clock } from '@flotilla/base';
 import type { RuntimeService } from '@flotilla/cri';
@@ -8,7 +10,7 @@ import { allContainers, isSidecar } from '../pod/pod-spec.ts';
 import { containerAttempts, readPodView } from '../pod/pod-view.ts';
 
 export interface PodTermination {
-  /** Resolves when none of the pod's containers runs. It may be retried after a failure. */
+  /** Stops the pod's containers, and resolves when none of them is running. It may be called again after a failure. */
   run(): Promise<void>;
   /** Shortens the remaining grace period to at most this many seconds. */
   shorten(graceSeconds: number): void;
@@ -21,7 +23,10 @@ export interface PodTerminationOptions {
   readonly graceSeconds: number;
 }
 
-/** Stops all containers within one grace period, which starts now. Sidecars stop last, in reverse start order. */
+/**
+ * Creates the termination of a pod, which stops all containers within one grace period that starts now. Sidecars stop
+ * last, in reverse start order.
+ */
 export function createPodTermination(pod: Pod, options: PodTerminationOptions): PodTermination {
   const { runtime, stops, clock } = options;
   let deadlineMs = clock.monotonicMs() + options.graceSeconds * 1000;

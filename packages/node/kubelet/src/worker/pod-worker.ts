@@ -1,11 +1,12 @@
 /**
- * The worker of one pod: a loop that compares the pod's spec with its state in the runtime, and closes the gap. Only
- * the worker touches the pod's containers; everything else just wakes it. A pod only moves forward, and may skip a state:
+ * The worker of one pod: a loop that reconciles the pod's state in the runtime with its spec. Only the worker changes
+ * the pod's containers; other code only wakes the worker. A pod moves through these states in order, and may skip one:
  *
  *     new → running → terminating → terminated
  *
- * After a kubelet restart, a new worker begins at `new` and derives the rest from the pod and the runtime. A terminated
- * pod may stay in the API server for days, so its removal is tracked separately, as the `DesiredState`.
+ * After a kubelet restart, a new worker begins at `new` and derives the actual state from the Pod object and the
+ * runtime. A terminated pod may stay in the API server for days, so its removal is tracked separately, as the
+ * `DesiredState`.
  */
 import { setImmediate as yieldTurn } from 'node:timers/promises';
 import { isFinished, pods, stopTimeoutSeconds, type Container, type Pod, type PodStatus } from '@flotilla/api';
@@ -54,7 +55,7 @@ export interface PodWorkerOptions {
   createParts(worker: WorkerHandle): PodParts;
 }
 
-/** The parts that keep state for one pod. The worker owns them. */
+/** The components that hold state for one pod. The pod's worker owns them. */
 export interface PodParts {
   readonly prober: Prober;
   readonly stops: ContainerStops;
@@ -63,11 +64,11 @@ export interface PodParts {
   statusOf(progress: PodProgress): PodStatus;
 }
 
-/** The worker, as the pod's parts see it. */
+/** The interface of a pod's worker that the pod's components (`PodParts`) use. */
 export interface WorkerHandle {
   /** Aborted when the worker stops. */
   readonly stopped: AbortSignal;
-  /** Aborted when the worker stops or the pod must terminate: nothing may be started after that. */
+  /** Aborted when the worker stops or the pod must terminate. No container may be started after that. */
   readonly unwanted: AbortSignal;
   readonly probeListener: ProbeListener;
   wake(): void;
@@ -76,16 +77,19 @@ export interface WorkerHandle {
 }
 
 type PodState =
-  /** Not yet admitted or rejected. */
+  /** The kubelet has not yet admitted or rejected the pod. */
   | { readonly name: 'new' }
   /** Containers are started and restarted as the spec says. */
   | { readonly name: 'running' }
   /** Containers are being stopped. `failure` is set if the kubelet itself rejected or killed the pod. */
   | { readonly name: 'terminating'; readonly failure: PodFailure | undefined; readonly termination: PodTermination }
-  /** Nothing runs, and the final status was reported. */
+  /** No container is running, and the pod's final status has been reported. */
   | { readonly name: 'terminated' };
 
-/** `remove`: terminate the pod, then delete it from the API server. `forget`: the API server no longer has it. */
+/**
+ * What the worker should do with its pod. `run`: run it. `remove`: terminate it, then delete it from the API server.
+ * `forget`: terminate it and clean up, because the API server has already deleted it.
+ */
 type DesiredState = 'run' | 'remove' | 'forget';
 
 /** The grace period of a force-deleted pod, as in Kubernetes. */
@@ -101,14 +105,17 @@ export class PodWorker {
   readonly #options: PodWorkerOptions;
   readonly #parts: PodParts;
   readonly #stopped = new AbortController();
-  /** Aborted when the pod must terminate. After that nothing is started, and no postStart hook is awaited. */
+  /** Aborted when the pod must terminate. After that, no container is started and no postStart hook is awaited. */
   readonly #unwanted = new AbortController();
   #pod: Pod;
   #desired: DesiredState = 'run';
   #state: PodState = { name: 'new' };
   #killRequest: KillRequest | undefined;
   #hasSynced = false;
-  /** When the pod was first seen; undefined once it has run. */
+  /**
+   * The monotonic time at which the worker first saw the pending pod, for the pod start duration metric. Undefined once
+   * the pod has reached phase Running.
+   */
   #pendingSinceMs: number | undefined;
   #resolveTerminated: () => void = () => undefined;
   /** Resolves when none of the pod's containers runs any more, or the worker has stopped. */
@@ -137,13 +144,15 @@ export class PodWorker {
     this.update(pod);
   }
 
-  /** Takes the API server's latest version of the pod. */
+  /** Updates the worker with the latest version of the pod from the API server. */
   update(pod: Pod): void {
     this.#pod = withPodLimits(truncatePod(pod));
     this.#setDesired(pod.metadata.deletionTimestamp === undefined ? 'run' : 'remove');
   }
 
-  /** Called when the API server no longer has the pod. */
+  /**
+   * Makes the worker terminate the pod, clean up and exit. Called when the pod has been deleted from the API server.
+   */
   forget(): void {
     this.#setDesired('forget');
   }
@@ -157,7 +166,9 @@ export class PodWorker {
     if (this.#state.name === 'running' && this.#parts.volumes.areFilesMissing()) this.wake();
   }
 
-  /** Terminates the pod with phase Failed. Resolves like `terminated`. */
+  /**
+   * Terminates the pod with phase Failed. Resolves when none of its containers is running, or the worker has stopped.
+   */
   kill(request: KillRequest): Promise<void> {
     this.#killRequest ??= request;
     this.#interrupt();
@@ -169,13 +180,16 @@ export class PodWorker {
     return this.#parts.prober.counts();
   }
 
-  /** Stops the worker, not the pod. */
+  /** Stops the worker. The pod keeps running. */
   stop(): void {
     this.#stopped.abort();
     this.wake();
   }
 
-  /** Resolves when the pod is gone from the API server and the node, or the worker was stopped. */
+  /**
+   * Runs the worker's loop. Resolves when the pod has been removed from the API server and the node, or the worker was
+   * stopped.
+   */
   async run(): Promise<void> {
     const { clock, logger } = this.#options;
     const { signal } = this.#stopped;
@@ -195,7 +209,7 @@ export class PodWorker {
           logger.warn('pod sync failed', { ...this.identity, reason: errorMessageOf(error) });
         }
         await sleep(clock, delayMs, signal, this.#nudge.signal);
-        // Yield, so that a busy pod does not block the others.
+        // Yield to the event loop, so that a busy pod does not block the workers of other pods.
         await yieldTurn();
       }
     } finally {
@@ -217,7 +231,10 @@ export class PodWorker {
     if (this.#state.name === 'terminating') this.#state.termination.shorten(this.#graceSeconds());
   }
 
-  /** One iteration. Returns the milliseconds until the next one, unless the worker is woken earlier. */
+  /**
+   * Runs one iteration of the worker's loop. Returns the milliseconds to sleep before the next iteration, or `gone` if
+   * the pod has been removed.
+   */
   async #step(): Promise<number | 'gone'> {
     const state = this.#state;
     switch (state.name) {
@@ -269,7 +286,8 @@ export class PodWorker {
       return 0;
     }
     const view = await this.#view();
-    // A pull may take minutes, so report the status first: the pod's owner is watching it.
+    // Report the status before the sync, because an image pull may take minutes and the user should see the pod's state
+    // meanwhile.
     if (this.#options.pullsImages) this.#report(view);
     const outcome = await this.#parts.sync.run(this.#pod, view);
     if (outcome === 'finished') {
@@ -281,7 +299,10 @@ export class PodWorker {
     return Math.min(relistMs, untilDeadlineMs, outcome.resyncMs, await this.#refreshVolumes());
   }
 
-  /** A volume that fails to refresh keeps its files. Returns the milliseconds until the next refresh. */
+  /**
+   * Refreshes the content of the pod's volumes, and returns the milliseconds until the next refresh. A volume that
+   * fails to refresh keeps its current files.
+   */
   async #refreshVolumes(): Promise<number> {
     if (exceededLimit(this.#pod) !== undefined) return relistMs;
     try {
@@ -309,17 +330,21 @@ export class PodWorker {
     if (this.#stopped.signal.aborted) return;
     const { sandboxes } = await readPodView(runtime, this.identity.uid);
     for (const { id } of sandboxes) await runtime.stopPodSandbox({ pod_sandbox_id: id });
-    // The scheduler gives the devices to another pod as soon as it sees the final status.
+    // Release the devices before reporting the final status, because the scheduler may assign them to another pod as
+    // soon as it sees that status.
     cleanup.releaseDevices(this.#pod);
     this.#report(await this.#view());
-    // The files that caused the disk pressure must not stay on the node.
+    // Remove the files of an evicted pod immediately, because they may be the cause of the disk pressure.
     if (failure?.reason === 'Evicted' && (await this.#unmountVolumes())) await cleanup.removePod(this.#pod);
     this.#state = { name: 'terminated' };
     this.#options.metrics.volumes.forget(this.identity.uid);
     this.#resolveTerminated();
   }
 
-  /** Returns false while a volume is still mounted. The pod's files must stay until then. */
+  /**
+   * Unmounts the pod's volumes. Returns false if a volume is still mounted, in which case the pod's files must not be
+   * removed yet.
+   */
   async #unmountVolumes(): Promise<boolean> {
     const { signal } = this.#stopped;
     try {
@@ -334,7 +359,8 @@ export class PodWorker {
   async #remove(): Promise<number | 'gone'> {
     const { statuses, cleanup } = this.#options;
     const { signal } = this.#stopped;
-    // A status that the API server rejects must not block the deletion forever.
+    // Wait only a limited time for the final status to be written. Otherwise a status that the API server rejects would
+    // block the deletion forever.
     const timeout = AbortSignal.any([signal, timeoutSignal(finalStatusTimeoutMs)]);
     if (this.#desired === 'remove') await statuses.delivered(this.#pod, timeout);
     if (signal.aborted) return relistMs;
@@ -343,7 +369,10 @@ export class PodWorker {
     return this.#desired === 'remove' ? relistMs : 'gone';
   }
 
-  /** The worker's last step. The UID precondition protects a newer pod of the same name. */
+  /**
+   * Deletes the Pod object from the API server, as the worker's last step. The UID precondition protects a newer pod of
+   * the same name.
+   */
   async #deleteFromApi(signal: AbortSignal): Promise<void> {
     const { namespace, name, uid } = this.identity;
     try {
@@ -351,7 +380,7 @@ export class PodWorker {
         .resource(pods)
         .delete({ namespace, name }, { gracePeriodSeconds: 0, preconditions: { uid } }, { signal });
     } catch (error) {
-      // Already deleted, or another pod has the name now.
+      // NotFound and Conflict are expected: the pod is already deleted, or a newer pod has the same name.
       if (!isNotFound(error) && !isConflict(error)) throw error;
     }
   }
@@ -394,7 +423,8 @@ export class PodWorker {
 
   #graceSeconds(): number {
     if (this.#desired === 'forget') return forceDeletedGraceSeconds;
-    // The API server turns a stop timeout of 0 into the shortest grace period that keeps the object.
+    // For a pod whose Docker stop timeout is 0, the API server sets a grace period of 1 s, because 0 would delete the
+    // object immediately. Use the 0 that was meant.
     if (this.#pod.metadata.deletionGracePeriodSeconds === 1 && stopTimeoutSeconds(this.#pod) === 0) return 0;
     const own = this.#pod.metadata.deletionGracePeriodSeconds ?? graceSecondsOf(this.#pod);
     return Math.min(own, this.#killRequest?.graceSeconds ?? own);

@@ -1,8 +1,9 @@
 /**
- * CrashLoopBackOff, as in Kubernetes: the first restart is immediate, and later ones wait 10 s, 20 s, … up to 5 min
- * after the exit. The delay resets once a container has run for 10 min.
+ * Computes the restart back-off of containers (CrashLoopBackOff), as in Kubernetes. The first restart is immediate, and
+ * later restarts wait 10 s, 20 s, … up to 5 min after the exit. The delay resets once a container has run for 10 min.
  *
- * Example, exits at 0, 1 and 12 s: restarts at 0 (delay becomes 10 s), at 11 (20 s), at 32 (40 s).
+ * Example: a container that exits at 0, 1 and 12 s is restarted at 0 s (the next delay is 10 s), at 11 s (20 s) and at
+ * 32 s (40 s).
  */
 
 const initialMs = 10_000;
@@ -10,9 +11,12 @@ const maxMs = 300_000;
 const resetMs = 600_000;
 
 export interface RestartBackoff {
-  /** Remaining backoff of a container that exited at `finishedAtMs`; 0 if it may start. */
+  /**
+   * Returns the remaining back-off, in milliseconds, of a container that exited at `finishedAtMs`. Returns 0 if the
+   * container may start.
+   */
   waitMs(name: string, at: { readonly finishedAtMs: number; readonly nowMs: number }): number;
-  /** The current delay, for messages. */
+  /** Returns the container's current back-off delay, for use in status messages. */
   delayMs(name: string): number;
   /** Records a restart, which doubles the delay. */
   restarted(name: string, nowMs: number): void;
@@ -28,7 +32,8 @@ export function createRestartBackoff(): RestartBackoff {
         delays.delete(name);
         return 0;
       }
-      // After the clock was set back, the exit may lie years ahead.
+      // If the system clock was set back, the exit time may be years in the future. Restart immediately instead of
+      // waiting that long.
       if (finishedAtMs > nowMs + entry.delayMs) return 0;
       return Math.max(0, finishedAtMs + entry.delayMs - nowMs);
     },

@@ -1,4 +1,4 @@
-/** Collects what a pod's parts know about its containers, and turns it into the pod's status. */
+/** Builds a pod's status from the state that its prober, container sync and resizer hold about its containers. */
 import type { PodStatus } from '@flotilla/api';
 import type { Clock } from '@flotilla/base';
 import type { Resizer } from '../container/resizer.ts';

@@ -1,3 +1,4 @@
+/** Tests the kubelet's admission of pods: node selectors, affinity, operating system, taints and resource capacity. */
 import t from 'tap';
 import { nodes, type PodSpec } from '@flotilla/api';
 import { main, openKubelet, type KubeletBench } from '../support/kubelet-bench.ts';
@@ -18,29 +19,35 @@ const requires = (term: object) => ({
   affinity: { nodeAffinity: { requiredDuringSchedulingIgnoredDuringExecution: { nodeSelectorTerms: [term] } } },
 });
 
-t.test('a node checks selector, affinity and system, with the labels that others gave it a moment ago', async (t) => {
-  const bench = await openKubelet(t);
-  await changeNode(bench, { metadata: { labels: { disk: 'ssd' } } });
-  const cases: Readonly<Record<string, readonly [spec: object, reason: string | undefined]>> = {
-    selector: [{ nodeSelector: { disk: 'ssd' } }, undefined],
-    affine: [requires({ matchExpressions: [{ key: 'disk', operator: 'Exists' }] }), undefined],
-    averse: [requires({ matchExpressions: [{ key: 'disk', operator: 'In', values: ['tape'] }] }), 'NodeAffinity'],
-    named: [requires({ matchFields: [{ key: 'metadata.name', operator: 'In', values: ['node-2'] }] }), 'NodeAffinity'],
-    windows: [{ os: { name: 'windows' } }, 'PodOSNotSupported'],
-  };
-  for (const [name, [spec, reason]] of Object.entries(cases)) {
-    t.equal((await outcomeOf(bench, name, spec)).reason, reason, name);
-  }
-});
+t.test(
+  "kubelet admission checks a pod's node selector, affinity and OS, using node labels that were added just before",
+  async (t) => {
+    const bench = await openKubelet(t);
+    await changeNode(bench, { metadata: { labels: { disk: 'ssd' } } });
+    const cases: Readonly<Record<string, readonly [spec: object, reason: string | undefined]>> = {
+      selector: [{ nodeSelector: { disk: 'ssd' } }, undefined],
+      affine: [requires({ matchExpressions: [{ key: 'disk', operator: 'Exists' }] }), undefined],
+      averse: [requires({ matchExpressions: [{ key: 'disk', operator: 'In', values: ['tape'] }] }), 'NodeAffinity'],
+      named: [
+        requires({ matchFields: [{ key: 'metadata.name', operator: 'In', values: ['node-2'] }] }),
+        'NodeAffinity',
+      ],
+      windows: [{ os: { name: 'windows' } }, 'PodOSNotSupported'],
+    };
+    for (const [name, [spec, reason]] of Object.entries(cases)) {
+      t.equal((await outcomeOf(bench, name, spec)).reason, reason, name);
+    }
+  },
+);
 
-t.test('a node refuses a pod that does not tolerate a taint NoExecute', async (t) => {
+t.test('kubelet admission rejects a pod that does not tolerate a NoExecute taint', async (t) => {
   const bench = await openKubelet(t);
   const taints = [
     { key: 'repair', effect: 'NoExecute' },
     { key: 'full', effect: 'NoSchedule' },
   ];
   await changeNode(bench, { spec: { taints } });
-  // The kubelet learns of the taint by its watch.
+  // Retry, because the kubelet sees the new taint only when its watch of the Node delivers it.
   let tries = 0;
   await until(async () => (await outcomeOf(bench, `plain-${tries++}`, {})).reason === 'TaintToleration');
   const tolerations = [{ key: 'repair', operator: 'Exists', effect: 'NoExecute', tolerationSeconds: 60 }];
@@ -49,7 +56,7 @@ t.test('a node refuses a pod that does not tolerate a taint NoExecute', async (t
   t.equal((await outcomeOf(bench, 'later', {})).reason, undefined);
 });
 
-t.test('a refusal counts in millicores and bytes', async (t) => {
+t.test('kubelet admission reports insufficient CPU in millicores and insufficient memory in bytes', async (t) => {
   const bench = await openKubelet(t);
   const asking = (requests: object) => ({ containers: [main(['true'], { resources: { requests: { ...requests } } })] });
   const [cpu, memory] = [asking({ cpu: '10000' }), asking({ memory: '1Pi' })];
@@ -63,19 +70,22 @@ for (const [resource, limits, maxPods] of [
   ['pods', {}, 2],
   ['example.com/device', device, 10],
 ] as const) {
-  t.test(`of pods that come at the same moment, no more are taken than the node has of ${resource}`, async (t) => {
-    const bench = await openKubelet(t, { maxPods });
-    await bench.kubelet.registered;
-    const body = { status: { allocatable: { 'example.com/device': '2' } } };
-    await bench.client
-      .resource(nodes)
-      .patch({ name: 'node-1' }, { type: 'application/merge-patch+json', body }, { subresource: 'status' });
-    const names = ['a', 'b', 'c', 'd'];
-    const containers = [main(['sleep', '3600'], { resources: { limits } })];
-    await Promise.all(names.map((name) => bench.createPod(name, { containers })));
-    const settled = await Promise.all(
-      names.map((name) => bench.podUntil(name, ({ status }) => ['Running', 'Failed'].includes(status?.phase ?? ''))),
-    );
-    t.equal(settled.filter(({ status }) => status?.reason === `OutOf${resource}`).length, 2);
-  });
+  t.test(
+    `kubelet admission does not exceed the node's allocatable ${resource} when pods arrive concurrently`,
+    async (t) => {
+      const bench = await openKubelet(t, { maxPods });
+      await bench.kubelet.registered;
+      const body = { status: { allocatable: { 'example.com/device': '2' } } };
+      await bench.client
+        .resource(nodes)
+        .patch({ name: 'node-1' }, { type: 'application/merge-patch+json', body }, { subresource: 'status' });
+      const names = ['a', 'b', 'c', 'd'];
+      const containers = [main(['sleep', '3600'], { resources: { limits } })];
+      await Promise.all(names.map((name) => bench.createPod(name, { containers })));
+      const settled = await Promise.all(
+        names.map((name) => bench.podUntil(name, ({ status }) => ['Running', 'Failed'].includes(status?.phase ?? ''))),
+      );
+      t.equal(settled.filter(({ status }) => status?.reason === `OutOf${resource}`).length, 2);
+    },
+  );
 }

@@ -1,4 +1,7 @@
-/** `docs/pods.md` names every field of a pod, and says of each runtime what the runtime says of itself. */
+/**
+ * Tests how the kubelet handles pod fields that a runtime ignores or rejects, and checks that `docs/pods.md` lists
+ * every pod field and matches what each runtime declares.
+ */
 import { readFileSync } from 'node:fs';
 import t from 'tap';
 import { type Pod, type PodSpec, events, isFinished, loadModel, nodes, pods } from '@flotilla/api';
@@ -46,7 +49,7 @@ const structs = [
   'ImageVolumeSource',
 ] as const;
 
-/** Struct → its rows: a field, and a cell for each runtime. */
+/** The tables of `docs/pods.md`, by struct name. Each row has a field name and one cell for each runtime. */
 const tables = new Map(
   page
     .split(/^## /m)
@@ -63,7 +66,7 @@ const tables = new Map(
     }),
 );
 
-t.test('the page has a row for every field', (t) => {
+t.test('docs/pods.md has a row for every field of a pod', (t) => {
   for (const struct of structs) {
     const fields = Object.keys(loadModel('core/v1', struct).fields);
     t.same(
@@ -75,7 +78,7 @@ t.test('the page has a row for every field', (t) => {
   t.end();
 });
 
-t.test('the page and the runtimes agree about what is ignored and refused', (t) => {
+t.test('docs/pods.md lists the same ignored and rejected fields as the runtimes declare', (t) => {
   const rows = [...tables].flatMap(([struct, fields]) =>
     fields.map(({ field, cells }) => ({ name: `${struct}.${field}`, cells })),
   );
@@ -90,7 +93,7 @@ t.test('the page and the runtimes agree about what is ignored and refused', (t) 
   t.end();
 });
 
-t.test('the owner of a pod is told which of its fields are ignored, and of no others', async (t) => {
+t.test("the kubelet's FieldsIgnored Event lists exactly the fields of a pod that the runtime ignores", async (t) => {
   const bench = await openKubelet(t);
   const container = main(sh('true'), {
     securityContext: { readOnlyRootFilesystem: true, privileged: false, allowPrivilegeEscalation: true },
@@ -111,91 +114,109 @@ t.test('the owner of a pod is told which of its fields are ignored, and of no ot
   );
 });
 
-t.test('a pod that must not run without a field starts nothing, and its status names the field', async (t) => {
-  const bench = await openKubelet(t);
-  const huge = main(['true'], { resources: { limits: { memory: '1Gi', 'hugepages-2Mi': '2Mi' } } });
-  const cases: readonly (readonly [spec: object, named: RegExp])[] = [
-    [{ hostUsers: false, initContainers: [main(['true'], { name: 'first' })] }, /: spec\.hostUsers$/],
-    [{ securityContext: { supplementalGroupsPolicy: 'Strict' } }, /: spec\.securityContext\.supplementalGroupsPolicy$/],
-    [
-      { securityContext: { seccompProfile: { type: 'Localhost', localhostProfile: 'own.json' } } },
-      /\.localhostProfile$/,
-    ],
-    [{ securityContext: { seccompProfile: { type: 'Localhost', localhostProfile: '' } } }, /\.localhostProfile$/],
-    [{ containers: [huge] }, /: hugepages-2Mi$/],
-    [
-      { resources: { limits: { memory: '100Mi' } }, containers: [main(['true']), main(['true'], { name: 'second' })] },
-      /: spec\.resources\.limits\.memory \(containers can't share/,
-    ],
-  ];
-  for (const [index, [spec, named]] of cases.entries()) {
-    await bench.createPod(`asks-${index}`, { containers: [main(['true'])], ...spec } as PodSpec);
-    const waitingOf = ({ status }: Pod) =>
-      (status?.initContainerStatuses?.[0] ?? status?.containerStatuses?.[0])?.state?.waiting;
-    const pod = await bench.podUntil(`asks-${index}`, (one) => waitingOf(one)?.reason === 'FieldsRefused');
-    t.match(waitingOf(pod)?.message, named);
-  }
-});
+t.test(
+  'the kubelet starts no container of a pod that needs an unsupported field, and names the field in the status',
+  async (t) => {
+    const bench = await openKubelet(t);
+    const huge = main(['true'], { resources: { limits: { memory: '1Gi', 'hugepages-2Mi': '2Mi' } } });
+    const cases: readonly (readonly [spec: object, named: RegExp])[] = [
+      [{ hostUsers: false, initContainers: [main(['true'], { name: 'first' })] }, /: spec\.hostUsers$/],
+      [
+        { securityContext: { supplementalGroupsPolicy: 'Strict' } },
+        /: spec\.securityContext\.supplementalGroupsPolicy$/,
+      ],
+      [
+        { securityContext: { seccompProfile: { type: 'Localhost', localhostProfile: 'own.json' } } },
+        /\.localhostProfile$/,
+      ],
+      [{ securityContext: { seccompProfile: { type: 'Localhost', localhostProfile: '' } } }, /\.localhostProfile$/],
+      [{ containers: [huge] }, /: hugepages-2Mi$/],
+      [
+        {
+          resources: { limits: { memory: '100Mi' } },
+          containers: [main(['true']), main(['true'], { name: 'second' })],
+        },
+        /: spec\.resources\.limits\.memory \(containers can't share/,
+      ],
+    ];
+    for (const [index, [spec, named]] of cases.entries()) {
+      await bench.createPod(`asks-${index}`, { containers: [main(['true'])], ...spec } as PodSpec);
+      const waitingOf = ({ status }: Pod) =>
+        (status?.initContainerStatuses?.[0] ?? status?.containerStatuses?.[0])?.state?.waiting;
+      const pod = await bench.podUntil(`asks-${index}`, (one) => waitingOf(one)?.reason === 'FieldsRefused');
+      t.match(waitingOf(pod)?.message, named);
+    }
+  },
+);
 
-t.test('the limit of a pod binds a container that has none, and the container knows it', async (t) => {
-  const bench = await openKubelet(t);
-  const env = [{ name: 'LIMIT', valueFrom: { resourceFieldRef: { resource: 'limits.memory', divisor: '1Mi' } } }];
-  const greedy = 'if (process.env.LIMIT === "30") setInterval((held) => held, 1e6, Buffer.alloc(1e8, 1))';
-  await bench.createPod('greedy', {
-    restartPolicy: 'Never',
-    resources: { limits: { memory: '30Mi' } },
-    initContainers: [main(['true'], { name: 'first' })],
-    containers: [main(['node', '-e', greedy], { env })],
-  } as PodSpec);
-  const pod = await bench.podUntil('greedy', isFinished);
-  t.equal(pod.status?.containerStatuses?.[0]?.state?.terminated?.reason, 'OOMKilled');
-});
+t.test(
+  'a pod-level memory limit applies to a container without its own limit, and appears in the downward API',
+  async (t) => {
+    const bench = await openKubelet(t);
+    const env = [{ name: 'LIMIT', valueFrom: { resourceFieldRef: { resource: 'limits.memory', divisor: '1Mi' } } }];
+    const greedy = 'if (process.env.LIMIT === "30") setInterval((held) => held, 1e6, Buffer.alloc(1e8, 1))';
+    await bench.createPod('greedy', {
+      restartPolicy: 'Never',
+      resources: { limits: { memory: '30Mi' } },
+      initContainers: [main(['true'], { name: 'first' })],
+      containers: [main(['node', '-e', greedy], { env })],
+    } as PodSpec);
+    const pod = await bench.podUntil('greedy', isFinished);
+    t.equal(pod.status?.containerStatuses?.[0]?.state?.terminated?.reason, 'OOMKilled');
+  },
+);
 
-t.test('a node refuses a pod whose host port is taken, or whose sidecar does not fit beside the rest', async (t) => {
-  const bench = await openKubelet(t);
-  const reasonFor = async (name: string, spec: object): Promise<string | undefined> => {
-    await bench.createPod(name, spec as PodSpec);
-    const pod = await bench.podUntil(name, ({ status }) => ['Running', 'Failed'].includes(status?.phase ?? ''));
-    return pod.status?.reason;
-  };
-  const sleeper = main(['sleep', '3600']);
-  const withPort = (port: object) => ({
-    containers: [{ ...sleeper, ports: [{ containerPort: 80, hostPort: 8080, ...port }] }],
-  });
-  t.equal(await reasonFor('first', withPort({ hostIP: '127.0.0.2' })), undefined);
-  t.equal(await reasonFor('elsewhere', withPort({ hostIP: '127.0.0.3' })), undefined);
-  t.equal(await reasonFor('datagrams', withPort({ protocol: 'UDP' })), undefined);
-  t.equal(await reasonFor('everywhere', withPort({})), 'NodePorts');
-  await bench.kubelet.registered;
-  const { status } = await bench.client.resource(nodes).get({ name: 'node-1' });
-  const large = { ...sleeper, resources: { requests: { cpu: status?.allocatable?.['cpu'] } } };
-  const initContainers = [{ ...large, name: 'sidecar', restartPolicy: 'Always' }];
-  t.equal(await reasonFor('large', { initContainers, containers: [large] }), 'OutOfcpu');
-});
+t.test(
+  'kubelet admission rejects a pod whose host port is in use, or whose sidecar and containers together exceed the CPU',
+  async (t) => {
+    const bench = await openKubelet(t);
+    const reasonFor = async (name: string, spec: object): Promise<string | undefined> => {
+      await bench.createPod(name, spec as PodSpec);
+      const pod = await bench.podUntil(name, ({ status }) => ['Running', 'Failed'].includes(status?.phase ?? ''));
+      return pod.status?.reason;
+    };
+    const sleeper = main(['sleep', '3600']);
+    const withPort = (port: object) => ({
+      containers: [{ ...sleeper, ports: [{ containerPort: 80, hostPort: 8080, ...port }] }],
+    });
+    t.equal(await reasonFor('first', withPort({ hostIP: '127.0.0.2' })), undefined);
+    t.equal(await reasonFor('elsewhere', withPort({ hostIP: '127.0.0.3' })), undefined);
+    t.equal(await reasonFor('datagrams', withPort({ protocol: 'UDP' })), undefined);
+    t.equal(await reasonFor('everywhere', withPort({})), 'NodePorts');
+    await bench.kubelet.registered;
+    const { status } = await bench.client.resource(nodes).get({ name: 'node-1' });
+    const large = { ...sleeper, resources: { requests: { cpu: status?.allocatable?.['cpu'] } } };
+    const initContainers = [{ ...large, name: 'sidecar', restartPolicy: 'Always' }];
+    t.equal(await reasonFor('large', { initContainers, containers: [large] }), 'OutOfcpu');
+  },
+);
 
-t.test('the fields of an ephemeral container are told when it is added, and each field once', async (t) => {
-  const bench = await openKubelet(t);
-  await bench.createPod('visited', {
-    hostAliases: [{ ip: '10.0.0.1', hostnames: ['db'] }],
-    securityContext: { seccompProfile: { type: 'Unconfined' } },
-    containers: [main(['sleep', '3600'])],
-  });
-  await bench.podUntil('visited', isReady);
-  const visitor = main(['true'], { name: 'visitor', securityContext: { privileged: true } });
-  const body = { spec: { ephemeralContainers: [visitor] } };
-  await bench.client
-    .resource(pods)
-    .patch(
-      { namespace: 'default', name: 'visited' },
-      { type: 'application/merge-patch+json', body },
-      { subresource: 'ephemeralcontainers' },
-    );
-  const told = await until(async () => {
-    const { items } = await bench.client.resource(events).list({ namespace: 'default' });
-    const fields = items
-      .filter(({ reason }) => reason === 'FieldsIgnored')
-      .map(({ message }) => message?.split(': ')[1] ?? '');
-    return fields.length === 2 && fields;
-  });
-  t.same(told.sort(), ['spec.ephemeralContainers[0].securityContext.privileged', 'spec.hostAliases']);
-});
+t.test(
+  'the kubelet reports the ignored fields of an ephemeral container when it is added, and reports each field only once',
+  async (t) => {
+    const bench = await openKubelet(t);
+    await bench.createPod('visited', {
+      hostAliases: [{ ip: '10.0.0.1', hostnames: ['db'] }],
+      securityContext: { seccompProfile: { type: 'Unconfined' } },
+      containers: [main(['sleep', '3600'])],
+    });
+    await bench.podUntil('visited', isReady);
+    const visitor = main(['true'], { name: 'visitor', securityContext: { privileged: true } });
+    const body = { spec: { ephemeralContainers: [visitor] } };
+    await bench.client
+      .resource(pods)
+      .patch(
+        { namespace: 'default', name: 'visited' },
+        { type: 'application/merge-patch+json', body },
+        { subresource: 'ephemeralcontainers' },
+      );
+    const told = await until(async () => {
+      const { items } = await bench.client.resource(events).list({ namespace: 'default' });
+      const fields = items
+        .filter(({ reason }) => reason === 'FieldsIgnored')
+        .map(({ message }) => message?.split(': ')[1] ?? '');
+      return fields.length === 2 && fields;
+    });
+    t.same(told.sort(), ['spec.ephemeralContainers[0].securityContext.privileged', 'spec.hostAliases']);
+  },
+);

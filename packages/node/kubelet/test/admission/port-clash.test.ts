@@ -1,3 +1,7 @@
+/**
+ * Tests `portClashes`, which finds conflicts between a container's ports and the ports on which the Service proxy
+ * listens.
+ */
 import t from 'tap';
 import type { Container, Pod, Service, ServicePort } from '@flotilla/api';
 import { portClashes } from '@flotilla/kubelet';
@@ -17,18 +21,21 @@ function service(port: ServicePort, spec: Partial<Service['spec']> = {}): Servic
 const clashing = (container: Container, ...services: Service[]): number =>
   portClashes({ pod: pod(container), container, services }).length;
 
-t.test('a port that the container declares and a service holds is told, whoever the service is for', (t) => {
-  const declared = { ...python, ports: [{ containerPort: 8080 }] };
-  const [message] = portClashes({ pod: pod(declared), container: declared, services: [service({ port: 8080 })] });
-  t.match(message, /port 8080 .* service default\/front holds 127\.30\.0\.5:8080 .*\$POD_IP/);
-  t.equal(clashing(declared, service({ port: 80 })), 0);
-  t.equal(clashing(declared, service({ port: 80, nodePort: 8080 })), 1);
-  t.equal(clashing(declared, service({ port: 8080 }, { clusterIP: 'None' })), 0, 'nobody listens for a headless one');
-  t.equal(clashing(declared, service({ port: 8080 }, { clusterIP: '10.96.0.9' })), 0, 'nor at a foreign address');
-  t.end();
-});
+t.test(
+  'portClashes reports a declared container port that a Service occupies, even if the Service does not select the pod',
+  (t) => {
+    const declared = { ...python, ports: [{ containerPort: 8080 }] };
+    const [message] = portClashes({ pod: pod(declared), container: declared, services: [service({ port: 8080 })] });
+    t.match(message, /port 8080 .* service default\/front holds 127\.30\.0\.5:8080 .*\$POD_IP/);
+    t.equal(clashing(declared, service({ port: 80 })), 0);
+    t.equal(clashing(declared, service({ port: 80, nodePort: 8080 })), 1);
+    t.equal(clashing(declared, service({ port: 8080 }, { clusterIP: 'None' })), 0, 'nobody listens for a headless one');
+    t.equal(clashing(declared, service({ port: 8080 }, { clusterIP: '10.96.0.9' })), 0, 'nor at a foreign address');
+    t.end();
+  },
+);
 
-t.test('what a container does not declare, the services of its pod say', (t) => {
+t.test('portClashes infers the ports of a container that declares none from the Services that select its pod', (t) => {
   const selector = { app: 'web' };
   t.equal(clashing(python, service({ port: 8080 }, { selector })), 1);
   t.equal(clashing(python, service({ port: 8080 }, { selector: { app: 'other' } })), 0);
@@ -39,7 +46,7 @@ t.test('what a container does not declare, the services of its pod say', (t) => 
   t.end();
 });
 
-t.test('a program for Node has its own address, and one in the network of the node its own troubles', (t) => {
+t.test('portClashes reports no conflict for a Node.js program, which binds to the pod IP', (t) => {
   const node = { ...python, command: ['node', 'server.js'], ports: [{ containerPort: 8080 }] };
   t.equal(clashing(node, service({ port: 8080 })), 0);
   t.end();

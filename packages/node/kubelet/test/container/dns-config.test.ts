@@ -1,3 +1,6 @@
+/**
+ * Tests how the kubelet builds a pod's resolv.conf from its `dnsPolicy`, its `dnsConfig` and the node's resolv.conf.
+ */
 import type { Pod, PodSpec } from '@flotilla/api';
 import { formatResolverFile, parseResolverFile } from '@flotilla/base';
 import { buildDnsConfig } from '@flotilla/kubelet';
@@ -26,7 +29,7 @@ const ofNode = 'search corp.example example\nnameserver 192.0.2.53\nnameserver 2
 const ofCluster =
   'search shop.svc.cluster.local svc.cluster.local cluster.local corp.example example\nnameserver 10.96.0.10\noptions ndots:5\n';
 
-t.test('the policy of a pod decides whom it asks', async (t) => {
+t.test("a pod's dnsPolicy and hostNetwork select the cluster's or the node's resolver configuration", async (t) => {
   t.equal(resolverOf({}), ofCluster);
   t.equal(resolverOf({ dnsPolicy: 'Default' }), ofNode);
   t.equal(resolverOf({ hostNetwork: true }), ofNode, 'the node’s own network has the node’s names');
@@ -34,7 +37,7 @@ t.test('the policy of a pod decides whom it asks', async (t) => {
   t.equal(resolverOf({}, { ...dns, clusterDns: [] }), ofNode, 'a cluster without DNS');
 });
 
-t.test('what a pod adds comes after, and its options count', async (t) => {
+t.test("a pod's dnsConfig appends name servers and search domains, and overrides resolver options", async (t) => {
   const dnsConfig = {
     nameservers: ['10.96.0.10', '192.0.2.1'],
     searches: ['own.example'],
@@ -47,7 +50,7 @@ t.test('what a pod adds comes after, and its options count', async (t) => {
   t.match(resolverOf({ dnsConfig }), /nameserver 10\.96\.0\.10\nnameserver 192\.0\.2\.1\noptions ndots:1 edns0\n$/);
 });
 
-t.test("the root domain and trailing dots in the node's search list do not reach a pod", async (t) => {
+t.test("buildDnsConfig drops the root domain and trailing dots from the node's search list", async (t) => {
   const cases = [
     ['search .', []],
     ['domain .', []],

@@ -1,4 +1,7 @@
-/** The Docker options of a pod give a tenant nothing that Pod Security forbids. */
+/**
+ * Tests the Docker options annotation of a pod. In particular, the options must not grant a tenant anything that Pod
+ * Security forbids.
+ */
 import { type Pod, type PodSpec, dockerAnnotations, parseDockerOptions, restartsAfter } from '@flotilla/api';
 import type { ContainerConfig } from '@flotilla/cri';
 import { readHardLimits } from '@flotilla/linux';
@@ -23,7 +26,7 @@ function podWith(options: unknown, spec: Partial<PodSpec> = {}, metadata: Partia
   };
 }
 
-await t.test('options that are malformed or unknown are refused', async (t) => {
+await t.test('parseDockerOptions rejects malformed and unknown options', async (t) => {
   const cases = [
     ['{', /is not JSON/],
     [[], /must be a JSON object/],
@@ -42,7 +45,7 @@ await t.test('options that are malformed or unknown are refused', async (t) => {
     t.match(parseDockerOptions(podWith(options)), problem, JSON.stringify(options));
 });
 
-await t.test('a limit is lowered to its ceiling, and that is reported', async (t) => {
+await t.test('fitLimits lowers a ulimit to its ceiling and reports the lowered limit', async (t) => {
   const ceilings = [Infinity, Infinity, 0, 0, 0, 0, 0, 1000, 64];
   const cases = [
     [{ name: 'nofile', soft: 10, hard: 1000 }, [7, 10, 1000], []],
@@ -57,7 +60,10 @@ await t.test('a limit is lowered to its ceiling, and that is reported', async (t
   }
 });
 
-/** Applies the options on a node that could raise its own hard limits from 64 to any height. */
+/**
+ * Applies Docker options to a container config, on a simulated node whose hard limits are 64 but which has the
+ * privilege to raise them without bound.
+ */
 async function applyOptions(options: object, { isTenant }: { readonly isTenant: boolean }) {
   const reasons: string[] = [];
   const given = { mounts: [{ container_path: '/a' }, { container_path: '/b' }] } as unknown as ContainerConfig;
@@ -90,52 +96,61 @@ await t.test(
   },
 );
 
-await t.test('the limit on processes and the flags of mounts reach the runtime', async (t) => {
-  const { config } = await applyOptions({ maxPids: 9, mountFlags: { '/b': ['noexec'] } }, { isTenant: true });
-  t.strictSame(config, {
-    max_pids: 9,
-    mounts: [{ container_path: '/a' }, { container_path: '/b', flags: ['noexec'] }],
-  });
-});
+await t.test(
+  'the Docker options maxPids and mountFlags are passed to the runtime in the container config',
+  async (t) => {
+    const { config } = await applyOptions({ maxPids: 9, mountFlags: { '/b': ['noexec'] } }, { isTenant: true });
+    t.strictSame(config, {
+      max_pids: 9,
+      mounts: [{ container_path: '/a' }, { container_path: '/b', flags: ['noexec'] }],
+    });
+  },
+);
 
 await t.test(
-  'the kernel lists all sixteen limits',
+  'readHardLimits returns all 16 resource limits of the kernel',
   { skip: process.platform !== 'linux' && 'needs Linux' },
   async (t) => {
     t.equal(readHardLimits().length, 16);
   },
 );
 
-await t.test('a pod shares only the own network of a pod of its namespace', async (t) => {
-  const shares = (owner: Pod): boolean => mayShareNetwork(owner, podWith({}), { app: 'vpn' });
-  t.ok(shares(podWith({})));
-  t.notOk(shares(podWith({}, {}, { namespace: 'other' })), 'another namespace');
-  t.notOk(shares(podWith({}, {}, { labels: { app: 'web' } })), 'other labels');
-  t.notOk(shares(podWith({}, { hostNetwork: true })), "the node's network");
-  t.notOk(shares(podWith({}, { hostUsers: false })), 'a network in which root would have every capability');
-  t.notOk(shares(podWith({ network: 'loopback' })), 'a network that the pod itself does not use');
-  t.notOk(shares(podWith({}, {}, { deletionTimestamp: '2026-01-01T00:00:00Z' })), 'a pod that is being deleted');
-});
+await t.test(
+  'mayShareNetwork lets a pod join only the private network of a matching pod in the same namespace',
+  async (t) => {
+    const shares = (owner: Pod): boolean => mayShareNetwork(owner, podWith({}), { app: 'vpn' });
+    t.ok(shares(podWith({})));
+    t.notOk(shares(podWith({}, {}, { namespace: 'other' })), 'another namespace');
+    t.notOk(shares(podWith({}, {}, { labels: { app: 'web' } })), 'other labels');
+    t.notOk(shares(podWith({}, { hostNetwork: true })), "the node's network");
+    t.notOk(shares(podWith({}, { hostUsers: false })), 'a network in which root would have every capability');
+    t.notOk(shares(podWith({ network: 'loopback' })), 'a network that the pod itself does not use');
+    t.notOk(shares(podWith({}, {}, { deletionTimestamp: '2026-01-01T00:00:00Z' })), 'a pod that is being deleted');
+  },
+);
 
-await t.test("the network of a tenant's pod never belongs to the namespace with the user's ids", async (t) => {
-  const asking = { annotations: { [dockerAnnotations.keepId]: 'true' } };
-  const volumes = [{ name: 'v', hostPath: { path: '/home/ann' } }];
-  const adding = (name: string) => [{ name: 'main', securityContext: { capabilities: { add: [name] } } }];
-  const containers = [{ name: 'main', env: [{ name: 'PUID', value: '1000' }] }];
-  const cases: readonly (readonly [Partial<PodSpec>, Partial<Pod['metadata']>, boolean])[] = [
-    [{}, asking, false],
-    [{ containers: adding('NET_BIND_SERVICE') }, asking, false],
-    [{ containers }, {}, false],
-    [{ volumes }, {}, false],
-    [{ containers: adding('NET_ADMIN') }, asking, true],
-    [{ volumes }, asking, true],
-    [{ volumes, containers }, {}, true],
-  ];
-  for (const [spec, metadata, expected] of cases)
-    t.equal(mayKeepIds(podWith({}, spec, metadata), 1000), expected, JSON.stringify([spec, metadata]));
-});
+await t.test(
+  'mayKeepIds is true only for a pod with a hostPath volume or network capability, which Pod Security denies to tenants',
+  async (t) => {
+    const asking = { annotations: { [dockerAnnotations.keepId]: 'true' } };
+    const volumes = [{ name: 'v', hostPath: { path: '/home/ann' } }];
+    const adding = (name: string) => [{ name: 'main', securityContext: { capabilities: { add: [name] } } }];
+    const containers = [{ name: 'main', env: [{ name: 'PUID', value: '1000' }] }];
+    const cases: readonly (readonly [Partial<PodSpec>, Partial<Pod['metadata']>, boolean])[] = [
+      [{}, asking, false],
+      [{ containers: adding('NET_BIND_SERVICE') }, asking, false],
+      [{ containers }, {}, false],
+      [{ volumes }, {}, false],
+      [{ containers: adding('NET_ADMIN') }, asking, true],
+      [{ volumes }, asking, true],
+      [{ volumes, containers }, {}, true],
+    ];
+    for (const [spec, metadata, expected] of cases)
+      t.equal(mayKeepIds(podWith({}, spec, metadata), 1000), expected, JSON.stringify([spec, metadata]));
+  },
+);
 
-await t.test('only a whole hostPath volume becomes a device', async (t) => {
+await t.test('withDevices converts only the mount of a hostPath volume without subPath into a device', async (t) => {
   const config = { mounts: [{ container_path: '/d', host_path: '/dev/net/tun' }] } as unknown as ContainerConfig;
   const convert = (source: object, mount: object = {}) => {
     const container = { name: 'main', volumeMounts: [{ name: 'v', mountPath: '/d', ...mount }] };
@@ -149,25 +164,31 @@ await t.test('only a whole hostPath volume becomes a device', async (t) => {
   t.throws(() => convert({ hostPath: { path: '/tmp' } }, { subPath: 'disk' }), /not the mount of a hostPath volume/);
 });
 
-await t.test("anySysctl allows the sysctls of the pod's own namespaces, and no other", async (t) => {
-  const check = (name: string, spec: Partial<PodSpec> = {}) =>
-    findForbiddenSysctl(
-      podWith({ anySysctl: true }, { securityContext: { sysctls: [{ name, value: '1' }] }, ...spec }),
-      [],
-    );
-  t.equal(check('net.core.somaxconn'), undefined);
-  t.match(check('vm.max_map_count'), /not known to be namespaced/);
-  t.match(check('net.core.somaxconn', { hostNetwork: true }), /not allowed with host net/);
-});
+await t.test(
+  "the Docker option anySysctl allows only sysctls that are confined to the pod's own namespaces",
+  async (t) => {
+    const check = (name: string, spec: Partial<PodSpec> = {}) =>
+      findForbiddenSysctl(
+        podWith({ anySysctl: true }, { securityContext: { sysctls: [{ name, value: '1' }] }, ...spec }),
+        [],
+      );
+    t.equal(check('net.core.somaxconn'), undefined);
+    t.match(check('vm.max_map_count'), /not known to be namespaced/);
+    t.match(check('net.core.somaxconn', { hostNetwork: true }), /not allowed with host net/);
+  },
+);
 
-await t.test('a hostname and a domain name become the names in /etc/hosts', async (t) => {
+await t.test("the Docker options hostname and domainName determine the pod's names in /etc/hosts", async (t) => {
   const namesOf = (options: object) => podNames(podWith(options), { nodeHostname: 'node', clusterDomain: 'local' });
   t.strictSame(namesOf({ hostname: 'mail.test' }), { hostname: 'mail.test', aliases: ['mail.test', 'mail'] });
   t.strictSame(namesOf({ domainName: 'test' }), { hostname: 'p', aliases: ['p.test', 'p'] });
 });
 
-await t.test('a container is restarted after any exit until it has used up its restarts', async (t) => {
-  const pod = podWith({}, { restartPolicy: 'Never' }, { annotations: { [dockerAnnotations.maxRestarts]: '2' } });
-  const restarts = [0, 1, 2].map((count) => restartsAfter(pod, { name: 'main' }, count % 2, count));
-  t.strictSame(restarts, [true, true, false]);
-});
+await t.test(
+  'a container with the maxRestarts annotation is restarted after any exit until it reaches that number of restarts',
+  async (t) => {
+    const pod = podWith({}, { restartPolicy: 'Never' }, { annotations: { [dockerAnnotations.maxRestarts]: '2' } });
+    const restarts = [0, 1, 2].map((count) => restartsAfter(pod, { name: 'main' }, count % 2, count));
+    t.strictSame(restarts, [true, true, false]);
+  },
+);

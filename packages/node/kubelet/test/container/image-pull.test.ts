@@ -1,3 +1,7 @@
+/**
+ * Tests the kubelet's image pull policies and pull back-off, and when a pod may run the host's programs instead of an
+ * image.
+ */
 import t from 'tap';
 import { events, namespaces, pods, type Pod } from '@flotilla/api';
 import { OperatingError } from '@flotilla/base';
@@ -5,7 +9,10 @@ import type { Image, ImageService } from '@flotilla/cri';
 import { until } from '@flotilla/runtime/test/support/runtime-bench';
 import { main, openKubelet, sh, type KubeletBench } from '../support/kubelet-bench.ts';
 
-/** A node's images and a registry that has `registry`; the processes themselves need none. */
+/**
+ * Returns a fake image service and the list of its pulls. `node` names the images that are present, and `registry`
+ * those that can be pulled. The test's processes do not use the images.
+ */
 function imagesOf(node: readonly string[], registry: readonly string[]) {
   const present = new Map(node.map((name) => [name, imageOf(name)]));
   const pulls: string[] = [];
@@ -41,65 +48,77 @@ async function reasonsOf(bench: KubeletBench, pod: string): Promise<readonly str
   return inOrder.map(({ reason }) => reason ?? '');
 }
 
-t.test('an image is pulled when the node lacks it, or always', async (t) => {
-  const { service, pulls } = imagesOf(['here:1'], ['here:1', 'there:1']);
-  const bench = await openKubelet(t, { images: service });
-  const run = async (name: string, image: string, imagePullPolicy: string): Promise<void> => {
-    const container = main(sh('exit 0'), { image, imagePullPolicy });
-    await bench.createPod(name, { restartPolicy: 'Never', containers: [container] });
-    await bench.podUntil(name, ({ status }) => status?.phase === 'Succeeded');
-  };
-  await run('present', 'here:1', 'IfNotPresent');
-  t.same(pulls, []);
-  await run('absent', 'there:1', 'IfNotPresent');
-  t.same(pulls, ['there:1']);
-  await run('always', 'here:1', 'Always');
-  t.same(pulls, ['there:1', 'here:1']);
-  t.same((await reasonsOf(bench, 'absent')).slice(0, 4), ['Pulling', 'Pulled', 'Created', 'Started']);
-});
+t.test(
+  'the kubelet pulls an image only if it is missing under IfNotPresent, and every time under Always',
+  async (t) => {
+    const { service, pulls } = imagesOf(['here:1'], ['here:1', 'there:1']);
+    const bench = await openKubelet(t, { images: service });
+    const run = async (name: string, image: string, imagePullPolicy: string): Promise<void> => {
+      const container = main(sh('exit 0'), { image, imagePullPolicy });
+      await bench.createPod(name, { restartPolicy: 'Never', containers: [container] });
+      await bench.podUntil(name, ({ status }) => status?.phase === 'Succeeded');
+    };
+    await run('present', 'here:1', 'IfNotPresent');
+    t.same(pulls, []);
+    await run('absent', 'there:1', 'IfNotPresent');
+    t.same(pulls, ['there:1']);
+    await run('always', 'here:1', 'Always');
+    t.same(pulls, ['there:1', 'here:1']);
+    t.same((await reasonsOf(bench, 'absent')).slice(0, 4), ['Pulling', 'Pulled', 'Created', 'Started']);
+  },
+);
 
-t.test('a pod whose image cannot be had says why, and tries again with a back-off', async (t) => {
-  const { service, pulls } = imagesOf([], []);
-  const bench = await openKubelet(t, { images: service });
-  const absent = (imagePullPolicy: string) => [main(sh('exit 0'), { image: 'absent:1', imagePullPolicy })];
-  await bench.createPod('never', { containers: absent('Never') });
-  await bench.createPod('pulls', { containers: absent('IfNotPresent') });
-  await bench.podUntil('never', waitsFor('ErrImageNeverPull'));
-  const pod = await bench.podUntil('pulls', waitsFor('ErrImagePull'));
-  t.match(pod.status, {
-    phase: 'Pending',
-    containerStatuses: [{ state: { waiting: { message: 'manifest unknown' } } }],
-  });
-  await bench.podUntil('pulls', waitsFor('ImagePullBackOff'));
-  t.same(pulls, ['absent:1']);
-});
+t.test(
+  "the kubelet reports why an image is unavailable in the pod's status, and backs off after a failed pull",
+  async (t) => {
+    const { service, pulls } = imagesOf([], []);
+    const bench = await openKubelet(t, { images: service });
+    const absent = (imagePullPolicy: string) => [main(sh('exit 0'), { image: 'absent:1', imagePullPolicy })];
+    await bench.createPod('never', { containers: absent('Never') });
+    await bench.createPod('pulls', { containers: absent('IfNotPresent') });
+    await bench.podUntil('never', waitsFor('ErrImageNeverPull'));
+    const pod = await bench.podUntil('pulls', waitsFor('ErrImagePull'));
+    t.match(pod.status, {
+      phase: 'Pending',
+      containerStatuses: [{ state: { waiting: { message: 'manifest unknown' } } }],
+    });
+    await bench.podUntil('pulls', waitsFor('ImagePullBackOff'));
+    t.same(pulls, ['absent:1']);
+  },
+);
 
 const hasSucceeded = ({ status }: Pod): boolean => status?.phase === 'Succeeded';
 
-t.test("the host's programs serve only the image none, also on the process runtime", async (t) => {
-  const bench = await openKubelet(t);
-  for (const image of ['none', 'bussybox']) {
-    await bench.createPod(image, { restartPolicy: 'Never', containers: [main(sh('exit 0'), { image })] });
-  }
-  await bench.podUntil('none', hasSucceeded);
-  t.same((await reasonsOf(bench, 'none')).slice(0, 1), ['Created'], 'nothing is pulled');
-  const { status } = await bench.podUntil('bussybox', waitsFor('ErrImagePull'));
-  t.match(status?.containerStatuses?.[0]?.state?.waiting?.message, /has no images: set the image to "none"/);
-});
-
-t.test("neither none nor the fallback runs the host's programs where Pod Security is enforced", async (t) => {
-  const bench = await openKubelet(t, { imageFallback: true });
-  for (const level of ['privileged', 'baseline', 'restricted']) {
-    const metadata = { name: level, labels: { 'pod-security.kubernetes.io/enforce': level } };
-    await bench.client.resource(namespaces).create({ apiVersion: 'v1', kind: 'Namespace', metadata, spec: {} });
+t.test(
+  'the process runtime runs the host\'s programs only for the image "none", and fails to pull any other image',
+  async (t) => {
+    const bench = await openKubelet(t);
     for (const image of ['none', 'bussybox']) {
-      const spec = { nodeName: 'node-1', restartPolicy: 'Never', containers: [main(sh('exit 0'), { image })] };
-      const key = { namespace: level, name: image };
-      const resource = bench.client.resource(pods);
-      await resource.create({ apiVersion: 'v1', kind: 'Pod', metadata: key, spec } as Pod);
-      const isRefused = waitsFor('HostProgramsRefused');
-      const pod = await until(() => resource.get(key).then((one) => (hasSucceeded(one) || isRefused(one)) && one));
-      t.equal(hasSucceeded(pod), level === 'privileged', `${image} in ${level}`);
+      await bench.createPod(image, { restartPolicy: 'Never', containers: [main(sh('exit 0'), { image })] });
     }
-  }
-});
+    await bench.podUntil('none', hasSucceeded);
+    t.same((await reasonsOf(bench, 'none')).slice(0, 1), ['Created'], 'nothing is pulled');
+    const { status } = await bench.podUntil('bussybox', waitsFor('ErrImagePull'));
+    t.match(status?.containerStatuses?.[0]?.state?.waiting?.message, /has no images: set the image to "none"/);
+  },
+);
+
+t.test(
+  'neither the image "none" nor the image fallback runs the host\'s programs where Pod Security is enforced',
+  async (t) => {
+    const bench = await openKubelet(t, { imageFallback: true });
+    for (const level of ['privileged', 'baseline', 'restricted']) {
+      const metadata = { name: level, labels: { 'pod-security.kubernetes.io/enforce': level } };
+      await bench.client.resource(namespaces).create({ apiVersion: 'v1', kind: 'Namespace', metadata, spec: {} });
+      for (const image of ['none', 'bussybox']) {
+        const spec = { nodeName: 'node-1', restartPolicy: 'Never', containers: [main(sh('exit 0'), { image })] };
+        const key = { namespace: level, name: image };
+        const resource = bench.client.resource(pods);
+        await resource.create({ apiVersion: 'v1', kind: 'Pod', metadata: key, spec } as Pod);
+        const isRefused = waitsFor('HostProgramsRefused');
+        const pod = await until(() => resource.get(key).then((one) => (hasSucceeded(one) || isRefused(one)) && one));
+        t.equal(hasSucceeded(pod), level === 'privileged', `${image} in ${level}`);
+      }
+    }
+  },
+);

@@ -1,3 +1,4 @@
+/** Tests the OOM score adjustment that the kubelet computes and sets for containers. */
 import t from 'tap';
 import type { Container, Pod, PodSpec } from '@flotilla/api';
 import { computeOomScoreAdjustment } from '@flotilla/kubelet';
@@ -7,7 +8,7 @@ import { openSandboxKubelet } from '../support/sandbox-kubelet.ts';
 
 const guaranteed = { resources: { limits: { cpu: '500m', memory: '256Mi' } } };
 
-await t.test('the class of service and the requested memory decide the score', (t) => {
+await t.test("computeOomScoreAdjustment derives the score from the pod's QoS class and the memory request", (t) => {
   const scoreOf = (container: Container, spec: Partial<PodSpec> = {}): number =>
     computeOomScoreAdjustment(
       { metadata: { name: 'a' }, spec: { containers: [container], ...spec } } as Pod,
@@ -34,7 +35,7 @@ const runtimes = [
 
 for (const { name, open, skip } of runtimes) {
   await t.test(
-    `${name}: a container has its score, and starts where a low one is forbidden`,
+    `${name}: a container gets its OOM score adjustment, and still starts if the kernel forbids a negative one`,
     { skip },
     async (test) => {
       const bench = await open(test);

@@ -1,11 +1,11 @@
-/** After a boot, pods wait until the proxy has loaded the NetworkPolicies. */
+/** Tests that, after a boot, pods do not start until the Service proxy has loaded the NetworkPolicies. */
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import t from 'tap';
 import type { Pod } from '@flotilla/api';
 import { main, openKubelet, sh } from '../support/kubelet-bench.ts';
 
-await t.test('only a pod in the network of its node starts before the policies are loaded', async (t) => {
+await t.test('the kubelet starts only hostNetwork pods before the NetworkPolicies are loaded', async (t) => {
   const policiesLoadedFile = join(t.testdir(), 'loaded');
   const bench = await openKubelet(t, { policiesLoadedFile });
   const spec = { restartPolicy: 'Never', containers: [main(sh('exit 0'))] } as const;

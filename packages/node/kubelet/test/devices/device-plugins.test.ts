@@ -1,3 +1,4 @@
+/** Tests the kubelet's device plugin support with a test plugin: registration, allocation, errors and restarts. */
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import t, { type Test } from 'tap';
@@ -27,36 +28,42 @@ async function openWithPlugin(t: Test, answerTo = (ids: string) => ({ envs: { WI
 const waitingOf = async (bench: KubeletBench, name: string) =>
   (await bench.pod(name))?.status?.containerStatuses?.[0]?.state?.waiting?.message;
 
-t.test("the kubelet makes the calls of Kubernetes' kubelet, and knows its allocations after a restart", async (t) => {
-  const bench = await openKubelet(t, { stopPodsOnClose: false });
-  await bench.kubelet.registered;
-  const restart = () => bench.kubelet.close().then(() => bench.start({ stopPodsOnClose: true }));
-  const directory = join(bench.directory, 'device-plugins');
-  const node = { client: bench.client, nodeName: 'node-1', directory, image: 'none' };
-  await checkPluginCalls(t, node, { restart, failsPodsWithInitDevices: false });
-});
+t.test(
+  "the kubelet calls a device plugin as Kubernetes' kubelet does, and restores device allocations after a restart",
+  async (t) => {
+    const bench = await openKubelet(t, { stopPodsOnClose: false });
+    await bench.kubelet.registered;
+    const restart = () => bench.kubelet.close().then(() => bench.start({ stopPodsOnClose: true }));
+    const directory = join(bench.directory, 'device-plugins');
+    const node = { client: bench.client, nodeName: 'node-1', directory, image: 'none' };
+    await checkPluginCalls(t, node, { restart, failsPodsWithInitDevices: false });
+  },
+);
 
-t.test('a pod that has ended gives its devices back, and one that asks for too many is rejected', async (t) => {
-  const { bench } = await openWithPlugin(t);
-  for (const name of ['first', 'second']) t.equal(await runPod(bench, name, using(5, 'echo $WIDGETS')), 'abcde\n');
-  t.match(await runPod(bench, 'greedy', using(6, 'true')), `OutOf${widgets}`);
-  t.equal((await bench.pod('greedy'))?.status?.containerStatuses, undefined, 'kubectl shows that reason');
-});
+t.test(
+  'the kubelet releases the devices of a finished pod, and rejects a pod that requests more devices than the node has',
+  async (t) => {
+    const { bench } = await openWithPlugin(t);
+    for (const name of ['first', 'second']) t.equal(await runPod(bench, name, using(5, 'echo $WIDGETS')), 'abcde\n');
+    t.match(await runPod(bench, 'greedy', using(6, 'true')), `OutOf${widgets}`);
+    t.equal((await bench.pod('greedy'))?.status?.containerStatuses, undefined, 'kubectl shows that reason');
+  },
+);
 
-t.test("a container waits with the plugin's error", async (t) => {
+t.test("a container whose device allocation fails waits with the device plugin's error as its message", async (t) => {
   const { bench } = await openWithPlugin(t, () => {
     throw new RpcError(StatusCode.INTERNAL, 'the widget is jammed');
   });
   t.match(await runPod(bench, 'jammed', using(1, 'true')), /^failed to prepare devices: .*the widget is jammed/);
 });
 
-t.test('a plugin with another version, or for a resource of Kubernetes, is refused', async (t) => {
+t.test('the kubelet rejects a device plugin with an unsupported API version or a built-in resource name', async (t) => {
   const { plugin } = await openWithPlugin(t);
   await t.rejects(plugin.register({ version: 'v1alpha2' }), /requested API version "v1alpha2" is not supported/);
   await t.rejects(plugin.register({ resource_name: 'memory' }), /the ResourceName "memory" is invalid/);
 });
 
-t.test('after a boot, a container waits until its plugin has listed its devices again', async (t) => {
+t.test('after a reboot, a container with devices waits until its device plugin has listed them again', async (t) => {
   const { bench } = await openWithPlugin(t);
   await bench.createPod('kept', using(1, 'exec sleep 3600'));
   await bench.podUntil('kept', isReady);

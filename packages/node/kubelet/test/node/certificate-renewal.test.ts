@@ -1,3 +1,4 @@
+/** Tests the renewal of the kubelet's client certificate through CertificateSigningRequests, on a manual clock. */
 import { type CertificateSigningRequest, certificateSigningRequests, requestedCertificate } from '@flotilla/api';
 import { type ApiClient, createInformer, createMemoryServer } from '@flotilla/api-client';
 import { createManualClock, createTaskGroup, seededRandomness, silentLogger } from '@flotilla/base';
@@ -9,55 +10,59 @@ import { until } from '@flotilla/runtime/test/support/runtime-bench';
 
 const hourMs = 3_600_000;
 
-t.test('a certificate is renewed when most of its life is over, also after a refusal', async (t) => {
-  const clock = createManualClock(Date.now());
-  const client = createMemoryServer().client();
-  const authority = await makeCertificate({
-    subject: { commonName: 'authority' },
-    purpose: { type: 'authority' },
-    notBefore: new Date(clock.wallMs() - hourMs),
-    notAfter: new Date(clock.wallMs() + 100 * hourMs),
-  });
-  const group = createTaskGroup();
-  // The test answers each request when the clock stands still: an answer during `advance` would start the next wait too early.
-  const asked: CertificateSigningRequest[] = [];
-  const informer = createInformer(client, certificateSigningRequests);
-  informer.onChange({ added: (request) => void asked.push(request) });
-  informer.start(group);
-  const signNext = async (): Promise<void> =>
-    sign(client, await until(() => asked.shift()), { authority, nowMs: clock.wallMs() });
+t.test(
+  'the kubelet renews its certificate after most of its lifetime has passed, and retries after a denied request',
+  async (t) => {
+    const clock = createManualClock(Date.now());
+    const client = createMemoryServer().client();
+    const authority = await makeCertificate({
+      subject: { commonName: 'authority' },
+      purpose: { type: 'authority' },
+      notBefore: new Date(clock.wallMs() - hourMs),
+      notAfter: new Date(clock.wallMs() + 100 * hourMs),
+    });
+    const group = createTaskGroup();
+    // The requests are queued and signed only between clock advances. A response during `advance` would start the next
+    // wait too early.
+    const asked: CertificateSigningRequest[] = [];
+    const informer = createInformer(client, certificateSigningRequests);
+    informer.onChange({ added: (request) => void asked.push(request) });
+    informer.start(group);
+    const signNext = async (): Promise<void> =>
+      sign(client, await until(() => asked.shift()), { authority, nowMs: clock.wallMs() });
 
-  const certificate = clientCertificate({ nodeName: 'n1', directory: t.testdir() });
-  const renewed: KeyPair[] = [];
-  const common = { client, certificate, clock, randomness: seededRandomness(1), logger: silentLogger };
-  group.run('renewal', (signal) =>
-    keepRenewed({ ...common, kept: undefined, onRenewed: (pair) => renewed.push(pair) }, signal),
-  );
-  await signNext();
-  await until(() => renewed.length === 1 && clock.pending === 1);
-  const kept = (): KeyPair | undefined =>
-    keptCertificate(certificate, { authorities: authority.certificate, nowMs: clock.wallMs() });
-  t.ok(kept());
-  await clock.advance(6.9 * hourMs);
-  t.equal(clock.pending, 1, 'it waits until 70 % are over');
-  await clock.advance(2.1 * hourMs);
-  await deny(client, await until(() => asked.shift()));
-  await until(() => clock.pending === 1);
-  t.equal(renewed.length, 1);
-  await clock.advance(1_000);
-  await signNext();
-  await until(() => renewed.length === 2);
-  await clock.advance(2 * hourMs);
-  t.ok(kept(), 'the first one is over, the second is good');
-  await group.close();
-});
+    const certificate = clientCertificate({ nodeName: 'n1', directory: t.testdir() });
+    const renewed: KeyPair[] = [];
+    const common = { client, certificate, clock, randomness: seededRandomness(1), logger: silentLogger };
+    group.run('renewal', (signal) =>
+      keepRenewed({ ...common, kept: undefined, onRenewed: (pair) => renewed.push(pair) }, signal),
+    );
+    await signNext();
+    await until(() => renewed.length === 1 && clock.pending === 1);
+    const kept = (): KeyPair | undefined =>
+      keptCertificate(certificate, { authorities: authority.certificate, nowMs: clock.wallMs() });
+    t.ok(kept());
+    await clock.advance(6.9 * hourMs);
+    t.equal(clock.pending, 1, 'it waits until 70 % are over');
+    await clock.advance(2.1 * hourMs);
+    await deny(client, await until(() => asked.shift()));
+    await until(() => clock.pending === 1);
+    t.equal(renewed.length, 1);
+    await clock.advance(1_000);
+    await signNext();
+    await until(() => renewed.length === 2);
+    await clock.advance(2 * hourMs);
+    t.ok(kept(), 'the first one is over, the second is good');
+    await group.close();
+  },
+);
 
 interface Signer {
   readonly authority: KeyPair;
   readonly nowMs: number;
 }
 
-/** Gives a certificate for ten hours. */
+/** Signs the request with a certificate that is valid for ten hours. */
 async function sign(
   client: ApiClient,
   request: CertificateSigningRequest,

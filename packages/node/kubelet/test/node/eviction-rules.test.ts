@@ -1,4 +1,7 @@
-/** The decisions of node pressure, without a node: what flags mean, when a node is under pressure, which pod goes first. */
+/**
+ * Tests the pure functions of node-pressure eviction: parsing the flags, deciding when a node is under pressure, and
+ * ranking pods for eviction.
+ */
 import t from 'tap';
 import type { Pod } from '@flotilla/api';
 import { Pressure, computeAllocatable, evictionOrder, evictionSettings, parseReserved } from '@flotilla/kubelet';
@@ -14,25 +17,28 @@ const flags = {
 const mebibyte = 1_048_576;
 const memory = (available: number) => ({ 'memory.available': { available: available * mebibyte, capacity: 1e10 } });
 
-t.test('flags are thresholds, and all problems of them are told at once', (t) => {
-  const { thresholds } = evictionSettings(flags);
-  t.same(
-    thresholds.map(({ signal, below, graceMs }) => [signal, below, graceMs]),
-    [
-      ['memory.available', { units: 100 * mebibyte }, 0],
-      ['nodefs.available', { fraction: 0.1 }, 0],
-      ['memory.available', { units: 200 * mebibyte }, 90_000],
-    ],
-  );
-  const wrong = { 'eviction-hard': ['memory<1Mi', 'pid.available<x'], 'eviction-soft': ['pid.available<5'] };
-  t.throws(() => evictionSettings({ ...flags, ...wrong }), {
-    code: 'INVALID_OPTIONS',
-    message: /"memory" is not one of[^]*pid\.available<x[^]*pid\.available needs a period/,
-  });
-  t.end();
-});
+t.test(
+  'evictionSettings parses the eviction flags into thresholds, and reports all invalid flags in one error',
+  (t) => {
+    const { thresholds } = evictionSettings(flags);
+    t.same(
+      thresholds.map(({ signal, below, graceMs }) => [signal, below, graceMs]),
+      [
+        ['memory.available', { units: 100 * mebibyte }, 0],
+        ['nodefs.available', { fraction: 0.1 }, 0],
+        ['memory.available', { units: 200 * mebibyte }, 90_000],
+      ],
+    );
+    const wrong = { 'eviction-hard': ['memory<1Mi', 'pid.available<x'], 'eviction-soft': ['pid.available<5'] };
+    t.throws(() => evictionSettings({ ...flags, ...wrong }), {
+      code: 'INVALID_OPTIONS',
+      message: /"memory" is not one of[^]*pid\.available<x[^]*pid\.available needs a period/,
+    });
+    t.end();
+  },
+);
 
-t.test('a node says at once that it is under pressure, and for a while that it still is', (t) => {
+t.test('a node pressure condition is set immediately, and cleared only after the transition period', (t) => {
   const pressure = new Pressure(evictionSettings(flags));
   const at = (seconds: number, available: number) => {
     const { conditions, due } = pressure.observe(memory(available), seconds * 1_000);
@@ -51,7 +57,7 @@ t.test('a node says at once that it is under pressure, and for a while that it s
   t.end();
 });
 
-t.test('an eviction frees more than the threshold asks for, if that is wanted', (t) => {
+t.test('eviction continues past the threshold until the amount of eviction-minimum-reclaim is free as well', (t) => {
   const pressure = new Pressure(evictionSettings(flags));
   const isDue = (available: number): boolean => {
     const disk = { available: available * mebibyte, capacity: 1_000 * mebibyte };
@@ -61,26 +67,29 @@ t.test('an eviction frees more than the threshold asks for, if that is wanted', 
   t.end();
 });
 
-t.test('who uses more than requested goes first, then the less important, then the greediest', (t) => {
-  const podOf = (name: string, request: string, priority = 0): Pod => ({
-    apiVersion: 'v1',
-    kind: 'Pod',
-    metadata: { name },
-    spec: { priority, containers: [{ name: 'main', resources: { requests: { memory: request } } }] },
-  });
-  const uses = [
-    { pod: podOf('modest', '1Gi'), used: 900 * mebibyte },
-    { pod: podOf('important', '0', 10), used: 800 * mebibyte },
-    { pod: podOf('small', '0'), used: 5 * mebibyte },
-    { pod: podOf('greedy', '10Mi'), used: 100 * mebibyte },
-  ];
-  const order = (resource: 'memory' | 'pids') => evictionOrder(uses, resource).map(({ pod }) => pod.metadata.name);
-  t.same(order('memory'), ['greedy', 'small', 'important', 'modest']);
-  t.same(order('pids'), ['modest', 'greedy', 'small', 'important'], 'nobody can request processes');
-  t.end();
-});
+t.test(
+  'evictionOrder ranks pods that exceed their request first, then by lowest priority, then by highest usage',
+  (t) => {
+    const podOf = (name: string, request: string, priority = 0): Pod => ({
+      apiVersion: 'v1',
+      kind: 'Pod',
+      metadata: { name },
+      spec: { priority, containers: [{ name: 'main', resources: { requests: { memory: request } } }] },
+    });
+    const uses = [
+      { pod: podOf('modest', '1Gi'), used: 900 * mebibyte },
+      { pod: podOf('important', '0', 10), used: 800 * mebibyte },
+      { pod: podOf('small', '0'), used: 5 * mebibyte },
+      { pod: podOf('greedy', '10Mi'), used: 100 * mebibyte },
+    ];
+    const order = (resource: 'memory' | 'pids') => evictionOrder(uses, resource).map(({ pod }) => pod.metadata.name);
+    t.same(order('memory'), ['greedy', 'small', 'important', 'modest']);
+    t.same(order('pids'), ['modest', 'greedy', 'small', 'important'], 'nobody can request processes');
+    t.end();
+  },
+);
 
-t.test('pods may request what is not reserved', (t) => {
+t.test("computeAllocatable subtracts reserved resources and hard eviction thresholds from the node's capacity", (t) => {
   const capacity = { cpu: '4', memory: '8Gi', pods: '110', 'ephemeral-storage': '100Gi' };
   const reserved = [parseReserved('kube-reserved', ['cpu=500m', 'memory=1Gi']), parseReserved('system-reserved', [])];
   const { thresholds } = evictionSettings(flags);

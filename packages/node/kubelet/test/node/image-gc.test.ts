@@ -1,7 +1,8 @@
+/** Tests `planRemoval`, which chooses the images that image garbage collection removes. */
 import t from 'tap';
 import { defaultImageGcLimits, planRemoval } from '@flotilla/kubelet';
 
-t.test('unused images go when the disk is full, those unused for longest first, and no more than it takes', (t) => {
+t.test('image GC removes the least recently used images when the disk is full, and no more than necessary', (t) => {
   const minute = 60_000;
   const image = (id: string, size: number, firstSeenMs: number, lastUsedMs: number) => ({
     id,

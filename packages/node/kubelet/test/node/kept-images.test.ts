@@ -1,4 +1,7 @@
-/** Image garbage collection on a real image store: what was built, loaded or shared stays while it has a tag. */
+/**
+ * Tests image garbage collection on a real image store. An image that was built, loaded or shared must be kept as long
+ * as it has a tag.
+ */
 import { join } from 'node:path';
 import t, { type Test } from 'tap';
 import { silentLogger, systemClock } from '@flotilla/base';
@@ -23,19 +26,19 @@ function openStore(t: Test) {
   return {
     library,
     tags: () => library.list().flatMap(({ repo_tags: tags }) => tags),
-    /** Loads an image whose content is its name. */
+    /** Loads an image into the store. Its only layer has one file, which contains the image's name. */
     async load(name: string): Promise<void> {
       const archive = join(directory, 'image.tar');
       await writeImageArchive(archive, [{ name, layers: [await packTar([{ name: 'name', text: name }])] }]);
       await library.load(archive);
     },
-    /** Serves the store, as the add-on `registry` does, and returns its host. */
+    /** Serves the image store as a registry, as the `registry` add-on does, and returns the registry's `host:port`. */
     async serve(): Promise<string> {
       const server = await startRegistryServer({ directory: library.store.directory, port: 0, clock: systemClock });
       t.teardown(() => server.close());
       return `localhost:${server.port}`;
     },
-    /** Collects as the kubelet does under disk pressure. */
+    /** Removes all unused images, as the kubelet does under disk pressure. */
     collect: (sharedImageIds?: () => Promise<readonly string[]>) =>
       createImageGc({
         runtime: noContainers as RuntimeService,
@@ -49,7 +52,7 @@ function openStore(t: Test) {
   };
 }
 
-/** Returns a store that has pulled one image, and that image's name and id. */
+/** Opens an image store and pulls one image into it. Returns the store together with that image's name and ID. */
 async function openStoreWithPull(t: Test) {
   const [registry, node] = [openStore(t), openStore(t)];
   const name = `${await registry.serve()}/pulled:1`;
@@ -57,25 +60,29 @@ async function openStoreWithPull(t: Test) {
   return { ...node, name, id: await node.library.pull(name, { signal }) };
 }
 
-void t.test('a pulled image is collected, and a loaded one is not', { skip }, async (t) => {
+void t.test('image GC removes a pulled image but keeps an image loaded from an archive', { skip }, async (t) => {
   const node = await openStoreWithPull(t);
   await node.load('loaded:1');
   await node.collect();
   t.same(node.tags(), ['docker.io/library/loaded:1']);
 });
 
-void t.test("a pulled image stays once it has a tag of the user's, until that tag is removed", { skip }, async (t) => {
-  const node = await openStoreWithPull(t);
-  await node.library.tag(node.name, 'mine:1');
-  await node.collect();
-  t.same(node.tags(), ['docker.io/library/mine:1', node.name]);
-  await node.library.removeTag('mine:1');
-  t.same(node.tags(), [node.name], 'removing one tag keeps the other');
-  await node.collect();
-  t.same(node.tags(), []);
-});
+void t.test(
+  'image GC keeps a pulled image that the user has tagged, until that tag is removed',
+  { skip },
+  async (t) => {
+    const node = await openStoreWithPull(t);
+    await node.library.tag(node.name, 'mine:1');
+    await node.collect();
+    t.same(node.tags(), ['docker.io/library/mine:1', node.name]);
+    await node.library.removeTag('mine:1');
+    t.same(node.tags(), [node.name], 'removing one tag keeps the other');
+    await node.collect();
+    t.same(node.tags(), []);
+  },
+);
 
-void t.test('an image stays after a pod has pulled it from the local registry', { skip }, async (t) => {
+void t.test('image GC keeps a loaded image even after it was pulled from the local registry', { skip }, async (t) => {
   const node = openStore(t);
   const name = `${await node.serve()}/app:latest`;
   await node.load(name);
@@ -84,27 +91,35 @@ void t.test('an image stays after a pod has pulled it from the local registry', 
   t.same(node.tags(), [name]);
 });
 
-void t.test('a shared image stays while the cluster lists it, or its list is unknown', { skip }, async (t) => {
-  const node = await openStoreWithPull(t);
-  await node.collect(() => Promise.resolve([node.id]));
-  await t.rejects(
-    node.collect(() => Promise.reject(new Error('no API server answers'))),
-    /no API server/,
-  );
-  t.same(node.tags(), [node.name]);
-  await node.collect(() => Promise.resolve([]));
-  t.same(node.tags(), []);
-});
+void t.test(
+  'image GC keeps a shared image while the cluster lists it, or while the list cannot be read',
+  { skip },
+  async (t) => {
+    const node = await openStoreWithPull(t);
+    await node.collect(() => Promise.resolve([node.id]));
+    await t.rejects(
+      node.collect(() => Promise.reject(new Error('no API server answers'))),
+      /no API server/,
+    );
+    t.same(node.tags(), [node.name]);
+    await node.collect(() => Promise.resolve([]));
+    t.same(node.tags(), []);
+  },
+);
 
-void t.test('the names that an earlier version wrote are told apart by their digest names', { skip }, async (t) => {
-  const node = openStore(t);
-  const [loaded, pulled, pushed] = ['example.com/loaded:1', 'example.com/pulled:1', 'localhost:5001/pushed:1'];
-  for (const name of [loaded, pulled, pushed]) await node.load(name);
-  for (const record of node.library.store.list()) {
-    const digestNames = record.name === loaded ? [] : [record.name.replace(/:1$/, `@${record.manifest}`)];
-    for (const name of [record.name, ...digestNames])
-      await node.library.store.name({ ...record, name, isPulled: undefined });
-  }
-  await node.collect();
-  t.same(node.tags().sort(), [loaded, pushed]);
-});
+void t.test(
+  'image GC recognizes pulled images by their digest names in records from an earlier release, which lack isPulled',
+  { skip },
+  async (t) => {
+    const node = openStore(t);
+    const [loaded, pulled, pushed] = ['example.com/loaded:1', 'example.com/pulled:1', 'localhost:5001/pushed:1'];
+    for (const name of [loaded, pulled, pushed]) await node.load(name);
+    for (const record of node.library.store.list()) {
+      const digestNames = record.name === loaded ? [] : [record.name.replace(/:1$/, `@${record.manifest}`)];
+      for (const name of [record.name, ...digestNames])
+        await node.library.store.name({ ...record, name, isPulled: undefined });
+    }
+    await node.collect();
+    t.same(node.tags().sort(), [loaded, pushed]);
+  },
+);

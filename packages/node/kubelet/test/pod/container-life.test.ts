@@ -1,4 +1,7 @@
-/** The containers of a pod on a kubelet: their order, variables, restarts, probes, hooks and ends. */
+/**
+ * Tests the lifecycle of a pod's containers on a kubelet: start order, environment variables, restarts, probes, hooks
+ * and termination.
+ */
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import t from 'tap';
@@ -8,24 +11,27 @@ import { until } from '@flotilla/runtime/test/support/runtime-bench';
 
 const linux = { skip: process.platform !== 'linux' && 'needs Linux' };
 
-t.test('a container that ends is restarted, at first at once, then with a back-off', async (t) => {
-  const bench = await openKubelet(t);
-  await bench.createPod('crash', { containers: [main(sh('echo "run"; exit 3'))] });
-  const pod = await bench.podUntil(
-    'crash',
-    ({ status }) => status?.containerStatuses?.[0]?.state?.waiting?.reason === 'CrashLoopBackOff',
-  );
-  t.match(pod.status, { phase: 'Running' });
-  t.match(pod.status?.containerStatuses?.[0], {
-    restartCount: 1,
-    ready: false,
-    state: { waiting: { message: /^back-off 10s restarting failed container=main pod=crash_default\(/ } },
-    lastState: { terminated: { exitCode: 3, reason: 'Error' } },
-  });
-  t.equal(await readContainerLog(bench, 'crash', '?previous=true'), 'run\n');
-});
+t.test(
+  'the kubelet restarts an exited container immediately the first time, and with a back-off after that',
+  async (t) => {
+    const bench = await openKubelet(t);
+    await bench.createPod('crash', { containers: [main(sh('echo "run"; exit 3'))] });
+    const pod = await bench.podUntil(
+      'crash',
+      ({ status }) => status?.containerStatuses?.[0]?.state?.waiting?.reason === 'CrashLoopBackOff',
+    );
+    t.match(pod.status, { phase: 'Running' });
+    t.match(pod.status?.containerStatuses?.[0], {
+      restartCount: 1,
+      ready: false,
+      state: { waiting: { message: /^back-off 10s restarting failed container=main pod=crash_default\(/ } },
+      lastState: { terminated: { exitCode: 3, reason: 'Error' } },
+    });
+    t.equal(await readContainerLog(bench, 'crash', '?previous=true'), 'run\n');
+  },
+);
 
-t.test('a killed process of a pod is replaced', linux, async (t) => {
+t.test('the kubelet restarts a container whose process was killed', linux, async (t) => {
   const bench = await openKubelet(t);
   await bench.createPod('web', { containers: [main(sh('echo $$$$; exec sleep 3600'))] });
   await bench.podUntil('web', isReady);
@@ -38,7 +44,7 @@ t.test('a killed process of a pod is replaced', linux, async (t) => {
   t.match(pod.status?.containerStatuses?.[0]?.lastState, { terminated: { exitCode: 137 } });
 });
 
-t.test('restart policies decide how a pod ends', async (t) => {
+t.test("a pod that is not restarted ends as Succeeded or Failed, according to its container's exit code", async (t) => {
   const bench = await openKubelet(t);
   await bench.createPod('good', { restartPolicy: 'OnFailure', containers: [main(sh('exit 0'))] });
   await bench.createPod('bad', { restartPolicy: 'Never', containers: [main(sh('exit 4'))] });
@@ -51,7 +57,7 @@ t.test('restart policies decide how a pod ends', async (t) => {
   await bench.podGone('good');
 });
 
-t.test('init containers run one after the other before the rest', async (t) => {
+t.test('init containers run sequentially before the regular containers', async (t) => {
   const bench = await openKubelet(t);
   const write = (word: string) => sh(`echo ${word} >> shared/order`);
   const volumeMounts = [{ name: 'shared', mountPath: '/shared' }];
@@ -72,7 +78,7 @@ t.test('init containers run one after the other before the rest', async (t) => {
   );
 });
 
-t.test('a failed init container ends a pod that is not restarted', async (t) => {
+t.test('a failed init container fails a pod whose restartPolicy is Never', async (t) => {
   const bench = await openKubelet(t);
   await bench.createPod('fails', {
     restartPolicy: 'Never',
@@ -83,40 +89,43 @@ t.test('a failed init container ends a pod that is not restarted', async (t) => 
   t.match(pod.status?.containerStatuses, [{ state: { waiting: { reason: 'PodInitializing' } } }]);
 });
 
-t.test('variables come from the pod, ConfigMaps and Secrets, and expand in arguments', async (t) => {
-  const bench = await openKubelet(t);
-  const metadata = { name: 'config', namespace: 'default' };
-  await bench.client
-    .resource(configMaps)
-    .create({ apiVersion: 'v1', kind: 'ConfigMap', metadata, data: { colour: 'blue' } });
-  const data = { word: Buffer.from('open sesame').toString('base64') };
-  await bench.client.resource(secrets).create({ apiVersion: 'v1', kind: 'Secret', metadata, data, type: 'Opaque' });
-  await bench.createPod('env', {
-    restartPolicy: 'Never',
-    volumes: [{ name: 'files', secret: { secretName: 'config', defaultMode: 0o400 } }],
-    containers: [
-      main(sh('echo "$0|$FROM_word|$NODE|$LABEL|$IP|$POD_IP|$(cat secrets/word)"'), {
-        args: ['$(COLOUR)-$$(COLOUR)-$(UNKNOWN)'],
-        envFrom: [{ prefix: 'FROM_', secretRef: { name: 'config' } }],
-        env: [
-          { name: 'COLOUR', valueFrom: { configMapKeyRef: { name: 'config', key: 'colour' } } },
-          { name: 'NODE', valueFrom: { fieldRef: { fieldPath: 'spec.nodeName' } } },
-          { name: 'LABEL', valueFrom: { fieldRef: { fieldPath: "metadata.labels['app']" } } },
-          { name: 'IP', valueFrom: { fieldRef: { fieldPath: 'status.podIP' } } },
-        ],
-        volumeMounts: [{ name: 'files', mountPath: '/secrets' }],
-      }),
-    ],
-  });
-  const pod = await bench.podUntil('env', ({ status }) => status?.phase === 'Succeeded');
-  const ip = pod.status?.podIP;
-  t.equal(
-    await readContainerLog(bench, 'env'),
-    `blue-$(COLOUR)-$(UNKNOWN)|open sesame|node-1|env|${ip}|${ip}|open sesame\n`,
-  );
-});
+t.test(
+  'environment variables come from pod fields, ConfigMaps and Secrets, and are expanded in container arguments',
+  async (t) => {
+    const bench = await openKubelet(t);
+    const metadata = { name: 'config', namespace: 'default' };
+    await bench.client
+      .resource(configMaps)
+      .create({ apiVersion: 'v1', kind: 'ConfigMap', metadata, data: { colour: 'blue' } });
+    const data = { word: Buffer.from('open sesame').toString('base64') };
+    await bench.client.resource(secrets).create({ apiVersion: 'v1', kind: 'Secret', metadata, data, type: 'Opaque' });
+    await bench.createPod('env', {
+      restartPolicy: 'Never',
+      volumes: [{ name: 'files', secret: { secretName: 'config', defaultMode: 0o400 } }],
+      containers: [
+        main(sh('echo "$0|$FROM_word|$NODE|$LABEL|$IP|$POD_IP|$(cat secrets/word)"'), {
+          args: ['$(COLOUR)-$$(COLOUR)-$(UNKNOWN)'],
+          envFrom: [{ prefix: 'FROM_', secretRef: { name: 'config' } }],
+          env: [
+            { name: 'COLOUR', valueFrom: { configMapKeyRef: { name: 'config', key: 'colour' } } },
+            { name: 'NODE', valueFrom: { fieldRef: { fieldPath: 'spec.nodeName' } } },
+            { name: 'LABEL', valueFrom: { fieldRef: { fieldPath: "metadata.labels['app']" } } },
+            { name: 'IP', valueFrom: { fieldRef: { fieldPath: 'status.podIP' } } },
+          ],
+          volumeMounts: [{ name: 'files', mountPath: '/secrets' }],
+        }),
+      ],
+    });
+    const pod = await bench.podUntil('env', ({ status }) => status?.phase === 'Succeeded');
+    const ip = pod.status?.podIP;
+    t.equal(
+      await readContainerLog(bench, 'env'),
+      `blue-$(COLOUR)-$(UNKNOWN)|open sesame|node-1|env|${ip}|${ip}|open sesame\n`,
+    );
+  },
+);
 
-t.test('a container that cannot be made waits with the reason', async (t) => {
+t.test('a container that cannot be created waits with the reason in its status', async (t) => {
   const bench = await openKubelet(t);
   await bench.createPod('waits', {
     containers: [main(sh('sleep 3600'), { envFrom: [{ configMapRef: { name: 'later' } }] })],
@@ -136,65 +145,74 @@ t.test('a container that cannot be made waits with the reason', async (t) => {
   t.equal(pod.status?.phase, 'Pending');
 });
 
-t.test('probes hold back, make ready and restart', async (t) => {
-  const bench = await openKubelet(t);
-  const gate = join(bench.directory, 'gate');
-  await bench.createPod('probed', {
-    containers: [
-      main(sh('sleep 3600'), {
-        startupProbe: { exec: { command: sh('true') }, periodSeconds: 1 },
-        readinessProbe: { exec: { command: ['test', '-e', '$(GATE)'] }, periodSeconds: 1, failureThreshold: 1 },
-        env: [{ name: 'GATE', value: gate }],
-      }),
-    ],
-  });
-  const started = await bench.podUntil('probed', ({ status }) => status?.containerStatuses?.[0]?.started);
-  t.notOk(isReady(started));
-  t.match(
-    started.status?.conditions?.find(({ type }) => type === 'Ready'),
-    { reason: 'ContainersNotReady' },
-  );
-  writeFileSync(gate, '');
-  await bench.podUntil('probed', isReady);
+t.test(
+  "startup and readiness probes gate a pod's readiness, and a failed liveness probe restarts the container",
+  async (t) => {
+    const bench = await openKubelet(t);
+    const gate = join(bench.directory, 'gate');
+    await bench.createPod('probed', {
+      containers: [
+        main(sh('sleep 3600'), {
+          startupProbe: { exec: { command: sh('true') }, periodSeconds: 1 },
+          readinessProbe: { exec: { command: ['test', '-e', '$(GATE)'] }, periodSeconds: 1, failureThreshold: 1 },
+          env: [{ name: 'GATE', value: gate }],
+        }),
+      ],
+    });
+    const started = await bench.podUntil('probed', ({ status }) => status?.containerStatuses?.[0]?.started);
+    t.notOk(isReady(started));
+    t.match(
+      started.status?.conditions?.find(({ type }) => type === 'Ready'),
+      { reason: 'ContainersNotReady' },
+    );
+    writeFileSync(gate, '');
+    await bench.podUntil('probed', isReady);
 
-  const port = 40_000 + (process.pid % 20_000);
-  const program = `const up = Date.now(); require('http').createServer((q, r) => { r.statusCode = q.url === '/ok' ? 204 : 500; r.end() }).listen(${port})`;
-  await bench.createPod('http', {
-    terminationGracePeriodSeconds: 1,
-    containers: [
-      main(['node', '-e', program], {
-        ports: [{ name: 'web', containerPort: port }],
-        startupProbe: { httpGet: { path: '/ok', port }, periodSeconds: 1, failureThreshold: 1000 },
-        readinessProbe: { httpGet: { path: '/ok', port: 'web' } },
-        livenessProbe: {
-          httpGet: { path: '/broken', port },
-          periodSeconds: 1,
-          failureThreshold: 2,
-          initialDelaySeconds: 1,
-        },
-      }),
-    ],
-  });
-  await bench.podUntil('http', isReady);
-  await bench.podUntil('http', ({ status }) => (status?.containerStatuses?.[0]?.restartCount ?? 0) >= 1);
-});
+    const port = 40_000 + (process.pid % 20_000);
+    const program = `const up = Date.now(); require('http').createServer((q, r) => { r.statusCode = q.url === '/ok' ? 204 : 500; r.end() }).listen(${port})`;
+    await bench.createPod('http', {
+      terminationGracePeriodSeconds: 1,
+      containers: [
+        main(['node', '-e', program], {
+          ports: [{ name: 'web', containerPort: port }],
+          startupProbe: { httpGet: { path: '/ok', port }, periodSeconds: 1, failureThreshold: 1000 },
+          readinessProbe: { httpGet: { path: '/ok', port: 'web' } },
+          livenessProbe: {
+            httpGet: { path: '/broken', port },
+            periodSeconds: 1,
+            failureThreshold: 2,
+            initialDelaySeconds: 1,
+          },
+        }),
+      ],
+    });
+    await bench.podUntil('http', isReady);
+    await bench.podUntil('http', ({ status }) => (status?.containerStatuses?.[0]?.restartCount ?? 0) >= 1);
+  },
+);
 
-t.test('deletion asks first, and a shorter grace shortens a longer one', async (t) => {
-  const bench = await openKubelet(t);
-  await bench.createPod('polite', {
-    containers: [main(sh('trap "exit 0" TERM; echo up; while :; do sleep 0.05; done'))],
-  });
-  await bench.createPod('stubborn', { containers: [main(sh('trap "" TERM; echo up; while :; do sleep 0.05; done'))] });
-  for (const name of ['polite', 'stubborn']) await until(async () => (await readContainerLog(bench, name)) === 'up\n');
-  await bench.deletePod('polite', 3600);
-  await bench.podGone('polite');
-  await bench.deletePod('stubborn', 3600);
-  await bench.podUntil('stubborn', ({ metadata }) => metadata.deletionTimestamp !== undefined);
-  await bench.deletePod('stubborn', 1);
-  await t.resolves(bench.podGone('stubborn'), 'both are gone long before their first grace period ends');
-});
+t.test(
+  'pod deletion sends SIGTERM first, and a second deletion with a shorter grace period shortens the wait',
+  async (t) => {
+    const bench = await openKubelet(t);
+    await bench.createPod('polite', {
+      containers: [main(sh('trap "exit 0" TERM; echo up; while :; do sleep 0.05; done'))],
+    });
+    await bench.createPod('stubborn', {
+      containers: [main(sh('trap "" TERM; echo up; while :; do sleep 0.05; done'))],
+    });
+    for (const name of ['polite', 'stubborn'])
+      await until(async () => (await readContainerLog(bench, name)) === 'up\n');
+    await bench.deletePod('polite', 3600);
+    await bench.podGone('polite');
+    await bench.deletePod('stubborn', 3600);
+    await bench.podUntil('stubborn', ({ metadata }) => metadata.deletionTimestamp !== undefined);
+    await bench.deletePod('stubborn', 1);
+    await t.resolves(bench.podGone('stubborn'), 'both are gone long before their first grace period ends');
+  },
+);
 
-t.test('lifecycle hooks run after the start and before the end', async (t) => {
+t.test('the postStart hook runs after a container starts, and the preStop hook before it stops', async (t) => {
   const bench = await openKubelet(t);
   const mark = (name: string): string => join(bench.directory, name);
   await bench.createPod('hooks', {
@@ -215,7 +233,7 @@ t.test('lifecycle hooks run after the start and before the end', async (t) => {
   t.ok(existsSync(mark('before-stop')));
 });
 
-t.test('the address of a pod is in its status while a hook of its start still runs', async (t) => {
+t.test('the pod IP appears in the status while a postStart hook is still running', async (t) => {
   const bench = await openKubelet(t);
   const seen = join(bench.directory, 'seen');
   const postStart = { exec: { command: sh(`until [ -e ${seen} ]; do sleep 0.05; done`) } };
@@ -225,51 +243,57 @@ t.test('the address of a pod is in its status while a hook of its start still ru
   await bench.podUntil('early', isReady);
 });
 
-t.test('a container that failed its liveness probe is stopped as any other: hook, grace, event', async (t) => {
-  const bench = await openKubelet(t);
-  const ran = join(bench.directory, 'prestop-ran');
-  await bench.createPod('unwell', {
-    terminationGracePeriodSeconds: 3600,
-    containers: [
-      main(sh(`trap "" TERM; touch ${ran}-trapped; while :; do sleep 0.05; done`), {
-        lifecycle: { preStop: { exec: { command: sh(`echo ran >> ${ran}`) } } },
-        livenessProbe: {
-          exec: { command: sh(`test ! -e ${ran}-trapped`) },
-          periodSeconds: 1,
-          failureThreshold: 1,
-          // The hook must start its shell within this time.
-          terminationGracePeriodSeconds: 6,
-        },
-      }),
-    ],
-  });
-  const restarts = (pod: Pod): number => pod.status?.containerStatuses?.[0]?.restartCount ?? 0;
-  const pod = await bench.podUntil('unwell', (one) => restarts(one) === 1);
-  t.match(pod.status?.containerStatuses?.[0]?.lastState, { terminated: { exitCode: 137 } });
-  t.match(readFileSync(ran, 'utf8'), /^ran\n/, 'the hook of the first container ran');
-  const { items } = await bench.client.resource(events).list({ namespace: 'default' });
-  t.ok(items.some(({ message }) => message === 'Container main failed liveness probe, will be restarted'));
-});
+t.test(
+  "a container that fails its liveness probe is stopped with its preStop hook, the probe's grace period and an Event",
+  async (t) => {
+    const bench = await openKubelet(t);
+    const ran = join(bench.directory, 'prestop-ran');
+    await bench.createPod('unwell', {
+      terminationGracePeriodSeconds: 3600,
+      containers: [
+        main(sh(`trap "" TERM; touch ${ran}-trapped; while :; do sleep 0.05; done`), {
+          lifecycle: { preStop: { exec: { command: sh(`echo ran >> ${ran}`) } } },
+          livenessProbe: {
+            exec: { command: sh(`test ! -e ${ran}-trapped`) },
+            periodSeconds: 1,
+            failureThreshold: 1,
+            // This grace period must be long enough for the preStop hook to start its shell.
+            terminationGracePeriodSeconds: 6,
+          },
+        }),
+      ],
+    });
+    const restarts = (pod: Pod): number => pod.status?.containerStatuses?.[0]?.restartCount ?? 0;
+    const pod = await bench.podUntil('unwell', (one) => restarts(one) === 1);
+    t.match(pod.status?.containerStatuses?.[0]?.lastState, { terminated: { exitCode: 137 } });
+    t.match(readFileSync(ran, 'utf8'), /^ran\n/, 'the hook of the first container ran');
+    const { items } = await bench.client.resource(events).list({ namespace: 'default' });
+    t.ok(items.some(({ message }) => message === 'Container main failed liveness probe, will be restarted'));
+  },
+);
 
-t.test('a container that is stopped for two reasons is stopped once, by the earlier end', async (t) => {
-  const bench = await openKubelet(t);
-  const ran = join(bench.directory, 'prestop-ran');
-  await bench.createPod('twice', {
-    terminationGracePeriodSeconds: 3600,
-    containers: [
-      main(sh('exec sleep 3600'), {
-        lifecycle: { preStop: { exec: { command: sh(`echo ran >> ${ran}; sleep 3600`) } } },
-        livenessProbe: { exec: { command: ['false'] }, periodSeconds: 1, failureThreshold: 1 },
-      }),
-    ],
-  });
-  await until(() => existsSync(ran) && readFileSync(ran, 'utf8') !== '');
-  await bench.deletePod('twice', 1);
-  await bench.podGone('twice');
-  t.equal(readFileSync(ran, 'utf8'), 'ran\n');
-});
+t.test(
+  'a container that fails its liveness probe and is then deleted runs preStop once and stops at the earlier deadline',
+  async (t) => {
+    const bench = await openKubelet(t);
+    const ran = join(bench.directory, 'prestop-ran');
+    await bench.createPod('twice', {
+      terminationGracePeriodSeconds: 3600,
+      containers: [
+        main(sh('exec sleep 3600'), {
+          lifecycle: { preStop: { exec: { command: sh(`echo ran >> ${ran}; sleep 3600`) } } },
+          livenessProbe: { exec: { command: ['false'] }, periodSeconds: 1, failureThreshold: 1 },
+        }),
+      ],
+    });
+    await until(() => existsSync(ran) && readFileSync(ran, 'utf8') !== '');
+    await bench.deletePod('twice', 1);
+    await bench.podGone('twice');
+    t.equal(readFileSync(ran, 'utf8'), 'ran\n');
+  },
+);
 
-t.test('the last phase of a pod stays, whatever happens to its containers later', async (t) => {
+t.test("the kubelet keeps a pod's terminal phase and reason when its containers terminate later", async (t) => {
   const bench = await openKubelet(t);
   await bench.createPod('evicted', { containers: [main(sh('exec sleep 3600'))] });
   await bench.podUntil('evicted', isReady);

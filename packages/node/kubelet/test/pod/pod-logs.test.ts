@@ -1,3 +1,7 @@
+/**
+ * Tests the kubelet's pod log directories and their symlinks, and how hostPath volumes are redirected to the node's own
+ * directories.
+ */
 import { appendFileSync, existsSync, mkdtempSync, readFileSync, readdirSync, rmSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import t, { type Test } from 'tap';
@@ -33,17 +37,21 @@ async function checkUpgrade(t: Test, directory: string): Promise<void> {
   );
 }
 
-t.test('the log of a container that an earlier release started has both paths', (t) =>
+t.test('the log of a container that an earlier release started is reachable at both the old and the new path', (t) =>
   checkUpgrade(t, directoryWith(t)),
 );
 
-t.test('it also has both paths if it is on another file system', onLinux, (t) => {
-  const directory = mkdtempSync('/dev/shm/flotilla-test-');
-  t.teardown(() => rmSync(directory, { recursive: true }));
-  return checkUpgrade(t, directory);
-});
+t.test(
+  'the log of a container from an earlier release is reachable at both paths even across file systems',
+  onLinux,
+  (t) => {
+    const directory = mkdtempSync('/dev/shm/flotilla-test-');
+    t.teardown(() => rmSync(directory, { recursive: true }));
+    return checkUpgrade(t, directory);
+  },
+);
 
-t.test("a link goes with its container or its pod, and other programs' files stay", async (t) => {
+t.test('a log symlink is removed with its container or pod, and the files of other programs are kept', async (t) => {
   const directory = directoryWith(t, {
     'pods/shop_web_u1/main/0.log': '',
     'pods/shop_db_u2/main/0.log': '',
@@ -64,19 +72,22 @@ t.test("a link goes with its container or its pod, and other programs' files sta
   t.equal(readdirSync(join(directory, 'containers')).at(-1)?.length, 255, 'a long name is cut');
 });
 
-t.test("a hostPath leads to the node's own logs and sockets, and otherwise to the machine", async (t) => {
-  const cases = {
-    '/var/log/': '/n/log',
-    '/var/log/pods': '/n/log/pods',
-    '/var/log/containers/a.log': '/n/log/containers/a.log',
-    '/var/lib/docker/containers': '/n/log/docker',
-    '/var/lib/kubelet/device-plugins/': '/n/plugins',
-    '/var/log/journal': '/var/log/journal',
-    '/var/log/pods-old': '/var/log/pods-old',
-    '/var': '/var',
-  };
-  for (const [path, located] of Object.entries(cases)) {
-    t.equal(locateHostPath(path, { log: '/n/log', devicePlugins: '/n/plugins' }), located);
-    t.equal(locateHostPath(path, usualDirectories), path.replace(/\/$/, ''));
-  }
-});
+t.test(
+  "locateHostPath redirects log and device plugin paths to the node's own directories, and leaves other paths unchanged",
+  async (t) => {
+    const cases = {
+      '/var/log/': '/n/log',
+      '/var/log/pods': '/n/log/pods',
+      '/var/log/containers/a.log': '/n/log/containers/a.log',
+      '/var/lib/docker/containers': '/n/log/docker',
+      '/var/lib/kubelet/device-plugins/': '/n/plugins',
+      '/var/log/journal': '/var/log/journal',
+      '/var/log/pods-old': '/var/log/pods-old',
+      '/var': '/var',
+    };
+    for (const [path, located] of Object.entries(cases)) {
+      t.equal(locateHostPath(path, { log: '/n/log', devicePlugins: '/n/plugins' }), located);
+      t.equal(locateHostPath(path, usualDirectories), path.replace(/\/$/, ''));
+    }
+  },
+);

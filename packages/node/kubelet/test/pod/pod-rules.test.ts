@@ -1,3 +1,6 @@
+/**
+ * Tests the pure functions that manage a pod: `planPod`, the restart back-off, `computePodPhase` and `expandVariables`.
+ */
 import t from 'tap';
 import type { Container, ContainerStatus, Pod, PodSpec } from '@flotilla/api';
 import {
@@ -51,14 +54,14 @@ function plan(of: Pod, seen: PodView, more: { started?: boolean; failure?: 'Live
 const started = ({ starts }: PodPlan): string[] =>
   starts.map(({ container: { name }, attempt }) => `${name} ${attempt}`);
 
-t.test('a new pod gets a sandbox and its containers', (t) => {
+t.test('planPod creates a sandbox and starts the containers of a new pod', (t) => {
   const first = plan(pod(), { sandboxes: [], containers: [] });
   t.equal(first.newSandbox, 0);
   t.same(started(first), ['main 0']);
   t.end();
 });
 
-t.test('a running pod needs nothing', (t) => {
+t.test('planPod plans no action for a pod whose containers are running', (t) => {
   const { newSandbox, starts, stops, finished } = plan(pod(), view(container('main')));
   t.strictSame(
     { newSandbox, starts, stops, finished },
@@ -67,7 +70,7 @@ t.test('a running pod needs nothing', (t) => {
   t.end();
 });
 
-t.test('restart policies', (t) => {
+t.test('planPod restarts an exited container or finishes the pod according to restartPolicy and the exit code', (t) => {
   const cases: readonly (readonly [string, number, string])[] = [
     ['Always', 0, 'restart'],
     ['Always', 1, 'restart'],
@@ -84,7 +87,7 @@ t.test('restart policies', (t) => {
   t.end();
 });
 
-t.test('a container has its own policy and rules, which count more than those of the pod', (t) => {
+t.test("a container's own restartPolicy and restartPolicyRules override the pod's restartPolicy", (t) => {
   const rules = [{ action: 'Restart', exitCodes: { operator: 'In', values: [42] } }];
   const own = { name: 'main', image: 'none', restartPolicy: 'Never', restartPolicyRules: rules };
   const stubborn = pod({ containers: [own] } as Partial<PodSpec>);
@@ -102,7 +105,7 @@ t.test('a container has its own policy and rules, which count more than those of
   t.end();
 });
 
-t.test('a container that is added to a running pod starts once, beside the one that it looks into', (t) => {
+t.test('planPod starts an ephemeral container once, and only when its target container is running', (t) => {
   const added = { name: 'debugger', image: 'tools', targetContainerName: 'main' };
   const looked = pod({ ephemeralContainers: [added] } as Partial<PodSpec>);
   t.same(started(plan(looked, { sandboxes: [], containers: [] })), ['main 0']);
@@ -112,13 +115,13 @@ t.test('a container that is added to a running pod starts once, beside the one t
   t.end();
 });
 
-t.test('a container of another image than the pod wants is replaced', (t) => {
+t.test('planPod replaces a container whose image differs from the pod spec', (t) => {
   const old = container('main', { createdFrom: { image: 'older', resources: {} } });
   t.match(plan(pod(), view(old)).stops, [{ view: old, why: 'Image' }]);
   t.end();
 });
 
-t.test('init containers come one by one, and again in a new sandbox', (t) => {
+t.test('planPod runs init containers one at a time, and runs them again in a new sandbox', (t) => {
   const initContainers = ['one', 'two'].map((name): Container => ({ name, image: 'none' }));
   const of = pod({ initContainers });
   t.same(started(plan(of, view())), ['one 0']);
@@ -134,24 +137,27 @@ t.test('init containers come one by one, and again in a new sandbox', (t) => {
   t.end();
 });
 
-t.test('sidecars start first, hold back until they have started, and do not keep a pod alive', (t) => {
-  const initContainers: Container[] = [{ name: 'side', image: 'none', restartPolicy: 'Always' }];
-  const of = pod({ initContainers, restartPolicy: 'Never' });
-  t.same(started(plan(of, view())), ['side 0']);
-  t.same(started(plan(of, view(container('side')), { started: false })), []);
-  t.same(started(plan(of, view(container('side')))), ['main 0']);
-  t.same(started(plan(of, view(container('side', exited(0)), container('main')))), ['side 1']);
-  t.equal(plan(of, view(container('side'), container('main', exited(0)))).finished, true);
-  t.end();
-});
+t.test(
+  'planPod starts regular containers only after sidecars have started, and finishes a pod although a sidecar still runs',
+  (t) => {
+    const initContainers: Container[] = [{ name: 'side', image: 'none', restartPolicy: 'Always' }];
+    const of = pod({ initContainers, restartPolicy: 'Never' });
+    t.same(started(plan(of, view())), ['side 0']);
+    t.same(started(plan(of, view(container('side')), { started: false })), []);
+    t.same(started(plan(of, view(container('side')))), ['main 0']);
+    t.same(started(plan(of, view(container('side', exited(0)), container('main')))), ['side 1']);
+    t.equal(plan(of, view(container('side'), container('main', exited(0)))).finished, true);
+    t.end();
+  },
+);
 
-t.test('an unhealthy container is stopped', (t) => {
+t.test('planPod stops a container that failed its liveness probe', (t) => {
   const result = plan(pod(), view(container('main')), { failure: 'Liveness' });
   t.match(result.stops, [{ view: { id: 'main-0' }, why: 'Liveness' }]);
   t.end();
 });
 
-t.test('restarts go on counting after what the API server knows', (t) => {
+t.test("planPod continues from the restart count in the pod's status if the runtime has lost the container", (t) => {
   const status: ContainerStatus = {
     name: 'main',
     image: 'none',
@@ -165,7 +171,7 @@ t.test('restarts go on counting after what the API server knows', (t) => {
   t.end();
 });
 
-t.test('restarts wait 0, 10, 20, 40 … 300 s after the end, and anew after ten good minutes', (t) => {
+t.test('the restart back-off is 0, 10, 20, 40 … 300 s after an exit, and resets after ten minutes without one', (t) => {
   const backoff = createRestartBackoff();
   let now = 0;
   const waits: number[] = [];
@@ -184,7 +190,7 @@ t.test('restarts wait 0, 10, 20, 40 … 300 s after the end, and anew after ten 
   t.end();
 });
 
-t.test('phases', (t) => {
+t.test('computePodPhase derives the phase from the container states and the restartPolicy', (t) => {
   const status = (state: ContainerStatus['state'], lastState: ContainerStatus['lastState'] = {}): ContainerStatus => ({
     name: 'main',
     image: '',
@@ -219,7 +225,7 @@ t.test('phases', (t) => {
   t.end();
 });
 
-t.test('references to variables expand as in Kubernetes', (t) => {
+t.test('expandVariables expands $(VAR) references as Kubernetes does', (t) => {
   const variables = new Map([
     ['A', '1'],
     ['B', '$(A)'],
@@ -239,7 +245,7 @@ t.test('references to variables expand as in Kubernetes', (t) => {
   t.end();
 });
 
-t.test('references that are never closed expand in linear time', (t) => {
+t.test('expandVariables takes linear time on a string with many unclosed references', (t) => {
   const unclosed = '$('.repeat(1_000_000);
   t.ok(expandVariables(`$(A)${unclosed}$$`, new Map([['A', 'a']])) === `a${unclosed}$`);
   t.end();

@@ -1,4 +1,4 @@
-/** Changes of a pod that runs: added containers, new sizes and new images. */
+/** Tests changes to a running pod: ephemeral containers, in-place resizes and image updates. */
 import t from 'tap';
 import { pods, type Pod } from '@flotilla/api';
 import { isReady, main, openKubelet, sh, type KubeletBench } from '../support/kubelet-bench.ts';
@@ -12,26 +12,29 @@ function patch(bench: KubeletBench, spec: object, subresource?: string): Promise
 
 const forever = sh('exec sleep 3600');
 
-t.test('a container that is added runs beside the others, and is neither restarted nor counted', async (t) => {
-  const bench = await openKubelet(t);
-  await bench.createPod('web', { containers: [main(forever)] });
-  await bench.podUntil('web', isReady);
-  const added = { name: 'debugger', image: 'none', command: sh('echo looked; exit 3'), targetContainerName: 'main' };
-  await patch(bench, { ephemeralContainers: [added] }, 'ephemeralcontainers');
-  const pod = await bench.podUntil('web', ({ status }) =>
-    status?.ephemeralContainerStatuses?.some(({ state }) => state?.terminated !== undefined),
-  );
-  t.match(pod.status?.ephemeralContainerStatuses, [
-    { name: 'debugger', restartCount: 0, state: { terminated: { exitCode: 3 } } },
-  ]);
-  t.ok(isReady(pod));
-  t.equal((await bench.get('/containerLogs/default/web/debugger')).text, 'looked\n');
-  const gone = patch(bench, { ephemeralContainers: [{ name: 'debugger', $patch: 'delete' }] }, 'ephemeralcontainers');
-  await t.rejects(gone, /may not be removed/);
-});
+t.test(
+  "an ephemeral container runs in a running pod, is not restarted, and does not affect the pod's readiness",
+  async (t) => {
+    const bench = await openKubelet(t);
+    await bench.createPod('web', { containers: [main(forever)] });
+    await bench.podUntil('web', isReady);
+    const added = { name: 'debugger', image: 'none', command: sh('echo looked; exit 3'), targetContainerName: 'main' };
+    await patch(bench, { ephemeralContainers: [added] }, 'ephemeralcontainers');
+    const pod = await bench.podUntil('web', ({ status }) =>
+      status?.ephemeralContainerStatuses?.some(({ state }) => state?.terminated !== undefined),
+    );
+    t.match(pod.status?.ephemeralContainerStatuses, [
+      { name: 'debugger', restartCount: 0, state: { terminated: { exitCode: 3 } } },
+    ]);
+    t.ok(isReady(pod));
+    t.equal((await bench.get('/containerLogs/default/web/debugger')).text, 'looked\n');
+    const gone = patch(bench, { ephemeralContainers: [{ name: 'debugger', $patch: 'delete' }] }, 'ephemeralcontainers');
+    await t.rejects(gone, /may not be removed/);
+  },
+);
 
 t.test(
-  'a pod is resized while it runs, restarted where it wants that, and waits for what its node lacks',
+  'a running pod is resized in place, restarts if its resizePolicy says so, and reports a resize that is infeasible',
   async (t) => {
     const bench = await openKubelet(t);
     const resources = { requests: { memory: '10Mi', cpu: '1m' }, limits: { memory: '500Mi' } };
@@ -66,7 +69,7 @@ t.test(
   },
 );
 
-t.test('a container is made anew from another image', async (t) => {
+t.test('the kubelet recreates a container when its image is changed', async (t) => {
   const bench = await openKubelet(t, { imageFallback: true });
   await bench.createPod('web', { terminationGracePeriodSeconds: 0, containers: [main(forever, { image: 'one' })] });
   await bench.podUntil('web', isReady);

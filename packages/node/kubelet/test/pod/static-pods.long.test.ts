@@ -1,3 +1,4 @@
+/** Tests static pods, which the kubelet reads from manifest files, and their mirror pods in the API server. */
 import { mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import t from 'tap';
@@ -14,13 +15,16 @@ spec:
   containers: [{ name: main, image: none, command: [sh, -c, 'echo ${text}; exec sleep 3600'] }]
 `;
 
-/** The mirror, once its pod is ready and has written this. @param before the mirror that it takes the place of */
+/**
+ * Waits until the static pod has logged `text` and its mirror pod is ready, and returns the mirror pod.
+ * @param before the previous mirror pod, which must have been replaced
+ */
 async function mirrorThatSays(bench: KubeletBench, text: string, before?: Pod): Promise<Pod> {
   await until(async () => (await bench.get('/containerLogs/default/core-node-1/main')).text === `${text}\n`);
   return bench.podUntil('core-node-1', (pod) => pod.metadata.uid !== before?.metadata.uid && isReady(pod));
 }
 
-t.test('a static pod follows its file, and the API server has a mirror of it', async (t) => {
+t.test('a static pod follows changes to its manifest file, and has a mirror pod in the API server', async (t) => {
   const bench = await openKubelet(t, { stopPodsOnClose: false });
   await bench.kubelet.close();
   const staticPodPath = join(bench.directory, 'manifests');
@@ -54,7 +58,7 @@ t.test('a static pod follows its file, and the API server has a mirror of it', a
   );
 });
 
-t.test('static pods need no API server', async (t) => {
+t.test('the kubelet starts static pods while the API server is unreachable', async (t) => {
   const bench = await openKubelet(t, { stopPodsOnClose: false });
   await bench.kubelet.close();
   const staticPodPath = join(bench.directory, 'manifests');

@@ -1,10 +1,11 @@
+/** Tests the status manager, which writes pod statuses to the API server. */
 import { type Pod, pods } from '@flotilla/api';
 import { createMemoryServer } from '@flotilla/api-client';
 import { createTaskGroup, silentLogger, systemClock, systemRandomness } from '@flotilla/base';
 import t from 'tap';
 import { createStatusManager } from '../../dist/status/status-manager.js';
 
-t.test('a pod keeps its first start time, also when a later status was made without knowing it', async (t) => {
+t.test("the status manager keeps a pod's first startTime when a later status has a different one", async (t) => {
   const client = createMemoryServer({ clock: systemClock, randomness: systemRandomness }).client();
   const pod: Pod = await client.resource(pods).create({
     apiVersion: 'v1',

@@ -1,9 +1,10 @@
+/** Tests which sysctls a pod may set, and the validation of the kubelet's sysctl allowlist. */
 import t from 'tap';
 import type { Pod } from '@flotilla/api';
 import { allowedSysctlsProblem, findForbiddenSysctl } from '../../dist/pod/sysctls.js';
 
 t.test(
-  'a pod may set the safe and the allowed sysctls, unless it shares their namespace with the machine',
+  "a pod may set safe and allowlisted sysctls, unless it shares the sysctl's namespace with the host",
   async (t) => {
     const cases: readonly (readonly [name: string, allowed: readonly string[], spec: object, problem: RegExp])[] = [
       ['net.ipv4.tcp_syncookies', [], {}, /^none$/],
@@ -24,7 +25,7 @@ t.test(
   },
 );
 
-t.test('an allow list names only sysctls that belong to a namespace', async (t) => {
+t.test('allowedSysctlsProblem accepts only well-formed patterns for namespaced sysctls', async (t) => {
   t.equal(allowedSysctlsProblem(['net.*', 'kernel.shm*', 'kernel.sem', 'fs/mqueue/*']), undefined);
   for (const pattern of ['kernel.*', 'vm.swappiness', 'kernel.semaphore'])
     t.match(allowedSysctlsProblem([pattern]), 'not known to be namespaced');

@@ -1,3 +1,4 @@
+/** Tests the kubelet's gRPC probes against a real gRPC health server. */
 import { once } from 'node:events';
 import { type AddressInfo, createServer } from 'node:net';
 import t from 'tap';
@@ -6,7 +7,7 @@ import { createRpcServer, grpc, healthService } from '@flotilla/wire';
 import { isReady, main, openKubelet, sh } from '../support/kubelet-bench.ts';
 import { until } from '@flotilla/runtime/test/support/runtime-bench';
 
-t.test('a gRPC probe asks the standard health service for the state of one service', async (t) => {
+t.test('a gRPC probe queries the standard health service for the status of the named service', async (t) => {
   const { SERVING, NOT_SERVING } = grpc.health.v1.HealthCheckResponse.ServingStatus;
   let status = NOT_SERVING;
   const asked = new Set<string>();
@@ -25,7 +26,7 @@ t.test('a gRPC probe asks the standard health service for the state of one servi
   });
   const { port } = server.address() as AddressInfo;
   const bench = await openKubelet(t);
-  // The server is the test's own: pods in the node's network have its address.
+  // The health server runs in the test process. The pod uses hostNetwork so that its pod IP is the server's address.
   await bench.createPod('grpc', {
     hostNetwork: true,
     terminationGracePeriodSeconds: 0,

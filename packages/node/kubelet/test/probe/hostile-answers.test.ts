@@ -1,4 +1,7 @@
-/** A pod answers its own probes, so it chooses what the kubelet reads. No probe here has a timeout that could end it. */
+/**
+ * Tests that probes read only a bounded response. A pod answers its own probes, so it controls what the kubelet reads.
+ * The probes here have a timeout of an hour, so only a size limit can end them.
+ */
 import { once } from 'node:events';
 import { type AddressInfo, createServer } from 'node:net';
 import t, { type Test } from 'tap';
@@ -22,7 +25,7 @@ async function serveHttp(t: Test, answer: HostileAnswer): Promise<number> {
   return (server.address() as AddressInfo).port;
 }
 
-t.test('a probe reads a bounded answer, whatever the pod sends', async (t) => {
+t.test('HTTP and gRPC probes read only a bounded response from a hostile pod', async (t) => {
   const grpc = async (answer: HostileAnswer) => ({ grpc: { port: await serveHostileAnswer(t, answer) } });
   const http = async (opening: string, repeated: string) => ({
     httpGet: { port: await serveHttp(t, { opening: Buffer.from(opening), repeated: Buffer.from(repeated) }) },
@@ -40,7 +43,7 @@ t.test('a probe reads a bounded answer, whatever the pod sends', async (t) => {
     'endless-header': [await http('HTTP/1.1 200 OK\r\nx: ', 'v'), /Header overflow/],
   };
   const bench = await openKubelet(t);
-  // The servers are the test's own: pods in the node's network have its address.
+  // The servers run in the test process. The pods use hostNetwork so that their pod IP is the servers' address.
   const start = (name: string, action: Partial<Probe>) =>
     bench.createPod(name, {
       hostNetwork: true,

@@ -1,3 +1,4 @@
+/** Tests HTTP probes and hooks (redirects, paths and headers), and the timing of readiness probes. */
 import { once } from 'node:events';
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http';
 import { createServer as createSecureServer } from 'node:https';
@@ -11,7 +12,10 @@ import { isReady, main, openKubelet } from '../support/kubelet-bench.ts';
 import { openMemoryRuntime } from '../support/memory-runtime.ts';
 import { until } from '@flotilla/runtime/test/support/runtime-bench';
 
-/** `/to?X` redirects to X, `/hops/N` redirects N times, `/broken` fails, and every other path is well. */
+/**
+ * Handles the test server's requests: `/to?X` redirects to X, `/hops/N` redirects N times, `/broken` returns 500, and
+ * every other path returns 200.
+ */
 function answer({ url = '' }: IncomingMessage, response: ServerResponse): void {
   const hops = Number(/^\/hops\/(\d+)$/.exec(url)?.[1] ?? 0);
   if (hops > 0) response.writeHead(307, { Location: String(hops - 1) });
@@ -30,7 +34,7 @@ async function openSite(test: Test) {
   const requests: IncomingMessage[] = [];
   const server = createServer(answer).on('request', (request: IncomingMessage) => requests.push(request));
   const port = await listen(test, server);
-  // This clock stands still, so no try runs out of time.
+  // The manual clock is never advanced, so no probe times out.
   const clock = createManualClock();
   const target = {
     runtime: openMemoryRuntime({ clock, runMs: 0, exitCode: 0 }).containers,
@@ -47,7 +51,7 @@ async function openSite(test: Test) {
   return { port, requests, get };
 }
 
-t.test('an HTTP probe follows redirects on its own host, and the last answer counts', async (t) => {
+t.test('an HTTP probe follows redirects to the same host, and the final response decides the result', async (t) => {
   const { get } = await openSite(t);
   const securePort = await listen(t, createSecureServer((await testCertificates()).server, answer));
   t.same(await get({ path: '/to?/well' }), { success: true });
@@ -57,7 +61,7 @@ t.test('an HTTP probe follows redirects on its own host, and the last answer cou
   t.match(await get({ path: '/hops/10' }), { success: false, message: /stopped after 10 redirects/ });
 });
 
-t.test('a redirect to another host is a success with a warning', async (t) => {
+t.test('an HTTP probe that is redirected to another host succeeds with a ProbeWarning Event', async (t) => {
   const { port } = await openSite(t);
   const bench = await openKubelet(t);
   const readinessProbe = { httpGet: { port, path: '/to?http://elsewhere.invalid/' }, timeoutSeconds: 60 } as Probe;
@@ -70,41 +74,47 @@ t.test('a redirect to another host is a success with a warning', async (t) => {
   t.match(told.message, /^Readiness probe warning: Probe terminated redirects/);
 });
 
-t.test('paths are completed and escaped, and an empty host means the pod', async (t) => {
-  const { get, requests } = await openSite(t);
-  for (const path of ['', 'healthz', '/a b?c=d e', '/100%', '/a%20b']) await get({ path, host: '' });
-  t.same(
-    requests.map(({ url }) => url),
-    ['/', '/healthz', '/a%20b?c=d%20e', '/100%25', '/a%20b'],
-  );
-});
+t.test(
+  'an HTTP probe adds a leading slash to its path and escapes it, and an empty host means the pod IP',
+  async (t) => {
+    const { get, requests } = await openSite(t);
+    for (const path of ['', 'healthz', '/a b?c=d e', '/100%', '/a%20b']) await get({ path, host: '' });
+    t.same(
+      requests.map(({ url }) => url),
+      ['/', '/healthz', '/a%20b?c=d%20e', '/100%25', '/a%20b'],
+    );
+  },
+);
 
-t.test('headers are repeated, replace the defaults in any case of letters, and remove them when empty', async (t) => {
-  const { get, requests, port } = await openSite(t);
-  const sent = async (path: string, pairs: readonly (readonly [string, string])[]) => {
-    await get({ path, httpHeaders: pairs.map(([name, value]) => ({ name, value })) });
-    const { connection: _, ...headers } = requests.at(-1)?.headersDistinct ?? {};
-    return headers;
-  };
-  t.match(await sent('/', []), { host: [`127.0.0.1:${port}`], accept: ['*/*'], 'user-agent': [/^kube-probe\//] });
-  const own = [
-    ['X-Tag', 'one'],
-    ['x-tag', 'two'],
-    ['accept', ''],
-    ['user-agent', 'mine'],
-    ['host', 'shop.example'],
-  ] as const;
-  t.same(await sent('/to?/well', own), { host: ['shop.example'], 'x-tag': ['one', 'two'], 'user-agent': ['mine'] });
-  t.match(await sent(`/to?http://127.0.0.1:${port}/well`, own), { host: [`127.0.0.1:${port}`] });
-});
+t.test(
+  "an HTTP probe's headers may repeat, override default headers case-insensitively, and remove a default when empty",
+  async (t) => {
+    const { get, requests, port } = await openSite(t);
+    const sent = async (path: string, pairs: readonly (readonly [string, string])[]) => {
+      await get({ path, httpHeaders: pairs.map(([name, value]) => ({ name, value })) });
+      const { connection: _, ...headers } = requests.at(-1)?.headersDistinct ?? {};
+      return headers;
+    };
+    t.match(await sent('/', []), { host: [`127.0.0.1:${port}`], accept: ['*/*'], 'user-agent': [/^kube-probe\//] });
+    const own = [
+      ['X-Tag', 'one'],
+      ['x-tag', 'two'],
+      ['accept', ''],
+      ['user-agent', 'mine'],
+      ['host', 'shop.example'],
+    ] as const;
+    t.same(await sent('/to?/well', own), { host: ['shop.example'], 'x-tag': ['one', 'two'], 'user-agent': ['mine'] });
+    t.match(await sent(`/to?http://127.0.0.1:${port}/well`, own), { host: [`127.0.0.1:${port}`] });
+  },
+);
 
-t.test('an HTTP hook is delivered by any answer', async (t) => {
+t.test("an HTTP lifecycle hook succeeds whatever the response's status code", async (t) => {
   const { get, requests } = await openSite(t);
   t.same(await get({ path: '/broken' }, { isHook: true }), { success: true });
   t.match(requests[0]?.headers['user-agent'], /^kube-lifecycle\//);
 });
 
-/** A readiness probe with a period of 10 s on a clock of the test's own. */
+/** Starts a readiness probe with a period of 10 s on a manual clock. */
 function openReadiness(test: Test, more: Partial<Probe> = {}) {
   const clock = createManualClock();
   const program = { exitCode: 1, tries: 0 };
@@ -126,24 +136,30 @@ function openReadiness(test: Test, more: Partial<Probe> = {}) {
   return { program, triesWithin, isReady: () => prober.isReady('main') };
 }
 
-t.test('a container is asked eagerly until it is ready for the first time, and by its period afterwards', async (t) => {
-  const { program, triesWithin, isReady } = openReadiness(t);
-  await triesWithin(1000);
-  program.exitCode = 0;
-  await triesWithin(500);
-  t.ok(isReady());
-  program.exitCode = 1;
-  t.equal(await triesWithin(20_000), 2);
-  t.notOk(isReady());
-});
+t.test(
+  'a readiness probe runs more often than its period until the container is first ready, and once per period afterwards',
+  async (t) => {
+    const { program, triesWithin, isReady } = openReadiness(t);
+    await triesWithin(1000);
+    program.exitCode = 0;
+    await triesWithin(500);
+    t.ok(isReady());
+    program.exitCode = 1;
+    t.equal(await triesWithin(20_000), 2);
+    t.notOk(isReady());
+  },
+);
 
-t.test('a container that never gets ready is asked by its period after half a minute', async (t) => {
-  const { triesWithin } = openReadiness(t);
-  await triesWithin(31_000);
-  t.equal(await triesWithin(60_000), 6);
-});
+t.test(
+  'the readiness probe of a container that never becomes ready slows to its configured period after 30 s',
+  async (t) => {
+    const { triesWithin } = openReadiness(t);
+    await triesWithin(31_000);
+    t.equal(await triesWithin(60_000), 6);
+  },
+);
 
-t.test('successes that are counted lie a period apart', async (t) => {
+t.test("the successes that count toward a probe's successThreshold are one period apart", async (t) => {
   const { program, triesWithin, isReady } = openReadiness(t, { successThreshold: 3 });
   program.exitCode = 0;
   await triesWithin(19_000);

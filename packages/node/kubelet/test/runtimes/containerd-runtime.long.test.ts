@@ -1,3 +1,7 @@
+/**
+ * Tests the containerd runtime against a real containerd: the runtime compliance suite, and a kubelet that runs pods on
+ * it.
+ */
 import { existsSync, mkdirSync, readFileSync, readdirSync, renameSync, symlinkSync, writeFileSync } from 'node:fs';
 import { hostname } from 'node:os';
 import { join } from 'node:path';
@@ -31,7 +35,7 @@ import { openInheritableFiles } from '@flotilla/runtime/test/support/leaked-desc
 const withoutSystemd = { skip: withContainerd.skip || (hasSystemd() && 'systemd is running') };
 const withSystemd = { skip: withContainerd.skip || (!hasSystemd() && 'systemd is not running') };
 
-/** One for all tests: each removes its pods. */
+/** One containerd is shared by all tests. Each test removes its own pods. */
 let containerd: Containerd;
 let opened = 0;
 
@@ -64,57 +68,69 @@ const compliance: ComplianceOptions = {
   greeter: (port) => ['/bin/busybox', 'nc', '-ll', '-p', String(port), '-e', '/bin/busybox', 'echo', 'hello'],
   otherUser: { uid: 1234, gid: 1235 },
   isolates: true,
-  // containerd writes the logs, and they are shortened afterwards.
+  // The limit is high because containerd writes the logs itself, and they are truncated only afterwards.
   logFileMaxBytes: 200 << 20,
-  // containerd may see the exit before the kernel's notification.
+  // containerd may see a container's exit before it receives the kernel's OOM notification.
   reportsOomLate: true,
 };
 await openInheritableFiles(t);
 runtimeCompliance(compliance);
 
-t.test('the pause image is exempt from garbage collection', withContainerd, async (test) => {
-  const node = await containerd.open();
-  test.teardown(() => node.close());
-  const pause = (await node.images?.listImages({}))?.images.find(({ repo_tags: tags }) => tags.includes(testImage));
-  test.equal(pause?.pinned, true);
-});
+t.test(
+  'the containerd runtime pins the pause image, which exempts it from garbage collection',
+  withContainerd,
+  async (test) => {
+    const node = await containerd.open();
+    test.teardown(() => node.close());
+    const pause = (await node.images?.listImages({}))?.images.find(({ repo_tags: tags }) => tags.includes(testImage));
+    test.equal(pause?.pinned, true);
+  },
+);
 
-t.test('the systemd cgroup driver is refused without systemd', withoutSystemd, async (test) => {
-  const other = await startContainerd({ systemdCgroup: true });
-  test.teardown(() => other.close());
-  await test.rejects(other.open(), /set SystemdCgroup = false/);
-});
+t.test(
+  'the containerd runtime rejects the systemd cgroup driver on a machine without systemd',
+  withoutSystemd,
+  async (test) => {
+    const other = await startContainerd({ systemdCgroup: true });
+    test.teardown(() => other.close());
+    await test.rejects(other.open(), /set SystemdCgroup = false/);
+  },
+);
 
-t.test('with the systemd cgroup driver a pod is a slice, whose limits outlast a reload', withSystemd, async (test) => {
-  const other = await startContainerd({ systemdCgroup: true });
-  test.teardown(() => other.close());
-  const node = await other.open();
-  test.teardown(() => node.close());
-  const bench = createBench(compliance, { ...node, node, logDirectory: other.directory, reopen: () => other.open() });
-  const resources = { memory_limit_in_bytes: 64 << 20 };
-  const sandbox = await bench.runtime.runPodSandbox({ config: { ...bench.sandboxConfig, linux: { resources } } });
-  test.teardown(() => bench.runtime.removePodSandbox(sandbox));
-  const container = {
-    container_id: await bench.create(sandbox.pod_sandbox_id, 'sleep 1000', { linux: { resources } }),
-  };
-  await bench.runtime.startContainer(container);
-  await bench.runtime.updateContainerResources({ ...container, linux: { memory_limit_in_bytes: 128 << 20 } });
-  await systemctl('daemon-reload');
+t.test(
+  'with the systemd cgroup driver, a pod runs in a slice whose limits survive systemctl daemon-reload',
+  withSystemd,
+  async (test) => {
+    const other = await startContainerd({ systemdCgroup: true });
+    test.teardown(() => other.close());
+    const node = await other.open();
+    test.teardown(() => node.close());
+    const bench = createBench(compliance, { ...node, node, logDirectory: other.directory, reopen: () => other.open() });
+    const resources = { memory_limit_in_bytes: 64 << 20 };
+    const sandbox = await bench.runtime.runPodSandbox({ config: { ...bench.sandboxConfig, linux: { resources } } });
+    test.teardown(() => bench.runtime.removePodSandbox(sandbox));
+    const container = {
+      container_id: await bench.create(sandbox.pod_sandbox_id, 'sleep 1000', { linux: { resources } }),
+    };
+    await bench.runtime.startContainer(container);
+    await bench.runtime.updateContainerResources({ ...container, linux: { memory_limit_in_bytes: 128 << 20 } });
+    await systemctl('daemon-reload');
 
-  const slice = 'kubepods-poduid_of_the_pod_0.slice';
-  const [pid = 0] = node.stats.processesOf(container);
-  const pod = childCgroup(readProcessCgroup(pid), '..');
-  test.match(pod[0]?.path, slice);
-  test.equal(Number(readCgroupFile(pod, 'pids.max')), 4096);
-  test.equal(Number(readCgroupFile(pod, 'memory.max') || readCgroupFile(pod, 'memory.limit_in_bytes')), 144 << 20);
-  await bench.runtime.stopPodSandbox(sandbox);
-  await bench.runtime.removePodSandbox(sandbox);
-  test.equal(readCgroupFile(pod, 'pids.max'), '');
-  test.equal(await systemctl('show', '--value', '--property=ActiveState', slice), 'inactive');
-  test.notOk(existsSync(`/run/systemd/system.control/${slice}.d`));
-});
+    const slice = 'kubepods-poduid_of_the_pod_0.slice';
+    const [pid = 0] = node.stats.processesOf(container);
+    const pod = childCgroup(readProcessCgroup(pid), '..');
+    test.match(pod[0]?.path, slice);
+    test.equal(Number(readCgroupFile(pod, 'pids.max')), 4096);
+    test.equal(Number(readCgroupFile(pod, 'memory.max') || readCgroupFile(pod, 'memory.limit_in_bytes')), 144 << 20);
+    await bench.runtime.stopPodSandbox(sandbox);
+    await bench.runtime.removePodSandbox(sandbox);
+    test.equal(readCgroupFile(pod, 'pids.max'), '');
+    test.equal(await systemctl('show', '--value', '--property=ActiveState', slice), 'inactive');
+    test.notOk(existsSync(`/run/systemd/system.control/${slice}.d`));
+  },
+);
 
-/** The kubelet on containerd: its pods end with the test. */
+/** Starts a kubelet on containerd. Its pods are stopped when the test ends. */
 function openContainerdKubelet(test: Test): Promise<KubeletBench> {
   return openKubelet(test, { openRuntime: () => containerd.open() });
 }
@@ -122,25 +138,29 @@ function openContainerdKubelet(test: Test): Promise<KubeletBench> {
 const container = (image: string, more: Partial<Container> = {}): Container =>
   ({ name: 'main', image, ...more }) as Container;
 
-t.test('a kubelet on containerd pulls with a pull secret, and its pods serve', withContainerd, async (test) => {
-  const { image, secret } = await openPrivateRegistry(test);
-  const bench = await openContainerdKubelet(test);
-  await bench.client.resource(secrets).create(secret);
-  const spec = { containers: [container(image, { readinessProbe: { httpGet: { port: 80 }, periodSeconds: 1 } })] };
-  await bench.createPod('stranger', spec);
-  const isRefused = ({ status }: Pod): boolean =>
-    status?.containerStatuses?.[0]?.state?.waiting?.reason === 'ErrImagePull';
-  await bench.podUntil('stranger', isRefused);
-  await bench.createPod('alice', { ...spec, imagePullSecrets: [{ name: 'alice' }] } as PodSpec);
-  const pod = await bench.podUntil('alice', isReady);
-  test.match(pod.status?.containerStatuses?.[0]?.containerID, /^containerd:\/\/[0-9a-f]{64}$/);
-  await until(async () => {
-    const { status } = await bench.client.resource(nodes).get({ name: 'node-1' });
-    return status?.images?.some(({ names }) => names?.includes(image));
-  });
-});
+t.test(
+  'a kubelet on containerd pulls a private image only with a pull secret, and the pod becomes ready',
+  withContainerd,
+  async (test) => {
+    const { image, secret } = await openPrivateRegistry(test);
+    const bench = await openContainerdKubelet(test);
+    await bench.client.resource(secrets).create(secret);
+    const spec = { containers: [container(image, { readinessProbe: { httpGet: { port: 80 }, periodSeconds: 1 } })] };
+    await bench.createPod('stranger', spec);
+    const isRefused = ({ status }: Pod): boolean =>
+      status?.containerStatuses?.[0]?.state?.waiting?.reason === 'ErrImagePull';
+    await bench.podUntil('stranger', isRefused);
+    await bench.createPod('alice', { ...spec, imagePullSecrets: [{ name: 'alice' }] } as PodSpec);
+    const pod = await bench.podUntil('alice', isReady);
+    test.match(pod.status?.containerStatuses?.[0]?.containerID, /^containerd:\/\/[0-9a-f]{64}$/);
+    await until(async () => {
+      const { status } = await bench.client.resource(nodes).get({ name: 'node-1' });
+      return status?.images?.some(({ names }) => names?.includes(image));
+    });
+  },
+);
 
-/** The output of a pod that runs once, or the first warning about the pod. */
+/** Runs a pod to completion and returns its log, or returns the message of the first Warning Event about the pod. */
 async function outputOf(
   bench: KubeletBench,
   name: string,
@@ -158,42 +178,49 @@ async function outputOf(
   });
 }
 
-t.test('containerd gives pods the rights and the names that they ask for', withContainerd, async (test) => {
-  const bench = await openContainerdKubelet(test);
-  const running = (script: string, securityContext: Container['securityContext'] = {}): Container[] => [
-    container(testImage, { command: sh(script), securityContext }),
-  ];
+t.test(
+  'a kubelet on containerd applies privileged, hostNetwork, runAsGroup and a Localhost seccomp profile',
+  withContainerd,
+  async (test) => {
+    const bench = await openContainerdKubelet(test);
+    const running = (script: string, securityContext: Container['securityContext'] = {}): Container[] => [
+      container(testImage, { command: sh(script), securityContext }),
+    ];
 
-  const privileged = running('grep CapBnd /proc/self/status', { privileged: true });
-  const allCapabilities = /^CapBnd.*\n/m.exec(readFileSync('/proc/self/status', 'utf8'))?.[0];
-  test.equal(await outputOf(bench, 'privileged', { containers: privileged }), allCapabilities);
-  const initContainers = privileged.map((one) => ({ ...one, name: 'first' }));
-  test.equal(await outputOf(bench, 'prepared', { initContainers, containers: running('echo after') }), 'after\n');
+    const privileged = running('grep CapBnd /proc/self/status', { privileged: true });
+    const allCapabilities = /^CapBnd.*\n/m.exec(readFileSync('/proc/self/status', 'utf8'))?.[0];
+    test.equal(await outputOf(bench, 'privileged', { containers: privileged }), allCapabilities);
+    const initContainers = privileged.map((one) => ({ ...one, name: 'first' }));
+    test.equal(await outputOf(bench, 'prepared', { initContainers, containers: running('echo after') }), 'after\n');
 
-  test.equal(await outputOf(bench, 'host', { hostNetwork: true, containers: running('hostname') }), `${hostname()}\n`);
+    test.equal(
+      await outputOf(bench, 'host', { hostNetwork: true, containers: running('hostname') }),
+      `${hostname()}\n`,
+    );
 
-  const grouped = running('id -u; id -g', { runAsGroup: 4321 });
-  test.equal(await outputOf(bench, 'group', { containers: grouped }), '0\n4321\n');
-  for (const user of ['web', '101']) {
-    const image = await containerd.importImageOf(user);
-    const containers = grouped.map((one) => ({ ...one, image }));
-    test.equal(await outputOf(bench, `user-${user}`, { containers }), '101\n4321\n', 'the user is that of the image');
-  }
+    const grouped = running('id -u; id -g', { runAsGroup: 4321 });
+    test.equal(await outputOf(bench, 'group', { containers: grouped }), '0\n4321\n');
+    for (const user of ['web', '101']) {
+      const image = await containerd.importImageOf(user);
+      const containers = grouped.map((one) => ({ ...one, image }));
+      test.equal(await outputOf(bench, `user-${user}`, { containers }), '101\n4321\n', 'the user is that of the image');
+    }
 
-  const profile = {
-    defaultAction: 'SCMP_ACT_ALLOW',
-    syscalls: [{ names: ['mkdir', 'mkdirat'], action: 'SCMP_ACT_ERRNO' }],
-  };
-  mkdirSync(join(containerd.seccompDirectory, 'own'), { recursive: true });
-  writeFileSync(join(containerd.seccompDirectory, 'own/no-mkdir.json'), JSON.stringify(profile));
-  const filtered = running('mkdir /made', {
-    seccompProfile: { type: 'Localhost', localhostProfile: 'own/no-mkdir.json' },
-  });
-  test.match(await outputOf(bench, 'filtered', { containers: filtered }), /^mkdir: .*Operation not permitted/);
-});
+    const profile = {
+      defaultAction: 'SCMP_ACT_ALLOW',
+      syscalls: [{ names: ['mkdir', 'mkdirat'], action: 'SCMP_ACT_ERRNO' }],
+    };
+    mkdirSync(join(containerd.seccompDirectory, 'own'), { recursive: true });
+    writeFileSync(join(containerd.seccompDirectory, 'own/no-mkdir.json'), JSON.stringify(profile));
+    const filtered = running('mkdir /made', {
+      seccompProfile: { type: 'Localhost', localhostProfile: 'own/no-mkdir.json' },
+    });
+    test.match(await outputOf(bench, 'filtered', { containers: filtered }), /^mkdir: .*Operation not permitted/);
+  },
+);
 
 t.test(
-  "a pod gets its image's user by name, files in an empty volume, and HEALTHCHECK",
+  'on containerd, Docker annotations resolve a user by name, fill an empty volume from the image, and run HEALTHCHECK',
   withContainerd,
   async (test) => {
     const owner = { uid: 101, gid: 102 };
@@ -247,89 +274,103 @@ t.test(
   },
 );
 
-t.test("a pod gets Docker's limits, init process, stop signal and networks", withContainerd, async (test) => {
-  const bench = await openContainerdKubelet(test);
-  const start = (name: string, options: DockerOptions, script: string, more: Partial<PodSpec> = {}) => {
-    const metadata = { labels: { app: name }, annotations: { [dockerAnnotations.options]: JSON.stringify(options) } };
-    const command = sh(`${script}; while :; do sleep 1000 & wait; done`);
-    const containers = [container(testImage, { command, volumeMounts: [{ name: 'scratch', mountPath: '/scratch' }] })];
-    const volumes = [{ name: 'scratch', emptyDir: {} }];
-    return bench.createPod(name, { containers, volumes, terminationGracePeriodSeconds: 3600, ...more }, metadata);
-  };
-  const logOf = (name: string): Promise<string> =>
-    until(async () => /^seen (.*)\n/m.exec((await bench.get(`/containerLogs/default/${name}/main`)).text)?.[1]);
-  const network = '$(busybox readlink /proc/self/ns/net) $(busybox grep mine /etc/resolv.conf)';
-  const ulimits = [
-    { name: 'nofile', soft: 100, hard: 200 },
-    { name: 'fsize', soft: -1, hard: -1 },
-  ];
-  const settings =
-    '$(ulimit -Sn) $(ulimit -Hn) $(ulimit -f) $(($$ > 1)) $(busybox grep -c "/scratch .*noexec" /proc/mounts)';
-  const mountFlags = { '/scratch': ['noexec'] } as const;
-  const prepare = 'trap exit USR1; echo "# mine" >> /etc/resolv.conf';
-  await start(
-    'vpn',
-    { init: true, stopSignal: 'SIGUSR1', ulimits, mountFlags },
-    `${prepare}; echo seen ${settings} / ${network}`,
-  );
-  const [own, shared] = (await logOf('vpn')).split(' / ');
-  test.equal(own, '100 200 unlimited 1 1');
+t.test(
+  "on containerd, Docker options set a pod's ulimits, init process, stop signal, mount flags and network mode",
+  withContainerd,
+  async (test) => {
+    const bench = await openContainerdKubelet(test);
+    const start = (name: string, options: DockerOptions, script: string, more: Partial<PodSpec> = {}) => {
+      const metadata = { labels: { app: name }, annotations: { [dockerAnnotations.options]: JSON.stringify(options) } };
+      const command = sh(`${script}; while :; do sleep 1000 & wait; done`);
+      const containers = [
+        container(testImage, { command, volumeMounts: [{ name: 'scratch', mountPath: '/scratch' }] }),
+      ];
+      const volumes = [{ name: 'scratch', emptyDir: {} }];
+      return bench.createPod(name, { containers, volumes, terminationGracePeriodSeconds: 3600, ...more }, metadata);
+    };
+    const logOf = (name: string): Promise<string> =>
+      until(async () => /^seen (.*)\n/m.exec((await bench.get(`/containerLogs/default/${name}/main`)).text)?.[1]);
+    const network = '$(busybox readlink /proc/self/ns/net) $(busybox grep mine /etc/resolv.conf)';
+    const ulimits = [
+      { name: 'nofile', soft: 100, hard: 200 },
+      { name: 'fsize', soft: -1, hard: -1 },
+    ];
+    const settings =
+      '$(ulimit -Sn) $(ulimit -Hn) $(ulimit -f) $(($$ > 1)) $(busybox grep -c "/scratch .*noexec" /proc/mounts)';
+    const mountFlags = { '/scratch': ['noexec'] } as const;
+    const prepare = 'trap exit USR1; echo "# mine" >> /etc/resolv.conf';
+    await start(
+      'vpn',
+      { init: true, stopSignal: 'SIGUSR1', ulimits, mountFlags },
+      `${prepare}; echo seen ${settings} / ${network}`,
+    );
+    const [own, shared] = (await logOf('vpn')).split(' / ');
+    test.equal(own, '100 200 unlimited 1 1');
 
-  const atOnce = { terminationGracePeriodSeconds: 0 };
-  await start('side', { network: { app: 'vpn' } }, `echo seen ${network}`, atOnce);
-  await start('offline', { network: 'loopback' }, 'echo seen $(cat /sys/class/net/*/flags)', atOnce);
-  test.equal(await logOf('side'), shared, 'it has the network and resolv.conf of the other pod');
-  test.equal(await logOf('offline'), '0x9', 'it has only a loopback interface, which is up');
+    const atOnce = { terminationGracePeriodSeconds: 0 };
+    await start('side', { network: { app: 'vpn' } }, `echo seen ${network}`, atOnce);
+    await start('offline', { network: 'loopback' }, 'echo seen $(cat /sys/class/net/*/flags)', atOnce);
+    test.equal(await logOf('side'), shared, 'it has the network and resolv.conf of the other pod');
+    test.equal(await logOf('offline'), '0x9', 'it has only a loopback interface, which is up');
 
-  await bench.client.resource(pods).delete({ namespace: 'default', name: 'vpn' });
-  await until(async () => (await bench.pod('vpn')) === undefined || undefined);
-});
-
-t.test('a link in the place of a subPath does not lead its mount elsewhere', withContainerd, async (test) => {
-  const runtime = await compliance.open();
-  test.teardown(() => runtime.close());
-  const place = (name: string): string => join(containerd.directory, 'linked', name);
-  for (const name of ['part', 'secret']) {
-    mkdirSync(place(name), { recursive: true });
-    writeFileSync(place(`${name}/word`), `${name}\n`);
-  }
-  const bench = createBench(compliance, runtime);
-  const sandbox = await bench.runPod();
-  const mountOf = (name: string) => ({
-    container_path: `/${name}`,
-    host_path: place(name),
-    readonly: true,
-    is_sub_path: true,
-  });
-  const id = await bench.create(sandbox, 'sleep 3600', { mounts: [mountOf('part')] });
-  renameSync(place('part'), place('moved'));
-  symlinkSync(place('secret'), place('part'));
-  await bench.runtime.startContainer({ container_id: id });
-  const { stdout } = await bench.runtime.execSync({ container_id: id, cmd: sh('cat /part/word'), timeout: 60 });
-  test.equal(Buffer.from(stdout).toString(), 'part\n');
-
-  for (const name of ['part', 'part/word']) {
-    const mounts = [mountOf('moved/word'), mountOf(name)];
-    await test.rejects(bench.create(sandbox, 'true', { mounts }), { message: /it was replaced by a symlink/ });
-  }
-  test.same(readdirSync(containerd.subPathDirectory), [], 'no pin is left');
-  test.same(readdirSync(place('moved')), ['word']);
-});
-
-t.test('a pod whose CNI cache a power loss has emptied can be stopped', withContainerd, async (test) => {
-  const runtime = await compliance.open();
-  test.teardown(() => runtime.close());
-  const bench = createBench(compliance, runtime);
-  const id = await bench.runPod();
-  const results = '/var/lib/cni/results';
-  const cached = readdirSync(results).filter((name) => name.includes(id));
-  test.not(cached.length, 0);
-  for (const name of cached) writeFileSync(join(results, name), '');
-  await test.resolves(bench.runtime.stopPodSandbox({ pod_sandbox_id: id }));
-});
+    await bench.client.resource(pods).delete({ namespace: 'default', name: 'vpn' });
+    await until(async () => (await bench.pod('vpn')) === undefined || undefined);
+  },
+);
 
 t.test(
-  'a containerd that was killed comes back to its pods, and the kubelet to it',
+  'on containerd, replacing a subPath with a symlink does not redirect its mount',
+  withContainerd,
+  async (test) => {
+    const runtime = await compliance.open();
+    test.teardown(() => runtime.close());
+    const place = (name: string): string => join(containerd.directory, 'linked', name);
+    for (const name of ['part', 'secret']) {
+      mkdirSync(place(name), { recursive: true });
+      writeFileSync(place(`${name}/word`), `${name}\n`);
+    }
+    const bench = createBench(compliance, runtime);
+    const sandbox = await bench.runPod();
+    const mountOf = (name: string) => ({
+      container_path: `/${name}`,
+      host_path: place(name),
+      readonly: true,
+      is_sub_path: true,
+    });
+    const id = await bench.create(sandbox, 'sleep 3600', { mounts: [mountOf('part')] });
+    renameSync(place('part'), place('moved'));
+    symlinkSync(place('secret'), place('part'));
+    await bench.runtime.startContainer({ container_id: id });
+    const { stdout } = await bench.runtime.execSync({ container_id: id, cmd: sh('cat /part/word'), timeout: 60 });
+    test.equal(Buffer.from(stdout).toString(), 'part\n');
+
+    for (const name of ['part', 'part/word']) {
+      const mounts = [mountOf('moved/word'), mountOf(name)];
+      await test.rejects(bench.create(sandbox, 'true', { mounts }), { message: /it was replaced by a symlink/ });
+    }
+    test.same(readdirSync(containerd.subPathDirectory), [], 'no pin is left');
+    test.same(readdirSync(place('moved')), ['word']);
+  },
+);
+
+t.test(
+  'the containerd runtime can stop a pod whose CNI cache file was emptied by a power loss',
+  withContainerd,
+  async (test) => {
+    const runtime = await compliance.open();
+    test.teardown(() => runtime.close());
+    const bench = createBench(compliance, runtime);
+    const id = await bench.runPod();
+    const results = '/var/lib/cni/results';
+    const cached = readdirSync(results).filter((name) => name.includes(id));
+    test.not(cached.length, 0);
+    for (const name of cached) writeFileSync(join(results, name), '');
+    await test.resolves(bench.runtime.stopPodSandbox({ pod_sandbox_id: id }));
+  },
+);
+
+t.test(
+  'pods keep running when containerd is killed and restarted, and the kubelet reconnects to it',
   { skip: fullSizeOnly.skip || withContainerd.skip },
   async (test) => {
     const bench = await openContainerdKubelet(test);

@@ -1,4 +1,7 @@
-/** Node agents on a node that is a machine. Each test runs in the sandbox and on containerd, with the same expectations. */
+/**
+ * Tests node agent pods (log collectors, privileged pods, device plugins) on a node that has a whole machine to itself.
+ * Each test runs on the sandbox runtime and on containerd, with the same expectations.
+ */
 import { coverDirectory, onOwnMachine, sh as onMachine, standIn } from '@flotilla/linux/test/support/own-machine';
 import { existsSync, mkdirSync, readFileSync, readdirSync, readlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -28,11 +31,14 @@ const skip = isMachineRoot ? withContainerd.skip || onOwnMachine().skip : 'needs
 const pluginDirectory = '/var/lib/kubelet/device-plugins';
 const privileged = { securityContext: { privileged: true } };
 
-/** The image has no links to most of BusyBox's programs. */
+/**
+ * Returns a container that runs a shell script through `/bin/busybox`, because the test image has no symlinks for most
+ * BusyBox programs.
+ */
 const script = (text: string, more: Partial<Container> = {}): Container =>
   ({ name: 'main', image: testImage, command: ['/bin/busybox', ...sh(text).with(0, 'sh')], ...more }) as Container;
 
-/** Prints each of the devices that the container can open. */
+/** Returns a shell command that prints the path of each given device that the container can open. */
 const printOpened = (...paths: readonly string[]): string =>
   `for d in ${paths.join(' ')}; do if (exec 3<$d) 2>&-; then echo $d; fi; done`;
 
@@ -55,7 +61,7 @@ async function openSandbox({ directory, archive }: Containerd): Promise<NodeRunt
 async function checkLogs(t: Test, bench: KubeletBench): Promise<void> {
   const listLogs = (): readonly string[] =>
     ['/var/log/pods', '/var/log/containers'].filter(existsSync).flatMap((directory) => readdirSync(directory));
-  // The kubelet of the other runtime may have left logs, which this one must keep.
+  // The earlier test with the other runtime may have left logs, which this kubelet must not remove.
   const foreignLogs = listLogs();
   const files = '/var/log/pods/default_collector_*/main/0.log /var/log/containers/collector_default_main-*.log';
   const collector = script(
@@ -77,7 +83,8 @@ async function checkLogs(t: Test, bench: KubeletBench): Promise<void> {
 
 async function checkHostPaths(t: Test, bench: KubeletBench): Promise<void> {
   t.teardown(() => void onMachine('umount -l /run/snap /run/agent/later || :; rm -rf /run/agent /run/snap'));
-  // snapd keeps mount namespaces in /run, and the kernel refuses to attach those elsewhere.
+  // Imitate snapd, which keeps mount namespace files in /run. The kernel refuses to mount those files elsewhere, which
+  // must not break a hostPath.
   onMachine(`touch /run/reboot-required; mkdir /run/snap; mount -t tmpfs --make-private none /run/snap; touch /run/snap/app.mnt
     for try in 1 2 3 4 5 6 7 8; do if unshare --mount=/run/snap/app.mnt true; then break; fi; done`);
   const paths = { '/agent': '/var/run/agent', '/whole': '/var/run', '/host-proc': '/proc', '/host': '/' };
@@ -104,7 +111,8 @@ async function checkHostPaths(t: Test, bench: KubeletBench): Promise<void> {
 async function checkPrivileged(t: Test, bench: KubeletBench, runtime: string): Promise<void> {
   const probe = `mknod /dev/made c 10 237; mknod /made c 10 237; ${printOpened('/dev/null', '/dev/loop-control', '/dev/made', '/made')}
     grep -E '^(sysfs /sys|cgroup /sys/fs/cgroup(/memory)?) ' /proc/mounts | cut -d' ' -f4 | cut -c1-2 | sort -u`;
-  // The pause container of containerd 1.6 makes the sysfs of a pod's own network read-only. A sidecar must not do that in the sandbox.
+  // On containerd the pod uses hostNetwork, because the pause container of containerd 1.6 makes the sysfs of a pod
+  // network read-only. On the sandbox runtime the pod has an unprivileged sidecar, which must not have that effect.
   const sidecar = script('exec sleep 3600', { name: 'sidecar', restartPolicy: 'Always' });
   const setting = runtime === 'containerd' ? { hostNetwork: true } : { initContainers: [sidecar] };
   t.equal(
@@ -113,7 +121,8 @@ async function checkPrivileged(t: Test, bench: KubeletBench, runtime: string): P
   );
   t.match(await runPod(bench, 'confined', { containers: [script(probe)] }), /^\/dev\/null\nro\n/);
 
-  // The termination log must not be created in the machine's /dev.
+  // These pods mount the host's /dev, so move the termination log to /tmp. Otherwise it would be created in the host's
+  // /dev.
   const opener = (more = {}) =>
     script(printOpened('/dev/null', '/dev/loop-control'), { terminationMessagePath: '/tmp/end', ...more });
   t.equal(
@@ -146,7 +155,9 @@ async function checkUserNamespace(t: Test, bench: KubeletBench, runtime: NodeRun
   const isRefused = (await runtime.containers.version()).runtime_version.match(/^v?1\./) !== null;
   t.match(
     await runPod(bench, 'own-users', spec),
-    isRefused ? /spec\.hostUsers \(this containerd has no user namespaces/ : /^1 65536\n0:0\n0:0\n7:8\n0\t100\n$/,
+    isRefused
+      ? /spec\.hostUsers \(this containerd does not support user namespaces/
+      : /^1 65536\n0:0\n0:0\n7:8\n0\t100\n$/,
   );
   t.equal(onMachine('find /run/owned -name new -user 0 -group 0').trim(), isRefused ? '' : '/run/owned/new');
 }
@@ -199,7 +210,10 @@ async function checkDevices(t: Test, bench: KubeletBench): Promise<void> {
   );
 }
 
-/** CI runs this scenario with the process runtime, in `device-plugins.test.ts`. */
+/**
+ * Checks that device allocations survive a kubelet restart. CI runs the same scenario with the process runtime, in
+ * `device-plugins.test.ts`.
+ */
 async function checkDeviceCheckpoint(t: Test, runtime: NodeRuntime): Promise<void> {
   t.teardown(() => runtime.close());
   const openRuntime = () => Promise.resolve({ ...runtime, close: () => Promise.resolve() });
@@ -210,7 +224,7 @@ async function checkDeviceCheckpoint(t: Test, runtime: NodeRuntime): Promise<voi
   await checkPluginCalls(t, node, { restart, failsPodsWithInitDevices: false });
 }
 
-/** CI's kernel has no NFS client, so a script mounts a directory instead. */
+/** Checks NFS volumes. CI's kernel has no NFS client, so a fake `mount.nfs` script bind-mounts a directory instead. */
 async function checkNfs(t: Test, bench: KubeletBench): Promise<void> {
   onMachine('rm -rf /run/export /run/calls; mkdir /run/export');
   standIn(
@@ -289,9 +303,10 @@ async function checkSharedLimits(t: Test, bench: KubeletBench, runtime: NodeRunt
   ]);
 }
 
-await t.test('a node that is a machine', { skip }, async (t) => {
+await t.test('a kubelet that has a whole machine to itself supports node agent pods', { skip }, async (t) => {
   for (const path of ['/var/log', '/var/lib']) coverDirectory(t, path, {});
-  // A real machine has mounted the sysfs of its network before any container does.
+  // Mount sysfs first, because on a real machine the sysfs of the host network is mounted before any container mounts
+  // it.
   onMachine('mount --make-rshared /; mkdir /run/sysfs; mount -t sysfs sysfs /run/sysfs');
   mkdirSync(pluginDirectory, { recursive: true });
   const containerd = await startContainerd({ sharesNamespaces: true });
@@ -306,23 +321,33 @@ await t.test('a node that is a machine', { skip }, async (t) => {
         devicePluginDirectory: pluginDirectory,
         allowedUnsafeSysctls: ['kernel.msg*'],
       });
-      await t.test("a collector finds a container's log in /var/log, until its pod is deleted", (t) =>
-        checkLogs(t, bench),
+      await t.test(
+        "a log collector pod finds a container's log in /var/log, and the log is removed when its pod is deleted",
+        (t) => checkLogs(t, bench),
       );
-      await t.test("a hostPath is the machine's path, also in /run and /proc", (t) => checkHostPaths(t, bench));
-      await t.test("only a privileged container opens the machine's devices and writes to /sys", (t) =>
+      await t.test("a hostPath volume shows the machine's own directory, even below /run and /proc", (t) =>
+        checkHostPaths(t, bench),
+      );
+      await t.test("only a privileged container can open the machine's devices and write to /sys", (t) =>
         checkPrivileged(t, bench, name),
       );
-      await t.test('a pod with hostUsers: false has its own users, or is told why not', (t) =>
-        checkUserNamespace(t, bench, runtime),
+      await t.test(
+        'a pod with hostUsers: false gets its own user namespace, or its status explains why the runtime cannot provide one',
+        (t) => checkUserNamespace(t, bench, runtime),
       );
-      await t.test('a pod sets the safe and the allowed sysctls, in its own namespaces', (t) => checkSysctls(t, bench));
-      await t.test("a container gets its plugin's devices, mounts and CDI devices, and no other device", (t) =>
-        checkDevices(t, bench),
+      await t.test("a pod can set safe and allowlisted sysctls without changing the machine's values", (t) =>
+        checkSysctls(t, bench),
       );
-      await t.test("a pod's containers share its limits", (t) => checkSharedLimits(t, bench, runtime));
-      await t.test('an NFS export is mounted while its pod runs, and a tenant needs a PersistentVolume for it', (t) =>
-        checkNfs(t, bench),
+      await t.test(
+        'a container gets the devices, mounts and CDI devices that its device plugin allocates, and no other device',
+        (t) => checkDevices(t, bench),
+      );
+      await t.test("pod-level memory and CPU limits are set on the cgroup that the pod's containers share", (t) =>
+        checkSharedLimits(t, bench, runtime),
+      );
+      await t.test(
+        'an NFS export is mounted while its pod runs, and under baseline Pod Security only through a PersistentVolume',
+        (t) => checkNfs(t, bench),
       );
       t.equal((await listContainerdPods(containerd.endpoint)).includes('default/sharing'), name === 'containerd');
     });

@@ -1,7 +1,8 @@
 /**
- * One container of a pod exchanges a directory of a volume with a symlink to the machine, as fast as it can. Meanwhile another
- * container starts again and again with a mount through that directory. The test calls the kubelet's and the runtime's steps
- * itself, because a kubelet would wait ten seconds and more between two starts.
+ * Tests that a symlink race cannot redirect a subPath mount to the host. One container of a pod swaps a directory of a
+ * volume with a symlink to the host, as fast as it can. Meanwhile another container is started repeatedly with a mount
+ * through that directory. The test calls the kubelet's and the runtime's steps directly, because a kubelet would back
+ * off for ten seconds or more between two starts.
  */
 import { chmodSync, existsSync, mkdirSync, readdirSync, statSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -17,12 +18,18 @@ import { containerConfig, logTexts, sandboxConfig, until } from '@flotilla/runti
 import { openSandboxBench, whereAllowed } from '@flotilla/runtime/test/support/sandbox-bench';
 import { buildContainerMounts } from '../../dist/volume/mounts.js';
 
-/** A runtime that followed the symlink would do so in about every second start. */
+/**
+ * How often the victim container is started for each case. A vulnerable runtime would follow the symlink in about half
+ * of the starts.
+ */
 const startsPerCase = sized({ small: 4, full: 100 });
 
 type VolumeMounts = NonNullable<Container['volumeMounts']>;
 
-/** `way` is the directory that the attacker exchanges. Each mount's `/part` must show the word `volume`, or nothing. */
+/**
+ * The mounts to attack. `way` is the directory that the attacker swaps with a symlink. In each case the container must
+ * read `volume` from `/part/word`, or fail to start.
+ */
 const subPathCases: Readonly<Record<string, (attempt: number) => VolumeMounts>> = {
   'a subPath': () => [{ name: 'shared', mountPath: '/part', subPath: 'way' }],
   'a subPath of a file': () => [{ name: 'shared', mountPath: '/part/word', subPath: 'way/word' }],
@@ -36,11 +43,14 @@ const nestedMounts = (attempt: number): VolumeMounts => [
 ];
 
 interface Race {
-  /** The directory of the machine to which the symlink points. */
+  /** The host directory to which the attacker's symlink points. */
   readonly outside: string;
-  /** The kubelet's step. It is repeated until it finds the directory in place of the symlink. */
+  /**
+   * Resolves volume mounts to host paths, as the kubelet does. Retries until it happens to see the directory rather
+   * than the symlink.
+   */
   resolveMounts(volumeMounts: (attempt: number) => VolumeMounts): readonly Mount[];
-  /** Resolves to the container's output, or to the error that kept it from starting. */
+  /** Runs a container with these mounts. Resolves to its output, or to the error that prevented it from starting. */
   run(mounts: readonly Mount[]): Promise<string>;
 }
 
@@ -70,7 +80,7 @@ async function startRace(t: Test, { containers }: NodeRuntime, directory: string
     return { container, output: () => logTexts(join(pod.log_directory, own.log_path)).join('\n') };
   };
 
-  // The attacker borrows the machine's Perl.
+  // The attacker's loop is a Perl script, so mount the host's Perl into its container.
   const perl = ['/usr', '/lib', '/lib64'].filter((path) => existsSync(path));
   const attacker = await start(exchangeLoop(['/shared/way', '/shared/link']), {
     mounts: [
@@ -108,7 +118,10 @@ async function startRace(t: Test, { containers }: NodeRuntime, directory: string
   };
 }
 
-/** Goes on until a container has started, so that a runtime which refuses every start does not pass. */
+/**
+ * Starts the victim container repeatedly, and checks that it only ever read the volume's file. Continues until at least
+ * one start has succeeded, so that a runtime that rejects every start does not pass.
+ */
 async function attack(t: Test, race: Race, [name, volumeMounts]: [string, (attempt: number) => VolumeMounts]) {
   const outcomes: string[] = [];
   while (outcomes.length < startsPerCase || outcomes.every((outcome) => outcome.startsWith('failed: '))) {
@@ -126,35 +139,50 @@ function checkUntouched(t: Test, { outside }: Race): void {
 
 const skip = whereAllowed.skip || withContainerd.skip;
 
-await t.test('a container races against the mounts of another', { skip }, async (t) => {
-  const [containerd, sandbox] = await Promise.all([startContainerd(), openSandboxBench()]);
-  const onContainerd = await containerd.open();
-  t.teardown(async () => {
-    await sandbox.close();
-    await onContainerd.close();
-    await containerd.close();
-  });
-  await openImageLibrary({ directory: join(sandbox.directory, 'images'), clock: systemClock }).load(containerd.archive);
+await t.test(
+  'a container that swaps a directory with a symlink cannot redirect the mounts of another container to the host',
+  { skip },
+  async (t) => {
+    const [containerd, sandbox] = await Promise.all([startContainerd(), openSandboxBench()]);
+    const onContainerd = await containerd.open();
+    t.teardown(async () => {
+      await sandbox.close();
+      await onContainerd.close();
+      await containerd.close();
+    });
+    await openImageLibrary({ directory: join(sandbox.directory, 'images'), clock: systemClock }).load(
+      containerd.archive,
+    );
 
-  await t.test('in the sandbox, no subPath and no nested mount point leads to the machine', async (t) => {
-    const race = await startRace(t, sandbox.node, sandbox.directory);
-    for (const entry of Object.entries({ ...subPathCases, 'a nested mount': nestedMounts }))
-      await attack(t, race, entry);
-    checkUntouched(t, race);
-  });
+    await t.test(
+      'on the sandbox runtime, a symlink race cannot redirect a subPath or a nested mount point to the host',
+      async (t) => {
+        const race = await startRace(t, sandbox.node, sandbox.directory);
+        for (const entry of Object.entries({ ...subPathCases, 'a nested mount': nestedMounts }))
+          await attack(t, race, entry);
+        checkUntouched(t, race);
+      },
+    );
 
-  // On containerd, runc creates the nested mount points. Before 1.1.14 it loses that race (see `docs/security.md`).
-  await t.test('on containerd, no subPath leads to the machine', async (t) => {
-    const race = await startRace(t, onContainerd, containerd.directory);
-    for (const entry of Object.entries(subPathCases)) await attack(t, race, entry);
-    checkUntouched(t, race);
-    t.same(readdirSync(containerd.subPathDirectory), [], 'no pin is left');
-  });
+    // Nested mount points are not tested on containerd, because runc creates them there, and runc before 1.1.14 is
+    // vulnerable to this race (see `docs/security.md`).
+    await t.test('on containerd, a symlink race cannot redirect a subPath to the host', async (t) => {
+      const race = await startRace(t, onContainerd, containerd.directory);
+      for (const entry of Object.entries(subPathCases)) await attack(t, race, entry);
+      checkUntouched(t, race);
+      t.same(readdirSync(containerd.subPathDirectory), [], 'no pin is left');
+    });
 
-  await t.test('the kubelet creates the missing directories of a subPath only in the volume', async (t) => {
-    const race = await startRace(t, sandbox.node, join(sandbox.directory, 'missing'));
-    for (let round = 0; round < 50 * startsPerCase; round += 1)
-      race.resolveMounts((attempt) => [{ name: 'shared', mountPath: '/new', subPath: `way/new-${attempt}/deeper` }]);
-    checkUntouched(t, race);
-  });
-});
+    await t.test(
+      'the kubelet creates the missing directories of a subPath only inside the volume, even during a symlink race',
+      async (t) => {
+        const race = await startRace(t, sandbox.node, join(sandbox.directory, 'missing'));
+        for (let round = 0; round < 50 * startsPerCase; round += 1)
+          race.resolveMounts((attempt) => [
+            { name: 'shared', mountPath: '/new', subPath: `way/new-${attempt}/deeper` },
+          ]);
+        checkUntouched(t, race);
+      },
+    );
+  },
+);

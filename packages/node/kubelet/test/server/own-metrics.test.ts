@@ -1,9 +1,10 @@
+/** Tests the kubelet's `/metrics`, `/metrics/probes` and `/configz` endpoints. */
 import t from 'tap';
 import type { Probe } from '@flotilla/api';
 import { evictionSettings } from '@flotilla/kubelet';
 import { isReady, main, openKubelet } from '../support/kubelet-bench.ts';
 
-t.test('a kubelet serves metrics of itself and of its probes', async (t) => {
+t.test('the kubelet serves its own metrics at /metrics and probe metrics at /metrics/probes', async (t) => {
   const bench = await openKubelet(t);
   const readinessProbe = { exec: { command: ['true'] }, timeoutSeconds: 60 } as Probe;
   const { metadata } = await bench.createPod('web', { containers: [main(['sleep', '3600'], { readinessProbe })] });
@@ -17,25 +18,28 @@ t.test('a kubelet serves metrics of itself and of its probes', async (t) => {
   t.match((await bench.get('/metrics/probes')).text, `prober_probe_total{${labels},result="successful"} `);
 });
 
-t.test('/configz tells the settings by the names of Kubernetes, and no key', async (t) => {
-  const eviction = evictionSettings({
-    'eviction-hard': ['memory.available<1Ki'],
-    'eviction-soft': ['nodefs.available<0.007%'],
-    'eviction-soft-grace-period': ['nodefs.available=2m'],
-    'eviction-minimum-reclaim': [],
-    'eviction-max-pod-grace-period': 0,
-    'eviction-pressure-transition-period': '5m',
-  });
-  const bench = await openKubelet(t, { maxPods: 7, eviction });
-  const { text } = await bench.get('/configz');
-  const kubeletconfig = {
-    maxPods: 7,
-    nodeLeaseDurationSeconds: 40,
-    authorization: { mode: 'AlwaysAllow' },
-    evictionHard: { 'memory.available': '1024' },
-    evictionSoft: { 'nodefs.available': '0.007%' },
-    evictionSoftGracePeriod: { 'nodefs.available': '120s' },
-  };
-  t.has(JSON.parse(text), { kubeletconfig });
-  t.notMatch(text, /BEGIN/);
-});
+t.test(
+  "the kubelet's /configz reports its settings under Kubernetes' field names, and contains no private key",
+  async (t) => {
+    const eviction = evictionSettings({
+      'eviction-hard': ['memory.available<1Ki'],
+      'eviction-soft': ['nodefs.available<0.007%'],
+      'eviction-soft-grace-period': ['nodefs.available=2m'],
+      'eviction-minimum-reclaim': [],
+      'eviction-max-pod-grace-period': 0,
+      'eviction-pressure-transition-period': '5m',
+    });
+    const bench = await openKubelet(t, { maxPods: 7, eviction });
+    const { text } = await bench.get('/configz');
+    const kubeletconfig = {
+      maxPods: 7,
+      nodeLeaseDurationSeconds: 40,
+      authorization: { mode: 'AlwaysAllow' },
+      evictionHard: { 'memory.available': '1024' },
+      evictionSoft: { 'nodefs.available': '0.007%' },
+      evictionSoftGracePeriod: { 'nodefs.available': '120s' },
+    };
+    t.has(JSON.parse(text), { kubeletconfig });
+    t.notMatch(text, /BEGIN/);
+  },
+);

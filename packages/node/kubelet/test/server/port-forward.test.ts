@@ -1,4 +1,7 @@
-/** Several ports over one WebSocket, as the Python and Node clients forward them, and SPDY clients that open the wrong streams. */
+/**
+ * Tests port forwarding: several ports over one WebSocket, as the Python and Node.js clients use it, and SPDY clients
+ * that open unexpected streams.
+ */
 import { once } from 'node:events';
 import type { AddressInfo } from 'node:net';
 import { Duplex, PassThrough } from 'node:stream';
@@ -21,39 +24,45 @@ const refusals: Record<string, () => Promise<Duplex>> = {
 };
 
 for (const [when, refuse] of Object.entries(refusals)) {
-  t.test(`a port that is refused ${when} gets an error, and the others go on until the last one ends`, async (t) => {
-    const [first, second] = [new PassThrough(), new PassThrough()];
-    const dial = (port: number) => (port === 1236 ? refuse() : Promise.resolve(port === 1234 ? first : second));
-    const server = new WebSocketServer({ host: '127.0.0.1', port: 0 });
-    t.teardown(() => server.close());
-    server.on('connection', (accepted) => forwardOverChannels(accepted, [1234, 1235, 1236], dial));
-    await once(server, 'listening');
-    const socket = new WebSocket(`ws://127.0.0.1:${(server.address() as AddressInfo).port}`);
-    const closed = once(socket, 'close');
-    const receive = (channel: number): Promise<string> =>
-      new Promise((resolve) => {
-        // The first message of a channel is only its port.
-        socket.on(
-          'message',
-          (data: Buffer) => data[0] === channel && data.length > 3 && resolve(data.toString('utf8', 1)),
-        );
-        void closed.then(() => resolve('closed'));
-      });
-    const send = (channel: number, text: string) => socket.send(Buffer.concat([Buffer.of(channel), Buffer.from(text)]));
+  t.test(
+    `WebSocket port-forward reports an error for a port that is refused ${when}, and keeps forwarding the others`,
+    async (t) => {
+      const [first, second] = [new PassThrough(), new PassThrough()];
+      const dial = (port: number) => (port === 1236 ? refuse() : Promise.resolve(port === 1234 ? first : second));
+      const server = new WebSocketServer({ host: '127.0.0.1', port: 0 });
+      t.teardown(() => server.close());
+      server.on('connection', (accepted) => forwardOverChannels(accepted, [1234, 1235, 1236], dial));
+      await once(server, 'listening');
+      const socket = new WebSocket(`ws://127.0.0.1:${(server.address() as AddressInfo).port}`);
+      const closed = once(socket, 'close');
+      const receive = (channel: number): Promise<string> =>
+        new Promise((resolve) => {
+          // Skip the first message of a channel, which contains only the port number.
+          socket.on(
+            'message',
+            (data: Buffer) => data[0] === channel && data.length > 3 && resolve(data.toString('utf8', 1)),
+          );
+          void closed.then(() => resolve('closed'));
+        });
+      const send = (channel: number, text: string) =>
+        socket.send(Buffer.concat([Buffer.of(channel), Buffer.from(text)]));
 
-    t.equal(await receive(5), 'an error occurred forwarding 1236: connection refused');
-    send(4, 'x'.repeat(1_000_000));
-    send(0, 'one');
-    t.equal(await receive(0), 'one', 'data for the refused port holds up no other');
-    first.destroy();
-    send(2, 'two');
-    t.equal(await receive(2), 'two');
-    second.destroy();
-    t.equal((await closed)[0], 1000);
-  });
+      t.equal(await receive(5), 'an error occurred forwarding 1236: connection refused');
+      send(4, 'x'.repeat(1_000_000));
+      send(0, 'one');
+      t.equal(await receive(0), 'one', 'data for the refused port holds up no other');
+      first.destroy();
+      send(2, 'two');
+      t.equal(await receive(2), 'two');
+      second.destroy();
+      t.equal((await closed)[0], 1000);
+    },
+  );
 }
 
-/** A SPDY client of a pod whose port 80 echoes, and whose other ports refuse. */
+/**
+ * Opens a SPDY port-forward session to a fake pod, which echoes on port 80 and refuses connections on all other ports.
+ */
 function openSpdyClient(t: Test) {
   const [there, back] = [new PassThrough(), new PassThrough()];
   const client = spdySession(Duplex.from({ readable: back, writable: there }));
@@ -73,27 +82,34 @@ function openSpdyClient(t: Test) {
   return { open, clock, dialed };
 }
 
-t.test('over SPDY the data stream may come first, and the error stream still reports a failure', async (t) => {
-  const { open, dialed } = openSpdyClient(t);
-  for (const [port, expected] of Object.entries({
-    80: ['hello', ''],
-    81: ['', 'an error occurred forwarding 81: connection refused'],
-    70_000: ['', 'an error occurred forwarding 70000: invalid port'],
-  })) {
-    const data = (await open('data', port, port)).end('hello');
-    const error = await open('error', port, port);
-    t.strictSame(await Promise.all([readText(data), readText(error)]), expected);
-  }
-  t.strictSame(dialed, [80, 81]);
-});
+t.test(
+  'SPDY port-forward accepts the data stream before the error stream, and still reports failures on the error stream',
+  async (t) => {
+    const { open, dialed } = openSpdyClient(t);
+    for (const [port, expected] of Object.entries({
+      80: ['hello', ''],
+      81: ['', 'an error occurred forwarding 81: connection refused'],
+      70_000: ['', 'an error occurred forwarding 70000: invalid port'],
+    })) {
+      const data = (await open('data', port, port)).end('hello');
+      const error = await open('error', port, port);
+      t.strictSame(await Promise.all([readText(data), readText(error)]), expected);
+    }
+    t.strictSame(dialed, [80, 81]);
+  },
+);
 
-t.test('over SPDY an unknown or repeated stream is ended at once, and a single one after 30 s', async (t) => {
-  const { open, clock, dialed } = openSpdyClient(t);
-  const [error, data] = [await open('error', '1'), await open('data', '2')];
-  // The server takes streams in order, so it has taken the first two when it ends these.
-  for (const type of ['stdout', 'error']) t.equal(await readText(await open(type, '1')), '');
-  await clock.advance(30_000);
-  t.equal(await readText(error), 'timed out waiting for the data stream of request 1');
-  t.equal(await readText(data), '');
-  t.strictSame(dialed, []);
-});
+t.test(
+  'SPDY port-forward closes an unknown or duplicate stream immediately, and an unpaired stream after 30 s',
+  async (t) => {
+    const { open, clock, dialed } = openSpdyClient(t);
+    const [error, data] = [await open('error', '1'), await open('data', '2')];
+    // The server handles streams in order. So once it has closed these two invalid streams, it has also accepted the two
+    // above.
+    for (const type of ['stdout', 'error']) t.equal(await readText(await open(type, '1')), '');
+    await clock.advance(30_000);
+    t.equal(await readText(error), 'timed out waiting for the data stream of request 1');
+    t.equal(await readText(data), '');
+    t.strictSame(dialed, []);
+  },
+);

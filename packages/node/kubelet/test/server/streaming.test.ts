@@ -1,3 +1,7 @@
+/**
+ * Tests the kubelet's exec, attach and port-forward endpoints over WebSocket and SPDY, including clients that
+ * misbehave.
+ */
 import { once } from 'node:events';
 import { request } from 'node:https';
 import { text } from 'node:stream/consumers';
@@ -74,7 +78,7 @@ async function overSpdy(bench: KubeletBench, path: string, input: string): Promi
   return { stdout: output, stderr: errors, status: JSON.parse(status) as unknown };
 }
 
-t.test('commands, visitors and connections get into a pod', async (t) => {
+t.test('the kubelet serves exec, attach and port-forward for a running pod', async (t) => {
   const bench = await openKubelet(t);
   const server = "require('net').createServer((s) => s.pipe(s)).listen(18123); process.stdin.pipe(process.stdout)";
   await bench.createPod('open', {
@@ -122,7 +126,7 @@ t.test('commands, visitors and connections get into a pod', async (t) => {
   t.match(refused[0], { message: /404/ });
 });
 
-t.test('a client that is cut off while its command runs harms nobody else', async (t) => {
+t.test('the kubelet keeps serving exec after a client disconnects while its command is running', async (t) => {
   const bench = await openKubelet(t);
   await bench.createPod('busy', { terminationGracePeriodSeconds: 0, containers: [main(sh('exec sleep 3600'))] });
   await bench.podUntil('busy', isReady);
@@ -137,7 +141,7 @@ t.test('a client that is cut off while its command runs harms nobody else', asyn
   t.equal((await overWebSocket(bench, `/exec/default/busy/main?${streams}`, '')).stdout, 'served\n');
 });
 
-/** The head of a data frame of SPDY, and some of its bytes. */
+/** Builds a SPDY data frame. Its header may declare a greater `length` than the bytes that follow. */
 function dataFrame(streamId: number, { isLast = false, bytes = '', length = bytes.length }: FrameParts): Buffer {
   const head = Buffer.alloc(8);
   head.writeUInt32BE(streamId);
@@ -151,14 +155,17 @@ interface FrameParts {
   readonly length?: number;
 }
 
-t.test('a client that misbehaves in a pod harms nobody else', async (t) => {
+t.test('the kubelet keeps serving exec after clients send unusual or invalid streaming requests', async (t) => {
   const bench = await openKubelet(t);
   await bench.createPod('idle', { terminationGracePeriodSeconds: 0, containers: [main(sh('exec sleep 3600'))] });
   await bench.podUntil('idle', isReady);
   const urlOf = (path: string): string => `wss://127.0.0.1:${bench.kubelet.port}${path}`;
   const exec = (program: string, streams: readonly string[]): string =>
     `/exec/default/idle/main?${query(sh(program), streams)}`;
-  /** The streams have the ids 1, 3, 5 and so on. */
+  /**
+   * Opens a SPDY connection with the named streams, and returns the raw socket too. The streams get the IDs 1, 3, 5 and
+   * so on.
+   */
   const overRawSpdy = async (path: string, protocol: string, names: readonly string[]) => {
     const socket = await upgradeToSpdy(bench, path, protocol);
     const session = spdySession(socket);
@@ -168,39 +175,45 @@ t.test('a client that misbehaves in a pod harms nobody else', async (t) => {
     return { socket, streams };
   };
 
-  await t.test("kubectl's tunnel protocol is accepted, though its name is no HTTP token", async (t) => {
-    const protocol = 'SPDY/3.1+portforward.k8s.io';
-    const headers = { 'sec-websocket-protocol': protocol };
-    const socket = new WebSocket(urlOf('/portForward/default/idle'), { ...identity, headers });
-    socket.on('upgrade', (response) => {
-      t.equal(response.headers['sec-websocket-protocol'], protocol);
-      delete response.headers['sec-websocket-protocol'];
-    });
-    await once(socket, 'open');
-    socket.terminate();
-  });
+  await t.test(
+    "port-forward accepts kubectl's tunneling subprotocol, although its name is not a valid HTTP token",
+    async (t) => {
+      const protocol = 'SPDY/3.1+portforward.k8s.io';
+      const headers = { 'sec-websocket-protocol': protocol };
+      const socket = new WebSocket(urlOf('/portForward/default/idle'), { ...identity, headers });
+      socket.on('upgrade', (response) => {
+        t.equal(response.headers['sec-websocket-protocol'], protocol);
+        delete response.headers['sec-websocket-protocol'];
+      });
+      await once(socket, 'open');
+      socket.terminate();
+    },
+  );
 
-  await t.test('a port that is none is refused', async (t) => {
+  await t.test('port-forward rejects an out-of-range port number, or too many ports, with status 400', async (t) => {
     for (const ports of ['70000', '0', '80,'.repeat(128) + '80']) {
       const socket = new WebSocket(urlOf(`/portForward/default/idle?port=${ports}`), ['v4.channel.k8s.io'], identity);
       await t.rejects(once(socket, 'open'), { message: /400/ });
     }
   });
 
-  await t.test('the beginning of a long frame is passed on, not gathered', async (t) => {
+  await t.test('exec forwards the first bytes of a long SPDY frame without buffering the whole frame', async (t) => {
     const names = ['error', 'stdin', 'stdout'];
     const { socket, streams } = await overRawSpdy(exec('head -n 1', ['input', 'output']), 'v4.channel.k8s.io', names);
     socket.write(dataFrame(3, { bytes: 'early\n', length: 0xff_ffff }));
     t.equal(await text(streams[2] as Duplex), 'early\n');
   });
 
-  await t.test('a client that asks for a terminal may open stderr in the place of resize', async (t) => {
-    const path = exec('echo served; exit 3', ['output', 'error', 'tty']);
-    const { streams } = await overRawSpdy(path, 'v4.channel.k8s.io', ['error', 'stdout', 'stderr']);
-    t.match(await Promise.all(streams.map((stream) => text(stream))), [/exit status 3/, /^served\r\n$/, /^$/]);
-  });
+  await t.test(
+    'an exec client that requests a TTY may open a stderr stream instead of the resize stream',
+    async (t) => {
+      const path = exec('echo served; exit 3', ['output', 'error', 'tty']);
+      const { streams } = await overRawSpdy(path, 'v4.channel.k8s.io', ['error', 'stdout', 'stderr']);
+      t.match(await Promise.all(streams.map((stream) => text(stream))), [/exit status 3/, /^served\r\n$/, /^$/]);
+    },
+  );
 
-  await t.test('sizes after the end of their stream end nothing', async (t) => {
+  await t.test('exec ignores resize messages that arrive after the end of the resize stream', async (t) => {
     const path = exec('echo begun; read line', ['input', 'output', 'tty']);
     const { socket, streams } = await overRawSpdy(path, 'v4.channel.k8s.io', ['error', 'stdin', 'stdout', 'resize']);
     await once(streams[2] as Duplex, 'data');
@@ -212,7 +225,7 @@ t.test('a client that misbehaves in a pod harms nobody else', async (t) => {
   t.equal((await overWebSocket(bench, exec('echo served', ['output']), '')).stdout, 'served\n');
 });
 
-t.test('of thousands of sizes at once a terminal gets the first and the last', async (t) => {
+t.test('joinProgram coalesces a burst of thousands of terminal resizes into the first and the last', async (t) => {
   const clock = createManualClock();
   const widths: number[] = [];
   const unused = { stdin: undefined, stdout: undefined, stderr: undefined };
@@ -239,16 +252,19 @@ t.test('of thousands of sizes at once a terminal gets the first and the last', a
   t.same(widths, [1, 5000]);
 });
 
-t.test('streams without end lose their connection, and those that have ended do not count', async (t) => {
-  const [there, back] = [new PassThrough(), new PassThrough()];
-  const client = spdySession(Duplex.from({ readable: back, writable: there }));
-  const server = spdySession(Duplex.from({ readable: there, writable: back }), 8);
-  const serving = forwardOverSpdy(server, () => Promise.reject(new Error('nobody listens')), createManualClock());
-  const open = (streamtype: string) => client.open(new Map(Object.entries({ streamtype, port: '1' })));
-  for (let i = 0; i < 12; i++) {
-    const streams = [await open('error'), await open('data')];
-    t.match(await Promise.all(streams.map((stream) => text(stream.end()))), [/nobody listens/, /^$/]);
-  }
-  for (let i = 0; i < 9; i++) await open('error');
-  await t.resolves(serving);
-});
+t.test(
+  'SPDY port-forward closes a connection with too many open streams, and does not count closed streams',
+  async (t) => {
+    const [there, back] = [new PassThrough(), new PassThrough()];
+    const client = spdySession(Duplex.from({ readable: back, writable: there }));
+    const server = spdySession(Duplex.from({ readable: there, writable: back }), 8);
+    const serving = forwardOverSpdy(server, () => Promise.reject(new Error('nobody listens')), createManualClock());
+    const open = (streamtype: string) => client.open(new Map(Object.entries({ streamtype, port: '1' })));
+    for (let i = 0; i < 12; i++) {
+      const streams = [await open('error'), await open('data')];
+      t.match(await Promise.all(streams.map((stream) => text(stream.end()))), [/nobody listens/, /^$/]);
+    }
+    for (let i = 0; i < 9; i++) await open('error');
+    await t.resolves(serving);
+  },
+);

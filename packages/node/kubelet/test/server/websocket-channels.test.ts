@@ -1,10 +1,11 @@
+/** Tests the WebSocket channels that carry the streams of exec and attach. */
 import { once } from 'node:events';
 import type { AddressInfo } from 'node:net';
 import t from 'tap';
 import { WebSocket, WebSocketServer } from 'ws';
 import { websocketChannels } from '../../dist/server/streaming/websocket-channels.js';
 
-t.test('output that is still queued when a program ends reaches the client before the status', async (t) => {
+t.test('websocketChannels sends all queued output to the client before the exit status', async (t) => {
   const server = new WebSocketServer({ host: '127.0.0.1', port: 0 });
   t.teardown(() => server.close());
   server.on('connection', (socket) => {

@@ -1,4 +1,7 @@
-/** A device plugin in the test's process, and a scenario that Kubernetes' kubelet passes too (`test/swap`). */
+/**
+ * A device plugin that runs in the test process, and a scenario that checks the kubelet's calls to it. Kubernetes' own
+ * kubelet passes the same scenario (see `test/swap`).
+ */
 import { EventEmitter, once } from 'node:events';
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
@@ -17,15 +20,19 @@ type Answer = NonNullable<
 >[number];
 
 export interface TestPlugin {
-  /** The kubelet's calls since this was last asked, with sorted IDs. */
+  /** Returns and clears the list of the kubelet's calls to the plugin. Device IDs within a call are sorted. */
   takeCalls(): readonly string[];
   setHealth(id: string, isHealthy: boolean): void;
-  /** Listens anew, and registers. */
+  /** Restarts the plugin's gRPC server, and registers the plugin with the kubelet. */
   register(request?: { readonly version?: string; readonly resource_name?: string }): Promise<void>;
   stop(): Promise<void>;
 }
 
-/** The plugin has the devices `a` to `e`, and prefers the last ones. @param answerTo may throw */
+/**
+ * Creates a device plugin with the devices `a` to `e`. As its preferred allocation, it picks the last available
+ * devices.
+ * @param answerTo returns the Allocate response for the given device IDs, and may throw
+ */
 export function createTestPlugin(t: Test, directory: string, answerTo: (ids: string) => Answer): TestPlugin {
   const health = new Map(['a', 'b', 'c', 'd', 'e'].map((id) => [id, true]));
   const changes = new EventEmitter();
@@ -90,13 +97,16 @@ export function createTestPlugin(t: Test, directory: string, answerTo: (ids: str
 export interface PluginNode {
   readonly client: ApiClient;
   readonly nodeName: string;
-  /** The directory of `kubelet.sock`. */
+  /** The device plugin directory, which contains `kubelet.sock`. */
   readonly directory: string;
   /** An image with `sh` and `sleep`. */
   readonly image: string;
 }
 
-/** Waits until the node has these numbers of devices: all of them, and the healthy ones. */
+/**
+ * Waits until the Node reports the given device counts, written as `CAPACITY/ALLOCATABLE`, for example `5/4` if one of
+ * five devices is unhealthy.
+ */
 export async function untilCounted(
   { client, nodeName: name }: Pick<PluginNode, 'client' | 'nodeName'>,
   counts: string,
@@ -111,8 +121,9 @@ interface KubeletUnderTest {
   /** Restarts the kubelet, and leaves the pods running. */
   restart(): Promise<unknown>;
   /**
-   * True for Kubernetes' kubelet. After a restart it admits each pod again, before any plugin has registered, and excuses only running
-   * containers from needing healthy devices. So it fails a pod whose init container had devices (Kubernetes' issue 138446).
+   * True if the kubelet, after a restart, fails a pod whose init container had devices. Kubernetes' kubelet does
+   * (Kubernetes issue 138446): it admits each pod again before any plugin has registered, and exempts only running
+   * containers from needing healthy devices.
    */
   readonly failsPodsWithInitDevices: boolean;
 }

@@ -1,4 +1,7 @@
-/** A kubelet on the in-memory API server: real processes, real sockets, pods bound by hand. */
+/**
+ * A test fixture that runs a kubelet against the in-memory API server, with real processes and sockets. There is no
+ * scheduler: pods are created with `nodeName` set.
+ */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { request } from 'node:https';
 import { tmpdir } from 'node:os';
@@ -26,27 +29,29 @@ export interface KubeletBench {
     metadata?: Partial<Pod['metadata']>,
   ): Promise<Pod>;
   pod(name: string): Promise<Pod | undefined>;
-  /** Awaits a state of the pod. */
+  /** Waits until the pod satisfies `reached`, and returns the pod. */
   podUntil(name: string, reached: (pod: Pod) => boolean | undefined): Promise<Pod>;
-  /** Awaits that the pod's first container can't be made, and returns why. */
+  /** Waits until the pod's first container fails with a configuration error, and returns the error message. */
   configErrorOf(name: string): Promise<string>;
-  /** Awaits that the API server has the pod no more. */
+  /** Waits until the pod has been deleted from the API server. */
   podGone(name: string): Promise<void>;
   deletePod(name: string, graceSeconds?: number): Promise<void>;
-  /** The text of a GET to the kubelet's server. */
+  /** Sends a GET request to the kubelet's server, and returns the status code and the body. */
   get(path: string, credential?: Credential): Promise<{ readonly status: number; readonly text: string }>;
 }
 
-/** Default: the API server's certificate. */
+/**
+ * The client certificate or bearer token for a request to the kubelet. Default: the API server's client certificate.
+ */
 export type Credential = KeyPair | { readonly token?: string };
 
 export const sh = (program: string): string[] => ['/bin/sh', '-c', program];
 
-/** The parts that a test gives to the kubelet beside its options. */
+/** The kubelet's options, plus the dependencies that a test may replace. */
 type BenchOptions = Partial<KubeletOptions> & {
-  /** In place of the runtime's own. */
+  /** An image service to use instead of the runtime's own. */
   readonly images?: ImageService;
-  /** Default: a process runtime. */
+  /** Opens the kubelet's runtime. Default: the process runtime. */
   readonly openRuntime?: (options: RuntimelessOptions) => Promise<NodeRuntime>;
 };
 
@@ -144,7 +149,7 @@ export async function openKubelet(t: Pick<Test, 'teardown'>, more: BenchOptions 
   return bench;
 }
 
-/** A kubelet with a runtime of its own, which ends with it. */
+/** Opens a runtime and starts a kubelet on it. Closing the kubelet also closes the runtime. */
 async function startWithRuntime({
   images,
   openRuntime = openProcesses,
@@ -178,7 +183,7 @@ export function isReady({ status }: Pod): boolean {
   return status?.conditions?.some((one) => one.type === 'Ready' && one.status === 'True') ?? false;
 }
 
-/** The log so far; empty while there is none. */
+/** Returns the current log of the pod's container `main`, or an empty string if there is no log yet. */
 export async function readContainerLog(bench: KubeletBench, pod: string, query = ''): Promise<string> {
   const { status, text } = await bench.get(`/containerLogs/default/${pod}/main${query}`);
   return status === 200 ? text : '';

@@ -1,6 +1,6 @@
 /**
- * A runtime that runs no programs: each container ends with an exit code after some time of the clock that it is given. For tests of what a
- * kubelet does in hours.
+ * A fake runtime that runs no programs: each container exits with a fixed code after a fixed time on the given clock.
+ * It lets tests simulate hours of kubelet activity.
  */
 import { OperatingError, createAsyncQueue, type AsyncQueue, type Clock } from '@flotilla/base';
 import type {
@@ -15,9 +15,9 @@ import type {
 } from '@flotilla/cri';
 
 export interface MemoryRuntime extends NodeRuntime {
-  /** Calls so far: while the number stays, the kubelet does nothing. */
+  /** The number of calls to the runtime so far. While it does not change, the kubelet is idle. */
   readonly calls: number;
-  /** Sandboxes and containers that the runtime has now. */
+  /** The number of sandboxes and containers that currently exist in the runtime. */
   readonly held: number;
 }
 

@@ -1,9 +1,11 @@
-/** Runs pods to their end on a kubelet of the bench. */
+/** Test helpers that run a pod to completion on a `KubeletBench`, and read its output and Events. */
 import { type Container, type PodSpec, events, isFinished } from '@flotilla/api';
 import { until } from '@flotilla/runtime/test/support/runtime-bench';
 import { type KubeletBench, readContainerLog } from './kubelet-bench.ts';
 
-/** The output of the pod's container `main`, or why the pod or that container did not start. */
+/**
+ * Runs a pod and returns the output of its container `main`, or the reason why the pod or that container did not start.
+ */
 export async function runPod(
   bench: KubeletBench,
   name: string,
@@ -20,7 +22,7 @@ export async function runPod(
   });
 }
 
-/** The message of the pod's event with this reason, if it has been written yet. */
+/** Returns the message of the pod's Event with the given reason, or undefined if no such Event has been written yet. */
 export async function findEvent(bench: KubeletBench, pod: string, wanted: string): Promise<string | undefined> {
   const { items } = await bench.client.resource(events).list({ namespace: 'default' });
   return items.find(({ involvedObject, reason }) => involvedObject.name === pod && reason === wanted)?.message;
@@ -28,7 +30,10 @@ export async function findEvent(bench: KubeletBench, pod: string, wanted: string
 
 type MountSettings = Partial<NonNullable<Container['volumeMounts']>[number]>;
 
-/** The spec of a pod whose one container mounts these paths of the node. The keys are the paths in the container. */
+/**
+ * Returns the spec of a pod whose only container mounts hostPath volumes. `paths` maps each path in the container to a
+ * path on the node.
+ */
 export function withHostPaths(
   container: Container,
   paths: Readonly<Record<string, string>>,

@@ -1,4 +1,4 @@
-/** A kubelet on the sandbox runtime. */
+/** Starts a kubelet on the sandbox runtime, for tests. */
 import { join } from 'node:path';
 import { endAll, systemClock } from '@flotilla/base';
 import { openClusterNamespaces, openSandboxRuntime } from '@flotilla/runtime';
@@ -13,7 +13,7 @@ export function openSandboxKubelet(test: Test): Promise<KubeletBench> {
       const options = { namespaces, directory, owner: { clusterId, nodeName }, podCidr: '10.244.0.0/24' };
       const imageDirectory = join(dataDirectory, 'images');
       const runtime = await openSandboxRuntime({ ...options, imageDirectory, clock: systemClock, logger });
-      // These containers run the machine's programs, and need no images.
+      // The image service is left out because these containers run the host's programs.
       return { ...runtime, images: undefined, close: () => endAll([() => runtime.close(), () => namespaces.close()]) };
     },
   });

@@ -1,3 +1,6 @@
+/**
+ * Tests kept layers: writable container layers that outlive their pods, as the files of a stopped Docker container do.
+ */
 import { existsSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import t, { type Test } from 'tap';
@@ -37,20 +40,23 @@ function service(namespace: string, value: string): Service {
   return { apiVersion: 'v1', kind: 'Service', metadata, spec: {} };
 }
 
-await t.test('a layer goes to one pod at a time, and only within its namespace, key and image', async (t) => {
-  const { node, start } = openNode(t);
-  const first = await start('p1');
-  t.equal(await start('p1'), first, 'a restarted container has its own');
-  const second = await start('p2');
-  t.not(second, first);
-  node.pods = [];
-  for (const other of [{ namespace: 'tenant' }, { value: 'web/b' }, { image: 'two' }])
-    t.notOk([first, second].includes(await start('other', other)), JSON.stringify(other));
-  t.same([await start('p3'), await start('p4')], [second, first], 'later pods continue with them');
-  await t.rejects(start('p5', { value: '../shop/web/a' }), { code: 'CONTAINER_CONFIG' });
-});
+await t.test(
+  'a kept layer is used by one pod at a time, and is reused only for the same namespace, key and image',
+  async (t) => {
+    const { node, start } = openNode(t);
+    const first = await start('p1');
+    t.equal(await start('p1'), first, 'a restarted container has its own');
+    const second = await start('p2');
+    t.not(second, first);
+    node.pods = [];
+    for (const other of [{ namespace: 'tenant' }, { value: 'web/b' }, { image: 'two' }])
+      t.notOk([first, second].includes(await start('other', other)), JSON.stringify(other));
+    t.same([await start('p3'), await start('p4')], [second, first], 'later pods continue with them');
+    await t.rejects(start('p5', { value: '../shop/web/a' }), { code: 'CONTAINER_CONFIG' });
+  },
+);
 
-await t.test('a layer stays while a pod uses it or its Service lists it', async (t) => {
+await t.test('a kept layer is not removed while a pod uses it or its Service lists it', async (t) => {
   const { node, layers, start } = openNode(t);
   const paths = [await start('p1'), await start('p2')];
   const remaining = async (services: Service[] | undefined): Promise<boolean[]> => {
@@ -67,7 +73,7 @@ await t.test('a layer stays while a pod uses it or its Service lists it', async 
 });
 
 await t.test(
-  'a visitor gets the layer on top of any image, waits for it, and leaves it to its own image',
+  'a pod with visitsLayer gets a kept layer only when it is free, with any image, and the original image can reuse it',
   async (t) => {
     const { node, layers, start } = openNode(t);
     node.services = [service('shop', 'a=1')];
@@ -81,7 +87,7 @@ await t.test(
   },
 );
 
-await t.test('a running pod does not hold more layers by changing its image or its annotation', async (t) => {
+await t.test('a running pod cannot accumulate kept layers by changing its image or its annotation', async (t) => {
   const { layers, start } = openNode(t);
   const paths = [await start('p'), await start('p', { image: 'two' }), await start('p', { value: 'web/b' })];
   await layers.removeUnwanted();
@@ -91,23 +97,30 @@ await t.test('a running pod does not hold more layers by changing its image or i
   );
 });
 
-await t.test("a layer above its container's limit is removed once its pod has ended", async (t) => {
-  const { node, layers, start } = openNode(t);
-  node.services = [service('shop', 'a=3')];
-  const paths = [await start('over', { limit: '64Ki' }), await start('within', { limit: '1Mi' }), await start('free')];
-  for (const path of paths) writeFileSync(join(path, 'data'), 'x'.repeat(200_000));
-  await layers.removeUnwanted();
-  t.same(node.events, [], 'a running pod is left to eviction');
-  node.pods = [];
-  await layers.removeUnwanted();
-  t.same(
-    paths.map((path) => existsSync(path)),
-    [false, true, true],
-  );
-  t.same(node.events, ['over KeptLayerRemoved']);
-});
+await t.test(
+  "a kept layer that exceeds its container's ephemeral-storage limit is removed after its pod has ended",
+  async (t) => {
+    const { node, layers, start } = openNode(t);
+    node.services = [service('shop', 'a=3')];
+    const paths = [
+      await start('over', { limit: '64Ki' }),
+      await start('within', { limit: '1Mi' }),
+      await start('free'),
+    ];
+    for (const path of paths) writeFileSync(join(path, 'data'), 'x'.repeat(200_000));
+    await layers.removeUnwanted();
+    t.same(node.events, [], 'a running pod is left to eviction');
+    node.pods = [];
+    await layers.removeUnwanted();
+    t.same(
+      paths.map((path) => existsSync(path)),
+      [false, true, true],
+    );
+    t.same(node.events, ['over KeptLayerRemoved']);
+  },
+);
 
-await t.test("a Service can't make a node keep any number of a tenant's layers", async (t) => {
+await t.test('a node keeps at most 100 unused layers for a tenant, however many the Service lists', async (t) => {
   const { node, layers, start } = openNode(t);
   node.services = [service('tenant', 'a=Infinity')];
   const paths: string[] = [];
@@ -121,24 +134,27 @@ await t.test("a Service can't make a node keep any number of a tenant's layers",
   );
 });
 
-await t.test("the unused layers of a tenant's namespace share 1 GiB and 100,000 files", async (t) => {
-  const layer = (mebibytes: number, more: Partial<IdleLayer> = {}, inodes = 1): IdleLayer => ({
-    namespace: 'a',
-    isTenant: true,
-    usage: { bytes: mebibytes * 2 ** 20, inodes },
-    ...more,
-  });
-  const cases: Readonly<Record<string, readonly [layers: readonly IdleLayer[], removed: readonly number[]]>> = {
-    'the newest that fit stay': [[layer(600), layer(600), layer(400)], [1]],
-    'one that is too large does not push the others out': [[layer(2000), layer(1000)], [0]],
-    'files count': [[layer(1, {}, 60_000), layer(1, {}, 60_000)], [1]],
-    'namespaces do not share': [[layer(1000), layer(1000, { namespace: 'b' })], []],
-    'other namespaces have no such limit': [[layer(5000, { isTenant: false })], []],
-  };
-  for (const [title, [layers, removed]] of Object.entries(cases))
-    t.same(
-      [...findExcessLayers(layers).keys()].map((one) => layers.indexOf(one)),
-      removed,
-      title,
-    );
-});
+await t.test(
+  "the unused kept layers of a tenant's namespace are limited to 1 GiB and 100,000 files in total",
+  async (t) => {
+    const layer = (mebibytes: number, more: Partial<IdleLayer> = {}, inodes = 1): IdleLayer => ({
+      namespace: 'a',
+      isTenant: true,
+      usage: { bytes: mebibytes * 2 ** 20, inodes },
+      ...more,
+    });
+    const cases: Readonly<Record<string, readonly [layers: readonly IdleLayer[], removed: readonly number[]]>> = {
+      'the newest that fit stay': [[layer(600), layer(600), layer(400)], [1]],
+      'one that is too large does not push the others out': [[layer(2000), layer(1000)], [0]],
+      'files count': [[layer(1, {}, 60_000), layer(1, {}, 60_000)], [1]],
+      'namespaces do not share': [[layer(1000), layer(1000, { namespace: 'b' })], []],
+      'other namespaces have no such limit': [[layer(5000, { isTenant: false })], []],
+    };
+    for (const [title, [layers, removed]] of Object.entries(cases))
+      t.same(
+        [...findExcessLayers(layers).keys()].map((one) => layers.indexOf(one)),
+        removed,
+        title,
+      );
+  },
+);

@@ -1,3 +1,4 @@
+/** Tests how the kubelet decides whether to create, mount or refuse the directory of a local PersistentVolume. */
 import {
   type PersistentVolume,
   type PersistentVolumeClaim,
@@ -18,63 +19,94 @@ import t from 'tap';
 import { createLocalMounts, decideMount, relocateSharedVolume } from '../../dist/volume/local-mounts.js';
 
 interface Case {
-  /** Default: all nodes share the directory. */
+  /** The node that stores the volume. If unset, all nodes share the volume's directory. */
   readonly home?: string;
-  /** Default: the volume has no record. */
+  /**
+   * The volume's annotation that records its directory on each node, as JSON. If unset, the volume has no such
+   * annotation.
+   */
   readonly record?: string;
   readonly isHeld?: boolean;
-  /** The directories that node `a` has. */
+  /** The volume directories that exist on node `a`. */
   readonly has: readonly string[];
   readonly expected: object;
 }
 
 const missing = { action: 'refuse', reason: /has lost its data.*volume restore data -n shop`.*volume reset/ };
 const cases: Readonly<Record<string, Case>> = {
-  'a new volume gets its directory': {
+  'decideMount creates the directory of a new volume': {
     home: 'a',
     record: '{}',
     has: [],
     expected: { action: 'create', path: '/v/pv_1' },
   },
-  'a new directory is not mounted before it is recorded': {
+  'decideMount does not mount a new directory until the PersistentVolume records it': {
     home: 'a',
     record: '{}',
     has: ['pv_1'],
     expected: { action: 'await record' },
   },
-  'a recorded directory is mounted': {
+  'decideMount mounts a directory that the PersistentVolume records': {
     home: 'a',
     record: '{"a":"pv_1"}',
     has: ['pv_1'],
     expected: { action: 'mount' },
   },
-  'a recorded directory is not created again': { home: 'a', record: '{"a":"pv_1"}', has: [], expected: missing },
-  'a volume without a record is mounted': { home: 'a', has: ['pv_1'], expected: { action: 'mount' } },
-  'a volume without a record is not created again': { home: 'a', has: [], expected: missing },
-  'a damaged record counts as none': { home: 'a', record: '{"a":', has: [], expected: missing },
-  "a record can't name another path": { home: 'a', record: '{"a":"pv_/../../etc"}', has: [], expected: missing },
-  "a local cluster's directory is not created again, and an export is its remedy": {
+  'decideMount reports lost data instead of recreating a recorded directory that is missing': {
+    home: 'a',
+    record: '{"a":"pv_1"}',
+    has: [],
+    expected: missing,
+  },
+  'decideMount mounts the existing directory of a volume that has no directory record': {
+    home: 'a',
+    has: ['pv_1'],
+    expected: { action: 'mount' },
+  },
+  'decideMount reports lost data if the directory of a volume without a directory record is missing': {
+    home: 'a',
+    has: [],
+    expected: missing,
+  },
+  'decideMount treats a malformed directory record as absent': {
+    home: 'a',
+    record: '{"a":',
+    has: [],
+    expected: missing,
+  },
+  'decideMount ignores a directory record that points outside the volume root': {
+    home: 'a',
+    record: '{"a":"pv_/../../etc"}',
+    has: [],
+    expected: missing,
+  },
+  "decideMount suggests volume import if a local cluster's volume directory is missing": {
     has: [],
     expected: { action: 'refuse', reason: /has lost its data.*volume import data FILE -n shop`.*volume reset/ },
   },
-  'an earlier copy is not mounted': { home: 'a', record: '{"a":"pv_1"}', has: ['pv_0'], expected: missing },
-  'a volume of another node is not mounted': {
+  'decideMount does not mount an outdated copy in place of the recorded directory': {
+    home: 'a',
+    record: '{"a":"pv_1"}',
+    has: ['pv_0'],
+    expected: missing,
+  },
+  'decideMount refuses a volume that is stored on another node': {
     home: 'b',
     has: ['pv_1'],
     expected: { action: 'refuse', reason: /is on node b/ },
   },
-  'a held volume is not mounted': {
+  'decideMount refuses a volume that is held for a backup': {
     isHeld: true,
     has: ['pv_1'],
     expected: { action: 'refuse', reason: /is held for a backup/ },
   },
-  'a per-node volume is created on a further node': {
+  'decideMount creates the directory of a per-node volume on a node that has none yet': {
     home: everyNode,
     record: '{"b":"pv_1"}',
     has: [],
     expected: { action: 'create' },
   },
-  'a per-node volume is not created twice on a node': {
+  'decideMount does not recreate the missing directory of a per-node volume on the same node': {
     home: everyNode,
     record: '{"a":"pv_2"}',
     has: ['pv_1'],
@@ -100,24 +132,27 @@ for (const [title, { home, record, isHeld, has, expected }] of Object.entries(ca
   });
 }
 
-void t.test("a volume that shares another one's directory follows a state directory that was moved", async (t) => {
-  const locate = (labels: Record<string, string>, root: string | undefined) => {
-    const spec = { hostPath: { path: '/elsewhere/pv_1', type: 'Directory' } };
-    const volume: PersistentVolume = {
-      apiVersion: 'v1',
-      kind: 'PersistentVolume',
-      metadata: { name: 'link', labels },
-      spec,
+void t.test(
+  "relocateSharedVolume updates the path of a volume that shares another's directory after the state directory moved",
+  async (t) => {
+    const locate = (labels: Record<string, string>, root: string | undefined) => {
+      const spec = { hostPath: { path: '/elsewhere/pv_1', type: 'Directory' } };
+      const volume: PersistentVolume = {
+        apiVersion: 'v1',
+        kind: 'PersistentVolume',
+        metadata: { name: 'link', labels },
+        spec,
+      };
+      return relocateSharedVolume(volume, root).spec.hostPath;
     };
-    return relocateSharedVolume(volume, root).spec.hostPath;
-  };
-  t.strictSame(locate({ [sharedVolumeLabel]: 'pv' }, '/v'), { path: '/v/pv_1', type: 'Directory' });
-  t.equal(locate({}, '/v')?.path, '/elsewhere/pv_1', 'any other volume keeps its path');
-  t.equal(locate({ [sharedVolumeLabel]: 'pv' }, undefined)?.path, '/elsewhere/pv_1', 'the node keeps no volumes');
-});
+    t.strictSame(locate({ [sharedVolumeLabel]: 'pv' }, '/v'), { path: '/v/pv_1', type: 'Directory' });
+    t.equal(locate({}, '/v')?.path, '/elsewhere/pv_1', 'any other volume keeps its path');
+    t.equal(locate({ [sharedVolumeLabel]: 'pv' }, undefined)?.path, '/elsewhere/pv_1', 'the node keeps no volumes');
+  },
+);
 
 void t.test(
-  "a pod of a volume that shares another one's directory counts as its user, and waits while it is held",
+  'a pod that mounts a shared volume directory counts as a user of its claim, and is refused while the volume is held',
   async (t) => {
     const client = createMemoryServer().client();
     const runtime = { listContainers: () => Promise.resolve({ containers: [] }) } as unknown as RuntimeService;

@@ -1,4 +1,7 @@
-/** A kubelet without root gives a token to the pod's `runAsUser`, and can't read that file afterwards. */
+/**
+ * Tests the update of volume files that the kubelet cannot read. A rootless kubelet changes the owner of a token file
+ * to the pod's `runAsUser`, and cannot read the file afterwards.
+ */
 import { chmodSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -7,8 +10,8 @@ import { writeFilesAtOnce } from '../../dist/volume/atomic-files.js';
 
 const nobody = 65_534;
 
-t.test('a file that the kubelet may not read is still renewed', async (t) => {
-  // Root may read every file.
+t.test('writeFilesAtOnce replaces a volume file that the kubelet has no permission to read', async (t) => {
+  // If the test runs as root, switch to the user nobody, because root can read every file.
   const user = process.geteuid?.() ?? nobody;
   process.seteuid?.(user || nobody);
   const directory = mkdtempSync(join(tmpdir(), 'flotilla-volume-'));

@@ -1,3 +1,4 @@
+/** Tests the copying of local volume directories, and the verification of a copy by checksum. */
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import t from 'tap';
@@ -8,20 +9,24 @@ import { createVolumeFiles } from '../../dist/volume/volume-files.js';
 const skip = process.platform !== 'linux' && 'needs Linux';
 const { signal } = new AbortController();
 
-void t.test("a copy gets its name only if its files have the original's checksum", { skip }, async (t) => {
-  const root = temporaryDirectory(t);
-  const files = createVolumeFiles({ root, nodeName: 'a', signal, clock: systemClock, logger: silentLogger });
-  mkdirSync(join(root, 'pv_original'));
-  writeFileSync(join(root, 'pv_original/rows'), 'old');
-  const { sha256: originalChecksum } = await files.checksum('pv_original', signal);
-  const copyTo = async (directory: string): Promise<unknown> => {
-    const chunks: Buffer[] = [];
-    const { sha256 } = await files.read('pv_original', async (chunk) => void chunks.push(chunk), signal);
-    await files.write(directory, { offset: 0, bytes: Buffer.concat(chunks) });
-    return files.finish(directory, { sha256, originalChecksum }, signal);
-  };
-  t.same(await copyTo('pv_equal'), { hasFiles: true, lostAttributes: '' });
-  writeFileSync(join(root, 'pv_original/rows'), 'new');
-  await t.rejects(copyTo('pv_different'), /the copy differs from the original/);
-  t.same([...files.list().directories].sort(), ['pv_equal', 'pv_original']);
-});
+void t.test(
+  "a copy of a volume directory is renamed into place only if its checksum matches the original's",
+  { skip },
+  async (t) => {
+    const root = temporaryDirectory(t);
+    const files = createVolumeFiles({ root, nodeName: 'a', signal, clock: systemClock, logger: silentLogger });
+    mkdirSync(join(root, 'pv_original'));
+    writeFileSync(join(root, 'pv_original/rows'), 'old');
+    const { sha256: originalChecksum } = await files.checksum('pv_original', signal);
+    const copyTo = async (directory: string): Promise<unknown> => {
+      const chunks: Buffer[] = [];
+      const { sha256 } = await files.read('pv_original', async (chunk) => void chunks.push(chunk), signal);
+      await files.write(directory, { offset: 0, bytes: Buffer.concat(chunks) });
+      return files.finish(directory, { sha256, originalChecksum }, signal);
+    };
+    t.same(await copyTo('pv_equal'), { hasFiles: true, lostAttributes: '' });
+    writeFileSync(join(root, 'pv_original/rows'), 'new');
+    await t.rejects(copyTo('pv_different'), /the copy differs from the original/);
+    t.same([...files.list().directories].sort(), ['pv_equal', 'pv_original']);
+  },
+);

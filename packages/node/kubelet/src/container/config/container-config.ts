@@ -29,7 +29,7 @@ export interface SandboxInput {
   readonly hostname: string;
   readonly logDirectory: string;
   readonly dns: NodeDns | undefined;
-  /** The ids of a pod with `hostUsers: false`. */
+  /** The uid and gid mappings of the user namespace of a pod with `hostUsers: false`. */
   readonly users?: UserNamespaceOption | undefined;
 }
 
@@ -84,14 +84,18 @@ export interface ContainerInput extends MountSources {
   readonly seccompDefault: boolean;
   /** Files that the kubelet mounts into every container, in addition to its volumes. */
   readonly ownMounts: readonly Mount[];
-  /** Default: the sandbox's namespaces. */
+  /** The Linux namespaces that the container uses. Default: the sandbox's namespaces. */
   readonly namespaces?: NamespaceOption | undefined;
 }
 
-/** @throws OperatingError `CONTAINER_CONFIG` */
+/**
+ * Builds the CRI config of a container.
+ * @throws OperatingError `CONTAINER_CONFIG` if the container's spec cannot be converted
+ */
 export function containerConfig(input: ContainerInput): ContainerConfig {
   const { pod, container, attempt, imageRef, variables, ownMounts, namespaces } = input;
-  // The runtime's own error would quote the expanded argument, which may contain a Secret.
+  // Check for NUL bytes here, because the runtime's error would quote the expanded argument, which may contain a
+  // Secret.
   if ([container.command ?? [], container.args ?? []].some((argv) => argv.some((word) => word.includes('\0'))))
     throw new OperatingError('CONTAINER_CONFIG', "the container's command or one of its arguments contains a NUL byte");
   const spend = execBudget('arguments', pod);

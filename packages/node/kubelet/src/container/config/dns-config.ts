@@ -6,9 +6,9 @@ import { networkDomains } from '../../pod/docker-annotations.ts';
 export interface NodeDns {
   /** IP addresses of the cluster DNS. If empty, pods inherit the node's resolver settings. */
   readonly clusterDns: readonly string[];
-  /** E.g. `cluster.local`. */
+  /** The cluster domain, e.g. `cluster.local`. */
   readonly clusterDomain: string;
-  /** The node's own resolver settings, as they are now. */
+  /** Returns the node's current resolver settings. */
   readonly node: () => DNSConfig;
 }
 

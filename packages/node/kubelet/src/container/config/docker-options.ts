@@ -1,4 +1,7 @@
-/** Applies a pod's `DockerOptions` to the config of a container. Those for names are applied in `host-names.ts`. */
+/**
+ * Applies a pod's `DockerOptions` to the CRI config of a container. The options for hostnames and /etc/hosts are
+ * applied in `host-names.ts`.
+ */
 import {
   type Container,
   type DockerOptions,
@@ -23,11 +26,14 @@ export interface DockerOptionsContext {
   listPods(): readonly Pod[];
   isTenantPod(pod: Pod, signal: AbortSignal): Promise<boolean>;
   readonly recordEvent: RecordPodEvent;
-  /** Default: those of this process. */
+  /** The highest ulimits that a container may get. Default: derived from the limits of the kubelet's process. */
   readonly ulimitCeilings?: UlimitCeilings;
 }
 
-/** Each function returns the hard limits by their numbers, with `Infinity` for none. */
+/**
+ * The highest ulimits for the pods of tenants and for all other pods. Each function returns the hard limits, indexed by
+ * RLIMIT number, with `Infinity` for unlimited.
+ */
 interface UlimitCeilings {
   readonly forTenants: () => readonly number[];
   readonly forOthers: () => readonly number[];
@@ -35,14 +41,21 @@ interface UlimitCeilings {
 
 const ownCeilings: UlimitCeilings = { forTenants: readHardLimits, forOthers: readGrantableLimits };
 
-/** The network that a pod's containers have instead of the pod's own. */
+/**
+ * A network namespace that a pod's containers use instead of the pod's own, as with Docker's `--network none` or
+ * `--network container:…`.
+ */
 export interface OtherNetwork {
   readonly network: ContainerNetwork;
-  /** The pod whose network it is. */
+  /** The pod whose network namespace is shared. Absent for a loopback-only network. */
   readonly owner?: Pod;
 }
 
-/** @throws OperatingError `NETWORK_OWNER_ABSENT` while the pod whose network is wanted does not run; `CONTAINER_CONFIG` */
+/**
+ * Returns the network that the pod's `DockerOptions` request, or undefined if the pod uses its own network.
+ * @throws OperatingError `NETWORK_OWNER_ABSENT` if the pod whose network should be shared is not running, or
+ *   `CONTAINER_CONFIG` if the options are invalid
+ */
 export async function findOtherNetwork(pod: Pod, context: DockerOptionsContext): Promise<OtherNetwork | undefined> {
   const { network } = readDockerOptions(pod);
   if (network === undefined) return undefined;
@@ -58,12 +71,17 @@ export async function findOtherNetwork(pod: Pod, context: DockerOptionsContext):
     if (containers[0]) return { network: { type: 'container', container_id: containers[0].id }, owner };
   }
   const labels = Object.entries(network).map((label) => label.join('='));
-  throw new OperatingError('NETWORK_OWNER_ABSENT', `waiting for the network of a running pod with ${labels.join()}`);
+  throw new OperatingError(
+    'NETWORK_OWNER_ABSENT',
+    `waiting to share the network of a running pod with the labels ${labels.join()}`,
+  );
 }
 
 /**
- * A pod never gets the network of another namespace or of the node in this way. Nor does it get that of a pod with `hostUsers: false`: the
- * node's root has created that pod's user namespace, so the kernel would give a root container every capability in the network.
+ * Returns true if `owner` has the labels and `pod` may join its network namespace. The owner must be in the same
+ * Kubernetes namespace, and must not use the host's network. It must not have `hostUsers: false` either: the node's
+ * root has created such a pod's user namespace, so the kernel would give a root container every capability in that
+ * network.
  */
 export function mayShareNetwork(owner: Pod, pod: Pod, labels: StringMap): boolean {
   const options = parseDockerOptions(owner);
@@ -84,7 +102,11 @@ interface OptionsRequest {
   readonly signal: AbortSignal;
 }
 
-/** Adds the init process, the stop signal, the limits, the flags of mounts and the devices. @throws OperatingError `CONTAINER_CONFIG` */
+/**
+ * Applies the Docker options for the init process, stop signal, ulimits, PID limit, mount flags and devices to a
+ * container's config.
+ * @throws OperatingError `CONTAINER_CONFIG` if an option is invalid
+ */
 export async function withProcessOptions(
   config: ContainerConfig,
   { pod, container, signal }: OptionsRequest,
@@ -111,7 +133,10 @@ function withMountFlags(config: ContainerConfig, byPath: NonNullable<DockerOptio
   return { ...config, mounts };
 }
 
-/** A higher limit would let a tenant lock the machine's memory or get real-time priority, so a tenant gets at most the kubelet's. */
+/**
+ * Converts ulimits to rlimits, and records an Event if any had to be lowered. A tenant's pod gets at most the kubelet's
+ * own limits, because higher ones would let it lock the machine's memory or get real-time priority.
+ */
 async function grantLimits(
   ulimits: readonly Ulimit[],
   { pod, signal }: OptionsRequest,
@@ -128,8 +153,9 @@ async function grantLimits(
 }
 
 /**
- * Returns the limits to set, and `NAME=VALUE` for each that is lower than wanted.
- * @param ceilings by the limits' numbers; `Infinity` for none
+ * Caps the requested ulimits at the ceilings. Returns the rlimits to set, and a `NAME=VALUE` string for each limit that
+ * was lowered.
+ * @param ceilings the highest allowed values, indexed by RLIMIT number, with `Infinity` for unlimited
  */
 export function fitLimits(ulimits: readonly Ulimit[], ceilings: readonly number[]) {
   const lowered: string[] = [];
@@ -138,7 +164,8 @@ export function fitLimits(ulimits: readonly Ulimit[], ceilings: readonly number[
     const ceiling = ceilings[resource] ?? 0;
     const fit = (wanted: number): number => {
       const granted = Math.min(wanted === -1 ? Infinity : wanted, ceiling);
-      // No resource has that many units, and a runtime could not pass the number on exactly.
+      // Treat a value above the safe integer range as unlimited (-1). No resource is that large, and a runtime could
+      // not pass the number on exactly.
       return granted > Number.MAX_SAFE_INTEGER ? -1 : granted;
     };
     if ((hard === -1 ? Infinity : hard) > ceiling) lowered.push(`${name}=${ceiling}`);
@@ -148,8 +175,9 @@ export function fitLimits(ulimits: readonly Ulimit[], ceilings: readonly number[
 }
 
 /**
- * Turns mounts into devices. Only a whole hostPath volume qualifies: in any other volume, a tenant could have created the node of a disk.
- * @throws OperatingError `CONTAINER_CONFIG`
+ * Converts the mounts at the given paths to devices. Each must mount a whole hostPath volume, because in any other
+ * volume a tenant could have created the device node of a disk.
+ * @throws OperatingError `CONTAINER_CONFIG` if a path is not the mount of a whole hostPath volume
  */
 export function withDevices(
   config: ContainerConfig,

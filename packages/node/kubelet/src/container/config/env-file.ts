@@ -12,13 +12,20 @@ import { OperatingError, errorMessageOf } from '@flotilla/base';
 import type { VolumePaths } from '../../volume/pod-volumes.ts';
 import { withResolved } from '../../volume/sub-path.ts';
 
-/** A container decides how large the file is; the kubelet's memory must not depend on that. */
+/**
+ * The maximum size of an env file. A container writes the file, so without a limit it could exhaust the kubelet's
+ * memory.
+ */
 const fileMaxBytes = 1 << 20;
 
-/** One line without a variable, or one assignment. A blank after `=` means the empty value, as in a shell. */
+/** Matches one blank line, comment line or assignment. Whitespace after `=` assigns the empty value, as in a shell. */
 const entry = /[ \t]*(?:#[^\n]*|([^\s=#][^=\n]*)(?<![ \t])=(?:'([^']*)'|(?=[ \t]))(?:[ \t]+(?:#[^\n]*)?)?)?(?:\n|$)/y;
 
-/** Undefined when an optional file or key is absent. @throws OperatingError `CONTAINER_CONFIG` */
+/**
+ * Returns the value of a `fileKeyRef` variable, or undefined if the reference is optional and the file or key does not
+ * exist.
+ * @throws OperatingError `CONTAINER_CONFIG` if the file is invalid, or if the volume or a required key is missing
+ */
 export function variableFromFile(
   { volumeName, path, key, optional = false }: NonNullable<EnvVarSource['fileKeyRef']>,
   volumes: VolumePaths,
@@ -48,7 +55,10 @@ function readRegularFile(path: string): string {
   }
 }
 
-/** The first assignment of a key wins. Messages never show the file's text, which may be secret. */
+/**
+ * Returns the value of the first assignment of `key` in an env file. Error messages never quote the file, because it
+ * may contain secrets.
+ */
 function valueIn(text: string, key: string): string | undefined {
   for (let at = 0; at < text.length; at = entry.lastIndex) {
     entry.lastIndex = at;

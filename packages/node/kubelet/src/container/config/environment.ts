@@ -1,4 +1,7 @@
-/** A container's environment: Service variables, `envFrom`, then `env`. `$(NAME)` sees the variables defined earlier. */
+/**
+ * Computes a container's environment from the Service variables, `envFrom` and `env`, in that order. A `$(NAME)`
+ * reference can use the variables that are defined before it.
+ */
 import type { Container, EnvVar, Pod, Service } from '@flotilla/api';
 import { OperatingError, createPacer, systemClock } from '@flotilla/base';
 import type { ConfigObject, ConfigObjectName } from '../../pod/config-objects.ts';
@@ -18,13 +21,17 @@ export interface EnvironmentSources {
   read(name: ConfigObjectName): Promise<ConfigObject | undefined>;
 }
 
-/** The variables in definition order. @throws OperatingError `CONTAINER_CONFIG` */
+/**
+ * Returns a container's environment variables, in the order of their definition.
+ * @throws OperatingError `CONTAINER_CONFIG` if a variable cannot be resolved or is invalid
+ */
 export async function containerEnvironment(
   container: Container,
   given: EnvironmentSources,
 ): Promise<ReadonlyMap<string, string>> {
   const sources = { ...given, read: readingOnce(given.read) };
-  // Each of thousands of variables may come from a large object or file.
+  // Yield to the event loop regularly, because there may be thousands of variables that each read a large object or
+  // file.
   const pace = createPacer(systemClock);
   const variables = new Map(serviceVariables(sources.pod, sources.services));
   const namespace = sources.pod.metadata.namespace ?? 'default';
@@ -48,7 +55,7 @@ export async function containerEnvironment(
     await pace();
   }
   for (const [name, value] of variables) {
-    // The runtime's own error would quote the value.
+    // Check for NUL bytes here, because the runtime's error would quote the value, which may be secret.
     if (!value.includes('\0')) continue;
     const message = `the value of the environment variable ${name} contains a NUL byte; mount binary data as a volume`;
     throw new OperatingError('CONTAINER_CONFIG', message);
@@ -56,12 +63,15 @@ export async function containerEnvironment(
   return variables;
 }
 
-/** Reads each object once, however many variables name it. */
+/**
+ * Wraps `read` with a cache, so that each ConfigMap or Secret is read only once, however many variables refer to it.
+ */
 function readingOnce(read: EnvironmentSources['read']): EnvironmentSources['read'] {
   const objects = new Map<string, ConfigObject | undefined>();
   return async (name) => {
     const key = `${name.kind}/${name.name}`;
-    // An object that is missing is read again for a variable that needs it, which fails with the usual message.
+    // If the object was missing for an optional reference, read it again for a required one, so that `read` throws its
+    // usual error.
     if (!objects.get(key) && !(objects.has(key) && name.optional)) objects.set(key, await read(name));
     return objects.get(key);
   };
@@ -72,7 +82,10 @@ interface VariableContext {
   readonly sources: EnvironmentSources;
 }
 
-/** Undefined if an optional source does not exist; the variable then stays unset. */
+/**
+ * Resolves a variable's `valueFrom`. Returns undefined if an optional source does not exist, in which case the variable
+ * is not set.
+ */
 async function valueFrom(
   { name, valueFrom: from }: EnvVar,
   { container, sources }: VariableContext,

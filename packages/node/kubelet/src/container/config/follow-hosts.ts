@@ -1,4 +1,7 @@
-/** Keeps /etc/hosts up to date in the pods that have names from a Service (`DockerOptions.hostsFrom`). */
+/**
+ * Keeps /etc/hosts up to date in the pods that get additional entries from the annotation of a Service
+ * (`DockerOptions.hostsFrom`).
+ */
 import { type Service, dockerAnnotations } from '@flotilla/api';
 import { createWorkQueue, keyOf, runWorkers } from '@flotilla/api-client';
 import type { Clock, Logger } from '@flotilla/base';
@@ -8,13 +11,16 @@ import type { ServiceCache } from './service-variables.ts';
 interface FollowHostsOptions {
   readonly services: ServiceCache;
   readonly configs: Pick<RuntimeConfigs, 'updateHosts'>;
-  /** Resolves when the node's pods are known. */
+  /** Resolves when the kubelet has listed the node's pods. */
   waitForPods(signal: AbortSignal): Promise<void>;
   readonly clock: Clock;
   readonly logger: Logger;
 }
 
-/** Runs until the signal is aborted. It begins with the changes that happened while no kubelet ran. */
+/**
+ * Updates the pods' /etc/hosts whenever their `hostsFrom` Service changes, until the signal is aborted. It first
+ * applies any changes that were made while the kubelet was not running.
+ */
 export async function followHosts(options: FollowHostsOptions, signal: AbortSignal): Promise<void> {
   const { services, configs, clock, logger } = options;
   await options.waitForPods(signal);

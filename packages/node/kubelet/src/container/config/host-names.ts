@@ -1,4 +1,4 @@
-/** A pod's hostname, and its /etc/hosts, which the kubelet manages as in Kubernetes. */
+/** Computes a pod's hostname and writes its /etc/hosts, which the kubelet manages as in Kubernetes. */
 import { existsSync, mkdirSync, readFileSync, truncateSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import {
@@ -15,25 +15,29 @@ import type { Mount } from '@flotilla/cri';
 import { podIdentityOf } from '../../pod/pod-identity.ts';
 
 const hostsPath = '/etc/hosts';
-/** The limit of a DNS label. */
+/** The maximum length of a DNS label. */
 const labelMaxLength = 63;
-/** The kernel's limit. */
+/** The maximum length of a hostname that the Linux kernel accepts. */
 const hostnameMaxLength = 64;
 
 export interface PodNames {
   readonly hostname: string;
-  /** The pod's names in its own /etc/hosts. */
+  /** The names that the pod's /etc/hosts maps to the pod's own IP addresses. */
   readonly aliases: readonly string[];
 }
 
 export interface NodeNames {
   /** The hostname of `hostNetwork` pods. */
   readonly nodeHostname: string;
-  /** E.g. `cluster.local`. */
+  /** The cluster domain, e.g. `cluster.local`. */
   readonly clusterDomain: string;
 }
 
-/** @throws OperatingError `SANDBOX_CONFIG` if the FQDN is too long for a hostname; `CONTAINER_CONFIG` */
+/**
+ * Returns a pod's hostname and its names for /etc/hosts, from its spec and its Docker options.
+ * @throws OperatingError `SANDBOX_CONFIG` if the FQDN is too long for a hostname, or `CONTAINER_CONFIG` if the Docker
+ *   options are invalid
+ */
 export function podNames(pod: Pod, node: NodeNames): PodNames {
   const usual = namesFromSpec(pod, node);
   const { hostname, domainName } = readDockerOptions(pod);
@@ -64,9 +68,9 @@ export interface HostsFile {
   /** The pod's IP addresses, one per family. */
   readonly addresses: readonly string[];
   readonly aliases: readonly string[];
-  /** The address for `host-gateway`. */
+  /** The node's IP address, which replaces Docker's special value `host-gateway` in host entries. */
   readonly nodeAddress?: string | undefined;
-  /** The Services among which is the one that `DockerOptions.hostsFrom` names. Default: none. */
+  /** The Services in which the Service named by `DockerOptions.hostsFrom` is looked up. Default: none. */
   readonly services?: readonly Service[];
 }
 
@@ -74,14 +78,20 @@ function hostsFilePath({ podsDirectory, pod }: Pick<HostsFile, 'podsDirectory' |
   return join(podsDirectory, podIdentityOf(pod).uid, 'etc-hosts');
 }
 
-/** Mounts the file of another pod, whose network the container has. Empty if that pod has none, or the container mounts its own. */
+/**
+ * Returns a read-only mount of the /etc/hosts of the pod whose network the container shares. Returns no mount if that
+ * pod has no hosts file, or if the container mounts a volume at /etc/hosts.
+ */
 export function sharedHostsMount(container: Container, owner: Pick<HostsFile, 'podsDirectory' | 'pod'>): Mount[] {
   const path = hostsFilePath(owner);
   const isWanted = existsSync(path) && !container.volumeMounts?.some(({ mountPath }) => mountPath === hostsPath);
   return isWanted ? [{ container_path: hostsPath, host_path: path, readonly: true }] : [];
 }
 
-/** Rewrites the file if the pod has one. It is mounted, so it can't be replaced, and it is never empty in between. */
+/**
+ * Updates a pod's hosts file if it exists. The file is bind-mounted and so cannot be replaced. It is overwritten in
+ * place and truncated afterwards, so that readers never see it empty.
+ */
 export function updateHostsFile(file: HostsFile): void {
   const [path, text] = [hostsFilePath(file), hostsText(file)];
   if (!existsSync(path)) return;
@@ -89,7 +99,10 @@ export function updateHostsFile(file: HostsFile): void {
   truncateSync(path, Buffer.byteLength(text));
 }
 
-/** Writes the file that all containers of the pod share. Skipped if the container mounts its own. */
+/**
+ * Writes the hosts file that all containers of the pod share, and returns its mount. Does nothing if the container
+ * mounts a volume at /etc/hosts.
+ */
 export function hostsMount({ volumeMounts = [] }: Container, file: HostsFile): readonly Mount[] {
   if (volumeMounts.some(({ mountPath }) => mountPath === hostsPath)) return [];
   const path = hostsFilePath(file);

@@ -14,12 +14,15 @@ import {
 import type { LinuxContainerResources } from '@flotilla/cri';
 import { sharedLimits } from '../../pod/pod-limits.ts';
 
-/** Microseconds, as Kubernetes sets it. */
+/** The CFS period in microseconds, the same as in Kubernetes. */
 const cpuPeriod = 100_000;
-/** The kernel's lowest weight. Containers without a CPU request get it. */
+/** The lowest value of `cpu_shares` that the kernel accepts. Containers without a CPU request get this value. */
 const minShares = 2;
 
-/** Batch resources are limits only: with the lowest weight, a batch container gets the CPU time that others leave. */
+/**
+ * Converts a container's requests and limits to cgroup settings. Batch resources set only limits and no CPU weight, so
+ * a batch container has the lowest weight and gets only the CPU time that other containers do not use.
+ */
 export function linuxResources({ limits = {}, requests = {} }: ResourceRequirements): LinuxContainerResources {
   const batchMillis = limits[batchResources.cpu];
   const cpu = limits['cpu'] ?? (batchMillis && `${quantityUnits(batchMillis)}m`);
@@ -35,14 +38,16 @@ export function linuxResources({ limits = {}, requests = {} }: ResourceRequireme
   };
 }
 
-/** The pod's memory limit, and the CPU limit if its containers share one. */
+/**
+ * Returns the pod-level cgroup settings: the memory limit, and the CPU limit if the containers share a pod-level one.
+ */
 export function podLinuxResources(pod: Pod): LinuxContainerResources {
   const limits = sharedLimits(pod).includes('cpu') ? { ...pod.spec.resources?.limits } : {};
   const { cpu_quota: quota } = linuxResources({ limits });
   return { ...podMemoryLimit(pod), ...(quota !== undefined && { cpu_period: cpuPeriod, cpu_quota: quota }) };
 }
 
-/** A pod has a memory limit only if each of its containers has one. */
+/** Returns the pod-level memory limit. A pod has such a limit only if each of its containers has a memory limit. */
 function podMemoryLimit({ spec }: Pod): LinuxContainerResources {
   const all = [...(spec.initContainers ?? []), ...spec.containers];
   if (all.some(({ resources }) => quantityUnits(memoryIn(resources?.limits) ?? '0') === 0)) return {};
@@ -56,12 +61,16 @@ function memoryIn(limits: ResourceList = {}): string | undefined {
 const guaranteed = -997;
 const bestEffort = 1000;
 
-/** The `oom_score_adj` by QoS class. The more memory a Burstable container requests, the later it is OOM-killed. */
+/**
+ * Returns a container's `oom_score_adj`, based on the pod's QoS class. The more memory a Burstable container requests,
+ * the later it is OOM-killed.
+ */
 export function computeOomScoreAdjustment({ spec }: Pod, container: Container, machineMemoryBytes: number): number {
   const qos = qosClassOf(spec);
   if (qos === 'Guaranteed' || spec.priorityClassName === 'system-node-critical') return guaranteed;
   if (qos === 'BestEffort') return bestEffort;
-  // A sidecar must not be killed before the containers that it serves.
+  // A sidecar counts as requesting at least as much memory as the smallest regular container, so that it is not killed
+  // before the containers that it serves.
   const isSidecar = spec.initContainers?.some(
     ({ name, restartPolicy }) => name === container.name && restartPolicy === 'Always',
   );

@@ -1,6 +1,7 @@
 /**
- * Generates the CRI configs of sandboxes and containers. This is where a pod's spec meets the node: it resolves the
- * environment through the API server, and writes the files that the kubelet mounts into every container.
+ * Generates the CRI configs of sandboxes and containers by combining a pod's spec with the state of the node. It
+ * resolves environment variables through the API server, and writes the files that the kubelet mounts into every
+ * container.
  */
 import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
@@ -31,11 +32,17 @@ import { checkNonRoot } from './security-context.ts';
 import type { ServiceCache } from './service-variables.ts';
 
 export interface RuntimeConfigs {
-  /** @throws OperatingError `SANDBOX_CONFIG` */
+  /**
+   * Returns the CRI config of a pod's sandbox.
+   * @throws OperatingError `SANDBOX_CONFIG`
+   */
   forSandbox(pod: Pod, attempt: number): PodSandboxConfig;
-  /** @throws OperatingError `CONTAINER_CONFIG`, `NETWORK_OWNER_ABSENT` */
+  /**
+   * Returns the CRI config of a container, and writes the files that the container mounts.
+   * @throws OperatingError `CONTAINER_CONFIG`, `NETWORK_OWNER_ABSENT`
+   */
   forContainer(request: ContainerConfigRequest, signal: AbortSignal): Promise<ContainerConfig>;
-  /** Brings /etc/hosts up to date in the pods that have names from this Service (`DockerOptions.hostsFrom`). */
+  /** Rewrites /etc/hosts in the pods that get additional entries from this Service (`DockerOptions.hostsFrom`). */
   updateHosts(service: { readonly namespace: string; readonly name: string }): Promise<void>;
 }
 
@@ -49,17 +56,17 @@ export interface RuntimeConfigsOptions extends DockerOptionsContext {
   readonly podsDirectory: string;
   readonly logsDirectory: string;
   readonly seccompDefault: boolean;
-  /** Undefined if the runtime can't keep a writable layer. */
+  /** Manages the writable layers that outlive their containers. Undefined if the runtime does not support them. */
   readonly keptLayers: KeptLayers | undefined;
   readonly plainProcesses: NodeRuntime['plainProcesses'];
   readonly nodeRuntime: Pick<NodeRuntime, 'ownUser'>;
-  /** Holds the claims on the ids of pods with `hostUsers: false`. */
+  /** The directory that records which uid and gid ranges are allocated to pods with `hostUsers: false`. */
   readonly userRangesDirectory: string;
-  /** Holds the volumes of the built-in provisioner. */
+  /** The directory that contains the volumes of the built-in provisioner. */
   readonly provisionedDirectory: string | undefined;
 }
 
-/** One start of one container. */
+/** Identifies one attempt to start a container. */
 export interface ContainerStart {
   readonly container: Container;
   readonly attempt: number;
@@ -72,13 +79,13 @@ interface ContainerConfigRequest extends ContainerStart {
   readonly sandbox: SandboxView;
   readonly sandboxConfig: PodSandboxConfig;
   readonly volumes: VolumePaths;
-  /** Name of an image volume → image ID. */
+  /** Maps the name of each image volume to the ID of its image. */
   readonly volumeImages: ReadonlyMap<string, string>;
   readonly imageRef: string;
   readonly image?: Image | undefined;
 }
 
-/** The address of the hostname of a container that has only a loopback interface. */
+/** The address to which /etc/hosts maps the hostname of a container that has only a loopback interface. */
 const loopbackHostAddress = '127.0.1.1';
 
 export function createRuntimeConfigs(options: RuntimeConfigsOptions): RuntimeConfigs {
@@ -92,7 +99,7 @@ export function createRuntimeConfigs(options: RuntimeConfigsOptions): RuntimeCon
     return { podsDirectory, pod, addresses, aliases, nodeAddress: node.hostAddresses[0], services: services.list() };
   };
 
-  /** Expands the variables, and creates the directories that the mounts need. */
+  /** Builds the container's config, with variables expanded, and creates the directories that its mounts need. */
   const prepare = (input: ContainerInput, image: Image | undefined): ContainerConfig => {
     try {
       const config = containerConfig(input);
@@ -107,7 +114,8 @@ export function createRuntimeConfigs(options: RuntimeConfigsOptions): RuntimeCon
   return {
     forSandbox(pod, attempt) {
       const podDirectory = join(podsDirectory, podIdentityOf(pod).uid);
-      // The pod's directory marks its logs as this kubelet's, so it must exist before them.
+      // Create the pod's directory before its logs, because the kubelet recognizes logs as its own by the existence of
+      // that directory.
       mkdirSync(podDirectory, { recursive: true });
       const logDirectory = podLogDirectory(logsDirectory, pod);
       const users = pod.spec.hostUsers === false ? claimUserRange({ claimsDirectory, podDirectory }) : undefined;
@@ -128,7 +136,10 @@ export function createRuntimeConfigs(options: RuntimeConfigsOptions): RuntimeCon
       const variables = new Map([...Object.entries(edits.variables), ...ownVariables]);
       const { network, owner } = (await findOtherNetwork(pod, options)) ?? {};
       if (network && plainProcesses)
-        throw new OperatingError('CONTAINER_CONFIG', "plain processes can only have the machine's network");
+        throw new OperatingError(
+          'CONTAINER_CONFIG',
+          "the process runtime cannot give a container any network other than the host's",
+        );
       const hosts = owner
         ? sharedHostsMount(container, { podsDirectory, pod: owner })
         : hostsMount(container, hostsFileOf(pod, network ? [loopbackHostAddress] : sandbox.addresses));

@@ -26,7 +26,7 @@ export function buildSecurityContext(
     ...(user !== undefined && { run_as_user: { value: user } }),
     ...(username !== undefined && { run_as_username: username }),
     ...(group !== undefined && { run_as_group: { value: group } }),
-    // The pod's volumes belong to this group.
+    // Add `fsGroup` to the supplementary groups, because that group owns the pod's volumes.
     supplemental_groups: [...new Set([...supplementalGroups, ...(fsGroup === undefined ? [] : [fsGroup])])],
     privileged: own.privileged === true,
     capabilities: { add_capabilities: add, drop_capabilities: drop },
@@ -45,16 +45,19 @@ function profileOf(profile: SeccompProfile | AppArmorProfile | undefined): Secur
 }
 
 interface UserSources {
-  /** Undefined for a container that runs a host program. */
+  /** The container's image. Undefined for a container that runs a host program. */
   readonly image: Image | undefined;
   /** The UID that applies if neither the pod nor the image sets one. */
   readonly defaultUser: number;
 }
 
-/** The largest value of `runAsUser`. */
+/** The largest uid that the API allows in `runAsUser`. */
 const maxUserId = 2 ** 31 - 1;
 
-/** Enforces `runAsNonRoot`. @throws OperatingError `CONTAINER_CONFIG` */
+/**
+ * Enforces `runAsNonRoot`.
+ * @throws OperatingError `CONTAINER_CONFIG` if the container would run as root, or if its user cannot be verified
+ */
 export function checkNonRoot(pod: Pod, container: Container, { image, defaultUser }: UserSources): void {
   const settings = { ...pod.spec.securityContext, ...container.securityContext };
   if (settings.runAsNonRoot !== true) return;
@@ -68,7 +71,8 @@ export function checkNonRoot(pod: Pod, container: Container, { image, defaultUse
   }
   const uid = image?.uid?.value ?? defaultUser;
   if (uid === 0) throw violation('container has runAsNonRoot and image will run as root');
-  // A runtime that truncates the number to 32 bits could arrive at root (CVE-2024-40635).
+  // Reject uids that are out of range, because a runtime that truncates the number to 32 bits could end up with root
+  // (CVE-2024-40635).
   if (image?.uid && (uid < 0 || uid > maxUserId))
     throw violation(`container has runAsNonRoot and image has an invalid user id (${uid}): set runAsUser`);
 }

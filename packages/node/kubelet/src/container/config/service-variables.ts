@@ -1,16 +1,19 @@
-/** The Docker-link-style environment variables through which containers discover Services. */
+/** Computes the environment variables, in the style of Docker links, through which containers discover Services. */
 import { services as serviceKind, type Pod, type Service } from '@flotilla/api';
 import { createInformer, type ApiClient } from '@flotilla/api-client';
 import { timeoutSignal, type Clock, type Logger, type TaskGroup } from '@flotilla/base';
 import { execBudget } from '../../pod/size-budget.ts';
 
-/** The Services of all namespaces. */
+/** An informer cache of the Services of all namespaces. */
 export interface ServiceCache {
   start(group: TaskGroup): void;
   list(): readonly Service[];
-  /** Waits for the initial sync first, but for 10 s at most: static pods must start without an API server. */
+  /**
+   * Returns all Services after waiting for the cache's initial sync. It waits at most 10 s, because static pods must
+   * start without an API server.
+   */
   listSynced(): Promise<readonly Service[]>;
-  /** Undefined until the Services have been listed. */
+  /** Returns all Services, or undefined if the cache has not synced yet. */
   listIfSynced(): readonly Service[] | undefined;
   /** Calls the listener for each Service that is added or changed. */
   onChange(listener: (service: Service) => void): void;
@@ -40,7 +43,10 @@ export function createServiceCache(options: {
   };
 }
 
-/** The variables of the `kubernetes` Service and, with `enableServiceLinks`, of the Services in the pod's namespace. */
+/**
+ * Returns a pod's environment variables for the `kubernetes` Service and, unless `enableServiceLinks` is false, for the
+ * Services in the pod's namespace.
+ */
 export function serviceVariables({ metadata, spec }: Pod, services: readonly Service[]): ReadonlyMap<string, string> {
   const isApi = (service: Service): boolean =>
     service.metadata.namespace === 'default' && service.metadata.name === 'kubernetes';

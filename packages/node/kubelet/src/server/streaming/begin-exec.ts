@@ -1,4 +1,7 @@
-/** Begins what an exec request asks for: a program in the container, or one of the `kubeletCommands`. */
+/**
+ * Starts the command of an exec request. It is either a program in the container, or one of the `kubeletCommands`,
+ * which the kubelet handles itself.
+ */
 import { Readable } from 'node:stream';
 import { kubeletCommands } from '@flotilla/api';
 import { OperatingError } from '@flotilla/base';
@@ -7,7 +10,10 @@ import { findSignal } from '@flotilla/linux';
 
 type ExecRequest = Parameters<StreamingService['exec']>[0];
 
-/** @throws OperatingError `EXEC_FAILED`, and the errors of the runtime */
+/**
+ * Starts the requested command and returns its streams. Errors of the runtime are passed on.
+ * @throws OperatingError `EXEC_FAILED` if a signal name is unknown
+ */
 export function beginExec(streaming: StreamingService, request: ExecRequest): Promise<ConnectedProgram> {
   switch (request.cmd[0]) {
     case kubeletCommands.start:
@@ -24,7 +30,8 @@ async function attachAndStart(
   { container_id, tty, stdin }: ExecRequest,
 ): Promise<ConnectedProgram> {
   const program = await streaming.attach({ container_id, stdin: true, lossless: true });
-  // A terminal would echo a newline, but does not echo Ctrl-D.
+  // Release the container's start gate. On a terminal, send Ctrl-D instead of a newline, because a newline would be
+  // echoed.
   program.stdin?.write(tty ? '\x04' : '\n');
   if (!stdin && !tty) program.stdin?.end();
   return program;

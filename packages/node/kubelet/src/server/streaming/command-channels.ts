@@ -1,4 +1,7 @@
-/** The streams between a client and a program, the same for each protocol of clients, and the function that joins them. */
+/**
+ * Defines the streams of an exec or attach client, independently of its protocol (SPDY or WebSocket), and connects
+ * those streams to a program.
+ */
 import type { Readable, Writable } from 'node:stream';
 import { finished, pipeline } from 'node:stream/promises';
 import type { Status } from '@flotilla/api';
@@ -6,7 +9,7 @@ import { errorMessageOf, type Clock } from '@flotilla/base';
 import type { ConnectedProgram, TerminalSize } from '@flotilla/cri';
 
 export interface CommandChannels {
-  /** Undefined for a stream that the client did not request. */
+  /** The standard streams of the client. Each is undefined if the client did not request it. */
   readonly stdin: Readable | undefined;
   readonly stdout: Writable | undefined;
   readonly stderr: Writable | undefined;
@@ -14,11 +17,11 @@ export interface CommandChannels {
   onResize(resize: (size: TerminalSize) => void): void;
   /** Sends the program's status to the client, and ends the connection. */
   finish(status: Status): void;
-  /** Aborted when the client is gone. */
+  /** Aborted when the client disconnects. */
   readonly signal: AbortSignal;
 }
 
-/** The streams that a request asks for, as its query says. */
+/** The streams that an exec or attach request asks for in its query parameters. */
 export interface WantedStreams {
   readonly stdin: boolean;
   readonly stdout: boolean;
@@ -29,11 +32,14 @@ export interface WantedStreams {
 export function wantedStreams(query: URLSearchParams): WantedStreams {
   const flag = (name: string): boolean => ['1', 'true'].includes(query.get(name) ?? '');
   const tty = flag('tty');
-  // A terminal has one output.
+  // With a terminal there is no separate stderr, because all output goes to stdout.
   return { stdin: flag('input'), stdout: flag('output'), stderr: flag('error') && !tty, tty };
 }
 
-/** Resolves when the program has ended, or the client is gone. */
+/**
+ * Connects a client's streams to a program, and sends the program's exit status. Resolves when the program has exited
+ * or the client has disconnected.
+ */
 export async function joinProgram(
   channels: CommandChannels,
   starting: Promise<ConnectedProgram>,
@@ -50,10 +56,11 @@ export async function joinProgram(
   if (signal.aborted) program.leave();
   channels.onResize(pacedResize(program, clock));
   if (channels.stdin && program.stdin) {
-    // This fails only when the program has ended, and its status is sent below.
+    // Ignore errors on stdin. They occur only if the program has exited, and its exit status is sent below.
     pipeline(channels.stdin, program.stdin).catch(() => undefined);
   }
-  // A client may be gone long before its program ends: its outputs then fail at once, and that is not an error.
+  // Use `allSettled`, because the output streams fail as soon as the client disconnects, which is normal and may be
+  // long before the program exits.
   const outputs = Promise.allSettled([
     passOn(program.stdout, channels.stdout, signal),
     ...(program.stderr ? [passOn(program.stderr, channels.stderr, signal)] : []),
@@ -65,7 +72,10 @@ export async function joinProgram(
 
 const resizePauseMs = 100;
 
-/** A resize starts a process, and a client can ask for thousands at once. So a pause follows each, and then only the newest size counts. */
+/**
+ * Returns a throttled version of `program.resize`, which applies at most one size, the newest, per `resizePauseMs`.
+ * Each resize starts a process, and a client can request thousands at once.
+ */
 function pacedResize(program: ConnectedProgram, clock: Clock): (size: TerminalSize) => void {
   let isPaused = false;
   let newest: TerminalSize | undefined;
@@ -82,7 +92,10 @@ function pacedResize(program: ConnectedProgram, clock: Clock): (size: TerminalSi
   };
 }
 
-/** Passes output on. The client's stream stays open at the end, because the status reports the end of the program. */
+/**
+ * Copies a program's output to the client, or discards it if the client did not request that stream. The client's
+ * stream is left open, because the status message signals the program's exit.
+ */
 async function passOn(from: Readable, to: Writable | undefined, signal: AbortSignal): Promise<void> {
   if (!to) {
     from.resume();

@@ -1,6 +1,7 @@
 /**
- * Connections to a pod's ports for `kubectl port-forward`: for each, the client opens a stream for errors and one for data, which name the
- * port. Over websockets without SPDY, as `@kubernetes/client-node` has it, each port of the query has two channels.
+ * Forwards connections to a pod's ports for `kubectl port-forward`. Over SPDY, the client opens an error stream and a
+ * data stream for each connection, and their headers name the port. Over plain WebSockets, as `@kubernetes/client-node`
+ * uses them, each port in the query gets two channels.
  */
 import { Duplex } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
@@ -12,7 +13,7 @@ import { streamCreationTimeoutMs } from './spdy-channels.ts';
 /** Connects to a port of the pod. */
 export type DialPort = (port: number) => Promise<Duplex>;
 
-/** The first stream of a connection, which waits for the second. */
+/** The first of the two streams of a forwarded connection, while it waits for the second to be opened. */
 interface WaitingStream {
   readonly stream: SpdyStream;
   readonly timeout: Timer;
@@ -20,12 +21,18 @@ interface WaitingStream {
 
 const typeOf = (stream: SpdyStream): string | undefined => stream.headers.get('streamtype');
 
-/** Ends a stream. It closes only when the client's end has been read too. */
+/**
+ * Ends a stream and discards its remaining input, because a stream closes only after the client's side has been read to
+ * the end.
+ */
 const finish = (stream: SpdyStream): void => void stream.resume().end();
 
-/** As in Kubernetes, the two streams of a connection may come in either order, and any other stream is ended at once. */
+/**
+ * Forwards a connection for each pair of error and data streams that the client opens. As in Kubernetes, the two
+ * streams may arrive in either order, and any other stream is ended immediately.
+ */
 export async function forwardOverSpdy(session: SpdySession, dial: DialPort, clock: Clock): Promise<void> {
-  /** Request id → its first stream. */
+  /** The streams that are waiting for the second stream of their pair, keyed by request ID. */
   const waiting = new Map<string, WaitingStream>();
   for await (const stream of session.streams) {
     if (stream.destroyed) continue;
@@ -42,7 +49,8 @@ export async function forwardOverSpdy(session: SpdySession, dial: DialPort, cloc
         finish(stream);
       });
       waiting.set(id, { stream, timeout });
-      // The session limits only its open streams, so a client could otherwise fill the map with streams that it resets.
+      // Remove the entry when its stream closes. The session limits only open streams, so a client could otherwise fill
+      // the map with streams that it resets.
       stream.once('close', () => {
         timeout.cancel();
         if (waiting.get(id)?.stream === stream) waiting.delete(id);
@@ -72,7 +80,10 @@ export function isPort(port: number): boolean {
   return Number.isInteger(port) && port > 0 && port <= 65_535;
 }
 
-/** Resolves when both directions have ended, with the errors that broke them. Rejects if the port can't be dialed. */
+/**
+ * Connects to the port and copies data in both directions. Resolves, when both directions have ended, with any errors
+ * that ended them. Rejects if the connection to the port fails.
+ */
 async function forward(stream: Duplex, port: number, dial: DialPort): Promise<readonly unknown[]> {
   const connection = await dial(port);
   const outcomes = await Promise.allSettled([pipeline(stream, connection), pipeline(connection, stream)]);
@@ -84,8 +95,9 @@ function problemText(port: number, problem: unknown): string {
 }
 
 /**
- * Ports of the query, in order: the data of port i comes on channel 2i, its errors on 2i + 1; each begins with the port. The WebSocket
- * closes when the last port has ended.
+ * Forwards the given ports over the channels of a WebSocket. The i-th port uses channel 2i for data and channel 2i + 1
+ * for errors, and the first message on each channel is the port number. The WebSocket is closed when the last port's
+ * connection has ended.
  */
 export function forwardOverChannels(socket: WebSocket, ports: readonly number[], dial: DialPort): void {
   const send = (number: number, bytes: Buffer, done?: () => void): void => {
@@ -93,7 +105,7 @@ export function forwardOverChannels(socket: WebSocket, ports: readonly number[],
       socket.send(Buffer.concat([Buffer.of(number), bytes]), { binary: true }, done);
     else done?.();
   };
-  /** The streams of the ports that have not ended, by their data channel. */
+  /** The streams of the ports that are still being forwarded, keyed by the number of their data channel. */
   const open = new Map<number, Duplex>();
   for (const [index, port] of ports.entries()) {
     const named = Buffer.alloc(2);
@@ -108,13 +120,14 @@ export function forwardOverChannels(socket: WebSocket, ports: readonly number[],
     open.set(2 * index, stream);
     forward(stream, port, dial)
       .then((errors) => {
-        // containerd reports a refused port only after it has opened the stream.
+        // Look for a dial error here too, because containerd reports a refused connection only after it has opened the
+        // stream.
         const refusal = errors.find((error) => errorCodeOf(error) === 'DIAL_FAILED');
         if (refusal) fail(refusal);
       }, fail)
       .finally(() => {
         open.delete(2 * index);
-        // Unread data for this port may have paused the WebSocket.
+        // Resume the WebSocket, which may have been paused because this port's data was not being read.
         socket.resume();
         if (open.size === 0) socket.close(1000);
       });

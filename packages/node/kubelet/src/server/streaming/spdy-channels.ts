@@ -1,24 +1,33 @@
-/** A command's streams over SPDY, as older versions of kubectl open them: one each, named by a header. */
+/**
+ * Serves exec and attach over SPDY, as older versions of kubectl use it. The client opens one SPDY stream for each of
+ * its channels, and names the channel in the `streamtype` header.
+ */
 import { sleep, type Clock } from '@flotilla/base';
 import type { SpdySession, SpdyStream } from '@flotilla/cri';
 import type { CommandChannels, WantedStreams } from './command-channels.ts';
 import { parseSize } from './websocket-channels.ts';
 
-/** Version 5 is the same over SPDY. */
+/** The supported subprotocols for exec and attach over SPDY, where version 5 is identical to version 4. */
 export const spdyCommandProtocols = ['v4.channel.k8s.io', 'v5.channel.k8s.io'] as const;
 
-/** A client opens all its streams at once. */
+/**
+ * How long the server waits for a client to open all the streams that it needs. A normal client opens them immediately.
+ */
 export const streamCreationTimeoutMs = 30_000;
-/** A line with a size is much shorter. */
+/**
+ * The maximum length of an incomplete line that is buffered on the resize stream. A valid terminal size is much
+ * shorter.
+ */
 const sizeMaxLength = 256;
 
 const streamNames: ReadonlySet<string> = new Set(['error', 'stdin', 'stdout', 'stderr', 'resize']);
 
 /**
- * Returns undefined if the client opens fewer streams than its request asks for.
+ * Waits for the client to open its SPDY streams, and returns them as channels. Returns undefined if the client opens
+ * fewer streams than its request specifies.
  *
- * As in Kubernetes, only their number must be right. Many Go programs ask for a terminal in the request and not in their
- * `StreamOptions`, and so open `stderr` in the place of `resize`.
+ * As in Kubernetes, only the number of streams must match. Many Go programs request a terminal in the URL but not in
+ * their `StreamOptions`, and so open `stderr` instead of `resize`.
  */
 export async function spdyChannels(
   session: SpdySession,
@@ -33,7 +42,7 @@ export async function spdyChannels(
     const acceptAll = async (): Promise<void> => {
       for await (const stream of session.streams) {
         const name = stream.headers.get('streamtype') ?? '';
-        // Nobody would read any other stream, and each would keep a buffer.
+        // Destroy unknown, duplicate and surplus streams, because nothing would read them and each would hold a buffer.
         if (streamNames.has(name) && !streams.has(name) && streams.size < names.length) streams.set(name, stream);
         else stream.destroy();
         if (streams.size === names.length) resolve();
@@ -69,7 +78,8 @@ export async function spdyChannels(
       });
     },
     finish(status) {
-      // The program's last output may still be queued in these streams.
+      // Flush the output streams before sending the status, because the program's last output may still be queued in
+      // them.
       const flushed = ['stdout', 'stderr', 'resize'].map(
         (name) => new Promise((done) => streams.get(name)?.end(done) ?? done(undefined)),
       );

@@ -1,6 +1,6 @@
 /**
- * A command's streams over one websocket: the first byte of a message names its stream. Version 5 of the protocol can end a stream of the
- * client; before, a client's input ends with the connection.
+ * Serves exec and attach over one WebSocket, where the first byte of each message identifies its channel. With version
+ * 5 of the protocol, the client can close its stdin. With earlier versions, stdin ends only when the connection closes.
  */
 import { PassThrough, Writable } from 'node:stream';
 import { isRecord } from '@flotilla/base';
@@ -10,14 +10,20 @@ import type { CommandChannels, WantedStreams } from './command-channels.ts';
 
 const channel = { stdin: 0, stdout: 1, stderr: 2, error: 3, resize: 4, close: 255 } as const;
 
-/** Newest first. The oldest version reports failures as plain text. */
+/**
+ * The supported WebSocket subprotocols, newest first. The oldest version reports failures as plain text instead of a
+ * Status object.
+ */
 export const commandProtocols = ['v5.channel.k8s.io', 'v4.channel.k8s.io', 'channel.k8s.io'] as const;
 
 export function websocketChannels(socket: WebSocket, wanted: WantedStreams): CommandChannels {
   const gone = new AbortController();
   const stdin = wanted.stdin ? new PassThrough() : undefined;
   let resized: ((size: TerminalSize) => void) | undefined;
-  /** kubectl sends the size at once, and the program may start later. */
+  /**
+   * The latest terminal size. It is stored because kubectl sends it immediately, possibly before the program has
+   * started.
+   */
   let size: TerminalSize | undefined;
 
   socket.on('message', (data: Buffer) => {
@@ -50,7 +56,7 @@ export function websocketChannels(socket: WebSocket, wanted: WantedStreams): Com
         socket.send(Buffer.concat([Buffer.of(number), chunk]), { binary: true }, () => done());
       },
     });
-  // Clients wait for a first message before they trust the connection.
+  // Send an empty first message, because clients wait for one before they consider the connection established.
   const first = wanted.stdout ? channel.stdout : wanted.stderr ? channel.stderr : channel.error;
   socket.send(Buffer.of(first), { binary: true });
 
@@ -68,7 +74,8 @@ export function websocketChannels(socket: WebSocket, wanted: WantedStreams): Com
     finish(status) {
       const isPlain = socket.protocol === 'channel.k8s.io' || socket.protocol === '';
       const text = isPlain ? (status.status === 'Success' ? '' : (status.message ?? '')) : JSON.stringify(status);
-      // The program's last output may still be queued in these streams.
+      // Flush the output streams before sending the status, because the program's last output may still be queued in
+      // them.
       const flushed = [stdout, stderr].map((stream) => new Promise((done) => stream?.end(done) ?? done(undefined)));
       void Promise.all(flushed).then(() => {
         if (text !== '') socket.send(Buffer.concat([Buffer.of(channel.error), Buffer.from(text)]), { binary: true });
@@ -79,7 +86,7 @@ export function websocketChannels(socket: WebSocket, wanted: WantedStreams): Com
   };
 }
 
-/** `{"Width":80,"Height":24}`. */
+/** Parses a resize message such as `{"Width":80,"Height":24}`. Returns undefined if it is invalid. */
 export function parseSize(text: string): TerminalSize | undefined {
   try {
     const size: unknown = JSON.parse(text);
