@@ -1,6 +1,6 @@
 /**
- * Small JSON records on disk. They are replaced atomically but not synced, because a machine crash also ends everything
- * that they describe.
+ * Reads and writes small JSON files. A file is replaced atomically but not fsynced, because these files describe
+ * processes and other state that a machine crash destroys anyway.
  */
 import { mkdirSync, readFileSync } from 'node:fs';
 import { dirname } from 'node:path';
@@ -13,7 +13,8 @@ export function writeJson(path: string, value: unknown): void {
 }
 
 /**
- * Returns the parsed file if `accept` approves it, and undefined if it is missing or corrupt (after a machine crash).
+ * Reads a JSON file, and returns its value if the type guard `accept` passes. Returns undefined otherwise, or if the
+ * file is missing or corrupt (as after a machine crash).
  */
 export function readJson<T>(path: string, accept: (value: unknown) => value is T): T | undefined {
   let text: string;

@@ -1,8 +1,8 @@
-/** The block I/O of a cgroup, from the `io` controller of v2 or the `blkio` controller of v1. */
+/** Reads the block I/O counters of a cgroup, from the `io` controller of cgroup v2 or the `blkio` controller of v1. */
 import { type Cgroup, readCgroupFile, readIfThere } from './cgroup.ts';
 
 export interface BlockIo {
-  /** E.g. `/dev/sda`; `MAJOR:MINOR` if sysfs does not have the device. */
+  /** The device's path, such as `/dev/sda`, or `MAJOR:MINOR` if sysfs does not list the device. */
   readonly device: string;
   readonly reads: number;
   readonly writes: number;
@@ -10,9 +10,9 @@ export interface BlockIo {
   readonly writtenBytes: number;
 }
 
-/** One entry for each device that the kernel has counted for the cgroup. */
+/** Returns the cgroup's I/O counters, with one entry for each block device that the kernel reports. */
 export function readBlockIo(cgroup: Cgroup): readonly BlockIo[] {
-  // v2 has lines such as `8:0 rbytes=512 wbytes=0 rios=1 wios=0`, and v1 such as `8:0 Read 512`.
+  // cgroup v2 has lines such as `8:0 rbytes=512 wbytes=0 rios=1 wios=0`, and v1 has lines such as `8:0 Read 512`.
   const v2 = readCgroupFile(cgroup, 'io.stat');
   const operations = v2 || readCgroupFile(cgroup, 'blkio.throttle.io_serviced_recursive');
   const bytes = v2 || readCgroupFile(cgroup, 'blkio.throttle.io_service_bytes_recursive');

@@ -1,6 +1,7 @@
 /**
- * Control groups, v1 and v2 behind one type. A cgroup is a directory in each hierarchy that it uses: one for v2, one
- * for each set of controllers for v1. The empty list is "no cgroup", and every operation on it does nothing.
+ * Creates, reads and removes cgroups, with one type for both v1 and v2. A `Cgroup` is a list with one directory for
+ * each hierarchy: a single directory on v2, and one for each set of controllers on v1. An empty list means "no cgroup",
+ * and every operation on it does nothing.
  */
 import {
   accessSync,
@@ -18,19 +19,22 @@ import { isBelow, machineMounts } from './machine-mounts.ts';
 
 export interface CgroupDirectory {
   readonly version: 1 | 2;
-  /** E.g. `['cpu', 'cpuacct']`. */
+  /** The controllers of this hierarchy, such as `['cpu', 'cpuacct']`. */
   readonly controllers: readonly string[];
-  /** The top of the hierarchy, e.g. `/sys/fs/cgroup/memory`. */
+  /** The root directory of the hierarchy, such as `/sys/fs/cgroup/memory`. */
   readonly mountPoint: string;
   readonly path: string;
 }
 
 export type Cgroup = readonly CgroupDirectory[];
 
-/** `io`, which v1 calls `blkio`, is only there for its counters. */
+/** The cgroup controllers that Flotilla uses. `io` (`blkio` on v1) is used only for its counters, not for limits. */
 const usedControllers = new Set(['blkio', 'cpu', 'cpuacct', 'io', 'memory', 'pids']);
 
-/** The cgroup of a process in every mounted hierarchy, from lines such as `4:cpu,cpuacct:/a` and `0::/a`. */
+/**
+ * Returns the cgroup of a process in every mounted hierarchy. It parses /proc/PID/cgroup, which has lines such as
+ * `4:cpu,cpuacct:/a` and `0::/a`.
+ */
 export function readProcessCgroup(pid: number | 'self'): Cgroup {
   const lines = [...readIfThere(`/proc/${pid}/cgroup`).matchAll(/^\d+:([^:]*):(.*)$/gm)];
   const mounts = lines.length > 0 ? machineMounts() : [];
@@ -39,7 +43,8 @@ export function readProcessCgroup(pid: number | 'self'): Cgroup {
     const mount = mounts.findLast(({ type, superOptions }) =>
       list === '' ? type === 'cgroup2' : type === 'cgroup' && names.every((one) => superOptions.includes(one)),
     );
-    // A cgroup outside this process's cgroup namespace begins with `/..`.
+    // Skip a cgroup that is not visible here. The path of a cgroup outside this process's cgroup namespace begins with
+    // `/..`.
     if (!mount || name.startsWith('/..') || !isBelow(name, mount.root)) return [];
     const place = { mountPoint: mount.point, path: join(mount.point, relative(mount.root, name)) };
     if (list !== '') return [{ ...place, version: 1, controllers: names }];
@@ -48,10 +53,12 @@ export function readProcessCgroup(pid: number | 'self'): Cgroup {
 }
 
 /**
- * The cgroup below which this user may create cgroups with limits. On v1 it is this process's own, so that limits
- * on Flotilla include its pods, unless that is a systemd service, which the pods must outlive. On v2 a cgroup with
- * processes cannot have such children, so it is the highest writable ancestor that enables the memory controller: the
- * top for root, and a delegated one such as systemd's `user@1000.service` for other users.
+ * Returns the cgroup below which this user may create cgroups with limits.
+ *
+ * On v1 it is this process's own cgroup, so that limits on Flotilla include its pods. The exception is the cgroup of a
+ * systemd service, because the pods must outlive the service. On v2 a cgroup that has processes cannot have children
+ * with limits, so it is the highest writable ancestor that enables the memory controller: the root cgroup for root, and
+ * a delegated cgroup such as systemd's `user@1000.service` for other users.
  */
 export function delegatedCgroup(): Cgroup {
   return readProcessCgroup('self').flatMap((own): Cgroup => {
@@ -68,7 +75,7 @@ export function delegatedCgroup(): Cgroup {
   });
 }
 
-/** The directory's ancestors and itself, top first. */
+/** Returns the cgroup directory and all its ancestors, starting at the root of the hierarchy. */
 function lineageOf(directory: CgroupDirectory): Cgroup {
   const { path, mountPoint } = directory;
   return path === mountPoint ? [directory] : [...lineageOf({ ...directory, path: dirname(path) }), directory];
@@ -89,7 +96,7 @@ export function childCgroup(parent: Cgroup, name: string): Cgroup {
   return parent.map((directory) => ({ ...directory, path: join(directory.path, name) }));
 }
 
-/** The names of a cgroup's children, in any of its hierarchies. */
+/** Returns the names of a cgroup's children in any of its hierarchies, without duplicates. */
 export function childCgroupNames(parent: Cgroup): readonly string[] {
   const entries = parent.flatMap(({ path }) => unlessGone(() => readdirSync(path, { withFileTypes: true }), []));
   return [...new Set(entries.filter((entry) => entry.isDirectory()).map(({ name }) => name))];
@@ -99,17 +106,21 @@ export function cgroupControllers(cgroup: Cgroup): readonly string[] {
   return cgroup.flatMap(({ controllers }) => controllers).filter((name) => usedControllers.has(name));
 }
 
-/** Creates a cgroup for processes. Idempotent. A parent that is gone is not created again: nobody would remove it. */
+/**
+ * Creates a leaf cgroup, which holds processes. Idempotent. A parent that has been removed is not recreated, because
+ * nothing would remove it again.
+ */
 export function createCgroup(cgroup: Cgroup): void {
   for (const { path } of cgroup) if (!existsSync(path)) mkdirSync(path);
 }
 
-/** Creates a cgroup for other cgroups, which get its controllers. Idempotent. */
+/** Creates a cgroup that holds other cgroups, and enables its controllers for those children. Idempotent. */
 export function createParentCgroup(cgroup: Cgroup): void {
   createCgroup(cgroup);
   for (const { path } of cgroup.filter(({ version }) => version === 2)) {
     const available = wordsIn(join(path, 'cgroup.controllers'));
-    // `cpuset` limits nothing, but programs in a container count their CPUs by its files, as they do under containerd.
+    // `cpuset` is enabled too, although no limit is set with it, because programs in a container read its files to
+    // count their CPUs, as they do under containerd.
     const enabled = available.filter((name) => usedControllers.has(name) || name === 'cpuset');
     writeFileSync(join(path, 'cgroup.subtree_control'), enabled.map((name) => `+${name}`).join(' '));
   }
@@ -120,22 +131,25 @@ export function moveToCgroup(cgroup: Cgroup, pid: number): void {
 }
 
 /**
- * The files to which a single-threaded process writes `0` to join the cgroup. On v1 `tasks` avoids a global lock that
- * takes several milliseconds.
+ * Returns the files to which a single-threaded process writes `0` to join the cgroup. On v1 this is `tasks`, because
+ * writing to `cgroup.procs` takes a global lock, which costs several milliseconds.
  */
 export function cgroupJoinFiles(cgroup: Cgroup): readonly string[] {
   return cgroup.map(({ path, version }) => join(path, version === 1 ? 'tasks' : 'cgroup.procs'));
 }
 
-/** The processes directly in the cgroup. Those of other PID namespaces, which v2 lists as 0, are left out. */
+/**
+ * Returns the PIDs of the processes directly in the cgroup. Processes in other PID namespaces, which v2 lists as 0, are
+ * omitted.
+ */
 export function processesInCgroup(cgroup: Cgroup): readonly number[] {
   const pids = cgroup.flatMap(({ path }) => wordsIn(join(path, 'cgroup.procs')).map(Number));
   return [...new Set(pids)].filter((pid) => pid > 0);
 }
 
 /**
- * Removes a cgroup with its descendants, as far as they have no processes.
- * @returns false if a process or a new child keeps it
+ * Removes a cgroup and its descendants, except those that still have processes.
+ * @returns false if the cgroup could not be removed because it has a process or a new child
  */
 export function removeCgroup(cgroup: Cgroup): boolean {
   for (const name of childCgroupNames(cgroup)) removeCgroup(childCgroup(cgroup, name));
@@ -152,12 +166,15 @@ function removeDirectory({ path }: CgroupDirectory): boolean {
   }
 }
 
-/** The content of a control file. Empty if the cgroup is gone, or has no such file. */
+/** Returns the content of a cgroup's control file, or an empty string if the cgroup or the file does not exist. */
 export function readCgroupFile(cgroup: Cgroup, file: string): string {
   return cgroup.map(({ path }) => readIfThere(join(path, file))).join('');
 }
 
-/** Writes a control file if the cgroup has it, which depends on its version, its controllers and the kernel. */
+/**
+ * Writes a control file of a cgroup, and does nothing if the file does not exist. Which files exist depends on the
+ * cgroup version, the controllers and the kernel.
+ */
 export function writeCgroupFile(cgroup: Cgroup, file: string, value: string | number): void {
   for (const { path } of cgroup) if (existsSync(join(path, file))) writeFileSync(join(path, file), String(value));
 }
@@ -170,7 +187,7 @@ export function readIfThere(file: string): string {
   return unlessGone(() => readFileSync(file, 'utf8'), '');
 }
 
-/** A cgroup or a process may be removed before an access or during it. */
+/** Returns the result of `access`, or `otherwise` if the cgroup or process was removed before or during the access. */
 function unlessGone<T>(access: () => T, otherwise: T): T {
   try {
     return access();

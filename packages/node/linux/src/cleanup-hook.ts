@@ -1,6 +1,6 @@
 /**
- * A cleanup hook removes what a process has created on the host, however the process exits. A shell blocks on a pipe
- * whose other end only this process holds, and runs its script when the pipe closes.
+ * A cleanup hook removes what this process has created on the host, no matter how the process exits. The hook is a
+ * shell that blocks on a pipe whose other end only this process holds, and that runs its script when the pipe closes.
  */
 import { once } from 'node:events';
 import { Socket } from 'node:net';
@@ -11,7 +11,7 @@ import { type ServiceOptions, outsideService } from './service-cgroup.ts';
 import { toolEnvironment } from './tools.ts';
 
 export interface CleanupHook {
-  /** The script runs once no process holds this pipe. */
+  /** The write end of the pipe on which the hook's shell blocks. The script runs once no process has this end open. */
   readonly lifeline: Writable;
   /** Runs the script now, and resolves when it has finished. Idempotent. */
   execute(): Promise<void>;
@@ -23,7 +23,8 @@ export function registerCleanupHook(
   args: readonly string[],
   service: ServiceOptions = {},
 ): CleanupHook {
-  // A service manager sends SIGTERM to all processes of a service at once.
+  // The shell ignores termination signals, because a service manager sends SIGTERM to all processes of a service at
+  // once.
   const child = spawn('sh', ['-c', `trap '' HUP INT TERM\nread -r line\n${script}`, 'sh', ...args], {
     env: toolEnvironment(),
     ...outsideService(service),

@@ -1,6 +1,7 @@
 /**
- * Copies and compares trees of files that containers wrote. The system's programs run as root in a user namespace with the
- * cluster's mapping, so they enter directories of mode 000 and preserve the owners of subordinate ids.
+ * Copies and compares directory trees that containers wrote. `cp`, `find` and `tar` run as root in a user namespace
+ * with the cluster's ID mapping, so they can enter directories of mode 000 and preserve owners that are subordinate
+ * IDs.
  */
 import { createHash } from 'node:crypto';
 import { once } from 'node:events';
@@ -11,7 +12,7 @@ import { newUserNamespaceArgs, hasUserNamespaces } from './user-namespace.ts';
 
 export interface CopyOptions {
   readonly from: string;
-  /** It must not exist. */
+  /** The destination directory, which must not exist yet. */
   readonly to: string;
   readonly signal: AbortSignal;
 }
@@ -22,19 +23,25 @@ export async function copyTree({ from, to, signal }: CopyOptions): Promise<void>
   await runAsRoot(process.platform === 'linux' ? ['sync', '-f', to] : ['sync'], signal);
 }
 
-/** An archive whose order does not depend on the file system. Archives can't hold sockets. */
+/**
+ * A shell script that writes a tar archive of the directory `$0`, sorted so that the order does not depend on the file
+ * system. Sockets are skipped, because tar cannot store them.
+ */
 const sortedArchive =
   'cd "$0" && find . ! -type s -print0 | LC_ALL=C sort -z | tar --null --no-recursion --numeric-owner -cf - -T -';
 
 /**
- * A SHA-256 digest of the names, contents, owners, modes, link targets and modification times below a directory.
- * @throws OperatingError `COPY_FAILED`
+ * Returns a SHA-256 digest of the names, contents, owners, modes, link targets and modification times below a
+ * directory.
+ * @throws OperatingError `COPY_FAILED` if the tree cannot be read
  */
 export function digestTree(directory: string, signal: AbortSignal): Promise<string> {
   return runAsRoot(['sh', '-c', sortedArchive, directory], signal);
 }
 
-/** @returns the digest of the program's output */
+/**
+ * Runs a program as root in a user namespace, where those are available, and returns the SHA-256 digest of its stdout.
+ */
 async function runAsRoot(argv: readonly string[], signal: AbortSignal): Promise<string> {
   signal.throwIfAborted();
   const [program = '', ...args] = hasUserNamespaces() ? ['unshare', ...newUserNamespaceArgs(), ...argv] : argv;
@@ -50,7 +57,8 @@ async function runAsRoot(argv: readonly string[], signal: AbortSignal): Promise<
     signal.removeEventListener('abort', stop),
   );
   signal.throwIfAborted();
-  // A pipeline's exit code is only that of its last program, so `find` shows its failure by its message.
+  // A pipeline's exit code is that of its last program, so a failure of `find` or `sort` can only be detected on
+  // stderr.
   if (child.exitCode === 0 && !/^(find|sort):/m.test(errors)) return hash.digest('hex');
   throw new OperatingError('COPY_FAILED', errors.trim().split('\n')[0] || `${argv[0]} was interrupted`);
 }

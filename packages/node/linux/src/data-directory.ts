@@ -1,4 +1,4 @@
-/** Ownership and locking of a kubelet's data directory. */
+/** Records which node owns a kubelet's data directory, and locks the directory against a second kubelet. */
 import { mkdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { OperatingError, isRecord } from '@flotilla/base';
@@ -11,8 +11,9 @@ export interface DirectoryOwner {
 }
 
 /**
- * Binds the directory to one node of one cluster, so that another node's processes and IPs are never mistaken for ours.
- * @throws OperatingError `DATA_DIR_FOREIGN`
+ * Binds the directory to one node of one cluster, so that a kubelet never mistakes another node's processes and IPs for
+ * its own.
+ * @throws OperatingError `DATA_DIR_FOREIGN` if the directory belongs to another node or cluster
  */
 export function claimDirectory(directory: string, owner: DirectoryOwner): void {
   mkdirSync(directory, { recursive: true, mode: 0o711 });
@@ -21,7 +22,7 @@ export function claimDirectory(directory: string, owner: DirectoryOwner): void {
   if (known && (known.clusterId !== owner.clusterId || known.nodeName !== owner.nodeName)) {
     throw new OperatingError(
       'DATA_DIR_FOREIGN',
-      `${directory} belongs to the node "${known.nodeName}" of the cluster ${known.clusterId}, this is "${owner.nodeName}" of ` +
+      `${directory} belongs to the node "${known.nodeName}" of the cluster ${known.clusterId}, but this kubelet is "${owner.nodeName}" of ` +
         `${owner.clusterId}; give the kubelet another directory, or remove this one`,
     );
   }
@@ -36,12 +37,16 @@ interface DirectoryLock {
   release(): void;
 }
 
-/** Directories locked by this very process, which its identity alone would not tell apart. */
+/**
+ * The lock files that this process holds. The process ID in a lock file cannot distinguish two kubelets in the same
+ * process.
+ */
 const heldHere = new Set<string>();
 
 /**
- * Allows only one kubelet on the directory. The lock file names its process, so a stale lock is ignored.
- * @throws OperatingError `DATA_DIR_IN_USE`
+ * Locks the directory so that only one kubelet uses it. The lock file identifies the process that holds it, so the lock
+ * of a dead process is ignored.
+ * @throws OperatingError `DATA_DIR_IN_USE` if another kubelet holds the lock
  */
 export function lockDirectory(directory: string): DirectoryLock {
   mkdirSync(directory, { recursive: true, mode: 0o711 });

@@ -1,4 +1,7 @@
-/** Disk usage of a directory, as `du` counts it. Symlinks are not followed, and unreadable files are not counted. */
+/**
+ * Measures the disk usage of a directory, as `du` counts it. Symlinks are not followed, and unreadable files are not
+ * counted.
+ */
 import { lstat, readdir } from 'node:fs/promises';
 import { errorCodeOf } from '@flotilla/base';
 import { runProgram } from '@flotilla/base/child-process';
@@ -19,7 +22,10 @@ export function addUsage(a: DirectoryUsage, b: DirectoryUsage): DirectoryUsage {
 const blockBytes = 512;
 const slash = Buffer.from('/');
 
-/** @param except directories below `path` that are not entered */
+/**
+ * Returns the bytes and inodes that a directory tree uses.
+ * @param except directories below `path` that are skipped
+ */
 export async function measureDirectoryUsage(path: string, ...except: readonly string[]): Promise<DirectoryUsage> {
   try {
     return await walked(
@@ -27,7 +33,7 @@ export async function measureDirectoryUsage(path: string, ...except: readonly st
       except.map((one) => Buffer.from(one)),
     );
   } catch (error) {
-    // Directories can be nested deeper than PATH_MAX allows. `du` can handle that.
+    // If directories are nested deeper than PATH_MAX allows, fall back to `du`, which can handle that.
     if (errorCodeOf(error) !== 'ENAMETOOLONG') throw error;
     const excluded = except.map((one) => `--exclude=${one}`);
     return {
@@ -44,7 +50,7 @@ async function du(path: string, flags: readonly string[]): Promise<number> {
 
 async function walked(path: string, except: readonly Buffer[]): Promise<DirectoryUsage> {
   let total = noUsage;
-  // Names need not be UTF-8.
+  // Paths are Buffers, because file names need not be valid UTF-8.
   const waiting = [Buffer.from(path)];
   for (let next = waiting.pop(); next !== undefined; next = waiting.pop()) {
     const entry = next;
@@ -58,7 +64,10 @@ async function walked(path: string, except: readonly Buffer[]): Promise<Director
   return total;
 }
 
-/** Files come and go during the walk, and some belong to uids that exist only in a pod. */
+/**
+ * Returns the result of a file system call, or undefined if the file has vanished or is inaccessible. Files may be
+ * removed during the walk, and some belong to uids that exist only in a pod.
+ */
 async function ifReadable<T>(answer: Promise<T>): Promise<T | undefined> {
   try {
     return await answer;

@@ -1,4 +1,7 @@
-/** Linux primitives: processes, signals, user namespaces, mounts, atomic files. */
+/**
+ * The entry point of the `linux` package, which provides Linux primitives: processes, signals, cgroups, user
+ * namespaces, mounts and atomic files.
+ */
 export { readBlockIo } from './block-io.ts';
 export { copyTree, digestTree } from './copy-tree.ts';
 export { type DirectoryOwner, claimDirectory, lockDirectory } from './data-directory.ts';

@@ -1,4 +1,4 @@
-/** The mounts that this process sees. */
+/** Reads the mount table of this process's mount namespace, and unmounts directory trees. */
 import { existsSync, readFileSync, realpathSync } from 'node:fs';
 import { isAbsolute, relative, sep } from 'node:path';
 import { OperatingError } from '@flotilla/base';
@@ -7,14 +7,17 @@ import { toolEnvironment } from './tools.ts';
 
 export interface MachineMount {
   readonly id: number;
-  /** The directory of the file system that is mounted at `point`. */
+  /**
+   * The directory within the mounted file system that appears at `point`. It is `/` except for bind mounts of a
+   * subdirectory.
+   */
   readonly root: string;
   readonly point: string;
   readonly type: string;
   readonly options: readonly string[];
-  /** The options of the file system, such as a cgroup hierarchy's controllers. */
+  /** The options of the file system (superblock) rather than of the mount, such as a cgroup hierarchy's controllers. */
   readonly superOptions: readonly string[];
-  /** True for shared propagation: new submounts reach other mount namespaces. */
+  /** True if the mount has shared propagation, so that new submounts also appear in other mount namespaces. */
   readonly isShared: boolean;
 }
 
@@ -41,21 +44,25 @@ export function parseMounts(mountinfo: string): readonly MachineMount[] {
   });
 }
 
-/** The mount that contains a path. The path must have no symlinks. */
+/** Returns the mount that contains a path. The path must not contain symlinks. */
 export function findContainingMount(path: string): MachineMount | undefined {
   const holders = machineMounts().filter(
     ({ point }) => point === '/' || path === point || path.startsWith(`${point}/`),
   );
-  // Of several mounts on one mount point, the last is visible.
+  // Pick the longest mount point. If several mounts share that mount point, the last in the table is the visible one.
   return holders.sort((a, b) => a.point.length - b.point.length).at(-1);
 }
 
-/** Detaches the mounts at and below a directory, so that nothing is deleted through them. @throws OperatingError `UNMOUNT_FAILED` */
+/**
+ * Lazily unmounts everything at and below a directory, so that deleting the directory cannot delete files in those
+ * mounts.
+ * @throws OperatingError `UNMOUNT_FAILED` if `umount` fails
+ */
 export async function unmountBelow(directory: string): Promise<void> {
   if (!existsSync(directory) || !existsSync('/proc/self/mountinfo')) return;
   const real = realpathSync(directory);
   const last = (): MachineMount | undefined => machineMounts().findLast(({ point }) => isBelow(point, real));
-  // One unmount may propagate to others, so the table is read again each time.
+  // The mount table is read again after each unmount, because propagation may have removed other mounts too.
   for (let mount = last(); mount; mount = last()) {
     const { code, stderr } = await runProgram(['umount', '--lazy', mount.point], { env: toolEnvironment() });
     if (code !== 0) throw new OperatingError('UNMOUNT_FAILED', `${mount.point} can't be unmounted: ${stderr.trim()}`);

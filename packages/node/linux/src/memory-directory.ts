@@ -1,7 +1,8 @@
 /**
- * The counterpart in memory of a directory on disk, for files that must never reach a disk. It lies in the machine's
- * /dev/shm, where it outlives its process, and the next process finds it by the path of the directory on disk. Once that
- * process and that directory are both gone, the next user of this module removes it.
+ * A memory directory is a directory in the machine's /dev/shm that is paired with a directory on disk. It holds files
+ * that must never be written to disk. It outlives the process that created it, and the next process finds it by the
+ * path of the directory on disk. Once both the process and the directory on disk no longer exist, the next process that
+ * opens a memory directory removes the abandoned one.
  */
 import { createHash } from 'node:crypto';
 import { chmodSync, existsSync, lstatSync, mkdtempSync, readdirSync, readlinkSync, rmSync } from 'node:fs';
@@ -12,9 +13,9 @@ import { type ProcessIdentity, identifyChild, isRunning } from './process-table.
 import { removeTree } from './remove-tree.ts';
 
 export interface MemoryDirectory {
-  /** Creates the directory when it is first needed. */
+  /** Returns the path of the memory directory, and creates the directory if it does not exist yet. */
   path(): string;
-  /** The paths of its entries, by name. */
+  /** Returns the entries of the memory directory, as a map from name to path. */
   entries(): ReadonlyMap<string, string>;
   /** Removes the directory unless it has entries. */
   removeIfEmpty(): void;
@@ -22,7 +23,7 @@ export interface MemoryDirectory {
 
 interface Owner {
   readonly directory: string;
-  /** The path of the directory means nothing in another mount namespace. */
+  /** The owner's mount namespace. The path in `directory` is meaningful only in that namespace. */
   readonly mountNamespace: string;
   readonly process: ProcessIdentity;
 }
@@ -36,7 +37,10 @@ export function isInMemoryDirectory(path: string): boolean {
   return path.startsWith(commonPrefix);
 }
 
-/** Returns undefined on a machine without /dev/shm, such as macOS. */
+/**
+ * Opens the memory directory that is paired with `onDisk`, and removes abandoned memory directories. Returns undefined
+ * on a machine without /dev/shm, such as macOS.
+ */
 export function openMemoryDirectory(onDisk: string, mode = 0o700): MemoryDirectory | undefined {
   if (process.platform !== 'linux' || !existsSync(sharedMemory)) return undefined;
   const owner: Owner = {
@@ -44,7 +48,7 @@ export function openMemoryDirectory(onDisk: string, mode = 0o700): MemoryDirecto
     mountNamespace: readlinkSync('/proc/self/ns/mnt'),
     process: identifyChild(process.pid),
   };
-  // The rest of the name is random, so that no other user can take it first.
+  // Only the prefix of the name is fixed. The rest is random, so that no other user can create the directory first.
   const prefix = prefixOf(onDisk);
   const claim = (path: string): string => {
     chmodSync(path, mode);
@@ -54,7 +58,7 @@ export function openMemoryDirectory(onDisk: string, mode = 0o700): MemoryDirecto
   const all = ownMemoryDirectories();
   let known = all.find((path) => path.startsWith(prefix));
   if (known !== undefined) claim(known);
-  // A removal that fails is tried again by the next process.
+  // Errors are ignored, because the next process retries a removal that failed.
   for (const path of all.filter((one) => isAbandoned(one, owner))) markHandled(removeTree(path));
   const existing = (): string | undefined => (known !== undefined && isOwnDirectory(known) ? known : undefined);
   const entries = (): ReadonlyMap<string, string> => {
@@ -66,7 +70,8 @@ export function openMemoryDirectory(onDisk: string, mode = 0o700): MemoryDirecto
   return {
     path() {
       known = existing() ?? mkdtempSync(prefix);
-      // When systemd removes the user's files, it leaves a directory that has those of subordinate ids.
+      // The owner file may have to be written again: when systemd removes the user's files from /dev/shm, it leaves
+      // behind a directory that contains files of subordinate IDs.
       return existsSync(join(known, ownerFile)) ? known : claim(known);
     },
     entries,
@@ -77,7 +82,10 @@ export function openMemoryDirectory(onDisk: string, mode = 0o700): MemoryDirecto
   };
 }
 
-/** Removes the counterparts of all directories below `root`. The processes that used them must have ended. */
+/**
+ * Removes the memory directories of all on-disk directories below `root`. The processes that used them must have
+ * exited.
+ */
 export async function removeMemoryDirectoriesBelow(root: string): Promise<void> {
   for (const path of ownMemoryDirectories()) {
     const directory = ownerOf(path)?.directory;
@@ -96,7 +104,10 @@ function ownerOf(path: string): Owner | undefined {
   return readJson(join(path, ownerFile), (value): value is Owner => isRecord(value));
 }
 
-/** Two machines may share /dev/shm and have different directories at one path, as containers do. */
+/**
+ * Returns the path prefix of the memory directory for a directory on disk. It includes the inode number, because
+ * machines that are containers may share /dev/shm and have different directories at the same path.
+ */
 function prefixOf(directory: string): string {
   const identity = `${resolve(directory)}\n${lstatSync(directory).ino}`;
   return `${commonPrefix}${createHash('sha256').update(identity).digest('hex').slice(0, 16)}-`;
@@ -107,7 +118,10 @@ function isAbandoned(path: string, { mountNamespace }: Owner): boolean {
   return owner?.mountNamespace === mountNamespace && !isRunning(owner.process) && !existsSync(owner.directory);
 }
 
-/** Checks the owner, because any user can create names in /dev/shm. */
+/**
+ * Returns true if the path is a directory that this user owns. The owner matters because any user can create entries in
+ * /dev/shm.
+ */
 function isOwnDirectory(path: string): boolean {
   const found = lstatSync(path, { throwIfNoEntry: false });
   return found?.isDirectory() === true && found.uid === process.getuid?.();

@@ -1,8 +1,14 @@
-/** Sets `oom_score_adj` on Linux. Anyone may raise it; lowering it needs `CAP_SYS_RESOURCE`. */
+/**
+ * Sets the `oom_score_adj` of processes on Linux. Any user may raise the score; lowering it requires
+ * `CAP_SYS_RESOURCE`.
+ */
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { errorCodeOf } from '@flotilla/base';
 
-/** Lowering is not permitted, the process has exited, or the system has no such file. */
+/**
+ * The error codes that are ignored when setting a score: lowering it is not permitted, the process has exited, or the
+ * file is missing or read-only.
+ */
 const harmless: ReadonlySet<string | undefined> = new Set(['EACCES', 'EPERM', 'ENOENT', 'ESRCH', 'EROFS']);
 
 /** Sets the score of a process, and of any children that it has forked already. Later children inherit it. */
@@ -16,10 +22,16 @@ export function adjustOomScore(pid: number, score: number): void {
   }
 }
 
-/** The score of Kubernetes' kubelet and kube-proxy. It is below that of every container. */
+/**
+ * The `oom_score_adj` for node daemons, as for Kubernetes' kubelet and kube-proxy. It is lower than that of any
+ * container.
+ */
 export const daemonOomScore = -999;
 
-/** Sets the score of this process. @returns a warning for the log if the process does not have that score afterwards */
+/**
+ * Sets the `oom_score_adj` of this process.
+ * @returns a warning to log if the score could not be set
+ */
 export function setOwnOomScore(score: number): string | undefined {
   const file = `/proc/${process.pid}/oom_score_adj`;
   if (!existsSync(file)) return undefined;

@@ -1,7 +1,7 @@
 /**
- * The memory of processes that the kernel could not reclaim: anonymous pages, shared memory, locked pages and page tables.
- * The pages of a mapped file on a disk are a cache, and do not count. Swapped pages do count, because a container in a
- * cgroup gets no swap, and a leak would otherwise hide there.
+ * Measures the memory of processes that the kernel cannot reclaim: anonymous pages, shared memory, locked pages and
+ * page tables. Pages of files mapped from disk are only a cache, and are not counted. Swapped-out pages are counted,
+ * because a container in a cgroup gets no swap, and a memory leak would otherwise be hidden in swap.
  */
 import { errorCodeOf } from '@flotilla/base';
 import { readScript, runProgram } from '@flotilla/base/child-process';
@@ -10,34 +10,46 @@ import { readProcFile } from './process-table.ts';
 import { toolEnvironment } from './tools.ts';
 
 export interface UnreclaimableMemory {
-  /** A page that several processes share counts for each of them in part. */
+  /** The total unreclaimable memory. A page that several processes share is divided proportionally among them. */
   readonly totalBytes: number;
-  /** The part of the total that is in files on a tmpfs, memfds, System V segments and shared anonymous mappings. */
+  /**
+   * The part of `totalBytes` that is shared memory: tmpfs files, memfds, System V segments and shared anonymous
+   * mappings.
+   */
   readonly sharedBytes: number;
 }
 
-/** An upper bound of `measureUnreclaimableMemory` that is cheap to read, because shared pages count in full. */
+/**
+ * Returns an upper bound of `measureUnreclaimableMemory` for a process. It is cheaper to read, because shared pages are
+ * counted in full instead of proportionally.
+ */
 export function maxUnreclaimableBytes(pid: number): number {
   const status = readSizes(`/proc/${pid}/status`);
   return total(status, ['RssAnon', 'RssShmem', 'VmSwap', 'VmPTE', 'VmLck']);
 }
 
-/** Makes the kernel walk the process's page tables. Returns zeros if the process is gone. */
+/**
+ * Measures the unreclaimable memory of a process. This is expensive, because the kernel walks the process's page
+ * tables. Returns zeros if the process has exited.
+ */
 export function measureUnreclaimableMemory(pid: number): UnreclaimableMemory {
   const rollup = readSizes(`/proc/${pid}/smaps_rollup`);
   const status = readSizes(`/proc/${pid}/status`);
   const pageTableBytes = status.get('VmPTE') ?? 0;
   const anonymousBytes = rollup.get('Pss_Anon');
   if (anonymousBytes === undefined) {
-    // Linux is older than 5.3, or the process belongs to another user.
+    // `Pss_Anon` is missing if Linux is older than 5.3 or the process belongs to another user. Fall back to the
+    // resident sizes.
     const proportionalBytes = rollup.has('Pss') ? total(rollup, ['Pss', 'SwapPss']) : Infinity;
     const bytes = Math.min(total(status, ['RssAnon', 'RssShmem', 'VmSwap']), proportionalBytes);
     return { totalBytes: bytes + pageTableBytes, sharedBytes: status.get('RssShmem') ?? 0 };
   }
-  // Allocators give pages back with MADV_FREE, and the kernel takes them only when it needs them. LazyFree is not proportional.
+  // Pages that an allocator has released with MADV_FREE stay resident until the kernel needs them, so they are
+  // subtracted. LazyFree is not proportional like Pss, so it is applied as a fraction of the anonymous pages.
   const freedShare = (rollup.get('LazyFree') ?? 0) / (rollup.get('Anonymous') || Infinity);
   const sharedBytes = rollup.get('Pss_Shmem') ?? 0;
-  // Locked pages may be anonymous or of a file, and the kernel does not say which.
+  // Take the maximum rather than the sum, because the kernel does not report whether locked pages are anonymous
+  // (already counted) or file-backed.
   const residentBytes = Math.max(anonymousBytes * (1 - freedShare) + sharedBytes, rollup.get('Locked') ?? 0);
   return { totalBytes: Math.round(residentBytes) + (rollup.get('SwapPss') ?? 0) + pageTableBytes, sharedBytes };
 }
@@ -45,8 +57,9 @@ export function measureUnreclaimableMemory(pid: number): UnreclaimableMemory {
 const compareAddressSpaces = readScript(new URL('./address-spaces.pl', import.meta.url));
 
 /**
- * Returns one process for each address space. A child of `vfork` or `posix_spawn` shares that of its parent until it calls
- * `exec`, and /proc shows all of the memory for both. Returns all processes if Perl can't be started to compare them.
+ * Returns one PID for each distinct address space among the given processes. A child of `vfork` or `posix_spawn` shares
+ * its parent's address space until it calls `exec`, and /proc shows all of that memory for both. Returns all PIDs if
+ * the Perl helper that compares them cannot be started.
  */
 export async function distinctAddressSpaces(pids: readonly number[]): Promise<readonly number[]> {
   if (pids.length < 2) return pids;
@@ -55,18 +68,22 @@ export async function distinctAddressSpaces(pids: readonly number[]): Promise<re
     const { code, stdout } = await runProgram(argv, { env: toolEnvironment() });
     return code === 0 ? (stdout.match(/\d+/g) ?? []).map(Number) : pids;
   } catch (error) {
-    // Perl is not installed, or the container has left no memory or pid for it. Its limit must hold all the same.
+    // Perl is not installed, or the container has used up the memory or PIDs needed to start it. Count all processes,
+    // because the container's limit must still be enforced.
     if (errorCodeOf(error) === undefined) throw error;
     return pids;
   }
 }
 
-/** All files on a tmpfs, memfds, System V segments and shared anonymous mappings. */
+/** Returns the machine's total shared memory: tmpfs files, memfds, System V segments and shared anonymous mappings. */
 export function machineSharedMemoryBytes(): number {
   return readSizes('/proc/meminfo').get('Shmem') ?? 0;
 }
 
-/** The bytes of each line such as `Pss:   120 kB`. Empty if the file can't be read. */
+/**
+ * Parses a /proc file with lines such as `Pss:   120 kB` into a map from name to bytes. The map is empty if the file
+ * cannot be read.
+ */
 function readSizes(path: string): ReadonlyMap<string, number> {
   const lines = [...(readProcFile(path) ?? '').matchAll(/^(\w+):\s+(\d+) kB$/gm)];
   return new Map(lines.map(([, name = '', kibibytes]) => [name, Number(kibibytes) * 1024]));

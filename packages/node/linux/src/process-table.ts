@@ -1,13 +1,13 @@
 /**
- * The machine's processes as /proc shows them. Pids are reused, so a process is identified by its pid, its start time
- * and the boot it belongs to. A zombie counts as gone.
+ * Reads information about the machine's processes from /proc. PIDs are reused, so a process is identified by its PID,
+ * its start time and the boot ID. A zombie is treated as having exited.
  */
 import { closeSync, openSync, readFileSync, readSync, readdirSync, readlinkSync } from 'node:fs';
 import { runProgramSync } from '@flotilla/base/child-process';
 
 export interface ProcessIdentity {
   readonly pid: number;
-  /** Clock ticks since the boot (Linux), or the text `ps` prints. */
+  /** The start time of the process: clock ticks since boot on Linux, and the text that `ps` prints on other systems. */
   readonly startTime: string;
   readonly bootId: string;
 }
@@ -20,19 +20,22 @@ interface ProcessStat {
 
 const onLinux = process.platform === 'linux';
 
-/** An id that changes with each boot. */
+/** Returns the kernel's boot ID, which changes with each boot. Returns `unknown` on systems other than Linux. */
 export function readBootId(): string {
   return onLinux ? readFileSync('/proc/sys/kernel/random/boot_id', 'utf8').trim() : 'unknown';
 }
 
-/** The process that now has this pid, or undefined. */
+/** Returns the identity of the process that currently has this PID, or undefined if there is none or it is a zombie. */
 export function identifyProcess(pid: number): ProcessIdentity | undefined {
   const stat = onLinux ? readStat(pid) : readPortableStat(pid);
   if (!stat || stat.state === 'Z' || stat.state === 'X') return undefined;
   return { pid, startTime: stat.startTime, bootId: readBootId() };
 }
 
-/** Like {@link identifyProcess}, but also for a zombie, so it never fails in the turn in which the child was spawned. */
+/**
+ * Like {@link identifyProcess}, but also identifies a zombie. It therefore always works for a child that was spawned in
+ * the same turn of the event loop, even if the child has already exited.
+ */
 export function identifyChild(pid: number): ProcessIdentity {
   const stat = onLinux ? readStat(pid) : readPortableStat(pid);
   return { pid, startTime: stat?.startTime ?? '', bootId: readBootId() };
@@ -43,7 +46,10 @@ export function isRunning(identity: ProcessIdentity): boolean {
   return current !== undefined && current.startTime === identity.startTime && current.bootId === identity.bootId;
 }
 
-/** The init process of the container that `leader` started, or undefined if there is none yet. */
+/**
+ * Returns the PID of the init process of the container that `leader` started, or undefined if that process does not
+ * exist yet.
+ */
 export function initOfNamespace(leader: ProcessIdentity): number | undefined {
   for (let pid: number | undefined = leader.pid; pid !== undefined; pid = firstChild(pid)) {
     if (isInContainer(pid)) return pid;
@@ -51,14 +57,17 @@ export function initOfNamespace(leader: ProcessIdentity): number | undefined {
   return undefined;
 }
 
-/** A process in the cluster namespaces has two pids, one for each PID namespace, and a container's process has three. */
+/**
+ * Returns true if the process runs in a container. Its `NSpid` line then has three PIDs, one for each nested PID
+ * namespace, whereas a process that is only in the cluster's namespaces has two.
+ */
 function isInContainer(pid: number): boolean {
   return /^NSpid:(?:\t\d+){3}/m.test(readProcFile(`/proc/${pid}/status`) ?? '');
 }
 
-/** All descendants of a process. Empty on systems other than Linux. */
+/** Returns the PIDs of all descendants of a process. The list is empty on systems other than Linux. */
 export function listDescendants(pid: number): readonly number[] {
-  // Not recursive: a pod can nest thousands of processes.
+  // This uses a loop instead of recursion, because a pod can nest thousands of processes.
   const descendants: number[] = [];
   const waiting = listChildProcesses(pid).toReversed();
   for (let next = waiting.pop(); next !== undefined; next = waiting.pop()) {
@@ -68,7 +77,10 @@ export function listDescendants(pid: number): readonly number[] {
   return descendants;
 }
 
-/** Reads the process table once, and returns a function that lists the processes in the mount namespace of one. */
+/**
+ * Reads the process table once, and returns a function that lists all processes in the same mount namespace as a given
+ * process.
+ */
 export function mountNamespacePeers(): (pid: number) => readonly number[] {
   const pids = allPids();
   const namespaces = new Map(pids.map((pid) => [pid, mountNamespaceOf(pid)]));
@@ -78,20 +90,26 @@ export function mountNamespacePeers(): (pid: number) => readonly number[] {
   };
 }
 
-/** A process whose main thread has exited has no namespaces, but its other threads do. */
+/**
+ * Returns the ID of a process's mount namespace. If the main thread has exited, it has no namespaces any more, so the
+ * ID is read from another thread.
+ */
 function mountNamespaceOf(pid: number): string | undefined {
   const read = (id: number): string | undefined => {
     try {
       return readlinkSync(`/proc/${id}/ns/mnt`);
     } catch {
-      // The thread is gone, or belongs to somebody else.
+      // The thread has exited, or belongs to another user.
       return undefined;
     }
   };
   return read(pid) ?? (readStat(pid)?.state === 'Z' ? listThreadIds(pid).map(read).find(Boolean) : undefined);
 }
 
-/** The thread ids of a process, the main thread's first. /proc has a hidden directory for each. Empty if it is gone. */
+/**
+ * Returns the thread IDs of a process, starting with the main thread, or an empty list if the process has exited. Each
+ * ID can be used like a PID in /proc, where its directory exists but is not listed.
+ */
 export function listThreadIds(pid: number): readonly number[] {
   try {
     return [
@@ -106,7 +124,7 @@ export function listThreadIds(pid: number): readonly number[] {
   }
 }
 
-/** The children of a process's main thread, including zombies. */
+/** Returns the PIDs of the children of a process's main thread, including zombies. */
 export function listChildProcesses(pid: number): readonly number[] {
   return (readProcFile(`/proc/${pid}/task/${pid}/children`) ?? '').trim().split(' ').filter(Boolean).map(Number);
 }
@@ -115,18 +133,18 @@ function firstChild(pid: number): number | undefined {
   return listChildProcesses(pid)[0];
 }
 
-/** A process that carries a marker in the environment it was started with. */
+/** A process that was started with a marker variable in its environment. */
 export interface MarkedProcess {
   readonly identity: ProcessIdentity;
-  /** The text after `NAME=` in its environment. */
+  /** The value of the marker variable in the process's environment. */
   readonly marker: string;
-  /** True for a session leader: the container's first process. */
+  /** True if the process is a session leader, which means that it is the container's first process. */
   readonly leader: boolean;
 }
 
 /**
- * All processes of this user whose environment has `variable` with a value that starts with `prefix`, even if they were
- * reparented or started a new session. Empty without /proc.
+ * Returns all processes of this user whose environment has `variable` with a value that starts with `prefix`, even if
+ * they were reparented or started a new session. The list is empty on systems without /proc.
  */
 export function findMarked(variable: string, prefix: string): readonly MarkedProcess[] {
   if (!onLinux) return [];
@@ -145,12 +163,13 @@ export function findMarked(variable: string, prefix: string): readonly MarkedPro
   return found;
 }
 
-/** PF_EXITING in the flags of a thread. */
+/** The kernel's PF_EXITING bit in the flags field of /proc/PID/stat. */
 const exitingFlag = 0x4;
 
 /**
- * The processes of a group that are on their way out. They have no environment any more, so {@link findMarked} misses them, but they
- * keep their ports and locks until their last thread is gone. Empty without /proc.
+ * Returns the processes of a process group that have begun to exit. Such a process has no environment any more, so
+ * {@link findMarked} misses it, but it holds its ports and locks until its last thread has exited. The list is empty on
+ * systems without /proc.
  */
 export function findExiting(groupId: number): readonly number[] {
   if (!onLinux) return [];
@@ -166,24 +185,30 @@ export const allPids = (): readonly number[] => readdirSync('/proc').map(Number)
 
 const containerEnvironmentMaxBytes = 128 << 10;
 
-/** Only the beginning for a container's process: thousands of them can share an environment of megabytes at no cost. */
+/**
+ * Reads the environment of a process. For a process in a container only the first 128 KiB are read, because a container
+ * can cheaply fork thousands of processes that share an environment of several megabytes.
+ */
 function environmentOf(pid: number): string | undefined {
   const path = `/proc/${pid}/environ`;
   const start = readProcFile(path, containerEnvironmentMaxBytes);
   return (start?.length ?? 0) < containerEnvironmentMaxBytes || isInContainer(pid) ? start : readProcFile(path);
 }
 
-/** Nanoseconds of one tick in /proc: 100 a second on every system that Node runs on. */
+/**
+ * The length of one clock tick in /proc, in nanoseconds. There are 100 ticks per second on every system that Node.js
+ * runs on.
+ */
 const tickNs = 10_000_000n;
 
 interface ProcessUsage {
-  /** Includes the time of its reaped children. */
+  /** The CPU time of the process, including that of its reaped children. */
   readonly cpuNs: bigint;
   readonly residentBytes: number;
   readonly threads: number;
 }
 
-/** Current resource usage of a process. Undefined if it is gone. */
+/** Returns the current resource usage of a process, or undefined if it has exited. */
 export function processUsage(pid: number): ProcessUsage | undefined {
   const fields = readStatFields(pid);
   const resident = /^VmRSS:\s+(\d+) kB$/m.exec(readProcFile(`/proc/${pid}/status`) ?? '')?.[1];
@@ -193,8 +218,8 @@ export function processUsage(pid: number): ProcessUsage | undefined {
 }
 
 /**
- * Traffic counters of a process's network namespace, without loopback. A line is `eth0: 1234 10 0 …`, with 8 receive
- * and 8 transmit columns.
+ * Returns the traffic counters of each interface in a process's network namespace, except loopback. A line of
+ * /proc/PID/net/dev looks like `eth0: 1234 10 0 …`, with 8 receive and 8 transmit columns.
  */
 export function networkUsage(pid: number): readonly NetworkInterfaceUsage[] {
   const lines = readProcFile(`/proc/${pid}/net/dev`)?.split('\n') ?? [];
@@ -219,7 +244,10 @@ export function networkUsage(pid: number): readonly NetworkInterfaceUsage[] {
   });
 }
 
-/** `pid (comm) state ppid pgrp session …`. comm may contain spaces and parentheses, so count from the last one. */
+/**
+ * Returns the fields of /proc/PID/stat (`pid (comm) state ppid pgrp session …`), starting at `state`. `comm` may
+ * contain spaces and parentheses, so the fields are counted from the last closing parenthesis.
+ */
 function readStatFields(pid: number): readonly string[] | undefined {
   const text = readProcFile(`/proc/${pid}/stat`);
   return text?.slice(text.lastIndexOf(')') + 2).split(' ');
@@ -233,13 +261,19 @@ function readStat(pid: number): ProcessStat | undefined {
   return { state, sessionId: Number(session), startTime };
 }
 
-/** Files of /proc have no size, so `readFileSync` would allocate new buffers for each of the thousands that a full node reads. */
+/**
+ * A read buffer shared by all reads of /proc. Files in /proc report no size, so `readFileSync` would allocate new
+ * buffers for each of the thousands of files that a full node reads.
+ */
 const chunk = Buffer.allocUnsafeSlow(16 << 10);
 
-/** More than the kernel allows for the environment of a process, which is the largest of these files. */
+/**
+ * The default limit on the bytes read from a /proc file. It exceeds the kernel's maximum size of a process environment,
+ * which is the largest file read here.
+ */
 const procFileMaxBytes = 8 << 20;
 
-/** The file's text; undefined when the process is gone or belongs to somebody else. */
+/** Returns the text of a file in /proc, or undefined if the process has exited or belongs to another user. */
 export function readProcFile(path: string, maxBytes = procFileMaxBytes): string | undefined {
   let file: number | undefined;
   try {
@@ -250,7 +284,7 @@ export function readProcFile(path: string, maxBytes = procFileMaxBytes): string 
     }
     return text;
   } catch {
-    // Processes come and go while we look: one that cannot be read is not one of ours.
+    // Processes can exit at any time, and a process whose files cannot be read is not one that Flotilla started.
     return undefined;
   } finally {
     if (file !== undefined) closeSync(file);

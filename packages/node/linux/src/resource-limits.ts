@@ -1,6 +1,6 @@
 /**
- * The limits of setrlimit(2) that this process can give to its children, and those on the machine's processes and threads, which the kernel
- * counts together as *tasks*. Each task uses a pid.
+ * Reads the setrlimit(2) limits that this process can grant to its children, and the machine's limits on processes and
+ * threads. The kernel counts processes and threads together as *tasks*, and each task uses a PID.
  */
 import { readFileSync } from 'node:fs';
 import { isRootOfMachine } from './user-namespace.ts';
@@ -14,7 +14,10 @@ export function readHardLimits(): readonly number[] {
   return [...rows].map(([, hard]) => (hard === 'unlimited' ? Infinity : Number(hard)));
 }
 
-/** Like `readHardLimits`, but with the limits that this process could raise them to. That takes CAP_SYS_RESOURCE on the machine. */
+/**
+ * Like `readHardLimits`, but returns the values to which this process could raise its hard limits. Raising them
+ * requires CAP_SYS_RESOURCE in the initial user namespace.
+ */
 export function readGrantableLimits(): readonly number[] {
   const [, effective = '0'] = /^CapEff:\s*(\w+)/m.exec(readFileSync('/proc/self/status', 'utf8')) ?? [];
   const mayRaise = isRootOfMachine() && ((BigInt(`0x${effective}`) >> sysResourceCapability) & 1n) === 1n;
@@ -23,17 +26,23 @@ export function readGrantableLimits(): readonly number[] {
   return readHardLimits().map((_, resource) => (resource === openFilesResource ? maxOpenFiles : Infinity));
 }
 
-/** Pods together may use this part of the machine's tasks. The rest keeps the cluster and the user's shell alive. */
+/**
+ * The fraction of the machine's task limit (processes and threads) that all pods together may use. The rest is reserved
+ * for the cluster's own processes and the user's shell.
+ */
 const podsShare = 3 / 4;
 
-/** The maximum number of tasks of all pods together. */
+/** Returns the maximum number of tasks (processes and threads) for all pods together. */
 export function sharedTaskLimit(): number {
   const ofKernel = ['pid_max', 'threads-max'].map((name) => Number(readFileSync(`/proc/sys/kernel/${name}`, 'utf8')));
   const ofUser = Number(/^Max processes +(\d+)/m.exec(readFileSync('/proc/self/limits', 'utf8'))?.[1] ?? Infinity);
   return Math.floor(podsShare * Math.min(...ofKernel, ofUser));
 }
 
-/** From a line such as `0.20 0.18 0.12 1/80 11206`. */
+/**
+ * Returns the current number of tasks (processes and threads) on the machine. It is the 80 in a /proc/loadavg line such
+ * as `0.20 0.18 0.12 1/80 11206`.
+ */
 export function machineTaskCount(): number {
   return Number(/\/(\d+)/.exec(readFileSync('/proc/loadavg', 'utf8'))?.[1]);
 }

@@ -1,6 +1,6 @@
 /**
- * When a systemd service stops or restarts, every process in its cgroup is killed. Processes that must outlive it are
- * spawned in a sibling cgroup: `flotilla-pods` beside `flotilla.service`.
+ * Lets child processes outlive a systemd service. When a service stops or restarts, systemd kills every process in its
+ * cgroup, so these processes are spawned in a sibling cgroup: `flotilla-pods` next to `flotilla.service`.
  */
 import { type Cgroup, cgroupJoinFiles, readProcessCgroup, createCgroup, mayManageCgroup } from './cgroup.ts';
 
@@ -9,18 +9,24 @@ export interface ServiceOptions {
   readonly leavesService?: boolean | undefined;
 }
 
-/** Returns the `spawn` option that carries out `leavesService`, and creates the cgroup. */
+/**
+ * If `leavesService` is set, creates the sibling cgroup and returns the `spawn` option that moves a child process into
+ * it.
+ */
 export function outsideService({ leavesService }: ServiceOptions): { readonly cgroupFiles: readonly string[] } {
   const sibling = leavesService === true ? serviceSibling() : [];
   createCgroup(sibling);
   return { cgroupFiles: cgroupJoinFiles(sibling) };
 }
 
-/** Empty outside a service, and where this user may not create the sibling. */
+/**
+ * Returns the cgroup `UNIT-pods` next to the cgroup of this process's systemd service. The result is empty if the
+ * process is not in a service, or this user may not create that cgroup.
+ */
 function serviceSibling(): Cgroup {
   return readProcessCgroup('self').flatMap((own): Cgroup => {
     const [, parent, unit] = /^(.*)\/([^/]+)\.service(?:\/|$)/.exec(own.path) ?? [];
-    // systemd does not use the cpuset hierarchy of v1, whose new cgroups have no CPUs.
+    // Skip the v1 cpuset hierarchy: systemd does not use it, and a new cgroup in it has no CPUs.
     if (parent === undefined || (own.version === 1 && own.controllers.includes('cpuset'))) return [];
     return mayManageCgroup({ ...own, path: parent }) ? [{ ...own, path: `${parent}/${unit}-pods` }] : [];
   });

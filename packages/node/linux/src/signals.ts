@@ -1,4 +1,4 @@
-/** Sends signals to processes and their groups. A target that is already gone is no error. */
+/** Sends signals to processes and process groups. A target that has already exited is not an error. */
 import { constants } from 'node:os';
 import { errorCodeOf } from '@flotilla/base';
 import { findExiting, findMarked, isRunning, type ProcessIdentity } from './process-table.ts';
@@ -8,7 +8,10 @@ export function signalGroup(leader: ProcessIdentity, signal: NodeJS.Signals | nu
   if (isRunning(leader)) sendSignal(-leader.pid, signal);
 }
 
-/** Kills every process that carries the marker. Returns true if there was none. */
+/**
+ * Kills every process whose environment has `variable` with a value that starts with `prefix`. Returns true if there
+ * was no such process.
+ */
 export function killMarked({ variable, prefix }: { readonly variable: string; readonly prefix: string }): boolean {
   const found = findMarked(variable, prefix);
   for (const { identity } of found) sendSignal(identity.pid, 'SIGKILL');
@@ -16,8 +19,8 @@ export function killMarked({ variable, prefix }: { readonly variable: string; re
 }
 
 /**
- * Kills the processes of a group whose main thread has begun to exit. Returns true if there was none, and so all that were killed
- * earlier have closed their files.
+ * Kills the processes of a process group whose main thread has begun to exit. Returns true if there was no such
+ * process, which means that all processes killed earlier have closed their files.
  */
 export function killExiting(groupId: number): boolean {
   const found = sendSignal(-groupId, 0) ? findExiting(groupId) : [];
@@ -25,17 +28,19 @@ export function killExiting(groupId: number): boolean {
   return found.length === 0;
 }
 
-/** The exit code that a shell reports for a process killed by this signal. */
+/** Returns the exit code that a shell reports for a process killed by this signal. */
 export function exitCodeOfSignal(signal: NodeJS.Signals): number {
   return 128 + constants.signals[signal];
 }
 
-/** Parses an image's STOPSIGNAL: `SIGQUIT`, `QUIT`, `3` or `SIGRTMIN+3`. Anything else is SIGTERM. */
+/**
+ * Parses an image's STOPSIGNAL, such as `SIGQUIT`, `QUIT`, `3` or `SIGRTMIN+3`. Returns SIGTERM for an invalid value.
+ */
 export function parseSignal(text: string): NodeJS.Signals | number {
   return findSignal(text) ?? 'SIGTERM';
 }
 
-/** Like {@link parseSignal}, but returns undefined for a text that names no signal. */
+/** Like {@link parseSignal}, but returns undefined if the string is not a valid signal. */
 export function findSignal(text: string): NodeJS.Signals | number | undefined {
   const [, number, name = '', further] = /^(?:(\d+)|(?:SIG)?([A-Z0-9]+)(?:\+(\d+))?)$/.exec(text) ?? [];
   const numbered = name === 'RTMIN' ? firstRealTimeSignal + Number(further ?? 0) : Number(number);
@@ -47,12 +52,16 @@ export function findSignal(text: string): NodeJS.Signals | number | undefined {
 const firstRealTimeSignal = 34;
 const lastRealTimeSignal = 64;
 
-/** Sends a signal; a negative target is a process group. Returns false if the target is gone or out of reach. */
+/**
+ * Sends a signal to a process, or to a process group if `target` is negative. Returns false if the target does not
+ * exist or this user may not signal it.
+ */
 export function sendSignal(target: number, signal: NodeJS.Signals | number): boolean {
   try {
     return process.kill(target, signal);
   } catch (error) {
-    // ESRCH: already gone. EPERM: it switched user; the caller will see that it is still running.
+    // ESRCH means that the target has already exited. EPERM means that it has switched to another user, and the caller
+    // will notice that it is still running.
     const code = errorCodeOf(error);
     if (code !== 'ESRCH' && code !== 'EPERM') throw error;
     return false;

@@ -17,7 +17,8 @@ process.on('message', ({ id, what, host, port, type }) => {
     return;
   }
   const socket = net.connect({ host, port, noDelay: true });
-  // If the server speaks first, its bytes must stay in the kernel for the parent.
+  // Do not read from the socket. If the server sends data first, that data must stay in the kernel for the parent
+  // process to read.
   socket.pause();
   socket.once('connect', () => process.send({ id }, socket));
   socket.once('error', fail(id));

@@ -1,6 +1,7 @@
 /**
- * Sockets in another network namespace. A helper process in that namespace opens them and passes the descriptors back,
- * so no data flows through it. The helper starts on first use, and exits with the namespaces or its owner.
+ * Opens sockets in another network namespace. A helper process in that namespace opens each socket and passes its
+ * descriptor back, so no data flows through the helper. The helper starts on first use, and exits when the namespaces
+ * or its parent process end.
  */
 import { Socket as DatagramSocket, type SocketType } from 'node:dgram';
 import { Server, Socket } from 'node:net';
@@ -24,7 +25,10 @@ export interface SocketFactory extends NetworkAccess {
   close(): void;
 }
 
-/** @param enter the `nsenter` arguments that enter the network namespace */
+/**
+ * Creates a factory for sockets in another network namespace.
+ * @param enter the `nsenter` arguments that enter the network namespace
+ */
 export function createSocketFactory(enter: readonly string[]): SocketFactory {
   const waiting = new Map<number, Settle>();
   let child: ChildProcess | undefined;

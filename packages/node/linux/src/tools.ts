@@ -1,8 +1,8 @@
-/** The host programs that create namespaces and pods, mostly from util-linux and iproute2. */
+/** Finds the host programs that are needed to create namespaces and pods, mostly from util-linux and iproute2. */
 import { accessSync, constants } from 'node:fs';
 import { delimiter, join } from 'node:path';
 
-/** Program → the package that provides it. */
+/** Maps each required program to the package that provides it. */
 const tools: Readonly<Record<string, string>> = {
   unshare: 'util-linux',
   nsenter: 'util-linux',
@@ -13,15 +13,21 @@ const tools: Readonly<Record<string, string>> = {
   perl: 'perl',
 };
 
-/** Includes the sbin directories, which an ordinary user's PATH often lacks. */
+/** The PATH for host programs. It includes the sbin directories, which an ordinary user's PATH often lacks. */
 const path = '/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin';
 
-/** The environment for host programs. It has nothing from a pod spec, which could make them load a library. */
+/**
+ * Returns the environment for running host programs. It contains no variables from a pod spec, because those could make
+ * a host program load a library.
+ */
 export function toolEnvironment(): NodeJS.ProcessEnv {
   return { PATH: path, LC_ALL: 'C' };
 }
 
-/** The required packages that are not installed. @param more further programs, each with its package */
+/**
+ * Returns the required packages that are not installed.
+ * @param more additional required programs, each mapped to its package
+ */
 export function missingPackages(more: typeof tools = {}): readonly string[] {
   const wanted = { ...tools, ...more };
   const missing = Object.keys(wanted).filter((tool) => !isInstalled(tool));
@@ -33,7 +39,10 @@ export function isInstalled(program: string): boolean {
   return findTool(program) !== undefined;
 }
 
-/** The program's path on the PATH of `toolEnvironment`, for a caller that must start it with the user's environment. */
+/**
+ * Returns the absolute path of a program on the PATH of `toolEnvironment`, for a caller that must start it with the
+ * user's environment.
+ */
 export function findTool(program: string): string | undefined {
   return path
     .split(delimiter)

@@ -1,4 +1,7 @@
-/** Unix sockets in directories of any depth. The kernel accepts only about a hundred bytes as a socket's path. */
+/**
+ * Connects to and listens on Unix sockets whose paths may be of any length. The kernel itself accepts only about 100
+ * bytes as a socket path.
+ */
 import { once } from 'node:events';
 import { chmodSync, closeSync, existsSync, mkdtempSync, openSync, rmSync, symlinkSync } from 'node:fs';
 import { type Socket, connect, createServer } from 'node:net';
@@ -7,7 +10,10 @@ import { errorCodeOf } from '@flotilla/base';
 
 const socketPathMaxBytes = 103;
 
-/** Returns another path of the same file that fits into a socket address, until it is released. */
+/**
+ * Returns an equivalent path that is short enough for a socket address. The short path is valid until `release` is
+ * called.
+ */
 export function shortenSocketPath(path: string): { readonly path: string; release(): void } {
   if (Buffer.byteLength(path) <= socketPathMaxBytes) return { path, release: () => undefined };
   if (existsSync('/proc/self/fd')) {
@@ -20,7 +26,7 @@ export function shortenSocketPath(path: string): { readonly path: string; releas
   return { path: join(link, basename(path)), release: () => rmSync(directory, { recursive: true }) };
 }
 
-/** Connects to a socket. Resolves with undefined if there is none, or if the process that listened on it is gone. */
+/** Connects to a Unix socket. Resolves to undefined if the socket does not exist or no process listens on it. */
 export async function connectIfListening(path: string): Promise<Socket | undefined> {
   if (!existsSync(path)) return undefined;
   const short = shortenSocketPath(path);
@@ -45,7 +51,7 @@ export async function listenPrivately(path: string, onConnection: (socket: Socke
   const short = shortenSocketPath(path);
   const server = createServer(onConnection);
   const close = (): void => {
-    // Node removes the socket through the path that it was given, so that path must still be valid.
+    // Close the server before releasing the short path, because Node.js unlinks the socket through that path.
     server.close();
     short.release();
   };

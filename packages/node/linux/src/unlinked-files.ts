@@ -1,4 +1,4 @@
-/** Files that have no name but still take space, because a process has them open or mapped. `du` cannot find them. */
+/** Finds deleted files that still use space because a process has them open or mapped. `du` cannot find such files. */
 import { open, readFile, readdir, readlink, stat, statfs } from 'node:fs/promises';
 import { errorCodeOf } from '@flotilla/base';
 import { readScript, runProgram } from '@flotilla/base/child-process';
@@ -8,24 +8,27 @@ import { listThreadIds } from './process-table.ts';
 import { toolEnvironment } from './tools.ts';
 
 export interface UnlinkedFile {
-  /** Device and inode. */
+  /** Identifies the file, as `DEVICE:INODE`. */
   readonly id: string;
   readonly bytes: number;
-  /** True on a tmpfs, and for a memfd. */
+  /** True if the file is on a tmpfs or is a memfd. */
   readonly isInMemory: boolean;
-  /** True for an attached System V segment. */
+  /** True if the file is an attached System V shared memory segment. */
   readonly isSegment: boolean;
-  /** Its last path, as the process saw it. */
+  /** The path that the file had before it was deleted, as the process saw it. */
   readonly path: string;
-  /** The process's mount through which it was opened. Undefined for a memfd. */
+  /** The mount, in the process's mount namespace, through which the file was opened. Undefined for a memfd. */
   readonly mount: MachineMount | undefined;
 }
 
 const tmpfsMagic = 0x01_02_19_94;
-/** Opens a file without needing the right to read it. */
+/** The Linux open(2) flag that opens a file without requiring read permission. */
 export const O_PATH = 0o10_000_000;
 
-/** Each file is listed once. Only root finds those that are mapped but no longer open. */
+/**
+ * Returns the deleted files that the given processes hold open or mapped, each file once. Files that are mapped but no
+ * longer open are found only when running as root.
+ */
 export async function findUnlinkedFiles(pids: readonly number[]): Promise<readonly UnlinkedFile[]> {
   const files = new Map<string, UnlinkedFile>();
   for (const pid of await descriptorHolders(pids)) {
@@ -44,8 +47,9 @@ export async function findUnlinkedFiles(pids: readonly number[]): Promise<readon
 const compareTables = readScript(new URL('./descriptor-tables.pl', import.meta.url));
 
 /**
- * The processes, and their threads that have a descriptor table of their own. Reading the shared one again for each of a
- * JVM's threads would be slow, so that is done only where they can't be compared.
+ * Returns the IDs whose descriptor tables must be searched: the given processes, and those of their threads that have a
+ * separate table. All threads are returned only if the tables cannot be compared, because rereading a shared table for
+ * each of a JVM's threads is slow.
  */
 async function descriptorHolders(pids: readonly number[]): Promise<ReadonlySet<number>> {
   const threads = pids.flatMap(listThreadIds);
@@ -58,7 +62,7 @@ async function descriptorHolders(pids: readonly number[]): Promise<ReadonlySet<n
 async function linksOf(pid: number): Promise<readonly string[]> {
   const descriptors = (await ifPossible(readdir(`/proc/${pid}/fd`))) ?? [];
   const maps = (await ifPossible(readFile(`/proc/${pid}/maps`, 'latin1'))) ?? '';
-  // The names in map_files have no leading zeros.
+  // Strip leading zeros from the addresses, because the names in /proc/PID/map_files have none.
   const ranges = [...maps.matchAll(/^0*(\w+)-0*(\w+) .* \(deleted\)$/gm)].map(([, start, end]) => `${start}-${end}`);
   return [
     ...descriptors.map((fd) => `/proc/${pid}/fd/${fd}`),
@@ -74,7 +78,8 @@ async function originOf(pid: number, link: string): Promise<Omit<UnlinkedFile, '
     const path = (await ifPossible(readlink(link))) ?? '';
     const mount = parseMounts(await readFile(`/proc/${pid}/mountinfo`, 'utf8')).find((one) => one.id === id);
     const isInMemory = type === tmpfsMagic;
-    // Any file can get a segment's name. A segment lies on the kernel's own tmpfs, which has no size and is mounted nowhere.
+    // The name alone proves nothing, because any file can be named like a System V segment. A real segment is on the
+    // kernel's internal tmpfs, which has no size and is not mounted anywhere.
     const isSegment = isInMemory && blocks === 0 && mount === undefined && /^\/SYSV[\da-f]{8} \(deleted\)$/.test(path);
     return { isInMemory, isSegment, path, mount };
   } finally {
@@ -82,7 +87,10 @@ async function originOf(pid: number, link: string): Promise<Omit<UnlinkedFile, '
   }
 }
 
-/** Processes and their files come and go, some belong to other users, and a path may be too long to read. */
+/**
+ * Returns the result of a /proc access, or undefined if the process or file has disappeared, belongs to another user,
+ * or has a path that is too long to read.
+ */
 async function ifPossible<T>(answer: Promise<T>): Promise<T | undefined> {
   try {
     return await answer;

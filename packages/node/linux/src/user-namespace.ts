@@ -1,6 +1,7 @@
 /**
- * The user namespace of a cluster. Root needs none and uses the host's users. An ordinary user is mapped to root;
- * further uids exist only if /etc/subuid and /etc/subgid give the user a range and the uidmap package is installed.
+ * Creates and describes the user namespace of a cluster. Root needs no user namespace and uses the host's users. An
+ * ordinary user is mapped to root; further uids exist only if /etc/subuid and /etc/subgid give the user a range and the
+ * uidmap package is installed.
  */
 import { existsSync, readFileSync } from 'node:fs';
 import { userInfo } from 'node:os';
@@ -14,7 +15,10 @@ export interface UserNamespace {
   readonly id: string;
   /** True if more than one uid is mapped, so that processes can switch user. */
   readonly hasOtherUsers: boolean;
-  /** @throws OperatingError `ID_NOT_MAPPED`, with the command that extends the user's range */
+  /**
+   * Checks that all the given uids and gids are mapped in the namespace.
+   * @throws OperatingError `ID_NOT_MAPPED` if one is not; the message has the command that extends the user's range
+   */
   checkIds(ids: readonly number[]): void;
   /** Wraps an argv so that it runs as root in the user namespace, with the host's mounts. */
   command(argv: readonly string[]): readonly string[];
@@ -40,7 +44,10 @@ export function userNamespaceOf({ pid }: ProcessIdentity): UserNamespace {
   };
 }
 
-/** The rows of a uid_map or gid_map: first id inside, first id outside, count. */
+/**
+ * Splits a uid_map or gid_map into rows. Each row has the first ID inside the namespace, the first ID outside, and the
+ * count.
+ */
 function rowsOf(map: string): readonly (readonly string[])[] {
   return map
     .trim()
@@ -64,7 +71,7 @@ function hasAllUsers(map: string): boolean {
 
 let mapsSubordinateIds: boolean | undefined;
 
-/** The `unshare` arguments that create the user namespace. Empty for root. */
+/** Returns the `unshare` arguments that create the cluster's user namespace. The list is empty for root. */
 export function newUserNamespaceArgs(): readonly string[] {
   if (process.getuid?.() === 0) return [];
   return ['--user', '--map-root-user', ...(hasSubordinateIds() ? ['--map-auto'] : [])];
@@ -81,15 +88,17 @@ export function hasUserNamespaces(): boolean {
 }
 
 /**
- * Only a trial shows whether the range, the uidmap programs and a recent `unshare` (util-linux 2.38) are all present.
+ * Returns true if this user can map subordinate IDs. It runs `unshare` once as a trial, because only that shows whether
+ * the range, the uidmap programs and a recent `unshare` (util-linux 2.38) are all present.
  */
 export function hasSubordinateIds(): boolean {
-  // Where the kernel refuses the namespace, the helper of `--map-auto` in util-linux 2.38 waits for ever.
+  // Check for plain user namespaces first: if the kernel refuses the namespace, `unshare --map-auto` of util-linux 2.38
+  // hangs forever.
   mapsSubordinateIds ??= hasUserNamespaces() && canUnshare('--map-auto');
   return mapsSubordinateIds;
 }
 
-/** Instructions for giving the current user subordinate uids and gids. */
+/** Returns instructions, for an error message, on how to give the current user subordinate uids and gids. */
 export function subordinateIdsRemedy(): string {
   return `install the package uidmap, and give ${userName()} a range in /etc/subuid and /etc/subgid: ${usermodCommand()}`;
 }
@@ -113,8 +122,9 @@ export function hasSubordinateRanges(): boolean {
 }
 
 /**
- * The command that gives the user a range of `count` ids which overlaps no other user's. It replaces the present range,
- * because only the first one is mapped, and keeps its start if it can, so that files keep their owners.
+ * Returns the `usermod` command that gives the user a range of `count` subordinate IDs that overlaps no other user's
+ * range. The command replaces the user's current range, because only the first range is mapped. It keeps the start of
+ * that range if possible, so that existing files keep their owners.
  */
 export function usermodCommand(count = 65_536): string {
   const [user, ranges] = [userName(), subordinateRanges()];
@@ -128,8 +138,8 @@ export function usermodCommand(count = 65_536): string {
 }
 
 /**
- * The current user's name on the machine, also in a user namespace that maps the user to root. It is the uid if there is
- * no name, as under `docker run --user 1234`.
+ * Returns the current user's name on the machine, even inside a user namespace that maps the user to root. Returns the
+ * uid if the user has no name, as under `docker run --user 1234`.
  */
 export function userName(): string {
   if (process.getuid?.() === 0 && !isRootOfMachine()) {

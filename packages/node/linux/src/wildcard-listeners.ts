@@ -1,6 +1,7 @@
 /**
- * Finds processes that listen on all addresses of the machine. Without a network namespace, such a process takes the
- * port from every other pod, and answers at their addresses. From /proc; elsewhere pods share one address anyway.
+ * Finds pod processes that listen on all addresses of the machine. If pods have no network namespaces, such a process
+ * blocks the port for every other pod and receives the connections to their IPs. This needs /proc; on other systems,
+ * pods share one address anyway.
  */
 import { readdirSync, readlinkSync } from 'node:fs';
 import { errorCodeOf } from '@flotilla/base';
@@ -12,7 +13,10 @@ export interface WildcardListener {
   readonly port: number;
 }
 
-/** Wildcard TCP listeners of the processes whose marker starts with `prefix`. */
+/**
+ * Returns the TCP ports on which processes listen on all addresses. Only processes whose environment has `variable`
+ * with a value that starts with `prefix` are considered.
+ */
 export function wildcardListeners(variable: string, prefix: string): readonly WildcardListener[] {
   if (process.platform !== 'linux') return [];
   const ports = new Map(
@@ -41,7 +45,10 @@ function socketInodes(pid: number): string[] {
   });
 }
 
-/** Processes and their descriptors come and go while we look, and some are not ours to see. */
+/**
+ * Returns the result of a read from /proc, or undefined on a system error. Processes and their descriptors can
+ * disappear at any time, and some belong to other users.
+ */
 function readOrNothing<T>(read: () => T): T | undefined {
   try {
     return read();

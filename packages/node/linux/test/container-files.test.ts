@@ -1,4 +1,7 @@
-/** Kept ids, and the walks that change or remove files by their owner. Root needs no user namespace for those, and owns id 0 itself. */
+/**
+ * Tests keep-id, and the directory walks that change or remove files according to their owner. Most tests run as root,
+ * which needs no user namespace for these walks and is itself ID 0.
+ */
 import { execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { existsSync, mkdtempSync, readFileSync, readdirSync, realpathSync, rmSync, writeFileSync } from 'node:fs';
@@ -30,7 +33,7 @@ function openDirectory(t: Test, script: string) {
   return { directory, sh };
 }
 
-t.test("a container with kept ids has the user's id and root in each other's place", async (t) => {
+t.test("keptIdMap swaps the user's ID with root, and findKeptIds requires a full subordinate range", async (t) => {
   const cases = [
     ['0 1000 1\n1 100000 65535', '0 1000 1|1000 0 1|1 1 999|1001 1001 64535'],
     ['0 65534 1\n1 100000 65535', '0 65534 1|65534 0 1|1 1 65533|65535 65535 1'],
@@ -58,46 +61,58 @@ v/root 1000:100 4755
 v/user 0:0 644
 `;
 
-t.test('the owners of a volume are exchanged once, wherever an earlier attempt was interrupted', asRoot, async (t) => {
-  const firstStep = 'chown -h 65531:65531 v v/root v/link; chmod 4755 v/root';
-  const secondStep = `${firstStep}; chown 0:0 v/user; chgrp 0 v/other`;
-  const interruptions = [
-    [undefined, ':'],
-    ['1000 10', ':'],
-    ['1000 1000 100 100\n', 'chown 65531:65531 v'],
-    ['1000 1000 100 100\n+', `${firstStep}; chown 0:0 v/user`],
-    ['1000 1000 100 100\n++', `${secondStep}; chown 1000:100 v`],
-  ] as const;
-  for (const [record, progress] of interruptions) {
-    const { directory, sh } = openDirectory(t, `${volume}; mkdir .kept-ids; ${progress}`);
-    if (record !== undefined) writeFileSync(join(directory, '.kept-ids/v'), record);
-    await Promise.all([1, 2].map(() => exchangeOwners(join(directory, 'v'), ids)));
-    t.equal(sh(listOwners), exchanged, JSON.stringify(record));
-  }
-});
+t.test(
+  "exchangeOwners swaps a volume's owners exactly once, wherever an earlier attempt was interrupted",
+  asRoot,
+  async (t) => {
+    const firstStep = 'chown -h 65531:65531 v v/root v/link; chmod 4755 v/root';
+    const secondStep = `${firstStep}; chown 0:0 v/user; chgrp 0 v/other`;
+    const interruptions = [
+      [undefined, ':'],
+      ['1000 10', ':'],
+      ['1000 1000 100 100\n', 'chown 65531:65531 v'],
+      ['1000 1000 100 100\n+', `${firstStep}; chown 0:0 v/user`],
+      ['1000 1000 100 100\n++', `${secondStep}; chown 1000:100 v`],
+    ] as const;
+    for (const [record, progress] of interruptions) {
+      const { directory, sh } = openDirectory(t, `${volume}; mkdir .kept-ids; ${progress}`);
+      if (record !== undefined) writeFileSync(join(directory, '.kept-ids/v'), record);
+      await Promise.all([1, 2].map(() => exchangeOwners(join(directory, 'v'), ids)));
+      t.equal(sh(listOwners), exchanged, JSON.stringify(record));
+    }
+  },
+);
 
-t.test('the archive of such a volume has the owners that its containers see', asRoot, async (t) => {
-  const { directory } = openDirectory(t, volume);
-  const path = join(directory, 'v');
-  const pack = () => buffer(packTree(path, signal));
-  const list = async () => execFileSync('tar', ['--numeric-owner', '-tv'], { input: await pack(), encoding: 'utf8' });
-  const before = await list();
-  await exchangeOwners(path, ids);
-  t.equal(await list(), before);
-  await removeVolumeTree(path);
-  t.equal(readExchangeRecord(path), undefined);
-});
+t.test(
+  'packTree archives a volume whose owners were swapped for keep-id with the owners that its containers see',
+  asRoot,
+  async (t) => {
+    const { directory } = openDirectory(t, volume);
+    const path = join(directory, 'v');
+    const pack = () => buffer(packTree(path, signal));
+    const list = async () => execFileSync('tar', ['--numeric-owner', '-tv'], { input: await pack(), encoding: 'utf8' });
+    const before = await list();
+    await exchangeOwners(path, ids);
+    t.equal(await list(), before);
+    await removeVolumeTree(path);
+    t.equal(readExchangeRecord(path), undefined);
+  },
+);
 
-t.test("an archive has only ids that the cluster can unpack, even if the user's are larger", asRoot, async (t) => {
-  const { directory, sh } = openDirectory(t, 'mkdir v; touch v/root');
-  const large = { own: 700_000, partner: 65_535 };
-  await exchangeOwners(join(directory, 'v'), { user: large, group: large });
-  sh('touch v/user');
-  writeFileSync(join(directory, 'v.tar'), await buffer(packTree(join(directory, 'v'), signal)));
-  t.match(sh('tar --numeric-owner -tvf v.tar'), / 0\/0 .*root\n.* 65535\/65535 .*user\n/);
-});
+t.test(
+  "packTree stores only IDs that the cluster can unpack, even if the user's own IDs are beyond its range",
+  asRoot,
+  async (t) => {
+    const { directory, sh } = openDirectory(t, 'mkdir v; touch v/root');
+    const large = { own: 700_000, partner: 65_535 };
+    await exchangeOwners(join(directory, 'v'), { user: large, group: large });
+    sh('touch v/user');
+    writeFileSync(join(directory, 'v.tar'), await buffer(packTree(join(directory, 'v'), signal)));
+    t.match(sh('tar --numeric-owner -tvf v.tar'), / 0\/0 .*root\n.* 65535\/65535 .*user\n/);
+  },
+);
 
-t.test('an archive fails if the owners are exchanged while it is read', asRoot, async (t) => {
+t.test("packTree fails if a volume's owners are swapped while it is being read", asRoot, async (t) => {
   const { directory } = openDirectory(t, volume);
   const chunks = packTree(join(directory, 'v'), signal);
   await chunks.next();
@@ -105,26 +120,37 @@ t.test('an archive fails if the owners are exchanged while it is read', asRoot, 
   await t.rejects(buffer(chunks), /owners were converted/);
 });
 
-t.test('a file whose group the cluster does not map is converted too', asRoot, async (t) => {
-  const { directory, sh } = openDirectory(t, 'mkdir v; touch v/root v/user; chgrp 70000 v/*; chown 1000 v/user');
-  const module = JSON.stringify(new URL('../dist/container-files/kept-ids.js', import.meta.url));
-  const program = `import(${module}).then((m) => m.exchangeOwners(process.cwd() + '/v', ${JSON.stringify(ids)}))`;
-  // The child says when it has its namespace, and goes on when that has its maps.
-  const script = 'echo; read -r line; exec "$0" -e "$1"';
-  const child = spawn('unshare', ['--user', 'sh', '-c', script, process.execPath, program], { cwd: directory });
-  await once(child.stdout, 'data');
-  for (const map of ['uid_map', 'gid_map']) writeFileSync(`/proc/${child.pid}/${map}`, '0 0 65536');
-  child.stdin.end('\n');
-  const [messages] = await Promise.all([buffer(child.stderr), once(child, 'exit')]);
-  t.equal(sh('stat -c %u v/root v/user'), '1000\n0\n', { messages: String(messages) });
-});
+t.test(
+  "exchangeOwners also converts a file whose group is not mapped in the cluster's user namespace",
+  asRoot,
+  async (t) => {
+    const { directory, sh } = openDirectory(t, 'mkdir v; touch v/root v/user; chgrp 70000 v/*; chown 1000 v/user');
+    const module = JSON.stringify(new URL('../dist/container-files/kept-ids.js', import.meta.url));
+    const program = `import(${module}).then((m) => m.exchangeOwners(process.cwd() + '/v', ${JSON.stringify(ids)}))`;
+    // The child prints a line once it is in its user namespace, and then waits for a line that signals that the ID maps
+    // are written.
+    const script = 'echo; read -r line; exec "$0" -e "$1"';
+    const child = spawn('unshare', ['--user', 'sh', '-c', script, process.execPath, program], { cwd: directory });
+    await once(child.stdout, 'data');
+    for (const map of ['uid_map', 'gid_map']) writeFileSync(`/proc/${child.pid}/${map}`, '0 0 65536');
+    child.stdin.end('\n');
+    const [messages] = await Promise.all([buffer(child.stderr), once(child, 'exit')]);
+    t.equal(sh('stat -c %u v/root v/user'), '1000\n0\n', { messages: String(messages) });
+  },
+);
 
-/** Shell functions that write and print an extended attribute in hex, because the programs for that may be missing. */
+/**
+ * Shell functions that set and print extended attributes in hex. They use Perl, because setfattr and getfattr may not
+ * be installed.
+ */
 const attributeTools = String.raw`
 set_attribute() { perl -e '($p, $n, $v) = @ARGV; $v = pack "H*", $v; exit !!syscall ${process.arch === 'arm64' ? 5 : 188}, $p, $n, $v, length $v, 0' "$@"; }
 attribute() { perl -le '($p, $n) = @ARGV; $v = "\0" x 99; print unpack "H" . 2 * syscall(${process.arch === 'arm64' ? 8 : 191}, $p, $n, $v, 99), $v' "$@"; }
 describe() { cd "$1"; stat -c '%u:%g %a' root; attribute root security.capability; attribute other system.posix_acl_access; attribute . system.posix_acl_default; }`;
-/** An ACL with entries for one user and one group, whose ids are given as four bytes in little-endian order. */
+/**
+ * Returns a POSIX ACL attribute, in hex, with entries for one user and one group. Each ID is given as four
+ * little-endian bytes in hex.
+ */
 const aclOf = (user: string, group: string): string =>
   `0200000001000600ffffffff02000600${user}04000400ffffffff08000400${group}10000600ffffffff20000400ffffffff`;
 const [aclBefore, aclAfter] = [aclOf('e8030000', '00000000'), aclOf('00000000', '64000000')];
@@ -134,24 +160,29 @@ const withAttributes = `${attributeTools}; ${volume}; set_attribute v/root secur
 const attributesBefore = `0:0 4755\n${netRaw}\n${aclBefore}\n${aclBefore}\n`;
 const attributesAfter = `1000:100 4755\n${netRaw}\n${aclAfter}\n${aclAfter}\n`;
 
-t.test('ACLs are exchanged too, capabilities are kept, and the archive has both as they were', asRoot, async (t) => {
-  const { directory, sh } = openDirectory(t, `${withAttributes}; mkdir copy; seq 100000 > v/large`);
-  await exchangeOwners(join(directory, 'v'), ids);
-  t.equal(sh(`${attributeTools}; describe v`), attributesAfter);
-  const unpacking = unpackTree(join(directory, 'copy'), signal);
-  await unpacking.write(await buffer(packTree(join(directory, 'v'), signal)));
-  await unpacking.finish();
-  t.equal(sh(`${attributeTools}; cmp v/large copy/large; describe copy`), attributesBefore);
-});
+t.test(
+  'exchangeOwners swaps the IDs in ACLs and keeps file capabilities, and packTree archives both with their original IDs',
+  asRoot,
+  async (t) => {
+    const { directory, sh } = openDirectory(t, `${withAttributes}; mkdir copy; seq 100000 > v/large`);
+    await exchangeOwners(join(directory, 'v'), ids);
+    t.equal(sh(`${attributeTools}; describe v`), attributesAfter);
+    const unpacking = unpackTree(join(directory, 'copy'), signal);
+    await unpacking.write(await buffer(packTree(join(directory, 'v'), signal)));
+    await unpacking.finish();
+    t.equal(sh(`${attributeTools}; cmp v/large copy/large; describe copy`), attributesBefore);
+  },
+);
 
 t.test(
-  'a file gets its setuid bit and capabilities back if the exchange was killed after its chown',
+  "exchangeOwners restores a file's setuid bit and capabilities if an earlier run was killed right after its chown",
   asRoot,
   async (t) => {
     const { directory, sh } = openDirectory(t, withAttributes);
     const [path, record] = [join(directory, 'v'), join(directory, '.kept-ids/v')];
     await exchangeOwners(path, ids);
-    // The last step is not recorded as done, and this chown clears both, as its own did.
+    // Simulate a kill during the last step: remove that step from the record, and chown the file, which clears its
+    // setuid bit and capabilities.
     writeFileSync(record, readFileSync(record, 'utf8').slice(0, -1));
     sh('chown 1000:100 v/root');
     await exchangeOwners(path, ids);
@@ -159,26 +190,22 @@ t.test(
   },
 );
 
-t.test(
-  'if a file refuses its new owner, all files get their former ones, and nothing is recorded',
-  asRoot,
-  async (t) => {
-    const module = JSON.stringify(new URL('../dist/container-files/kept-ids.js', import.meta.url));
-    const program = `import(${module}).then((m) => m.exchangeOwners(process.cwd() + '/v', ${JSON.stringify(ids)})).catch((e) => console.log(e.code, e.message))`;
-    // These refuse in the first step, and in the second.
-    for (const path of ['v', 'v/user']) {
-      const { directory, sh } = openDirectory(t, `${withAttributes}; rm v/hard`);
-      const before = sh(listOwners);
-      const script = `mount --bind -o ro ${path} ${path} && exec "$0" -e "$1"`;
-      const args = ['--mount', 'sh', '-c', script, process.execPath, program];
-      t.match(execFileSync('unshare', args, { cwd: directory, encoding: 'utf8' }), /^OWNERS_REFUSED failed to /);
-      t.strictSame([sh(listOwners), sh(`${attributeTools}; describe v`)], [before, attributesBefore], path);
-      t.equal(readExchangeRecord(join(directory, 'v')), undefined);
-    }
-  },
-);
+t.test('exchangeOwners restores all owners and leaves no record if one file cannot be changed', asRoot, async (t) => {
+  const module = JSON.stringify(new URL('../dist/container-files/kept-ids.js', import.meta.url));
+  const program = `import(${module}).then((m) => m.exchangeOwners(process.cwd() + '/v', ${JSON.stringify(ids)})).catch((e) => console.log(e.code, e.message))`;
+  // A read-only mount on `v` makes the first step of the swap fail, and one on `v/user` the second.
+  for (const path of ['v', 'v/user']) {
+    const { directory, sh } = openDirectory(t, `${withAttributes}; rm v/hard`);
+    const before = sh(listOwners);
+    const script = `mount --bind -o ro ${path} ${path} && exec "$0" -e "$1"`;
+    const args = ['--mount', 'sh', '-c', script, process.execPath, program];
+    t.match(execFileSync('unshare', args, { cwd: directory, encoding: 'utf8' }), /^OWNERS_REFUSED failed to /);
+    t.strictSame([sh(listOwners), sh(`${attributeTools}; describe v`)], [before, attributesBefore], path);
+    t.equal(readExchangeRecord(join(directory, 'v')), undefined);
+  }
+});
 
-t.test('only the files of subordinate ids are removed, and no link leads elsewhere', asRoot, async (t) => {
+t.test('visitSubordinateFiles removes only the files of subordinate IDs, and follows no symlink', asRoot, async (t) => {
   const { directory, sh } = openDirectory(
     t,
     `mkdir -p data/db data/mixed data/state outside; touch data/db/1 data/mixed/db data/state/volume outside/file
@@ -197,11 +224,15 @@ t.test('only the files of subordinate ids are removed, and no link leads elsewhe
   t.ok(existsSync(join(directory, 'outside/file')));
 });
 
-t.test('the removal enters no other mount, not even one of the same file system', asRoot, async (t) => {
-  const { directory } = openDirectory(t, 'mkdir -p data/mount other; touch other/file; chown -R 999 other');
-  const module = JSON.stringify(new URL('../dist/container-files/subordinate-files.js', import.meta.url));
-  const program = `import(${module}).then((m) => m.visitSubordinateFiles('remove', { path: process.cwd() + '/data', skipped: [] }))`;
-  const script = 'mount --bind other data/mount && exec "$0" -e "$1"';
-  execFileSync('unshare', ['--mount', 'sh', '-c', script, process.execPath, program], { cwd: directory });
-  t.strictSame(readdirSync(join(directory, 'other')), ['file']);
-});
+t.test(
+  'visitSubordinateFiles does not enter another mount, not even a bind mount of the same file system',
+  asRoot,
+  async (t) => {
+    const { directory } = openDirectory(t, 'mkdir -p data/mount other; touch other/file; chown -R 999 other');
+    const module = JSON.stringify(new URL('../dist/container-files/subordinate-files.js', import.meta.url));
+    const program = `import(${module}).then((m) => m.visitSubordinateFiles('remove', { path: process.cwd() + '/data', skipped: [] }))`;
+    const script = 'mount --bind other data/mount && exec "$0" -e "$1"';
+    execFileSync('unshare', ['--mount', 'sh', '-c', script, process.execPath, program], { cwd: directory });
+    t.strictSame(readdirSync(join(directory, 'other')), ['file']);
+  },
+);

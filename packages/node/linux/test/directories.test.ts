@@ -1,4 +1,7 @@
-/** Mounts, the kubelet's data directory, directories in memory, and the usage and copies of trees. */
+/**
+ * Tests the mount table, the kubelet's data directory, memory directories, and the measuring, removing and copying of
+ * directory trees.
+ */
 import { coverDirectory, hideProgram, onOwnMachine, sh, standIn } from './support/own-machine.ts';
 import { getEventListeners } from 'node:events';
 import {
@@ -45,7 +48,7 @@ const options = onOwnMachine();
 const { signal } = new AbortController();
 const modeText = (path: string): string => (statSync(path).mode & 0o777).toString(8);
 
-t.test('the mount table is parsed as proc(5) describes it', async (t) => {
+t.test('parseMounts parses mountinfo as proc(5) describes it', async (t) => {
   const table = `36 35 98:0 /a\\040b /mnt/x\\134y\\011z rw,noatime master:1 shared:2 - ext4 /dev/sda rw,errors=continue
 37 35 0:5 / /proc ro - proc proc rw
 `;
@@ -63,12 +66,12 @@ t.test('the mount table is parsed as proc(5) describes it', async (t) => {
   ]);
 });
 
-t.test('a path is below a directory only by whole names', async (t) => {
+t.test('isBelow compares whole path components, not string prefixes', async (t) => {
   const cases = { '/a/b': true, '/a/b/c': true, '/a/b/..c': true, '/a/bc': false, '/a': false, '/a/b/../c': false };
   for (const [path, expected] of Object.entries(cases)) t.equal(isBelow(path, '/a/b'), expected, path);
 });
 
-t.test('a path belongs to the visible mount with the longest mount point', options, async (t) => {
+t.test('findContainingMount returns the visible mount with the longest matching mount point', options, async (t) => {
   sh('mkdir -p /run/a/b /run/a/bc; mount -t tmpfs none /run/a/b; mount -t ramfs none /run/a/b');
   sh('mkdir /run/late; mount -t tmpfs none /run/late; mount --rbind /run /run');
   const describe = (path: string): string => `${findContainingMount(path)?.point} ${findContainingMount(path)?.type}`;
@@ -80,7 +83,7 @@ t.test('a path belongs to the visible mount with the longest mount point', optio
   t.equal(findContainingMount('/no-such-directory')?.point, '/');
 });
 
-t.test('all mounts at and below a directory are detached, also while they are in use', options, async (t) => {
+t.test('unmountBelow detaches all mounts at and below a directory, even while they are in use', options, async (t) => {
   sh(`mkdir /run/pod /run/pod-2; ln -s pod /run/link; cd /run
     for place in pod pod-2 pod/a pod/a; do mkdir -p $place; mount -t tmpfs none $place; done`);
   await startScript(t, idleScript, { cwd: '/run/pod/a' });
@@ -93,7 +96,7 @@ t.test('all mounts at and below a directory are detached, also while they are in
   t.equal(failure, "UNMOUNT_FAILED: /run/pod-2 can't be unmounted: permission denied");
 });
 
-t.test('a data directory stays with the node and the cluster that first claimed it', async (t) => {
+t.test('claimDirectory binds a data directory to the first node and cluster that claim it', async (t) => {
   const directory = join(createDirectory(t), 'new/data');
   const owner = { clusterId: 'c1', nodeName: 'one' };
   claimDirectory(directory, owner);
@@ -101,7 +104,7 @@ t.test('a data directory stays with the node and the cluster that first claimed 
   t.equal(statSync(directory).mode & 0o766, 0o700, 'others can neither list nor change it');
   t.throws(() => claimDirectory(directory, { clusterId: 'c1', nodeName: 'two' }), { code: 'DATA_DIR_FOREIGN' });
   t.throws(() => claimDirectory(directory, { clusterId: 'c2', nodeName: 'one' }), {
-    message: `${directory} belongs to the node "one" of the cluster c1, this is "one" of c2; give the kubelet another directory, or remove this one`,
+    message: `${directory} belongs to the node "one" of the cluster c1, but this kubelet is "one" of c2; give the kubelet another directory, or remove this one`,
   });
   for (const damaged of ['null', '{"clusterId":"c9"}', '{"nodeName":"nine"}']) {
     createFiles(directory, { 'owner.json': damaged });
@@ -109,7 +112,7 @@ t.test('a data directory stays with the node and the cluster that first claimed 
   }
 });
 
-t.test('a data directory is locked only while its holder runs', options, async (t) => {
+t.test("lockDirectory refuses a locked data directory only while the lock's holder is running", options, async (t) => {
   const directory = join(createDirectory(t), 'new/data');
   const inUse = (pid: number) => ({
     code: 'DATA_DIR_IN_USE',
@@ -147,31 +150,35 @@ function withEmptyMemory(t: Test): string {
   return createDirectory(t, { 'one/pods/': '', 'one/containers/': '', 'one-more/pods/': '' });
 }
 
-t.test('a memory directory is created when needed, found again, and removed once it is empty', options, async (t) => {
-  const pods = join(withEmptyMemory(t), 'one/pods');
-  const first = open(pods);
-  first.removeIfEmpty();
-  t.strictSame([first.entries(), readdirSync('/dev/shm')], [new Map(), []]);
-  const path = first.path();
-  t.match(path, /^\/dev\/shm\/flotilla-memory-[\da-f]{16}-\w{6}$/);
-  t.strictSame([first.path(), modeText(path)], [path, '700']);
-  t.strictSame([`${path}/secret`, '/dev/shm/other', pods].map(isInMemoryDirectory), [true, false, false]);
-  writeFileSync(join(path, 'secret'), '');
+t.test(
+  'a memory directory is created on demand, found again when reopened, and removed once it is empty',
+  options,
+  async (t) => {
+    const pods = join(withEmptyMemory(t), 'one/pods');
+    const first = open(pods);
+    first.removeIfEmpty();
+    t.strictSame([first.entries(), readdirSync('/dev/shm')], [new Map(), []]);
+    const path = first.path();
+    t.match(path, /^\/dev\/shm\/flotilla-memory-[\da-f]{16}-\w{6}$/);
+    t.strictSame([first.path(), modeText(path)], [path, '700']);
+    t.strictSame([`${path}/secret`, '/dev/shm/other', pods].map(isInMemoryDirectory), [true, false, false]);
+    writeFileSync(join(path, 'secret'), '');
 
-  const second = open(pods, 0o711);
-  second.removeIfEmpty();
-  t.strictSame([second.entries(), modeText(path)], [new Map([['secret', `${path}/secret`]]), '711']);
-  t.strictSame(open(join(pods, '../containers')).entries(), new Map());
-  rmSync(join(path, 'secret'));
-  second.removeIfEmpty();
-  t.strictSame([readdirSync('/dev/shm'), first.entries()], [[], new Map()]);
-  t.not(first.path(), path, 'it is created again after its removal');
-});
+    const second = open(pods, 0o711);
+    second.removeIfEmpty();
+    t.strictSame([second.entries(), modeText(path)], [new Map([['secret', `${path}/secret`]]), '711']);
+    t.strictSame(open(join(pods, '../containers')).entries(), new Map());
+    rmSync(join(path, 'secret'));
+    second.removeIfEmpty();
+    t.strictSame([readdirSync('/dev/shm'), first.entries()], [[], new Map()]);
+    t.not(first.path(), path, 'it is created again after its removal');
+  },
+);
 
-t.test("a symlink or another user's directory is not taken for a memory directory", options, async (t) => {
+t.test("openMemoryDirectory does not reuse a symlink or another user's directory in /dev/shm", options, async (t) => {
   const pods = join(withEmptyMemory(t), 'one/pods');
   const path = open(pods).path();
-  await t.test('another user', async (t) => {
+  await t.test('openMemoryDirectory does not reuse a directory that another user owns', async (t) => {
     override(t, process, 'getuid', () => 1000);
     t.not(open(pods).path(), path);
   });
@@ -183,7 +190,7 @@ t.test("a symlink or another user's directory is not taken for a memory director
 });
 
 t.test(
-  'a memory directory is collected once its process and its directory on disk are both gone',
+  'a memory directory is removed once its process has exited and its directory on disk no longer exists',
   options,
   async (t) => {
     const root = withEmptyMemory(t);
@@ -215,26 +222,31 @@ t.test(
   },
 );
 
-t.test("a cluster's memory directories are removed, and not those of its neighbor", options, async (t) => {
-  const root = withEmptyMemory(t);
-  const paths = ['one/pods', 'one/containers', 'one-more/pods'].map((name) => open(join(root, name)).path());
-  // Another machine that shares /dev/shm has its own directory at the same path.
-  sh(`cp -a ${paths[0]} /dev/shm/flotilla-memory-0123456789abcdef-abcdef`);
-  await removeMemoryDirectoriesBelow(join(root, 'one'));
-  t.strictSame([...paths, '/dev/shm/flotilla-memory-0123456789abcdef-abcdef'].map(existsSync), [
-    false,
-    false,
-    true,
-    true,
-  ]);
-});
+t.test(
+  "removeMemoryDirectoriesBelow removes one cluster's memory directories, and not those of another cluster",
+  options,
+  async (t) => {
+    const root = withEmptyMemory(t);
+    const paths = ['one/pods', 'one/containers', 'one-more/pods'].map((name) => open(join(root, name)).path());
+    // Simulate the memory directory of another machine that shares /dev/shm and has its own on-disk directory at the same
+    // path.
+    sh(`cp -a ${paths[0]} /dev/shm/flotilla-memory-0123456789abcdef-abcdef`);
+    await removeMemoryDirectoriesBelow(join(root, 'one'));
+    t.strictSame([...paths, '/dev/shm/flotilla-memory-0123456789abcdef-abcdef'].map(existsSync), [
+      false,
+      false,
+      true,
+      true,
+    ]);
+  },
+);
 
 function runDu(path: string, flags = '') {
   const total = (unit: string): number => Number.parseInt(sh(`du -s ${unit} ${flags} '${path}'`), 10);
   return { bytes: total('-B1'), inodes: total('--inodes') };
 }
 
-t.test('the usage of a directory is that of du, without following symlinks', options, async (t) => {
+t.test('measureDirectoryUsage agrees with du, and does not follow symlinks', options, async (t) => {
   const directory = createDirectory(t, { file: 'x'.repeat(10_000), 'a/b/file': 'x', 'skipped/file': 'x' });
   writeFileSync(Buffer.from(join(directory, '\xff'), 'latin1'), 'not UTF-8');
   symlinkSync('/usr', join(directory, 'link'));
@@ -251,60 +263,75 @@ t.test('the usage of a directory is that of du, without following symlinks', opt
   t.strictSame(addUsage({ bytes: 5, inodes: 1 }, { bytes: 7, inodes: 2 }), { bytes: 12, inodes: 3 });
 });
 
-t.test('so is that of a tree whose paths are too long for the kernel', options, async (t) => {
+t.test('measureDirectoryUsage agrees with du for a tree whose paths exceed PATH_MAX', options, async (t) => {
   createFiles('/run/deep', { file: 'x', 'skipped/file': 'x' });
   sh(`cd /run/deep; perl -e 'mkdir "d" x 250 and chdir "d" x 250 or die for 1 .. 20'`);
   const expected = { ...runDu('/run/deep', '--exclude=skipped'), inodes: 22 };
   t.strictSame(await measureDirectoryUsage('/run/deep', '/run/deep/skipped'), expected);
 });
 
-t.test('a tree that cannot be removed is named in the error', options, async (t) => {
+t.test('removeTree names the path in its error if a tree cannot be removed', options, async (t) => {
   sh('mkdir -p /run/stuck/mounted; mount -t tmpfs none /run/stuck/mounted');
   await t.rejects(removeTree('/run/stuck'), { code: 'EBUSY', message: 'failed to remove /run/stuck: EBUSY' });
   sh('touch /run/stuck/mounted/file; mount -o remount,bind,ro /run/stuck/mounted');
   await t.rejects(removeTree('/run/stuck'), { code: 'EROFS' });
 });
 
-t.test('an ordinary tree is removed without starting a program, however wide it is', options, async (t) => {
-  hideProgram(t, 'unshare');
-  const names = Array.from({ length: 150 }, (_, index) => `${index % 2 === 0 ? '' : 'a/b/'}file-${index}`);
-  createFiles('/run/wide', Object.fromEntries(names.map((name) => [name, ''])));
-  const descriptors = readdirSync('/proc/self/fd').length;
-  await Promise.all([removeTree('/run/wide'), removeTree('/run/wide'), removeTree('/run/absent')]);
-  t.strictSame([existsSync('/run/wide'), readdirSync('/proc/self/fd').length], [false, descriptors]);
-  override(t, process, 'platform', 'darwin');
-  createFiles('/run/wide', { 'a/file': '' });
-  for (const path of ['/run/wide', '/run/absent']) await removeTree(path);
-  t.notOk(existsSync('/run/wide'), 'also on macOS');
-});
+t.test(
+  'removeTree removes an ordinary tree with many entries without starting a program or leaking descriptors',
+  options,
+  async (t) => {
+    hideProgram(t, 'unshare');
+    const names = Array.from({ length: 150 }, (_, index) => `${index % 2 === 0 ? '' : 'a/b/'}file-${index}`);
+    createFiles('/run/wide', Object.fromEntries(names.map((name) => [name, ''])));
+    const descriptors = readdirSync('/proc/self/fd').length;
+    await Promise.all([removeTree('/run/wide'), removeTree('/run/wide'), removeTree('/run/absent')]);
+    t.strictSame([existsSync('/run/wide'), readdirSync('/proc/self/fd').length], [false, descriptors]);
+    override(t, process, 'platform', 'darwin');
+    createFiles('/run/wide', { 'a/file': '' });
+    for (const path of ['/run/wide', '/run/absent']) await removeTree(path);
+    t.notOk(existsSync('/run/wide'), 'also on macOS');
+  },
+);
 
-t.test('a copy has the digest of its original, and any change gives another', options, async (t) => {
-  createFiles('/run/original', { file: 'text', 'closed/secret': 'x' });
-  sh('cd /run/original; ln -s file link; chmod 000 closed; touch -h -d @1000 * .');
-  await copyTree({ from: '/run/original', to: '/run/copy', signal });
-  const digests = [await digestTree('/run/original', signal)];
-  t.match(digests[0], /^[\da-f]{64}$/);
-  t.equal(await digestTree('/run/copy', signal), digests[0]);
-  for (const change of ['chmod 600 file', 'printf next > closed/secret', 'touch -d @2000 file']) {
-    sh(`cd /run/copy; ${change}`);
-    digests.push(await digestTree('/run/copy', signal));
-  }
-  t.equal(new Set(digests).size, 4);
-  t.strictSame(getEventListeners(signal, 'abort'), []);
-});
+t.test(
+  'digestTree returns the same digest for a copy, and a different one after a change of mode, content or time',
+  options,
+  async (t) => {
+    createFiles('/run/original', { file: 'text', 'closed/secret': 'x' });
+    sh('cd /run/original; ln -s file link; chmod 000 closed; touch -h -d @1000 * .');
+    await copyTree({ from: '/run/original', to: '/run/copy', signal });
+    const digests = [await digestTree('/run/original', signal)];
+    t.match(digests[0], /^[\da-f]{64}$/);
+    t.equal(await digestTree('/run/copy', signal), digests[0]);
+    for (const change of ['chmod 600 file', 'printf next > closed/secret', 'touch -d @2000 file']) {
+      sh(`cd /run/copy; ${change}`);
+      digests.push(await digestTree('/run/copy', signal));
+    }
+    t.equal(new Set(digests).size, 4);
+    t.strictSame(getEventListeners(signal, 'abort'), []);
+  },
+);
 
-t.test('a copy is flushed to its disk, and a failure has the first line of the complaint', options, async (t) => {
-  const copy = (from: string) => describeFailure(copyTree({ from, to: '/run/target', signal }));
-  t.equal(await copy('/run/absent'), "COPY_FAILED: cp: cannot stat '/run/absent': No such file or directory");
-  standIn(t, 'sync', 'printf "\\nsync $*: I/O error\\nmore\\n" >&2; exit 1');
-  t.equal(await copy(createDirectory(t)), 'COPY_FAILED: sync -f /run/target: I/O error');
-  standIn(t, 'cp', 'exit 1');
-  t.equal(await copy('/run/absent'), 'COPY_FAILED: cp was interrupted');
-  standIn(t, 'find', 'echo "find: ./x: Permission denied" >&2');
-  await t.rejects(digestTree('/run/target', signal), { code: 'COPY_FAILED', message: 'find: ./x: Permission denied' });
-});
+t.test(
+  "copyTree flushes the copy to disk, and reports the first line of a failed program's stderr",
+  options,
+  async (t) => {
+    const copy = (from: string) => describeFailure(copyTree({ from, to: '/run/target', signal }));
+    t.equal(await copy('/run/absent'), "COPY_FAILED: cp: cannot stat '/run/absent': No such file or directory");
+    standIn(t, 'sync', 'printf "\\nsync $*: I/O error\\nmore\\n" >&2; exit 1');
+    t.equal(await copy(createDirectory(t)), 'COPY_FAILED: sync -f /run/target: I/O error');
+    standIn(t, 'cp', 'exit 1');
+    t.equal(await copy('/run/absent'), 'COPY_FAILED: cp was interrupted');
+    standIn(t, 'find', 'echo "find: ./x: Permission denied" >&2');
+    await t.rejects(digestTree('/run/target', signal), {
+      code: 'COPY_FAILED',
+      message: 'find: ./x: Permission denied',
+    });
+  },
+);
 
-t.test('an aborted copy ends its program', options, async (t) => {
+t.test('copyTree kills the cp process when its signal is aborted', options, async (t) => {
   standIn(t, 'cp', ': > /run/copying; exec sleep 1000');
   const copy = (given: AbortSignal) => copyTree({ from: '/run/a', to: '/run/b', signal: given });
   await t.rejects(copy(AbortSignal.abort()), { name: 'AbortError' });

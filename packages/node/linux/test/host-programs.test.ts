@@ -1,4 +1,7 @@
-/** The user's ids, the required programs, systemd, and cleanup hooks. */
+/**
+ * Tests user namespaces and subordinate IDs, the lookup of required host programs, the systemd helpers, and cleanup
+ * hooks.
+ */
 import { coverDirectory, coverFile, hideProgram, onOwnMachine, sh, standIn } from './support/own-machine.ts';
 import { spawn } from 'node:child_process';
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
@@ -32,10 +35,10 @@ const options = onOwnMachine();
 const allIds = '         0          0 4294967295\n';
 const rootless = '         0       1000          1\n         1     100000      65536\n';
 
-/** Makes this process look like the root of a namespace that alice has created. */
+/** Makes this process appear to be root in a user namespace that the user alice has created. */
 function becomeAlice(t: Test) {
   const passwd = 'root:x:0:0::/root:/bin/sh\nalice:x:1000:1000::/home/alice:/bin/sh\n';
-  // Some programs are symlinks through /etc/alternatives, but none that these tests run.
+  // Covering /etc breaks the programs that are symlinks through /etc/alternatives, but these tests run none of those.
   coverDirectory(t, '/etc', { passwd });
   return {
     setUids: coverFile(t, `/proc/${process.pid}/uid_map`, rootless),
@@ -43,7 +46,7 @@ function becomeAlice(t: Test) {
   };
 }
 
-t.test('a user namespace is identified by its mapping', options, async (t) => {
+t.test("userNamespaceOf derives a namespace's ID from its uid mapping", options, async (t) => {
   const { setUids } = becomeAlice(t);
   for (const [map, id, hasOtherUsers] of [
     [allIds, 'machine', true],
@@ -57,47 +60,59 @@ t.test('a user namespace is identified by its mapping', options, async (t) => {
   }
 });
 
-t.test('an id beyond the smaller of the two mappings is refused with a remedy', options, async (t) => {
-  const { setGids } = becomeAlice(t);
-  const check = (ids: readonly number[]) => () => userNamespaceOf(identifyChild(process.pid)).checkIds(ids);
-  t.doesNotThrow(check([0, 65_536]));
-  t.throws(check([0, 65_537, 5]), {
-    code: 'ID_NOT_MAPPED',
-    message:
-      'user or group 65537 is beyond the subordinate ids of alice: use an id below 65537, or run ' +
-      '"sudo usermod --add-subuids 100000-165537 --add-subgids 100000-165537 alice" and restart Flotilla',
-  });
-  setGids('0 1000 1\n');
-  t.throws(check([1]), { message: /use an id below 1,/ });
-});
-
-t.test('only an ordinary user enters the namespace to run a command', options, async (t) => {
-  const users = userNamespaceOf(identifyChild(process.pid));
-  t.strictSame([users.command(['tar', '-x']), newUserNamespaceArgs()], [['tar', '-x'], []]);
-  override(t, process, 'getuid', () => 1000);
-  const enter = ['nsenter', `--user=/proc/${process.pid}/ns/user`, '--preserve-credentials'];
-  t.strictSame(users.command(['tar', '-x']), [...enter, 'tar', '-x']);
-});
-
-t.test("the root of a user namespace is not the machine's root, and has its creator's name", options, async (t) => {
-  const { setUids } = becomeAlice(t);
-  const describe = () => [isRootOfMachine(), userName()];
-  t.strictSame(describe(), [false, 'alice']);
-  setUids('1 100000 65536\n0 1234 1\n');
-  t.strictSame(describe(), [false, '1234'], 'a user without an account is named by the uid');
-  setUids(allIds);
-  t.strictSame(describe(), [true, 'root']);
-  createFiles('/etc', { passwd: '', 'nsswitch.conf': 'passwd: files\n' });
-  t.strictSame(describe(), [true, '0']);
-  setUids(rootless);
-  override(t, process, 'platform', 'darwin');
-  t.equal(isRootOfMachine(), true, 'other systems have no user namespaces');
-  override(t, process, 'getuid', () => 1000);
-  t.equal(isRootOfMachine(), false);
-});
+t.test(
+  'checkIds rejects an ID beyond the smaller of the uid and gid maps, and suggests a usermod command',
+  options,
+  async (t) => {
+    const { setGids } = becomeAlice(t);
+    const check = (ids: readonly number[]) => () => userNamespaceOf(identifyChild(process.pid)).checkIds(ids);
+    t.doesNotThrow(check([0, 65_536]));
+    t.throws(check([0, 65_537, 5]), {
+      code: 'ID_NOT_MAPPED',
+      message:
+        'user or group 65537 is beyond the subordinate ids of alice: use an id below 65537, or run ' +
+        '"sudo usermod --add-subuids 100000-165537 --add-subgids 100000-165537 alice" and restart Flotilla',
+    });
+    setGids('0 1000 1\n');
+    t.throws(check([1]), { message: /use an id below 1,/ });
+  },
+);
 
 t.test(
-  'the suggested range of subordinate ids overlaps no other, and keeps its start if it can',
+  'UserNamespace.command wraps a command in nsenter for an ordinary user, but not for root',
+  options,
+  async (t) => {
+    const users = userNamespaceOf(identifyChild(process.pid));
+    t.strictSame([users.command(['tar', '-x']), newUserNamespaceArgs()], [['tar', '-x'], []]);
+    override(t, process, 'getuid', () => 1000);
+    const enter = ['nsenter', `--user=/proc/${process.pid}/ns/user`, '--preserve-credentials'];
+    t.strictSame(users.command(['tar', '-x']), [...enter, 'tar', '-x']);
+  },
+);
+
+t.test(
+  "for root in a user namespace, isRootOfMachine is false and userName returns the name of the namespace's creator",
+  options,
+  async (t) => {
+    const { setUids } = becomeAlice(t);
+    const describe = () => [isRootOfMachine(), userName()];
+    t.strictSame(describe(), [false, 'alice']);
+    setUids('1 100000 65536\n0 1234 1\n');
+    t.strictSame(describe(), [false, '1234'], 'a user without an account is named by the uid');
+    setUids(allIds);
+    t.strictSame(describe(), [true, 'root']);
+    createFiles('/etc', { passwd: '', 'nsswitch.conf': 'passwd: files\n' });
+    t.strictSame(describe(), [true, '0']);
+    setUids(rootless);
+    override(t, process, 'platform', 'darwin');
+    t.equal(isRootOfMachine(), true, 'other systems have no user namespaces');
+    override(t, process, 'getuid', () => 1000);
+    t.equal(isRootOfMachine(), false);
+  },
+);
+
+t.test(
+  "usermodCommand suggests a subordinate ID range that overlaps no other user's, and keeps its start if possible",
   options,
   async (t) => {
     becomeAlice(t);
@@ -121,7 +136,7 @@ t.test(
   },
 );
 
-t.test('a user has subordinate ranges only if both files list one', options, async (t) => {
+t.test('hasSubordinateRanges is true only if both /etc/subuid and /etc/subgid list the user', options, async (t) => {
   becomeAlice(t);
   t.equal(hasSubordinateRanges(), false);
   createFiles('/etc', { subuid: 'alice:100000:10\nalice:200000:10\n', subgid: 'bob:100000:10\n' });
@@ -130,31 +145,35 @@ t.test('a user has subordinate ranges only if both files list one', options, asy
   t.equal(hasSubordinateRanges(), true);
 });
 
-t.test('subordinate ids are mapped only if a trial of unshare succeeds, which is made once', options, async (t) => {
-  override(t, process, 'getuid', () => 1000);
-  const [plain, mapping] = ['--user --map-root-user true', '--user --map-root-user --map-auto true'];
-  const cases = [
-    ['true', ['--map-auto'], [plain, mapping]],
-    ['[ "$3" != --map-auto ]', [], [plain, mapping]],
-    ['false', [], [plain]],
-  ] as const;
-  for (const [index, [verdict, flags, trials]] of cases.entries()) {
-    standIn(t, 'unshare', `echo "$*" >> /run/trials-${index}; ${verdict}`);
-    // Each instance of the module remembers its own trial.
-    const url = new URL(`../dist/user-namespace.js?${index}`, import.meta.url).href;
-    const fresh = (await import(url)) as typeof import('../dist/user-namespace.js');
-    t.strictSame(fresh.newUserNamespaceArgs(), ['--user', '--map-root-user', ...flags]);
-    t.equal(fresh.hasSubordinateIds(), flags.length > 0);
-    t.strictSame(sh(`cat /run/trials-${index}`).split('\n'), trials);
-  }
-});
+t.test(
+  'subordinate IDs are mapped only if a trial run of unshare succeeds, and the trial runs only once',
+  options,
+  async (t) => {
+    override(t, process, 'getuid', () => 1000);
+    const [plain, mapping] = ['--user --map-root-user true', '--user --map-root-user --map-auto true'];
+    const cases = [
+      ['true', ['--map-auto'], [plain, mapping]],
+      ['[ "$3" != --map-auto ]', [], [plain, mapping]],
+      ['false', [], [plain]],
+    ] as const;
+    for (const [index, [verdict, flags, trials]] of cases.entries()) {
+      standIn(t, 'unshare', `echo "$*" >> /run/trials-${index}; ${verdict}`);
+      // Import a fresh instance of the module for each case, because the module caches the result of its trial.
+      const url = new URL(`../dist/user-namespace.js?${index}`, import.meta.url).href;
+      const fresh = (await import(url)) as typeof import('../dist/user-namespace.js');
+      t.strictSame(fresh.newUserNamespaceArgs(), ['--user', '--map-root-user', ...flags]);
+      t.equal(fresh.hasSubordinateIds(), flags.length > 0);
+      t.strictSame(sh(`cat /run/trials-${index}`).split('\n'), trials);
+    }
+  },
+);
 
-t.test('host programs get the system directories and the C locale, and nothing else', async (t) => {
+t.test('toolEnvironment contains only the system PATH and the C locale', async (t) => {
   const PATH = '/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin';
   t.strictSame(toolEnvironment(), { PATH, LC_ALL: 'C' });
 });
 
-t.test('a missing program is reported by its package, and each package once', options, async (t) => {
+t.test('missingPackages reports the package of each missing program, without duplicates', options, async (t) => {
   t.strictSame([missingPackages(), isInstalled('sh'), isInstalled('absent')], [[], true, false]);
   t.strictSame(missingPackages({ absent: 'extras', 'also-absent': 'extras', sh: 'dash' }), ['extras']);
   const packages = { unshare: 'util-linux', nsenter: 'util-linux', prlimit: 'util-linux', setpriv: 'util-linux' };
@@ -166,46 +185,58 @@ t.test('a missing program is reported by its package, and each package once', op
   }
 });
 
-t.test("the platform has Go's names", options, async (t) => {
+t.test("nodeOperatingSystem and nodeArchitecture use Go's names for the platform", options, async (t) => {
   const machines: Record<string, string> = { x86_64: 'amd64', aarch64: 'arm64' };
   t.strictSame([nodeOperatingSystem, nodeArchitecture], ['linux', machines[sh('uname -m')] ?? process.arch]);
 });
 
-t.test('systemd is found by its directory, and systemctl gives its output or its complaint', options, async (t) => {
-  t.equal(hasSystemd(), false);
-  mkdirSync('/run/systemd/system', { recursive: true });
-  t.equal(hasSystemd(), true);
-  standIn(t, 'systemctl', '[ "$1" = show ] || { echo "Unit $2 not found." >&2; exit 5; }; echo "$2 is active"');
-  t.equal(await systemctl('show', 'flotilla'), 'flotilla is active');
-  const failure = await describeFailure(systemctl('start', 'other'));
-  t.equal(failure, 'SYSTEMD_FAILED: systemctl start other failed: Unit other not found.');
-});
+t.test(
+  'hasSystemd checks /run/systemd/system, and systemctl returns the output or throws with the error text',
+  options,
+  async (t) => {
+    t.equal(hasSystemd(), false);
+    mkdirSync('/run/systemd/system', { recursive: true });
+    t.equal(hasSystemd(), true);
+    standIn(t, 'systemctl', '[ "$1" = show ] || { echo "Unit $2 not found." >&2; exit 5; }; echo "$2 is active"');
+    t.equal(await systemctl('show', 'flotilla'), 'flotilla is active');
+    const failure = await describeFailure(systemctl('start', 'other'));
+    t.equal(failure, 'SYSTEMD_FAILED: systemctl start other failed: Unit other not found.');
+  },
+);
 
-t.test('text for a unit file is quoted, and expands neither specifiers nor, in a command, variables', async (t) => {
+t.test('unitString quotes text and escapes specifiers, and unitArgument also escapes variables', async (t) => {
   t.equal(unitString('a "b" \\ 100% %h $HOME\n'), '"a \\"b\\" \\\\ 100%% %%h $HOME\\n"');
   t.equal(unitArgument('%h $A $B'), '"%%h $$A $$B"');
 });
 
-t.test('a cleanup hook runs once with its arguments, and not before it is executed', options, async (t) => {
-  const file = join(createDirectory(t), 'with space');
-  writeFileSync(file, 'before ');
-  const before = listChildProcesses(process.pid);
-  const hook = registerCleanupHook('printf "%s " "$2" "$LC_ALL" >> "$1"', [file, 'cleaned']);
-  const [shell = 0] = listChildProcesses(process.pid).filter((pid) => !before.includes(pid));
-  // The mask of the ignored signals has SIGHUP, SIGINT and SIGTERM.
-  await until(() => /^SigIgn:\t\w*4003$/m.test(readFileSync(`/proc/${shell}/status`, 'utf8')));
-  process.kill(-shell, 'SIGTERM');
-  t.equal(readFileSync(file, 'utf8'), 'before ');
-  await hook.execute();
-  await hook.execute();
-  t.equal(readFileSync(file, 'utf8'), 'before cleaned C ');
-});
+t.test(
+  'a cleanup hook ignores SIGTERM, and runs its script with its arguments exactly once when executed',
+  options,
+  async (t) => {
+    const file = join(createDirectory(t), 'with space');
+    writeFileSync(file, 'before ');
+    const before = listChildProcesses(process.pid);
+    const hook = registerCleanupHook('printf "%s " "$2" "$LC_ALL" >> "$1"', [file, 'cleaned']);
+    const [shell = 0] = listChildProcesses(process.pid).filter((pid) => !before.includes(pid));
+    // Wait until the shell has set its trap: the mask 4003 means that SIGHUP, SIGINT and SIGTERM are ignored.
+    await until(() => /^SigIgn:\t\w*4003$/m.test(readFileSync(`/proc/${shell}/status`, 'utf8')));
+    process.kill(-shell, 'SIGTERM');
+    t.equal(readFileSync(file, 'utf8'), 'before ');
+    await hook.execute();
+    await hook.execute();
+    t.equal(readFileSync(file, 'utf8'), 'before cleaned C ');
+  },
+);
 
-t.test('a cleanup hook does not keep its process alive, and runs when that has exited', options, async (t) => {
-  const file = join(createDirectory(t), 'cleaned');
-  const module = new URL('../dist/cleanup-hook.js', import.meta.url).href;
-  const script = `(await import('${module}')).registerCleanupHook(': > "$1"', ['${file}'])`;
-  const owner = spawn(process.execPath, ['--input-type=module', '-e', script], { stdio: 'ignore' });
-  t.strictSame(await once(owner, 'exit'), [0, null]);
-  await until(() => existsSync(file));
-});
+t.test(
+  'a cleanup hook does not keep its owner process alive, and runs after that process has exited',
+  options,
+  async (t) => {
+    const file = join(createDirectory(t), 'cleaned');
+    const module = new URL('../dist/cleanup-hook.js', import.meta.url).href;
+    const script = `(await import('${module}')).registerCleanupHook(': > "$1"', ['${file}'])`;
+    const owner = spawn(process.execPath, ['--input-type=module', '-e', script], { stdio: 'ignore' });
+    t.strictSame(await once(owner, 'exit'), [0, null]);
+    await until(() => existsSync(file));
+  },
+);

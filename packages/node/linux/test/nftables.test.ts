@@ -1,4 +1,6 @@
-/** Running `nft`, following the changes of other programs, and repairing a table. */
+/**
+ * Tests `runNft`, the watch for other programs' nftables changes, and the table keeper, which repairs changed tables.
+ */
 import { hideProgram, onOwnMachine, sh, standIn } from './support/own-machine.ts';
 import { getEventListeners } from 'node:events';
 import { closeSync, openSync, writeSync } from 'node:fs';
@@ -11,7 +13,7 @@ import { createRecordingLogger, describeFailure, override, until } from './suppo
 
 const options = onOwnMachine('nft');
 
-t.test('a table is replaced or removed in one transaction, whether or not it exists', options, async (t) => {
+t.test('runNft replaces or removes a table in one transaction, whether or not the table exists', options, async (t) => {
   const chains = (): string[] => sh('nft list chains').match(/chain \w+/g) ?? [];
   await runNft(tableReplacement('ip services', 'chain old {}'));
   await runNft(tableReplacement('ip services', 'chain new {}'));
@@ -26,7 +28,7 @@ t.test('a table is replaced or removed in one transaction, whether or not it exi
   t.equal(await runNft('list tables'), '');
 });
 
-t.test('an nft that is missing or fails silently is reported', options, async (t) => {
+t.test('runNft throws NFT_FAILED if nft is missing or fails without a message', options, async (t) => {
   const remove = standIn(t, 'nft', 'exit 3');
   t.equal(await describeFailure(runNft('')), 'NFT_FAILED: nft ended with code 3');
   remove();
@@ -35,7 +37,7 @@ t.test('an nft that is missing or fails silently is reported', options, async (t
   await t.rejects(runNft(''), { code: 'NFT_FAILED', message, cause: { code: 'EACCES' } });
 });
 
-t.test('the pid of an nft counts as ours for 10 s after its end', options, async (t) => {
+t.test('isOwnSender recognizes the PID of an nft run for 10 s after it has exited', options, async (t) => {
   let nowMs = 50_000;
   override(t, systemClock, 'monotonicMs', () => nowMs);
   standIn(t, 'nft', 'echo $$');
@@ -46,23 +48,27 @@ t.test('the pid of an nft counts as ours for 10 s after its end', options, async
   t.equal(isOwnSender(pid), false);
 });
 
-t.test("another program's changes are reported by table, and ours are not", options, async (t) => {
-  const stop = new AbortController();
-  const reports: unknown[] = [];
-  const listener = { ready: () => reports.push('ready'), changed: (table: unknown) => reports.push(table) };
-  const following = followTableChanges(listener, stop.signal);
-  await until(() => reports.length > 0);
-  await runNft('add table ip ours');
-  const tables = ['inet a', 'ip b', 'arp c', 'netdev d', 'ip6 e'];
-  sh(`nft '${tables.map((table) => `add table ${table}`).join('; ')}; add chain ip b x'`);
-  await until(() => reports.length > tables.length);
-  stop.abort();
-  await following;
-  t.strictSame([reports, getEventListeners(stop.signal, 'abort')], [['ready', ...tables], []]);
-  sh('nft flush ruleset');
-});
+t.test(
+  "followTableChanges reports each table that another program changed, but not this process's own changes",
+  options,
+  async (t) => {
+    const stop = new AbortController();
+    const reports: unknown[] = [];
+    const listener = { ready: () => reports.push('ready'), changed: (table: unknown) => reports.push(table) };
+    const following = followTableChanges(listener, stop.signal);
+    await until(() => reports.length > 0);
+    await runNft('add table ip ours');
+    const tables = ['inet a', 'ip b', 'arp c', 'netdev d', 'ip6 e'];
+    sh(`nft '${tables.map((table) => `add table ${table}`).join('; ')}; add chain ip b x'`);
+    await until(() => reports.length > tables.length);
+    stop.abort();
+    await following;
+    t.strictSame([reports, getEventListeners(stop.signal, 'abort')], [['ready', ...tables], []]);
+    sh('nft flush ruleset');
+  },
+);
 
-t.test('a helper that ends by itself is an error', options, async (t) => {
+t.test('followTableChanges rejects if its helper process exits unexpectedly', options, async (t) => {
   const reports: unknown[] = [];
   const listener = { ready: () => undefined, changed: (table: unknown) => reports.push(table) };
   const follow = () => describeFailure(followTableChanges(listener, new AbortController().signal));
@@ -75,7 +81,7 @@ t.test('a helper that ends by itself is an error', options, async (t) => {
 
 const workingHelper = 'echo ready; exec cat /run/notifications';
 
-/** A keeper whose helper reports what the test announces. */
+/** Creates a table keeper with a fake helper process, which reports the changes that the test passes to `announce`. */
 function openKeeper(t: Test, helper = workingHelper) {
   sh('rm -f /run/notifications; mkfifo /run/notifications');
   const pipe = openSync('/run/notifications', 'r+');
@@ -103,7 +109,10 @@ function openKeeper(t: Test, helper = workingHelper) {
     return table;
   };
 
-  /** Resolves when the keeper has read the change. Without a name, notifications were lost. */
+  /**
+   * Reports a change of the named table to the keeper, and resolves when the keeper has read it. Without a name, it
+   * reports lost notifications.
+   */
   const announce = async (name?: string): Promise<void> => {
     const before = seen.otherChanges;
     writeSync(pipe, name === undefined ? '0\n' : `1 2 ${name}\n1 2 not-kept\n`);
@@ -115,73 +124,85 @@ function openKeeper(t: Test, helper = workingHelper) {
 
 const repaired = (table: string, cause: string) => ['warn', 'repaired an nftables table', { table, cause }];
 
-t.test('a table is kept from its first write on, and only a changed one is written again', options, async (t) => {
-  const before = listChildProcesses(process.pid);
-  const { keeper, clock, logger, seen, add, announce } = openKeeper(t);
-  const [one, two, unwritten] = [add('one'), add('two'), add('unwritten')];
-  t.strictSame([listChildProcesses(process.pid), clock.pending], [before, 0], 'nothing starts earlier');
-  await Promise.all([one.write(), two.write()]);
-  t.equal(listChildProcesses(process.pid).length, before.length + 1);
-  await announce('one');
-  await announce('unwritten');
-  t.strictSame([one.rewrites, two.rewrites, unwritten.rewrites], [1, 0, 0]);
-  t.strictSame(logger.take(), [repaired('ip one', 'another program changed it')]);
-  await clock.advance(100);
-
-  await announce();
-  const cause = 'changes of other programs may have been missed';
-  t.strictSame(logger.take(), [repaired('ip one', cause), repaired('ip two', cause)]);
-  await keeper.close();
-  t.strictSame([listChildProcesses(process.pid), clock.pending, seen.problems, logger.lines], [before, 0, [], []]);
-});
-
-t.test('repairs slow down while a program insists on its change, and are quick again later', options, async (t) => {
-  const { clock, add, announce } = openKeeper(t);
-  // The periodic listing has nothing to find.
-  const table = add('one', { shouldExist: () => false });
-  await table.write();
-  /** A pause is up to a fifth shorter than its limit. */
-  const expectPause = async (limitMs: number): Promise<void> => {
-    const before = table.rewrites;
+t.test(
+  'the table keeper watches a table from its first write on, and rewrites only the tables that changed',
+  options,
+  async (t) => {
+    const before = listChildProcesses(process.pid);
+    const { keeper, clock, logger, seen, add, announce } = openKeeper(t);
+    const [one, two, unwritten] = [add('one'), add('two'), add('unwritten')];
+    t.strictSame([listChildProcesses(process.pid), clock.pending], [before, 0], 'nothing starts earlier');
+    await Promise.all([one.write(), two.write()]);
+    t.equal(listChildProcesses(process.pid).length, before.length + 1);
     await announce('one');
+    await announce('unwritten');
+    t.strictSame([one.rewrites, two.rewrites, unwritten.rewrites], [1, 0, 0]);
+    t.strictSame(logger.take(), [repaired('ip one', 'another program changed it')]);
+    await clock.advance(100);
+
+    await announce();
+    const cause = 'changes of other programs may have been missed';
+    t.strictSame(logger.take(), [repaired('ip one', cause), repaired('ip two', cause)]);
+    await keeper.close();
+    t.strictSame([listChildProcesses(process.pid), clock.pending, seen.problems, logger.lines], [before, 0, [], []]);
+  },
+);
+
+t.test(
+  'the table keeper backs off while another program keeps changing a table, and resets the backoff later',
+  options,
+  async (t) => {
+    const { clock, add, announce } = openKeeper(t);
+    // `shouldExist` is false so that the periodic check for missing tables causes no extra repairs.
+    const table = add('one', { shouldExist: () => false });
+    await table.write();
+    /** Checks that the next repair waits for about `limitMs`. Jitter makes the pause up to 20 % shorter. */
+    const expectPause = async (limitMs: number): Promise<void> => {
+      const before = table.rewrites;
+      await announce('one');
+      await announce('one');
+      let waitedMs = 0;
+      for (; table.rewrites === before; waitedMs += limitMs / 10) await clock.advance(limitMs / 10);
+      t.ok(waitedMs >= limitMs * 0.7 && waitedMs <= limitMs, `a pause of ${waitedMs} ms, at most ${limitMs}`);
+      t.equal(table.rewrites, before + 1);
+    };
     await announce('one');
-    let waitedMs = 0;
-    for (; table.rewrites === before; waitedMs += limitMs / 10) await clock.advance(limitMs / 10);
-    t.ok(waitedMs >= limitMs * 0.7 && waitedMs <= limitMs, `a pause of ${waitedMs} ms, at most ${limitMs}`);
-    t.equal(table.rewrites, before + 1);
-  };
-  await announce('one');
-  for (const limitMs of [100, 200, 400, 800, 1600, 2000]) await expectPause(limitMs);
-  await clock.advance(6300);
-  await announce('one');
-  await expectPause(2000);
-  await clock.advance(7100);
-  await announce('one');
-  await expectPause(100);
-});
+    for (const limitMs of [100, 200, 400, 800, 1600, 2000]) await expectPause(limitMs);
+    await clock.advance(6300);
+    await announce('one');
+    await expectPause(2000);
+    await clock.advance(7100);
+    await announce('one');
+    await expectPause(100);
+  },
+);
 
-t.test('a failed repair is reported, logged once for each reason, and repeated until it works', options, async (t) => {
-  const { clock, logger, seen, add, announce } = openKeeper(t);
-  const table = add('one');
-  await table.write();
-  table.failure = 'no memory';
-  await announce('one');
-  await clock.advance(300);
-  table.failure = 'busy';
-  await clock.advance(400);
-  table.failure = undefined;
-  await clock.advance(800);
-  const fields = { table: 'ip one', cause: 'another program changed it' };
-  t.strictSame(logger.lines, [
-    ['error', 'failed to repair an nftables table', { ...fields, reason: 'no memory' }],
-    ['error', 'failed to repair an nftables table', { ...fields, reason: 'busy' }],
-    repaired(fields.table, fields.cause),
-  ]);
-  const problem = (reason: string): string => `the nftables table ip one can't be written: ${reason}`;
-  t.strictSame([table.rewrites, seen.problems], [5, [problem('no memory'), problem('busy'), undefined]]);
-});
+t.test(
+  'the table keeper reports a failed repair, logs each distinct reason once, and retries until it succeeds',
+  options,
+  async (t) => {
+    const { clock, logger, seen, add, announce } = openKeeper(t);
+    const table = add('one');
+    await table.write();
+    table.failure = 'no memory';
+    await announce('one');
+    await clock.advance(300);
+    table.failure = 'busy';
+    await clock.advance(400);
+    table.failure = undefined;
+    await clock.advance(800);
+    const fields = { table: 'ip one', cause: 'another program changed it' };
+    t.strictSame(logger.lines, [
+      ['error', 'failed to repair an nftables table', { ...fields, reason: 'no memory' }],
+      ['error', 'failed to repair an nftables table', { ...fields, reason: 'busy' }],
+      repaired(fields.table, fields.cause),
+    ]);
+    const problem = (reason: string): string => `the nftables table ip one can't be written: ${reason}`;
+    t.strictSame([table.rewrites, seen.problems], [5, [problem('no memory'), problem('busy'), undefined]]);
+  },
+);
 
-t.test('an optional table is kept only if its first write succeeds', options, async (t) => {
+t.test('the table keeper does not repair an optional table whose first write failed', options, async (t) => {
   const { seen, add, announce } = openKeeper(t);
   const [optional, required] = [add('optional', { isOptional: true }), add('required')];
   optional.failure = required.failure = 'not supported';
@@ -199,14 +220,14 @@ t.test('an optional table is kept only if its first write succeeds', options, as
 });
 
 t.test(
-  'a watch that fails is a problem, keeps no write waiting, and is started again after 2 s',
+  'the table keeper reports a failed watch as a problem, does not block writes, and restarts the watch after 2 s',
   options,
   async (t) => {
     const { clock, logger, seen, add } = openKeeper(t, 'echo "no netlink" >&2');
     const table = add('one', { shouldExist: () => false });
     await table.write();
     const problem = (reason: string) =>
-      `lost nftables rules would not be noticed, because the watch in Perl fails: ${reason}`;
+      `lost nftables rules would not be noticed, because the Perl helper that watches them fails: ${reason}`;
     standIn(t, 'perl', 'echo "still none" >&2');
     await clock.advance(2000);
     await until(() => seen.problems.length === 2);
@@ -218,24 +239,28 @@ t.test(
   },
 );
 
-t.test('once a minute, a table that is missing without a notification is written again', options, async (t) => {
-  const { clock, logger, add } = openKeeper(t);
-  sh('nft add table ip present');
-  for (const name of ['present', 'missing']) await add(name).write();
-  await add('expected', { shouldExist: () => true }).write();
-  await add('unwanted', { shouldExist: () => false }).write();
-  add('unwritten');
-  await clock.advance(64_000);
-  await until(() => logger.lines.length >= 2);
-  t.strictSame(logger.take(), [repaired('ip missing', 'it was missing'), repaired('ip expected', 'it was missing')]);
-  standIn(t, 'nft', 'echo "no permission" >&2; exit 1');
-  await clock.advance(64_000);
-  await until(() => logger.lines.length > 0);
-  await clock.advance(0);
-  t.strictSame(logger.lines, [['warn', 'failed to list the nftables tables', { reason: 'no permission' }]]);
-});
+t.test(
+  'the table keeper checks once a minute for tables that vanished without a notification, and rewrites them',
+  options,
+  async (t) => {
+    const { clock, logger, add } = openKeeper(t);
+    sh('nft add table ip present');
+    for (const name of ['present', 'missing']) await add(name).write();
+    await add('expected', { shouldExist: () => true }).write();
+    await add('unwanted', { shouldExist: () => false }).write();
+    add('unwritten');
+    await clock.advance(64_000);
+    await until(() => logger.lines.length >= 2);
+    t.strictSame(logger.take(), [repaired('ip missing', 'it was missing'), repaired('ip expected', 'it was missing')]);
+    standIn(t, 'nft', 'echo "no permission" >&2; exit 1');
+    await clock.advance(64_000);
+    await until(() => logger.lines.length > 0);
+    await clock.advance(0);
+    t.strictSame(logger.lines, [['warn', 'failed to list the nftables tables', { reason: 'no permission' }]]);
+  },
+);
 
-t.test('a closed keeper still writes a table, and a keeper needs no listeners', options, async (t) => {
+t.test("a closed table keeper still performs writes, and the keeper's callbacks are optional", options, async (t) => {
   const { keeper, clock, logger, add } = openKeeper(t);
   await keeper.close();
   const before = listChildProcesses(process.pid);

@@ -1,4 +1,7 @@
-/** Processes as /proc shows them, and signals. Where a state is hard to reach, a real process gets a directory in /proc that is written here. */
+/**
+ * Tests the functions that read processes from /proc and send signals. For states that are hard to reach, a real
+ * process's /proc directory is covered with files that the test writes.
+ */
 import { coverDirectory, coverFile, onOwnMachine, sh } from './support/own-machine.ts';
 import { once } from 'node:events';
 import { readFileSync, readdirSync } from 'node:fs';
@@ -34,7 +37,10 @@ import { type FileTable, createFiles, idleScript, override, startScript, until }
 const options = onOwnMachine();
 const gonePid = 4_194_303;
 
-/** A line of /proc/PID/stat, as proc(5) describes it. The name tries to look like the end of its field. */
+/**
+ * Returns a line of /proc/PID/stat, as proc(5) describes it. The process name contains `) Z (`, to trip a parser that
+ * stops at the first parenthesis.
+ */
 function statLine({ state = 'S', group = 40, session = 41, flags = 0x40_00_00, threads = 7 } = {}): string {
   return `42 (a) Z (b) ${state} 1 ${group} ${session} 0 -1 ${flags} 9 9 9 9 100 20 3 4 20 0 ${threads} 0 987654 9 9\n`;
 }
@@ -45,7 +51,7 @@ async function startDescribedProcess(t: Test, files: FileTable) {
   return { child, pid: child.pid, describe: (changed: FileTable) => createFiles(`/proc/${child.pid}`, changed) };
 }
 
-t.test('a process is identified by its pid, its start time and the boot', options, async (t) => {
+t.test('identifyProcess identifies a process by its PID, its start time and the boot ID', options, async (t) => {
   coverFile(t, '/proc/sys/kernel/random/boot_id', 'first-boot\n');
   const { pid, describe } = await startDescribedProcess(t, { stat: statLine() });
   const identity = { pid, startTime: '987654', bootId: 'first-boot' };
@@ -65,16 +71,16 @@ t.test('a process is identified by its pid, its start time and the boot', option
   t.strictSame(identifyChild(gonePid), { pid: gonePid, startTime: '', bootId: 'first-boot' });
 });
 
-t.test('reading a process leaves no descriptor open', options, async (t) => {
+t.test('identifyProcess leaves no file descriptor open', options, async (t) => {
   const before = readdirSync('/proc/self/fd').length;
   identifyProcess(process.pid);
   t.equal(readdirSync('/proc/self/fd').length, before);
 });
 
-t.test('on macOS, ps identifies a process, and nothing is found by a marker', onOwnMachine('ps'), async (t) => {
+t.test('on macOS, identifyProcess uses ps, and findMarked finds no processes', onOwnMachine('ps'), async (t) => {
   const { pid, stdin } = await startScript(t, idleScript, { env: { OWNER: 'node/a' } });
   override(t, process, 'platform', 'darwin');
-  // The module reads the platform when it is loaded.
+  // Import a fresh instance of the module, because it reads `process.platform` when it is loaded.
   const url = new URL('../dist/process-table.js?darwin', import.meta.url).href;
   const table = (await import(url)) as typeof import('../dist/process-table.js');
   override(t, process.env, 'LC_ALL', 'C');
@@ -86,7 +92,7 @@ t.test('on macOS, ps identifies a process, and nothing is found by a marker', on
   t.equal(table.identifyProcess(pid), undefined);
 });
 
-t.test('descendants are listed depth first, each before its children', options, async (t) => {
+t.test('listDescendants lists processes depth first, each before its children', options, async (t) => {
   const script = `exec 3<&0; cat <&3 & a=$!; sh -c 'cat <&3 & b=$!; cat <&3 & echo $0 $$ $b $!; wait' $a & wait`;
   const { pid, stdout } = await startScript(t, script);
   const [first = 0, second, third, fourth] = String(stdout.read()).trim().split(' ').map(Number);
@@ -95,7 +101,7 @@ t.test('descendants are listed depth first, each before its children', options, 
   t.strictSame([listChildProcesses(first), listChildProcesses(gonePid), listDescendants(gonePid)], [[], [], []]);
 });
 
-t.test("a container's init is the first process that lies two PID namespaces deep", options, async (t) => {
+t.test('initOfNamespace returns the first descendant that is nested two PID namespaces deep', options, async (t) => {
   const nested = 'unshare --pid --kill-child';
   const container = await startScript(t, `exec ${nested} ${nested} sh -c '${idleScript}'`);
   t.equal(initOfNamespace(identifyChild(container.pid)), listDescendants(container.pid)[1]);
@@ -103,7 +109,7 @@ t.test("a container's init is the first process that lies two PID namespaces dee
   t.equal(initOfNamespace(identifyChild(cluster.pid)), undefined);
 });
 
-t.test('processes are grouped by their mount namespace', options, async (t) => {
+t.test('mountNamespacePeers groups processes by their mount namespace', options, async (t) => {
   const { pid } = await startScript(t, `exec unshare --mount sh -c 'exec 3<&0; cat <&3 & echo; wait'`);
   const peers = mountNamespacePeers();
   t.strictSame(peers(pid), [pid, ...listChildProcesses(pid)]);
@@ -112,44 +118,52 @@ t.test('processes are grouped by their mount namespace', options, async (t) => {
   t.strictSame([mountNamespacePeers()(hidden.pid), peers(gonePid)], [[], []]);
 });
 
-t.test("a process's threads are listed with the main thread first", options, async (t) => {
+t.test('listThreadIds lists the main thread first', options, async (t) => {
   const { pid, describe } = await startDescribedProcess(t, { 'task/1/': '' });
   describe({ [`task/${pid}/`]: '' });
   t.strictSame([listThreadIds(pid), listThreadIds(gonePid)], [[pid, 1], []]);
 });
 
-t.test('processes are found and killed by the beginning of a variable', options, async (t) => {
-  const start = (env: NodeJS.ProcessEnv, detached = false) => startScript(t, idleScript, { env, detached });
-  const leader = await start({ FIRST: '1', OWNER: 'node-1/web' }, true);
-  const member = await start({ OWNER: 'node-1/db' });
-  const others = [await start({ OWNER: 'node-10/web' }), await start({ FORMER_OWNER: 'node-1/web' })];
-  t.strictSame(findMarked('OWNER', 'node-1/'), [
-    { identity: identifyProcess(leader.pid), marker: 'node-1/web', leader: true },
-    { identity: identifyProcess(member.pid), marker: 'node-1/db', leader: false },
-  ]);
-  t.equal(killMarked({ variable: 'OWNER', prefix: 'node-1/' }), false);
-  await Promise.all([once(leader, 'exit'), once(member, 'exit')]);
-  t.strictSame([leader.signalCode, member.signalCode], ['SIGKILL', 'SIGKILL']);
-  t.equal(killMarked({ variable: 'OWNER', prefix: 'node-1/' }), true);
-  t.ok(others.every(({ pid }) => identifyProcess(pid)));
-});
+t.test(
+  "findMarked and killMarked select processes by the prefix of an environment variable's value",
+  options,
+  async (t) => {
+    const start = (env: NodeJS.ProcessEnv, detached = false) => startScript(t, idleScript, { env, detached });
+    const leader = await start({ FIRST: '1', OWNER: 'node-1/web' }, true);
+    const member = await start({ OWNER: 'node-1/db' });
+    const others = [await start({ OWNER: 'node-10/web' }), await start({ FORMER_OWNER: 'node-1/web' })];
+    t.strictSame(findMarked('OWNER', 'node-1/'), [
+      { identity: identifyProcess(leader.pid), marker: 'node-1/web', leader: true },
+      { identity: identifyProcess(member.pid), marker: 'node-1/db', leader: false },
+    ]);
+    t.equal(killMarked({ variable: 'OWNER', prefix: 'node-1/' }), false);
+    await Promise.all([once(leader, 'exit'), once(member, 'exit')]);
+    t.strictSame([leader.signalCode, member.signalCode], ['SIGKILL', 'SIGKILL']);
+    t.equal(killMarked({ variable: 'OWNER', prefix: 'node-1/' }), true);
+    t.ok(others.every(({ pid }) => identifyProcess(pid)));
+  },
+);
 
-t.test("a marker is found after a large environment, but not in a container's or a zombie's", options, async (t) => {
-  const environ = `LARGE=${'x'.repeat(200_000)}\0OWNER=node-2/a\0`;
-  const { describe } = await startDescribedProcess(t, { stat: statLine(), environ, status: 'NSpid:\t42\t7\n' });
-  const count = (): number => findMarked('OWNER', 'node-2/').length;
-  t.equal(count(), 1);
-  describe({ status: 'Name:\tsh\nNSpid:\t42\t17\t1\n' });
-  t.equal(count(), 0);
-  describe({ environ: `LARGE=${'x'.repeat(100_000)}\0OWNER=node-2/a\0` });
-  t.equal(count(), 1, "the first 128 KiB of a container's environment are read");
-  for (const stat of [statLine({ state: 'Z' }), statLine({ state: 'X' }), '']) {
-    describe({ stat });
+t.test(
+  "findMarked reads a large environment in full except for a container's process, and skips zombies",
+  options,
+  async (t) => {
+    const environ = `LARGE=${'x'.repeat(200_000)}\0OWNER=node-2/a\0`;
+    const { describe } = await startDescribedProcess(t, { stat: statLine(), environ, status: 'NSpid:\t42\t7\n' });
+    const count = (): number => findMarked('OWNER', 'node-2/').length;
+    t.equal(count(), 1);
+    describe({ status: 'Name:\tsh\nNSpid:\t42\t17\t1\n' });
     t.equal(count(), 0);
-  }
-});
+    describe({ environ: `LARGE=${'x'.repeat(100_000)}\0OWNER=node-2/a\0` });
+    t.equal(count(), 1, "the first 128 KiB of a container's environment are read");
+    for (const stat of [statLine({ state: 'Z' }), statLine({ state: 'X' }), '']) {
+      describe({ stat });
+      t.equal(count(), 0);
+    }
+  },
+);
 
-t.test('a process of a group counts as exiting until its last thread is gone', options, async (t) => {
+t.test('findExiting reports an exiting process of a group until its last thread has exited', options, async (t) => {
   const { child, pid, describe } = await startDescribedProcess(t, {});
   const exiting = { group: pid, flags: 0x40_00_04 };
   const cases = [
@@ -169,7 +183,7 @@ t.test('a process of a group counts as exiting until its last thread is gone', o
   t.strictSame(await once(child, 'exit'), [null, 'SIGKILL']);
 });
 
-t.test("a process's usage includes the CPU time of its reaped children", options, async (t) => {
+t.test("processUsage includes the CPU time of a process's reaped children", options, async (t) => {
   const status = 'Name:\tVmRSS: 1 kB\nVmHWM:\t    9000 kB\nVmRSS:\t    2048 kB\n';
   const { pid, describe } = await startDescribedProcess(t, { stat: statLine(), status });
   t.strictSame(processUsage(pid), { cpuNs: 1_270_000_000n, residentBytes: 2_097_152, threads: 7 });
@@ -177,7 +191,7 @@ t.test("a process's usage includes the CPU time of its reaped children", options
   t.strictSame([processUsage(pid), processUsage(gonePid)], [undefined, undefined]);
 });
 
-t.test('only memory that the kernel could not reclaim is measured', options, async (t) => {
+t.test('measureUnreclaimableMemory counts only memory that the kernel cannot reclaim', options, async (t) => {
   const inKibibytes = (fields: Readonly<Record<string, number>>): string =>
     Object.entries(fields)
       .map(([name, value]) => `${name}:\t  ${value} kB\n`)
@@ -203,7 +217,7 @@ t.test('only memory that the kernel could not reclaim is measured', options, asy
   t.strictSame(measureUnreclaimableMemory(gonePid), { totalBytes: 0, sharedBytes: 0 });
 });
 
-t.test("a pod's traffic is counted for each interface but loopback", options, async (t) => {
+t.test('networkUsage returns the traffic counters of each interface except loopback', options, async (t) => {
   const dev = `Inter-|   Receive                                                |  Transmit
  face |bytes    packets errs drop fifo frame compressed multicast|bytes    packets errs drop fifo colls carrier compressed
     lo:     100       1    0    0    0     0          0         0      100       1    0    0    0     0       0          0
@@ -227,29 +241,33 @@ long-name-1:12345678901 1 0 0 0 0 0 0 7 1 0 0 0 0 0 0
   t.strictSame([others, networkUsage(gonePid)], [[], []]);
 });
 
-t.test("the machine's shared memory and tasks are read from /proc", options, async (t) => {
+t.test('machineSharedMemoryBytes and machineTaskCount read their values from /proc', options, async (t) => {
   coverFile(t, '/proc/meminfo', 'MemTotal:  8000 kB\nShmem:      300 kB\nShmemHugePages:  4 kB\n');
   coverFile(t, '/proc/loadavg', '0.20 0.18 0.12 1/803 11206\n');
   t.strictSame([machineSharedMemoryBytes(), machineTaskCount()], [307_200, 803]);
 });
 
-t.test('pods get three quarters of the lowest limit on tasks', options, async (t) => {
-  const setPids = coverFile(t, '/proc/sys/kernel/pid_max', '');
-  const setThreads = coverFile(t, '/proc/sys/kernel/threads-max', '');
-  const setLimits = coverFile(t, `/proc/${process.pid}/limits`, '');
-  for (const [pids, threads, ofUser, expected] of [
-    [32_768, 60_000, 'unlimited', 24_576],
-    [32_768, 1001, '5000', 750],
-    [32_768, 60_000, '4000', 3000],
-  ] as const) {
-    setPids(`${pids}\n`);
-    setThreads(`${threads}\n`);
-    setLimits(`Max open files      1024    4096    files\nMax processes       ${ofUser}    9000    processes\n`);
-    t.equal(sharedTaskLimit(), expected);
-  }
-});
+t.test(
+  "sharedTaskLimit is three quarters of the lowest of pid_max, threads-max and the user's process limit",
+  options,
+  async (t) => {
+    const setPids = coverFile(t, '/proc/sys/kernel/pid_max', '');
+    const setThreads = coverFile(t, '/proc/sys/kernel/threads-max', '');
+    const setLimits = coverFile(t, `/proc/${process.pid}/limits`, '');
+    for (const [pids, threads, ofUser, expected] of [
+      [32_768, 60_000, 'unlimited', 24_576],
+      [32_768, 1001, '5000', 750],
+      [32_768, 60_000, '4000', 3000],
+    ] as const) {
+      setPids(`${pids}\n`);
+      setThreads(`${threads}\n`);
+      setLimits(`Max open files      1024    4096    files\nMax processes       ${ofUser}    9000    processes\n`);
+      t.equal(sharedTaskLimit(), expected);
+    }
+  },
+);
 
-t.test('the OOM score is set for a process and the children that it has already', options, async (t) => {
+t.test('adjustOomScore sets the score of a process and of its existing descendants', options, async (t) => {
   const { pid } = await startScript(t, `exec 3<&0; sh -c 'cat <&3 & echo; wait' & wait`);
   const scores = () => [pid, ...listDescendants(pid)].map((id) => Number(readFileSync(`/proc/${id}/oom_score_adj`)));
   adjustOomScore(pid, 997);
@@ -261,19 +279,24 @@ t.test('the OOM score is set for a process and the children that it has already'
   t.doesNotThrow(() => adjustOomScore(pid, 998), '/proc may be read-only');
 });
 
-t.test("a signal reaches a leader's whole group, but not a process that has got its pid since", options, async (t) => {
-  const child = await startScript(t, 'exec 3<&0; cat <&3 & echo; wait', { detached: true });
-  const [leader, member] = [identifyChild(child.pid), identifyChild(listChildProcesses(child.pid)[0] ?? 0)];
-  const exited = once(child, 'exit');
-  signalGroup({ ...leader, startTime: '1' }, 'SIGKILL');
-  signalGroup(leader, 'SIGTERM');
-  // In a later turn Node closes the leader's input, which would end the member too.
-  while (isRunning(member));
-  t.strictSame(await exited, [null, 'SIGTERM']);
-});
+t.test(
+  "signalGroup signals the leader's whole process group, but not a process that has reused the leader's PID",
+  options,
+  async (t) => {
+    const child = await startScript(t, 'exec 3<&0; cat <&3 & echo; wait', { detached: true });
+    const [leader, member] = [identifyChild(child.pid), identifyChild(listChildProcesses(child.pid)[0] ?? 0)];
+    const exited = once(child, 'exit');
+    signalGroup({ ...leader, startTime: '1' }, 'SIGKILL');
+    signalGroup(leader, 'SIGTERM');
+    // Busy-wait without yielding. In a later turn of the event loop Node.js closes the leader's stdin, which would end
+    // the member even without the signal.
+    while (isRunning(member));
+    t.strictSame(await exited, [null, 'SIGTERM']);
+  },
+);
 
 t.test(
-  'a signal to a process that is gone or out of reach is no error, but an unknown signal is',
+  'sendSignal returns false for a process that has exited or may not be signaled, and throws for an invalid signal',
   options,
   async (t) => {
     t.strictSame([sendSignal(process.pid, 0), sendSignal(gonePid, 'SIGTERM')], [true, false]);
@@ -285,7 +308,7 @@ t.test(
   },
 );
 
-t.test("an image's STOPSIGNAL is a name or a number, and SIGTERM if it is neither", async (t) => {
+t.test('parseSignal accepts a signal name or number, and falls back to SIGTERM for anything else', async (t) => {
   const cases = {
     SIGQUIT: 'SIGQUIT',
     QUIT: 'SIGQUIT',

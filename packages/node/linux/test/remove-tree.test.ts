@@ -1,3 +1,4 @@
+/** Tests `removeTree`, including very deep trees and a symlink race by a hostile container. */
 import { once } from 'node:events';
 import { execFileSync, spawn } from 'node:child_process';
 import { existsSync, mkdirSync, mkdtempSync, readdirSync, symlinkSync, writeFileSync } from 'node:fs';
@@ -22,7 +23,7 @@ function createFiles(directory: string): string {
   return directory;
 }
 
-void t.test('a tree, a file or a symlink is removed, and the target of a symlink stays', async (t) => {
+void t.test('removeTree removes a tree, a file or a symlink, and keeps the target of a symlink', async (t) => {
   const directory = temporaryDirectory(t);
   const outside = createFiles(join(directory, 'outside'));
   createFiles(join(directory, 'tree/a/b'));
@@ -33,16 +34,22 @@ void t.test('a tree, a file or a symlink is removed, and the target of a symlink
   t.equal(readdirSync(outside).length, names.length);
 });
 
-void t.test('very deep trees, closed directories and names that are not UTF-8 are removed', onLinux, async (t) => {
-  const tree = createFiles(join(temporaryDirectory(t), 'tree'));
-  writeFileSync(Buffer.from(join(tree, '\xff'), 'latin1'), '');
-  execFileSync('perl', ['-e', 'mkdir "deep" and chdir "deep" or die for 1 .. 1000; mkdir "closed", 0'], { cwd: tree });
-  await removeTree(tree);
-  t.notOk(existsSync(tree));
-});
+void t.test(
+  'removeTree removes very deep trees, directories of mode 000 and names that are not UTF-8',
+  onLinux,
+  async (t) => {
+    const tree = createFiles(join(temporaryDirectory(t), 'tree'));
+    writeFileSync(Buffer.from(join(tree, '\xff'), 'latin1'), '');
+    execFileSync('perl', ['-e', 'mkdir "deep" and chdir "deep" or die for 1 .. 1000; mkdir "closed", 0'], {
+      cwd: tree,
+    });
+    await removeTree(tree);
+    t.notOk(existsSync(tree));
+  },
+);
 
 void t.test(
-  'a directory that is exchanged with a symlink during the removal deletes nothing outside',
+  'removeTree deletes nothing outside the tree if a directory is swapped with a symlink during the removal',
   onLinux,
   async (t) => {
     const directory = temporaryDirectory(t);
@@ -57,7 +64,7 @@ void t.test(
       const [file = '', ...args] = exchangeLoop(paths);
       const attacker = spawn(file, args);
       await once(attacker.stdout, 'data');
-      // The removal may lose the race and fail. Its caller then tries again.
+      // A failure is acceptable here: the removal may lose the race, and real callers then retry.
       await Promise.allSettled([removeTree(volume)]);
       attacker.kill();
       await once(attacker, 'exit');

@@ -1,4 +1,7 @@
-/** Unix sockets, the owners of TCP sockets, and sockets in another network namespace. */
+/**
+ * Tests Unix sockets with long paths, the lookup of the owners of TCP sockets, and sockets in another network
+ * namespace.
+ */
 import { coverDirectory, onOwnMachine, sh, standIn } from './support/own-machine.ts';
 import { once } from 'node:events';
 import { existsSync, readdirSync, statSync, writeFileSync } from 'node:fs';
@@ -32,25 +35,31 @@ async function checkPrivateSocket(t: Test, directory: string): Promise<void> {
   t.strictSame(readdirSync(directory), []);
 }
 
-t.test('a private Unix socket is reached by its path', (t) => checkPrivateSocket(t, createDirectory(t)));
+t.test('listenPrivately creates a Unix socket with mode 0600, and connectIfListening connects to it', (t) =>
+  checkPrivateSocket(t, createDirectory(t)),
+);
 
-t.test('so is one whose path is too long for the kernel, and no descriptor stays open', options, async (t) => {
-  const directory = join(createDirectory(t, { [`${longName}/`]: '' }), longName);
-  const before = readdirSync('/proc/self/fd').length;
-  await checkPrivateSocket(t, directory);
-  const close = await listenPrivately(join(directory, 'other.sock'), () => undefined);
-  t.match(sh('cat /proc/net/unix'), /\/proc\/self\/fd\/\d+\/other.sock/, 'it needs no writable /tmp');
-  close();
-  await until(() => readdirSync('/proc/self/fd').length <= before);
-});
+t.test(
+  'listenPrivately and connectIfListening handle a path that is too long for the kernel, and leak no descriptor',
+  options,
+  async (t) => {
+    const directory = join(createDirectory(t, { [`${longName}/`]: '' }), longName);
+    const before = readdirSync('/proc/self/fd').length;
+    await checkPrivateSocket(t, directory);
+    const close = await listenPrivately(join(directory, 'other.sock'), () => undefined);
+    t.match(sh('cat /proc/net/unix'), /\/proc\/self\/fd\/\d+\/other.sock/, 'it needs no writable /tmp');
+    close();
+    await until(() => readdirSync('/proc/self/fd').length <= before);
+  },
+);
 
-t.test('without /proc, a long path is reached through a temporary symlink', options, async (t) => {
+t.test('without /proc, a Unix socket with a long path is reached through a temporary symlink', options, async (t) => {
   const directory = join(createDirectory(t, { [`${longName}/`]: '' }), longName);
   coverDirectory(t, `/proc/${process.pid}`, {});
   await checkPrivateSocket(t, directory);
 });
 
-t.test('a Unix socket that cannot be created is an error, and a missing directory has no listener', async (t) => {
+t.test('in a missing directory, listenPrivately fails and connectIfListening finds no listener', async (t) => {
   const path = join(createDirectory(t), 'absent/control.sock');
   await t.rejects(
     listenPrivately(path, () => undefined),
@@ -69,26 +78,22 @@ async function acceptFrom(t: Test, listening: string, dialed: string) {
   return { client, accepted };
 }
 
-t.test(
-  'the user at the other end of a connection is known only over localhost, while it is open',
-  options,
-  async (t) => {
-    for (const [listening, dialed, expected] of [
-      ['127.0.0.1', '127.0.0.1', 0],
-      ['::1', '::1', 0],
-      ['127.0.0.1', '::ffff:127.0.0.1', 0],
-      ['127.0.0.2', '127.0.0.2', undefined],
-    ] as const) {
-      const { client, accepted } = await acceptFrom(t, listening, dialed);
-      t.equal(peerUid(accepted), expected, dialed);
-      client.destroy();
-      await once(accepted.resume(), 'end');
-      t.equal(peerUid(accepted), undefined, `${dialed} after its close`);
-    }
-  },
-);
+t.test("peerUid returns the peer's uid only for an open connection over localhost", options, async (t) => {
+  for (const [listening, dialed, expected] of [
+    ['127.0.0.1', '127.0.0.1', 0],
+    ['::1', '::1', 0],
+    ['127.0.0.1', '::ffff:127.0.0.1', 0],
+    ['127.0.0.2', '127.0.0.2', undefined],
+  ] as const) {
+    const { client, accepted } = await acceptFrom(t, listening, dialed);
+    t.equal(peerUid(accepted), expected, dialed);
+    client.destroy();
+    await once(accepted.resume(), 'end');
+    t.equal(peerUid(accepted), undefined, `${dialed} after its close`);
+  }
+});
 
-t.test("the uid is that of the peer's own socket, also on a kernel without IPv6", options, async (t) => {
+t.test("peerUid picks the peer's own row of /proc/net/tcp, and works on a kernel without IPv6", options, async (t) => {
   const row = (local: string, remote: string, uid: number, inode = 77): string =>
     `   0: 0100007F:${local} 0100007F:${remote} 01 00000000:00000000 00:00000000 00000000  ${uid}    0 ${inode} 1\n`;
   const rows = [row('0050', '0FAB', 1), row('0FAB', '0051', 2), row('0FAB', '0050', 1000), row('0FAC', '0050', 0, 0)];
@@ -98,7 +103,7 @@ t.test("the uid is that of the peer's own socket, also on a kernel without IPv6"
   t.strictSame([from(4011), from(4012), from(4013)], [1000, undefined, undefined]);
 });
 
-t.test('marked processes that listen on all addresses are found with their ports', options, async (t) => {
+t.test('wildcardListeners returns the ports on which marked processes listen on all addresses', options, async (t) => {
   const listen = (marker: string, ...sockets: readonly string[]) =>
     startScript(
       t,
@@ -131,7 +136,7 @@ t.test('a socket factory opens sockets in another network namespace', options, a
   factory.close();
   t.strictSame(listChildProcesses(process.pid), before, 'no helper starts before the first use');
 
-  await t.test('a TCP server that speaks first is heard', async (t) => {
+  await t.test('a socket from the socket factory receives the data of a TCP server that sends first', async (t) => {
     const server = await factory.listen({ host, port: 80 });
     t.teardown(() => void server.close());
     server.on('connection', (socket) => socket.end('hello'));
@@ -141,7 +146,7 @@ t.test('a socket factory opens sockets in another network namespace', options, a
     await t.rejects(factory.dial({ host, port: 81 }), { code: 'ECONNREFUSED' });
   });
 
-  await t.test('datagrams are sent and received', async (t) => {
+  await t.test('UDP sockets from the socket factory send and receive datagrams', async (t) => {
     const [server, client] = [await factory.listenDatagrams({ host, port: 53 }), await factory.openDatagrams('udp4')];
     const ipv6 = await factory.openDatagrams('udp6');
     t.teardown(() => [server, client, ipv6].forEach((socket) => socket.close()));
@@ -150,35 +155,42 @@ t.test('a socket factory opens sockets in another network namespace', options, a
     t.equal(String((await once(server, 'message'))[0]), 'query');
   });
 
-  await t.test('an aborted dial fails at once, and its late connection is closed', async (t) => {
-    const server = await factory.listen({ host, port: 82 });
-    t.teardown(() => void server.close());
-    const aborted = { name: 'AbortError', message: 'The connection attempt was aborted' };
-    await t.rejects(factory.dial({ host, port: 82 }, { signal: AbortSignal.abort() }), aborted);
-    const [stop, accepted] = [new AbortController(), once(server, 'connection')];
-    const dialing = factory.dial({ host, port: 82 }, { signal: stop.signal });
-    stop.abort();
-    await t.rejects(dialing, aborted);
-    t.equal(await text((await accepted)[0] as Socket), '');
-  });
+  await t.test(
+    'an aborted dial of the socket factory rejects immediately, and a connection that completes later is closed',
+    async (t) => {
+      const server = await factory.listen({ host, port: 82 });
+      t.teardown(() => void server.close());
+      const aborted = { name: 'AbortError', message: 'The connection attempt was aborted' };
+      await t.rejects(factory.dial({ host, port: 82 }, { signal: AbortSignal.abort() }), aborted);
+      const [stop, accepted] = [new AbortController(), once(server, 'connection')];
+      const dialing = factory.dial({ host, port: 82 }, { signal: stop.signal });
+      stop.abort();
+      await t.rejects(dialing, aborted);
+      t.equal(await text((await accepted)[0] as Socket), '');
+    },
+  );
 
   t.equal(listChildProcesses(process.pid).length, before.length + 1, 'one helper serves all');
   factory.close();
   await until(() => listChildProcesses(process.pid).length === before.length);
 });
 
-t.test('a helper that exits fails the waiting calls, and the next call starts another', options, async (t) => {
-  // The helper does not keep this process alive.
-  await startScript(t, idleScript);
-  standIn(t, 'nsenter', 'read -r request <&3; echo >> /run/helpers');
-  const factory = createSocketFactory([]);
-  const failure = { code: 'NAMESPACE_COMMAND_FAILED', message: 'the socket helper in the pod network exited' };
-  await t.rejects(factory.dial({ host: '127.0.0.1', port: 1 }), failure);
-  await t.rejects(factory.openDatagrams('udp4'), failure);
-  t.equal(statSync('/run/helpers').size, 2);
-});
+t.test(
+  "if the socket factory's helper exits, pending calls fail and the next call starts a new helper",
+  options,
+  async (t) => {
+    // Start an idle child to keep the event loop alive, because the helper process is unref'ed.
+    await startScript(t, idleScript);
+    standIn(t, 'nsenter', 'read -r request <&3; echo >> /run/helpers');
+    const factory = createSocketFactory([]);
+    const failure = { code: 'NAMESPACE_COMMAND_FAILED', message: 'the socket helper in the pod network exited' };
+    await t.rejects(factory.dial({ host: '127.0.0.1', port: 1 }), failure);
+    await t.rejects(factory.openDatagrams('udp4'), failure);
+    t.equal(statSync('/run/helpers').size, 2);
+  },
+);
 
-t.test('an answer whose socket was lost on the way is an error', options, async (t) => {
+t.test("the socket factory rejects a call if the helper's response arrives without a socket", options, async (t) => {
   const answers = `id=0; while read -r request <&3; do id=$((id + 1)); echo "{\\"id\\":$id}" >&3; done; : > /run/ended`;
   standIn(t, 'nsenter', answers);
   const factory = createSocketFactory([]);

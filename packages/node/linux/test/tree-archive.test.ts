@@ -1,3 +1,7 @@
+/**
+ * Tests packing, unpacking, checksumming and measuring directory trees with `tar`, including hostile archives and
+ * symlink races.
+ */
 import { execFileSync, spawn } from 'node:child_process';
 import { getEventListeners, once } from 'node:events';
 import {
@@ -40,7 +44,7 @@ async function unpack(directory: string, archive: Buffer): Promise<string> {
   return tar.finish();
 }
 
-void t.test('a tree that was unpacked gives the same archive again', { skip }, async (t) => {
+void t.test('packTree produces the same archive again from a tree that unpackTree restored', { skip }, async (t) => {
   const make = directories(t);
   const volume = make('volume', { z: 'last', a: 'first', ['long'.repeat(50)]: '' });
   make('volume/deep', { 'ü\n': 'odd' });
@@ -58,7 +62,7 @@ void t.test('a tree that was unpacked gives the same archive again', { skip }, a
 });
 
 void t.test(
-  'a subdirectory can be the root of an archive, unless it is a link out of the tree',
+  "packTree can use a subdirectory as the archive's root, unless it is a symlink that leaves the tree",
   { skip },
   async (t) => {
     const make = directories(t);
@@ -70,31 +74,38 @@ void t.test(
   },
 );
 
-void t.test('an archive that was cut between two files is refused', { skip }, async (t) => {
+void t.test('unpackTree rejects an archive that was truncated between two files', { skip }, async (t) => {
   const make = directories(t);
   const archive = await buffer(packTree(make('volume', { a: 'first', b: 'second' }), signal));
   const endOfFirstFile = archive.indexOf('first') + 512;
   await t.rejects(unpack(make('copy'), archive.subarray(0, endOfFirstFile)), /the archive is incomplete/);
 });
 
-void t.test('a sparse file keeps its holes, and the checksum does not depend on them', { skip }, async (t) => {
-  const make = directories(t);
-  const [volume, copy, dense] = [make('volume', { disk: 'start' }), make('copy'), make('dense')];
-  truncateSync(join(volume, 'disk'), 8 * 2 ** 20);
-  appendFileSync(join(volume, 'disk'), 'end');
-  const archive = await buffer(packTree(volume, signal));
-  t.ok(archive.length < 2 ** 20);
-  t.ok(archive.equals(await buffer(packTree(volume, signal))), 'a second archive has the same bytes');
-  await unpack(copy, archive);
-  t.ok(statSync(join(copy, 'disk')).blocks * 512 < 2 ** 20);
-  execFileSync('cp', ['-a', '--sparse=never', `${volume}/.`, dense]);
-  const checksum = await checksumTree(volume, signal);
-  t.same([await checksumTree(copy, signal), await checksumTree(dense, signal)], [checksum, checksum]);
-  appendFileSync(join(copy, 'disk'), '!');
-  t.not(await checksumTree(copy, signal), checksum);
-});
+void t.test(
+  'a sparse file keeps its holes through packTree and unpackTree, and checksumTree does not depend on holes',
+  { skip },
+  async (t) => {
+    const make = directories(t);
+    const [volume, copy, dense] = [make('volume', { disk: 'start' }), make('copy'), make('dense')];
+    truncateSync(join(volume, 'disk'), 8 * 2 ** 20);
+    appendFileSync(join(volume, 'disk'), 'end');
+    const archive = await buffer(packTree(volume, signal));
+    t.ok(archive.length < 2 ** 20);
+    t.ok(archive.equals(await buffer(packTree(volume, signal))), 'a second archive has the same bytes');
+    await unpack(copy, archive);
+    t.ok(statSync(join(copy, 'disk')).blocks * 512 < 2 ** 20);
+    execFileSync('cp', ['-a', '--sparse=never', `${volume}/.`, dense]);
+    const checksum = await checksumTree(volume, signal);
+    t.same([await checksumTree(copy, signal), await checksumTree(dense, signal)], [checksum, checksum]);
+    appendFileSync(join(copy, 'disk'), '!');
+    t.not(await checksumTree(copy, signal), checksum);
+  },
+);
 
-/** An archive of one file with these extended attributes. Node can't set any, so they are written into the pax header. */
+/**
+ * Returns an archive of one file with the given extended attributes. Node.js cannot set attributes on a file, so they
+ * are patched into the pax header.
+ */
 function archiveWithAttributes(source: string, attributes: Readonly<Record<string, Buffer>>): Buffer {
   const placeholder = (value: Buffer, index: number): string => 'XYZ'.charAt(index).repeat(value.length);
   const entries = Object.entries(attributes);
@@ -104,29 +115,33 @@ function archiveWithAttributes(source: string, attributes: Readonly<Record<strin
   return archive;
 }
 
-void t.test('extended attributes and ACLs are kept, except those of a machine', { skip }, async (t) => {
-  const make = directories(t);
-  // The version, and then the entries of the owner, the group, the mask and the others.
-  const acl = Buffer.from('0200000001000600ffffffff04000400ffffffff10000400ffffffff20000400ffffffff', 'hex');
-  const attributes = {
-    'user.note': Buffer.from('kept'),
-    'system.posix_acl_access': acl,
-    'security.label': Buffer.from('any'),
-  };
-  const [source, volume] = [make('source', { file: '' }), make('volume')];
-  t.equal(await unpack(volume, archiveWithAttributes(source, attributes)), '');
-  const archive = await buffer(packTree(volume, signal));
-  t.ok(archive.includes('user.note=kept'));
-  t.ok(archive.includes(acl));
-  t.notOk(execFileSync('tar', ['--xattrs', '-cf', '-', 'file'], { cwd: volume }).includes('security.label'));
-  const invalid = archiveWithAttributes(source, { 'system.posix_acl_access': Buffer.from('no ACL') });
-  t.match(await unpack(make('refusing'), invalid), /posix_acl_access/, 'an attribute that is lost is reported');
-});
+void t.test(
+  'tree archives keep extended attributes and ACLs, except machine-specific ones such as security labels',
+  { skip },
+  async (t) => {
+    const make = directories(t);
+    // A binary POSIX ACL: the version, followed by the entries for owner, group, mask and other.
+    const acl = Buffer.from('0200000001000600ffffffff04000400ffffffff10000400ffffffff20000400ffffffff', 'hex');
+    const attributes = {
+      'user.note': Buffer.from('kept'),
+      'system.posix_acl_access': acl,
+      'security.label': Buffer.from('any'),
+    };
+    const [source, volume] = [make('source', { file: '' }), make('volume')];
+    t.equal(await unpack(volume, archiveWithAttributes(source, attributes)), '');
+    const archive = await buffer(packTree(volume, signal));
+    t.ok(archive.includes('user.note=kept'));
+    t.ok(archive.includes(acl));
+    t.notOk(execFileSync('tar', ['--xattrs', '-cf', '-', 'file'], { cwd: volume }).includes('security.label'));
+    const invalid = archiveWithAttributes(source, { 'system.posix_acl_access': Buffer.from('no ACL') });
+    t.match(await unpack(make('refusing'), invalid), /posix_acl_access/, 'an attribute that is lost is reported');
+  },
+);
 
-void t.test('the archive of an empty directory is recognized', { skip }, async (t) => {
+void t.test('isEmptyArchive recognizes the archive of an empty directory', { skip }, async (t) => {
   const make = directories(t);
   const [empty, withFile] = [make('empty'), make('with file', { file: '' })];
-  // Only a time with a fraction needs a pax header.
+  // Try both header layouts: `tar` writes a pax header only for a modification time with a fractional part.
   for (const seconds of [1_000, 1_000.5]) {
     for (const directory of [empty, withFile]) utimesSync(directory, seconds, seconds);
     t.ok(isEmptyArchive(await buffer(packTree(empty, signal))));
@@ -135,7 +150,7 @@ void t.test('the archive of an empty directory is recognized', { skip }, async (
   t.notOk(isEmptyArchive(Buffer.alloc(512)), 'the first header alone proves nothing');
 });
 
-void t.test('a hostile archive writes nothing outside its directory', { skip }, async (t) => {
+void t.test('unpackTree writes nothing outside its directory for a hostile archive', { skip }, async (t) => {
   const make = directories(t);
   const outside = make('outside', { secret: 'kept' });
   const source = make('source', { file: 'attack', original: '' });
@@ -164,34 +179,38 @@ void t.test('a hostile archive writes nothing outside its directory', { skip }, 
   }
 });
 
-void t.test('a directory that is swapped for a symlink does not lead the reader outside', { skip }, async (t) => {
-  const make = directories(t);
-  const names = Array.from({ length: 50 }, (_, index) => `file-${index}`);
-  const filled = (text: string) => Object.fromEntries(names.map((name) => [name, text]));
-  const volume = make('volume');
-  make('volume/directory', filled('harmless'));
-  symlinkSync(make('outside', filled('SECRET')), join(volume, 'link'));
-  const swap = `const { renameSync: mv } = require('node:fs'); console.log();
+void t.test(
+  'packTree reads nothing outside the tree while a directory is being swapped with a symlink',
+  { skip },
+  async (t) => {
+    const make = directories(t);
+    const names = Array.from({ length: 50 }, (_, index) => `file-${index}`);
+    const filled = (text: string) => Object.fromEntries(names.map((name) => [name, text]));
+    const volume = make('volume');
+    make('volume/directory', filled('harmless'));
+    symlinkSync(make('outside', filled('SECRET')), join(volume, 'link'));
+    const swap = `const { renameSync: mv } = require('node:fs'); console.log();
     for (;;) { mv('directory', 'away'); mv('link', 'directory'); mv('directory', 'link'); mv('away', 'directory'); }`;
-  const pod = spawn(process.execPath, ['-e', swap], { cwd: volume });
-  await once(pod.stdout, 'data');
-  let seen = '';
-  try {
-    for (let round = 0; round < 40 || !seen.includes('harmless'); round++) {
-      try {
-        for await (const chunk of packTree(volume, signal)) seen += chunk.toString('latin1');
-      } catch (error) {
-        if (errorCodeOf(error) !== 'ARCHIVE_FAILED') throw error;
+    const pod = spawn(process.execPath, ['-e', swap], { cwd: volume });
+    await once(pod.stdout, 'data');
+    let seen = '';
+    try {
+      for (let round = 0; round < 40 || !seen.includes('harmless'); round++) {
+        try {
+          for await (const chunk of packTree(volume, signal)) seen += chunk.toString('latin1');
+        } catch (error) {
+          if (errorCodeOf(error) !== 'ARCHIVE_FAILED') throw error;
+        }
       }
+    } finally {
+      pod.kill();
+      await once(pod, 'exit');
     }
-  } finally {
-    pod.kill();
-    await once(pod, 'exit');
-  }
-  t.notOk(seen.includes('SECRET'));
-});
+    t.notOk(seen.includes('SECRET'));
+  },
+);
 
-void t.test('a tree is measured as du measures it', { skip }, async (t) => {
+void t.test('measureTree reports the same size as du', { skip }, async (t) => {
   const volume = directories(t)('volume', { 'a file with a long name': 'x'.repeat(100_000) });
   await syncTree(volume, signal);
   const bytes = Number.parseInt(execFileSync('du', ['-sB1', volume], { encoding: 'utf8' }), 10);
@@ -199,32 +218,40 @@ void t.test('a tree is measured as du measures it', { skip }, async (t) => {
   t.strictSame(getEventListeners(signal, 'abort'), []);
 });
 
-void t.test("a missing directory and a damaged archive fail with the program's complaint", { skip }, async (t) => {
-  const make = directories(t);
-  const absent = join(make('volume'), 'absent');
-  const failure = { code: 'ARCHIVE_FAILED', message: /cd.*absent.*$/ };
-  await t.rejects(buffer(packTree(absent, signal)), failure);
-  await t.rejects(measureTree(absent, signal), failure);
-  await t.rejects(syncTree(absent, signal), { message: /^the files were not written to the disk: .*absent/ });
-  const tar = unpackTree(absent, signal);
-  await tar.ended;
-  await t.rejects(tar.write(Buffer.alloc(512)), failure);
-  await t.rejects(unpack(make('copy'), Buffer.alloc(20_480, 'text')), { message: /not look like a tar archive/ });
-});
+void t.test(
+  "tree archive functions fail with the program's error output for a missing directory or a damaged archive",
+  { skip },
+  async (t) => {
+    const make = directories(t);
+    const absent = join(make('volume'), 'absent');
+    const failure = { code: 'ARCHIVE_FAILED', message: /cd.*absent.*$/ };
+    await t.rejects(buffer(packTree(absent, signal)), failure);
+    await t.rejects(measureTree(absent, signal), failure);
+    await t.rejects(syncTree(absent, signal), { message: /^the files were not written to the disk: .*absent/ });
+    const tar = unpackTree(absent, signal);
+    await tar.ended;
+    await t.rejects(tar.write(Buffer.alloc(512)), failure);
+    await t.rejects(unpack(make('copy'), Buffer.alloc(20_480, 'text')), { message: /not look like a tar archive/ });
+  },
+);
 
-void t.test('a file that changes while it is packed is reported, and is no failure', { skip }, async (t) => {
-  const volume = directories(t)('volume', { log: 'x'.repeat(4 << 20) });
-  const readRest = async (archive: AsyncGenerator<Buffer, string>): Promise<string> => {
-    for (let next = await archive.next(); ; next = await archive.next()) if (next.done) return next.value;
-  };
-  t.equal(await readRest(packTree(volume, signal)), '');
-  const archive = packTree(volume, signal);
-  await archive.next();
-  appendFileSync(join(volume, 'log'), 'more');
-  t.equal(await readRest(archive), 'tar: ./log: file changed as we read it');
-});
+void t.test(
+  'packTree returns a warning, and does not fail, if a file changes while it is packed',
+  { skip },
+  async (t) => {
+    const volume = directories(t)('volume', { log: 'x'.repeat(4 << 20) });
+    const readRest = async (archive: AsyncGenerator<Buffer, string>): Promise<string> => {
+      for (let next = await archive.next(); ; next = await archive.next()) if (next.done) return next.value;
+    };
+    t.equal(await readRest(packTree(volume, signal)), '');
+    const archive = packTree(volume, signal);
+    await archive.next();
+    appendFileSync(join(volume, 'log'), 'more');
+    t.equal(await readRest(archive), 'tar: ./log: file changed as we read it');
+  },
+);
 
-void t.test('an abort ends tar', { skip }, async (t) => {
+void t.test('unpackTree kills tar when its signal is aborted', { skip }, async (t) => {
   const make = directories(t);
   t.throws(() => unpackTree(make('copy'), AbortSignal.abort()), { name: 'AbortError' });
   const stop = new AbortController();

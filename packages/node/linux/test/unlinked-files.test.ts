@@ -1,3 +1,4 @@
+/** Tests `findUnlinkedFiles`, which finds deleted files that processes still hold open or mapped. */
 import { readFileSync, readdirSync, readlinkSync, statSync } from 'node:fs';
 import t from 'tap';
 import { isRootOfMachine, mountNamespacePeers, findUnlinkedFiles } from '@flotilla/linux';
@@ -12,7 +13,7 @@ ctypes.CDLL(None).pthread_exit(None)`;
 
 function isOpenHere(path: string): boolean {
   const links = readdirSync('/proc/self/fd').map((fd) => `/proc/self/fd/${fd}`);
-  // The descriptor of the listing itself is closed by now.
+  // `readlinkSync` can fail, because the list includes the descriptor that `readdirSync` used and has closed since.
   return links.some((link) => {
     try {
       return readlinkSync(link) === path;
@@ -24,38 +25,49 @@ function isOpenHere(path: string): boolean {
 
 const skip = process.platform !== 'linux' && 'needs Linux';
 
-t.test('a process whose main thread has exited is found, and so are its unlinked files', { skip }, async (t) => {
-  const env = { ...process.env, PROGRAM: outliveMainThread };
-  const { pid } = await startScript(t, 'exec python3 -c "$PROGRAM"', { env });
-  await until(() => readFileSync(`/proc/${pid}/stat`, 'utf8').includes(') Z '));
-  t.ok(mountNamespacePeers()(process.pid).includes(pid));
-  t.ok((await findUnlinkedFiles([pid])).some(({ bytes }) => bytes === 65_536));
-});
+t.test(
+  'mountNamespacePeers and findUnlinkedFiles still see a process whose main thread has exited',
+  { skip },
+  async (t) => {
+    const env = { ...process.env, PROGRAM: outliveMainThread };
+    const { pid } = await startScript(t, 'exec python3 -c "$PROGRAM"', { env });
+    await until(() => readFileSync(`/proc/${pid}/stat`, 'utf8').includes(') Z '));
+    t.ok(mountNamespacePeers()(process.pid).includes(pid));
+    t.ok((await findUnlinkedFiles([pid])).some(({ bytes }) => bytes === 65_536));
+  },
+);
 
-t.test('each deleted file that processes hold open is listed once, with its size and origin', { skip }, async (t) => {
-  const name = `/dev/shm/flotilla-test-${process.pid}`;
-  const script = `head -c 8192 /dev/zero > ${name}; exec 3< ${name} 4< ${name} 5< kept 6< gone; rm -r ${name} gone`;
-  const cwd = createDirectory(t, { kept: 'has a name', 'gone/': '' });
-  const { pid } = await startScript(t, `${script}; ${idleScript}`, { cwd });
-  const { dev, ino } = statSync(`/proc/${pid}/fd/3`);
-  const files = await findUnlinkedFiles([pid, 4_194_303]);
-  t.strictSame(
-    files.map((file) => ({ ...file, mount: file.mount?.type })),
-    [
-      {
-        id: `${dev}:${ino}`,
-        bytes: 8192,
-        isInMemory: true,
-        isSegment: false,
-        path: `${name} (deleted)`,
-        mount: 'tmpfs',
-      },
-    ],
-  );
-  t.notOk(isOpenHere(`${name} (deleted)`), 'the search leaves the file closed');
-});
+t.test(
+  'findUnlinkedFiles lists each deleted open file once, with its size, former path and mount',
+  { skip },
+  async (t) => {
+    const name = `/dev/shm/flotilla-test-${process.pid}`;
+    const script = `head -c 8192 /dev/zero > ${name}; exec 3< ${name} 4< ${name} 5< kept 6< gone; rm -r ${name} gone`;
+    const cwd = createDirectory(t, { kept: 'has a name', 'gone/': '' });
+    const { pid } = await startScript(t, `${script}; ${idleScript}`, { cwd });
+    const { dev, ino } = statSync(`/proc/${pid}/fd/3`);
+    const files = await findUnlinkedFiles([pid, 4_194_303]);
+    t.strictSame(
+      files.map((file) => ({ ...file, mount: file.mount?.type })),
+      [
+        {
+          id: `${dev}:${ino}`,
+          bytes: 8192,
+          isInMemory: true,
+          isSegment: false,
+          path: `${name} (deleted)`,
+          mount: 'tmpfs',
+        },
+      ],
+    );
+    t.notOk(isOpenHere(`${name} (deleted)`), 'the search leaves the file closed');
+  },
+);
 
-/** `unshare(CLONE_FILES)` gives a thread a descriptor table of its own. */
+/**
+ * A Python program that hides two memfds: one is only mapped, and the other is open in a thread that has its own
+ * descriptor table through `unshare(CLONE_FILES)`.
+ */
 const hideFiles = `import ctypes, os, sys, threading
 libc = ctypes.CDLL(None)
 def create(name):
@@ -72,17 +84,24 @@ def hide():
     sys.stdin.read()
 threading.Thread(target=hide).start()`;
 
-t.test("files are found in a thread's own descriptor table, and by root also in mappings", { skip }, async (t) => {
-  const { pid } = await startScript(t, 'exec python3 -c "$PROGRAM"', { env: { ...process.env, PROGRAM: hideFiles } });
-  const files = await findUnlinkedFiles([pid]);
-  const names = [...(isRootOfMachine() ? ['mapped'] : []), 'in a thread'];
-  t.strictSame(
-    files.map(({ path, bytes, isInMemory, mount }) => ({ path, bytes, isInMemory, mount })),
-    names.map((name) => ({ path: `/memfd:${name} (deleted)`, bytes: 4096, isInMemory: true, mount: undefined })),
-  );
-});
+t.test(
+  "findUnlinkedFiles finds files in a thread's own descriptor table, and as root also files that are only mapped",
+  { skip },
+  async (t) => {
+    const { pid } = await startScript(t, 'exec python3 -c "$PROGRAM"', { env: { ...process.env, PROGRAM: hideFiles } });
+    const files = await findUnlinkedFiles([pid]);
+    const names = [...(isRootOfMachine() ? ['mapped'] : []), 'in a thread'];
+    t.strictSame(
+      files.map(({ path, bytes, isInMemory, mount }) => ({ path, bytes, isInMemory, mount })),
+      names.map((name) => ({ path: `/memfd:${name} (deleted)`, bytes: 4096, isInMemory: true, mount: undefined })),
+    );
+  },
+);
 
-/** A file on a tmpfs that was unmounted has the path of a segment, and no mount either. */
+/**
+ * A Python program that holds a real System V segment and an imitation. The imitation is a file on an unmounted tmpfs,
+ * so it has the same path as a segment and likewise no mount.
+ */
 const imitateSegment = `import ctypes, os, sys
 libc = ctypes.CDLL(None)
 segment = libc.shmget(0, ctypes.c_size_t(4096), 0o600)
@@ -96,7 +115,7 @@ print(flush=True)
 sys.stdin.read()`;
 
 t.test(
-  'a file with the name of a System V segment is not taken for one',
+  'findUnlinkedFiles does not mistake a file that is named like a System V segment for a segment',
   { skip: skip || (!isRootOfMachine() && 'needs root') },
   async (t) => {
     const env = { ...process.env, PROGRAM: imitateSegment };

@@ -1,22 +1,35 @@
 /**
- * Undoes the exchange of a volume's owners in the extended attributes of its archive. `tar` maps the owners of files itself, but copies
- * the ids in ACLs and file capabilities as they are on the disk.
+ * Restores the original uids and gids in the extended attributes of a volume's tar archive, for a volume whose owners
+ * were swapped (see `kept-ids.ts`). `tar` maps file owners itself, but copies the IDs in ACLs and file capabilities
+ * unchanged from the disk.
  */
 import type { ExchangedIds } from './kept-ids.ts';
 
 const blockBytes = 512;
 const padded = (bytes: number): number => Math.ceil(bytes / blockBytes) * blockBytes;
-/** An ACL is a version, and then a tag, permissions and an id for each entry. */
+/**
+ * The binary layout of a POSIX ACL attribute: a version field, followed by entries that each have a tag, permissions
+ * and an ID.
+ */
 const acl = { versionBytes: 4, entryBytes: 8, idOffset: 4, userTag: 2, groupTag: 8 };
-/** Only the third version of file capabilities names the root for whose namespace they count. */
+/**
+ * The layout of version 3 file capabilities. Only this version contains an ID: the root uid of the user namespace in
+ * which the capabilities apply.
+ */
 const namespacedCapabilities = { bytes: 24, rootOffset: 20 };
 
-/** Yields an archive in the POSIX format with those ids changed. Every length stays the same. */
+/**
+ * Yields a POSIX (pax) tar archive with the IDs in ACLs and file capabilities swapped back. No length in the archive
+ * changes.
+ */
 export async function* restoreAttributeIds(archive: AsyncIterable<Buffer>, ids: ExchangedIds): AsyncGenerator<Buffer> {
-  /** The part that comes next. A file's data is passed on as it arrives; the other parts are collected first. */
+  /**
+   * The part of the archive that is being read, and its remaining bytes. File data is passed on as it arrives; headers
+   * and pax records are buffered until complete.
+   */
   let part: { readonly type: 'header' | 'records' | 'data'; bytes: number } = { type: 'header', bytes: blockBytes };
   let collected: Buffer[] = [];
-  /** The next file's size, if it is too large for its header. */
+  /** The size of the next file, from its pax record, if it is too large for the regular tar header. */
   let largeSize: number | undefined;
   for await (const chunk of archive) {
     const output: Buffer[] = [];
@@ -44,7 +57,10 @@ export async function* restoreAttributeIds(archive: AsyncIterable<Buffer>, ids: 
   if (collected.length > 0) yield Buffer.concat(collected);
 }
 
-/** Changes the records of an extended header in place, each `LENGTH KEY=VALUE\n`. Returns the value of `size`, if there is one. */
+/**
+ * Swaps the IDs in the records of a pax extended header, in place. Each record is `LENGTH KEY=VALUE\n`. Returns the
+ * value of the `size` record, if there is one.
+ */
 function restoreInRecords(records: Buffer, { user, group }: ExchangedIds): number | undefined {
   let size: number | undefined;
   for (let start = 0; ;) {

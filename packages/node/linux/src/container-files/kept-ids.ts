@@ -1,14 +1,15 @@
 /**
- * Podman's `keep-id` for an ordinary user's cluster (docs/decisions/the-users-own-files.md).
+ * Implements Podman's `keep-id` for a rootless cluster (see docs/decisions/the-users-own-files.md).
  *
- * The cluster's user namespace maps root to the user. A container with _kept ids_ has a nested namespace in which root and the user's
- * own id have changed places. For the user 1000:
+ * The cluster's user namespace maps root to the user. A container with _kept ids_ runs in a nested user namespace in
+ * which root and the user's own ID are swapped. For the user 1000:
  *
  *     in the container   in the cluster   on the machine
  *     1000               0                1000
  *     0                  1000             a subordinate id
  *
- * The owners in its volumes must be exchanged likewise, or they would look different to it. A record beside a volume says that they are.
+ * The file owners in such a container's volumes must be swapped ("exchanged") in the same way, or the container would
+ * see different owners. A record file next to the volume's directory marks a volume whose owners have been exchanged.
  */
 import { existsSync, mkdirSync, readFileSync, readlinkSync, realpathSync, rmSync } from 'node:fs';
 import { basename, dirname, join, relative } from 'node:path';
@@ -26,11 +27,14 @@ interface IdRange {
 }
 
 export interface KeptId {
-  /** The user's id on the machine and in the container. */
+  /** The user's uid or gid on the machine, which is also the user's ID in the container. */
   readonly own: number;
-  /** The cluster's id that the container's root gets. It is `own`, unless the cluster has no id that large. */
+  /**
+   * The ID in the cluster's user namespace to which the container's root is mapped. It equals `own`, unless `own` is
+   * beyond the cluster's ID range.
+   */
   readonly partner: number;
-  /** The number of ids that the cluster has. */
+  /** The number of IDs that are mapped in the cluster's user namespace. */
   readonly count: number;
 }
 
@@ -39,7 +43,10 @@ export interface KeptIds {
   readonly group: KeptId;
 }
 
-/** The usual size of a subordinate range. The exchange needs a spare id near its end. */
+/**
+ * The number of mapped IDs that keep-id requires, which is the usual size of a subordinate range. Swapping owners needs
+ * a spare ID near the end of that range.
+ */
 const minimumIds = 65_536;
 
 /** The numbers of the system calls getxattr and setxattr, on the two architectures that the sandbox supports. */
@@ -53,7 +60,10 @@ function parseIdMap(map: string): readonly IdRange[] {
   }));
 }
 
-/** Undefined unless the maps are those of an ordinary user with a full subordinate range. */
+/**
+ * Computes the IDs to swap for keep-id from the cluster's uid_map and gid_map. Returns undefined unless the maps belong
+ * to a non-root user with a full subordinate range.
+ */
 export function findKeptIds(maps: { readonly uidMap: string; readonly gidMap: string }): KeptIds | undefined {
   const [user, group] = [maps.uidMap, maps.gidMap].map((map): KeptId | undefined => {
     const ranges = parseIdMap(map);
@@ -64,7 +74,7 @@ export function findKeptIds(maps: { readonly uidMap: string; readonly gidMap: st
   return user && group && { user, group };
 }
 
-/** The map of the nested namespace. */
+/** Returns the uid_map or gid_map of the nested user namespace, in which root and the user's ID are swapped. */
 export function keptIdMap({ own, partner, count }: KeptId): readonly IdRange[] {
   return [
     { inside: 0, outside: partner, count: 1 },
@@ -87,7 +97,10 @@ interface ExchangeRecord extends ExchangedIds {
   readonly isComplete: boolean;
 }
 
-/** Undefined if no owner in the directory was exchanged. */
+/**
+ * Reads the record of which owners were swapped in a volume directory. Returns undefined if there is no record, which
+ * means that none were swapped.
+ */
 export function readExchangeRecord(directory: string): ExchangeRecord | undefined {
   const text = existsSync(recordOf(directory)) ? readFileSync(recordOf(directory), 'utf8') : '';
   const [, uid, partnerUid, gid, partnerGid, steps] = /^(\d+) (\d+) (\d+) (\d+)\n([^]*)/.exec(text) ?? [];
@@ -100,9 +113,11 @@ export function readExchangeRecord(directory: string): ExchangeRecord | undefine
 }
 
 /**
- * Exchanges the owners in a directory, unless that was done. An exchange that was interrupted, even by a power loss, continues.
- * It includes the entries of ACLs, and keeps setuid bits and file capabilities.
- * @throws OperatingError `OWNERS_REFUSED` if a file could not be changed, and all are as they were; otherwise `OWNERS_FAILED`
+ * Swaps root and the user's ID as owners of all files in a directory, unless that has been done already. An interrupted
+ * swap is resumed, even after a power loss. ACL entries are swapped too, and setuid bits and file capabilities are
+ * preserved.
+ * @throws OperatingError `OWNERS_REFUSED` if a file could not be changed and all files are left as they were;
+ *   `OWNERS_FAILED` for any other failure
  */
 export async function exchangeOwners(directory: string, ids: ExchangedIds, signal?: AbortSignal): Promise<void> {
   if (readExchangeRecord(directory)?.isComplete === true) return;
@@ -112,7 +127,9 @@ export async function exchangeOwners(directory: string, ids: ExchangedIds, signa
   if (refusal !== '') throw new OperatingError('OWNERS_REFUSED', refusal.trim());
 }
 
-/** Records that a directory which does not exist yet will have exchanged owners. Only one process may use the directory. */
+/**
+ * Marks a directory that does not exist yet as already having swapped owners. Only one process may use the directory.
+ */
 export function recordNewDirectory(directory: string, ids: ExchangedIds): void {
   if (readExchangeRecord(directory)) return;
   mkdirSync(dirname(recordOf(directory)), { recursive: true });
@@ -123,18 +140,21 @@ function formatIds({ user, group }: ExchangedIds): string {
   return [user.own, user.partner, group.own, group.partner].join(' ');
 }
 
-/** Removes the record of a directory that is gone for good. */
+/** Removes the record of swapped owners for a directory that has been deleted permanently. */
 export function forgetExchange(directory: string): void {
   rmSync(recordOf(directory), { force: true });
 }
 
-/** Removes a volume's directory with its record. Rejects with Node's own errors. */
+/** Removes a volume's directory and its record of swapped owners. File system errors are passed on unchanged. */
 export async function removeVolumeTree(directory: string): Promise<void> {
   await removeTree(directory);
   forgetExchange(directory);
 }
 
-/** The uid that this process sees for files and processes of a uid of the cluster. */
+/**
+ * Translates a uid of the cluster's user namespace to the uid that this process sees. Returns undefined if the uid is
+ * not mapped.
+ */
 export function toVisibleUid({ pid }: ProcessIdentity, uid: number): number | undefined {
   if (process.getuid?.() === 0) return uid;
   const map = parseIdMap(readFileSync(`/proc/${pid}/uid_map`, 'utf8'));
@@ -143,8 +163,8 @@ export function toVisibleUid({ pid }: ProcessIdentity, uid: number): number | un
 }
 
 /**
- * True if a container without kept ids has mounted the directory or a part of it.
- * @param uid counts only the processes with this uid. Default: all count
+ * Returns true if a container that does not use keep-id has mounted the directory or a part of it.
+ * @param uid if set, only processes with this uid are considered
  */
 export function isMountedWithoutKeptIds(directory: string, cluster: ProcessIdentity, uid?: number): boolean {
   const path = realpathSync(directory);

@@ -1,4 +1,7 @@
-/** Runs the actions of `owners.pl`. */
+/**
+ * Runs `owners.pl`, the Perl script that counts, removes or changes the owners of files that belong to a user's
+ * subordinate IDs.
+ */
 import { constants } from 'node:fs';
 import { OperatingError } from '@flotilla/base';
 import { readScript, runProgram } from '@flotilla/base/child-process';
@@ -8,8 +11,8 @@ import { newUserNamespaceArgs } from '../user-namespace.ts';
 const script = readScript(new URL('./owners.pl', import.meta.url));
 
 /**
- * Runs an action as root in a user namespace with the cluster's mapping, and returns its output.
- * @throws OperatingError `OWNERS_FAILED`
+ * Runs an action of `owners.pl` as root in a user namespace with the cluster's ID mapping, and returns its output.
+ * @throws OperatingError `OWNERS_FAILED` if the script fails or is killed
  */
 export async function runOwnersAction(action: string, args: readonly string[], signal?: AbortSignal): Promise<string> {
   const perl = ['perl', '-e', script, '--', String(constants.O_NOFOLLOW), action, ...args];

@@ -1,27 +1,31 @@
 /**
- * Removes or takes over the files that a user's containers have left under subordinate ids. No other file is removed, no symlink is
- * followed, and no other mount is entered.
+ * Counts, removes or chowns the files that a user's containers have created under subordinate IDs. No other file is
+ * removed, no symlink is followed, and no other mount is entered.
  */
 import { runOwnersAction } from './owners.ts';
 
 export interface SubordinateFiles {
-  /** An absolute path without symlinks. */
+  /** The directory to search: an absolute path without symlinks. */
   readonly path: string;
-  /** Selects only the files of this uid, as the cluster's containers see it. Default: those of all subordinate ids. */
+  /**
+   * Selects only the files owned by this uid, as the cluster's containers see it. Default: the files of all subordinate
+   * IDs.
+   */
   readonly uid?: number | undefined;
-  /** Directories that are left alone, with all that is in them. */
+  /** Directories that are skipped, with all their content. */
   readonly skipped: readonly string[];
 }
 
 interface FileCounts {
-  /** The files and directories that were found, removed or given to the user. */
+  /** The number of files and directories that were found, removed or chowned to the user. */
   readonly matching: number;
   readonly others: number;
 }
 
 /**
- * `remove` keeps a directory that has other files, and gives it to the user. Both changes can be interrupted and repeated.
- * @throws OperatingError `OWNERS_FAILED`
+ * Counts, removes or chowns the selected files. `remove` keeps a directory that still contains other files, and chowns
+ * it to the user. `remove` and `chown` can safely be interrupted and repeated.
+ * @throws OperatingError `OWNERS_FAILED` if the operation fails
  */
 export async function visitSubordinateFiles(
   action: 'count' | 'remove' | 'chown',

@@ -1,10 +1,11 @@
 /**
- * Tar streams of files that containers wrote. The system's `tar` runs as root in a user namespace with the cluster's
- * mapping, so it reads the files of subordinate ids, and an archive has the owners that containers see.
+ * Packs and unpacks tar archives of files that containers wrote. The system's `tar` runs as root in a user namespace
+ * with the cluster's ID mapping, so it can read the files of subordinate IDs, and an archive has the owners that
+ * containers see.
  *
- * GNU tar opens each file relative to its parent's descriptor and without following links, so a pod that swaps a directory for a
- * symlink can't lead it out of the tree. When it unpacks into an empty directory, it creates the symlinks that point outside last,
- * so no member of an archive is written through one.
+ * GNU tar opens each file relative to its parent's descriptor and without following symlinks, so a pod that swaps a
+ * directory for a symlink cannot make it read outside the tree. When it unpacks into an empty directory, it creates
+ * symlinks that point outside the tree last, so no archive member is written through such a symlink.
  */
 import { createHash } from 'node:crypto';
 import { once } from 'node:events';
@@ -17,26 +18,31 @@ import { restoreAttributeIds } from './archive-attributes.ts';
 import { type ExchangedIds, exchangeOwners, readExchangeRecord } from './kept-ids.ts';
 
 const isLinux = process.platform === 'linux';
-/** The end of a program's messages that is kept. */
+/** How many bytes are kept from the end of a program's stderr. */
 const messageMaxBytes = 4_000;
 
 /**
- * The extended attributes that belong to the files. The others, such as SELinux labels, belong to a machine, and no archive may set them.
- * A file capability grants no more than a setuid bit. ACLs are kept as attributes, because `--acls` would store the names of host users.
+ * The extended attributes that are archived and restored. Other attributes, such as SELinux labels, are specific to a
+ * machine, and no archive may set them. File capabilities are safe to include, because they grant no more than a setuid
+ * bit. ACLs are stored as attributes, because `--acls` would store the names of host users.
  */
 const keptAttributes = ['user.*', 'system.posix_acl_*', 'security.capability', 'trusted.overlay.*'];
 const attributeFlags = `--xattrs ${keptAttributes.map((pattern) => `--xattrs-include='${pattern}'`).join(' ')}`;
 const walkFlags = '--sort=name --warning=no-file-ignored';
-/** No header may differ from one run to the next. Later versions of the sparse format put the process ID into each sparse file's. */
+/**
+ * The `tar` flags that make a pax archive reproducible from one run to the next. Sparse format 0.0 is used because
+ * later versions put the process ID into the header of each sparse file.
+ */
 const paxFlags =
   '--format=posix --pax-option=exthdr.name=%d/PaxHeaders/%f,delete=atime,delete=ctime --sparse --sparse-version=0.0';
 
 /**
- * Yields a directory as an uncompressed archive. On Linux, it has extended attributes, ACLs and the holes of sparse files, and a tree
- * that has not changed gives the same bytes again.
- * @param subdirectory the name of a directory in `directory`, which then is the archive's root. A link to elsewhere is refused.
- * @returns what `tar` says about files that changed while they were read; empty if none did
- * @throws OperatingError `ARCHIVE_FAILED`
+ * Yields a directory as an uncompressed tar archive. On Linux, the archive includes extended attributes, ACLs and the
+ * holes of sparse files, and an unchanged tree always produces the same bytes.
+ * @param subdirectory the name of a directory in `directory` to use as the archive's root. A symlink to another
+ *   location is rejected.
+ * @returns the warnings of `tar` about files that changed while they were read; empty if none did
+ * @throws OperatingError `ARCHIVE_FAILED` if the directory cannot be archived
  */
 export function packTree(
   directory: string,
@@ -47,9 +53,10 @@ export function packTree(
 }
 
 /**
- * A SHA-256 checksum of a tree's names, contents, owners, modes, links and modification times, which is the same for a copy on another
- * file system. That of `packTree`'s archive is not: each file system has its own size of holes, and its own order of attributes.
- * @throws OperatingError `ARCHIVE_FAILED`
+ * Returns a SHA-256 checksum of a tree's names, contents, owners, modes, links and modification times. A copy on
+ * another file system has the same checksum. A hash of `packTree`'s archive would differ, because file systems differ
+ * in the size of holes and the order of attributes.
+ * @throws OperatingError `ARCHIVE_FAILED` if the tree cannot be read
  */
 export async function checksumTree(directory: string, signal: AbortSignal): Promise<string> {
   const hash = createHash('sha256');
@@ -63,7 +70,8 @@ async function* pack(
   signal: AbortSignal,
   subdirectory?: string,
 ): AsyncGenerator<Buffer, string> {
-  // The check comes after the `cd`, so that a pod can't swap the directory for a link in between.
+  // The script checks the subdirectory's parent after the `cd`, so that a pod cannot swap the subdirectory for a
+  // symlink between the check and its use.
   const enter = `cd -P "./$1" 2>/dev/null && [ .. -ef "$0" ] || { echo "there is no directory $1 at its top" >&2; exit 2; };`;
   const owners = await prepareOwnerMaps(directory, signal);
   const script = `${subdirectory === undefined ? '' : enter} exec tar --numeric-owner ${flags} ${owners.flags} -cf - . ${owners.input}`;
@@ -73,11 +81,12 @@ async function* pack(
     const archive = tar.stdout as AsyncIterable<Buffer>;
     yield* owners.ids && flags.includes(attributeFlags) ? restoreAttributeIds(archive, owners.ids) : archive;
     const { code, messages } = await tar.ended;
-    // The archive would have a mix of the old owners, the new ones and the spare id.
+    // If a swap of the volume's owners began while `tar` was reading, the archive has a mix of old owners, new owners
+    // and the temporary spare ID.
     if (!owners.ids && readExchangeRecord(directory))
       throw failure("the volume's owners were converted for a new container while it was read: try again");
     if (code === 0) return '';
-    // GNU tar exits with 1 for a file that changed.
+    // GNU tar exits with 1 if a file changed while it was read, which is only a warning.
     if (code === 1 && isLinux) return messages;
     throw failure(messages);
   } finally {
@@ -86,15 +95,17 @@ async function* pack(
 }
 
 interface OwnerMaps {
-  /** Absent if the volume's owners are not exchanged. */
+  /** The IDs that are swapped in the volume. Absent if its owners are not swapped. */
   readonly ids?: ExchangedIds;
   readonly flags: string;
   readonly input: string;
 }
 
 /**
- * Undoes the exchange of a volume's owners in its archive. `input` gives `tar` the two maps. A user's id that is too large for the cluster
- * could not be unpacked, so the archive has its partner, which the next exchange turns into the user's id again.
+ * Returns the `tar` flags that restore the original owners in the archive of a volume whose owners were swapped for
+ * keep-id. `input` is the shell redirection that passes the uid and gid maps to `tar`. A user ID beyond the cluster's
+ * range could not be unpacked, so the archive stores its `partner` ID instead, which the next swap turns into the
+ * user's ID again.
  */
 async function prepareOwnerMaps(directory: string, signal: AbortSignal): Promise<OwnerMaps> {
   const record = readExchangeRecord(directory);
@@ -114,11 +125,15 @@ async function prepareOwnerMaps(directory: string, signal: AbortSignal): Promise
 }
 
 export interface Unpacking {
-  /** Resolves when `tar` has taken the bytes. @throws OperatingError `ARCHIVE_FAILED` */
+  /**
+   * Writes bytes of the archive to `tar`, and resolves when they have been accepted.
+   * @throws OperatingError `ARCHIVE_FAILED` if `tar` has failed
+   */
   write(bytes: Uint8Array): Promise<void>;
   /**
-   * @returns what `tar` says about the extended attributes and ACLs that it could not set; empty if it has set all
-   * @throws OperatingError `ARCHIVE_FAILED`, also for an archive that ends between two files
+   * Ends the input and waits for `tar` to exit.
+   * @returns the warnings of `tar` about extended attributes and ACLs that it could not set; empty if it set all
+   * @throws OperatingError `ARCHIVE_FAILED` if `tar` fails or the archive is truncated, even between two files
    */
   finish(): Promise<string>;
   /** Resolves when `tar` has exited, for whatever reason. */
@@ -127,7 +142,8 @@ export interface Unpacking {
 
 /** Unpacks an uncompressed archive. @param directory must be empty, and nothing else may write to it */
 export function unpackTree(directory: string, signal: AbortSignal): Unpacking {
-  // GNU tar accepts an archive that was cut between two files, but with `--block-number` it says how the archive ended.
+  // GNU tar accepts an archive that was truncated between two files. With `--block-number` it prints how the archive
+  // ended, which `finish` checks.
   const flags = isLinux ? `--block-number ${attributeFlags} --warning=none --warning=xattr-write` : '';
   const tar = startIn(directory, `exec tar --numeric-owner ${flags} -xpf -`, signal);
   const ending = readTail(tar.stdout);
@@ -139,7 +155,8 @@ export function unpackTree(directory: string, signal: AbortSignal): Unpacking {
   return {
     async write(bytes) {
       const error = await new Promise((resolve) => tar.stdin.write(bytes, resolve));
-      // `tar` has exited. That is no failure if only the padding after the archive's end was left.
+      // A write fails if `tar` has already exited. That is not an error if `tar` succeeded and only the padding after
+      // the end of the archive was left.
       if (error) await checkExit();
     },
     async finish() {
@@ -153,18 +170,24 @@ export function unpackTree(directory: string, signal: AbortSignal): Unpacking {
   };
 }
 
-/** Writes a tree's files to the disk. @throws OperatingError `ARCHIVE_FAILED` */
+/**
+ * Flushes a tree's files to disk.
+ * @throws OperatingError `ARCHIVE_FAILED` if `sync` fails
+ */
 export async function syncTree(directory: string, signal: AbortSignal): Promise<void> {
   const { code, messages } = await runIn(directory, isLinux ? 'exec sync -f .' : 'exec sync', signal);
   if (code !== 0) throw failure(`the files were not written to the disk: ${messages}`);
 }
 
-/** The disk usage of a tree, including the directories that containers have closed to this user. @throws OperatingError `ARCHIVE_FAILED` */
+/**
+ * Returns the disk usage of a tree, including directories that containers have made unreadable for this user.
+ * @throws OperatingError `ARCHIVE_FAILED` if the tree cannot be measured
+ */
 export async function measureTree(
   directory: string,
   signal: AbortSignal,
 ): Promise<{ readonly bytes: number; readonly hasFiles: boolean }> {
-  // `du` fails if a file vanishes, but still prints the total.
+  // The exit code is ignored, because `du` fails if a file vanishes but still prints the total.
   const script = 'first=$(find . ! -name . -prune -print -quit) || exit; echo "${#first}"; exec du -sk .';
   const { output, messages } = await runIn(directory, script, signal);
   const [, firstLength, kibibytes] = /^(\d+)\n\s*(\d+)/.exec(output) ?? [];
@@ -174,7 +197,10 @@ export async function measureTree(
 
 const blockBytes = 512;
 
-/** Whether an archive from `packTree` has only its root directory. @param start its first bytes: more than that directory's headers */
+/**
+ * Returns true if an archive from `packTree` contains only its root directory.
+ * @param start the first bytes of the archive, which must extend past the root directory's headers
+ */
 export function isEmptyArchive(start: Buffer): boolean {
   const hasPaxHeader = start.toString('latin1', 156, 157) === 'x';
   const paxBlocks = hasPaxHeader ? 1 + Math.ceil(parseInt(start.toString('latin1', 124, 136), 8) / blockBytes) : 0;
@@ -187,7 +213,7 @@ function failure(messages: string): OperatingError {
 }
 
 interface Exit {
-  /** Null after a signal. */
+  /** The exit code, or null if a signal killed the program. */
   readonly code: number | null;
   readonly messages: string;
 }
@@ -201,12 +227,12 @@ interface Started {
 
 function startIn(directory: string, script: string, signal: AbortSignal, argument = ''): Started {
   signal.throwIfAborted();
-  // `tar -C` would interpret backslashes in the path.
+  // Use `cd`, because `tar -C` would interpret backslashes in the path.
   const shellArgs = ['-c', `cd "$0" || exit 2; ${script}`, directory, argument];
   const program = hasSubordinateIds() ? 'unshare' : 'sh';
   const argv = hasSubordinateIds() ? [...newUserNamespaceArgs(), 'sh', ...shellArgs] : shellArgs;
   const child = spawn(program, argv, { env: toolEnvironment(), stdio: ['pipe', 'pipe', 'pipe'] });
-  // Each write gets the error too.
+  // An error on stdin needs no reporting here, because each write's callback receives it too.
   child.stdin.on('error', () => child.stdin.destroy());
   const kill = (): void => void child.kill('SIGKILL');
   signal.addEventListener('abort', kill);

@@ -1,12 +1,16 @@
 /**
- * Bits in the mark of a connection, with which the rules of the kubelet and of the proxy let a machine's firewall decide about published
- * ports. docs/decisions/the-firewall-decides.md describes the way of a packet. The proxy uses the lower 16 bits for itself.
+ * Defines the conntrack mark bits with which the nftables rules of the kubelet and the Service proxy let the machine's
+ * firewall decide on connections to published ports. docs/decisions/the-firewall-decides.md describes the path of a
+ * packet. The proxy uses the lower 16 bits of the mark for its own purposes.
  */
 export const firewallMarks = {
-  /** The kubelet's rules have found that the connection comes from outside, and that the firewall has not seen it yet. */
+  /** Set by the kubelet's rules on a connection that comes from outside and that the firewall has not checked yet. */
   unchecked: 0x1000_0000,
-  /** The proxy serves the destination, but has left it as it is, so that the firewall sees what the client has asked for. */
+  /**
+   * Set when the proxy serves the destination but has postponed DNAT, so that the firewall sees the original
+   * destination.
+   */
   held: 0x2000_0000,
-  /** The firewall has accepted the connection, and the proxy has then translated its destination. */
+  /** Set when the firewall has accepted the connection and the proxy has then applied DNAT. */
   admitted: 0x4000_0000,
 } as const;

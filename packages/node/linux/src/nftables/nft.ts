@@ -1,18 +1,27 @@
-/** Runs `nft`, and remembers which transactions came from this process. */
+/**
+ * Runs `nft`, and tracks which nftables transactions came from this process, so that they are not mistaken for another
+ * program's changes.
+ */
 import { OperatingError, errorMessageOf, systemClock } from '@flotilla/base';
 import { runProgram } from '@flotilla/base/child-process';
 import { toolEnvironment } from '../tools.ts';
 
-/** The pid of each recent `nft` of this process → the monotonic time at which it ended, or `Infinity` while it runs. */
+/**
+ * Maps the PID of each `nft` that this process started recently to the monotonic time at which it exited, or to
+ * `Infinity` while it runs.
+ */
 const ownRuns = new Map<number, number>();
-/** Notifications are read well within this time. After it, the pid may belong to another program. */
+/**
+ * How long the PID of an exited `nft` is remembered. Its netlink notifications are read well within this time, and
+ * later the PID may be reused by another program.
+ */
 const rememberedMs = 10_000;
 const timeoutMs = 240_000;
 
 /**
- * Runs the commands as one transaction.
+ * Runs an nftables script as one transaction.
  * @returns the output of `nft`
- * @throws OperatingError `NFT_FAILED` with the first line of the error
+ * @throws OperatingError `NFT_FAILED` if `nft` fails; the message is the first line of its error output
  */
 export async function runNft(script: string, flags: readonly string[] = []): Promise<string> {
   forgetOldRuns();
@@ -28,7 +37,10 @@ export async function runNft(script: string, flags: readonly string[] = []): Pro
   throw new OperatingError('NFT_FAILED', reason || `nft ended with code ${code}`);
 }
 
-/** Whether `runNft` sent a transaction. The kernel gives a program's first netlink socket the program's pid as its port. */
+/**
+ * Returns true if the netlink port belongs to an `nft` that `runNft` started. The kernel uses a program's PID as the
+ * port of its first netlink socket.
+ */
 export function isOwnSender(netlinkPort: number): boolean {
   forgetOldRuns();
   return ownRuns.has(netlinkPort);
@@ -39,12 +51,15 @@ function forgetOldRuns(): void {
   for (const [pid, endedMs] of ownRuns) if (endedMs < oldestMs) ownRuns.delete(pid);
 }
 
-/** The commands that delete a table, such as `ip services`. They first add it, because deleting a missing table fails. */
+/**
+ * Returns the nft commands that delete a table, such as `ip services`. The commands add the table first, because
+ * deleting a missing table fails.
+ */
 export function tableRemoval(table: string): string {
   return `add table ${table}\ndelete table ${table}`;
 }
 
-/** The commands that replace a table by one with this content. */
+/** Returns the nft commands that replace a table with one that has the given content. */
 export function tableReplacement(table: string, content: string): string {
   return `${tableRemoval(table)}\ntable ${table} {\n${content}\n}`;
 }

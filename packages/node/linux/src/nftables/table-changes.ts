@@ -1,4 +1,7 @@
-/** Follows the changes that other programs make to nftables in this process's network namespace. It costs nothing while there are none. */
+/**
+ * Watches for changes that other programs make to nftables in this process's network namespace. The watch uses kernel
+ * notifications, so it uses no CPU while nothing changes.
+ */
 import { once } from 'node:events';
 import { createInterface } from 'node:readline';
 import { OperatingError, readTail } from '@flotilla/base';
@@ -7,13 +10,17 @@ import { toolEnvironment } from '../tools.ts';
 import { isOwnSender } from './nft.ts';
 
 export interface TableChangeListener {
-  /** Called once. Every later change is reported. */
+  /** Called once, when the watch has started. Every change after that is reported. */
   ready(): void;
-  /** @param table family and name, such as `ip filter`; undefined if notifications were lost, so that any table may have changed */
+  /**
+   * Called when another program has changed a table.
+   * @param table family and name, such as `ip filter`; undefined if notifications were lost, in which case any table
+   *   may have changed
+   */
   changed(table: string | undefined): void;
 }
 
-/** The kernel's NFPROTO numbers. */
+/** Maps the kernel's NFPROTO numbers to the family names that `nft` uses. */
 const families: Readonly<Record<string, string>> = {
   1: 'inet',
   2: 'ip',
@@ -23,7 +30,10 @@ const families: Readonly<Record<string, string>> = {
   10: 'ip6',
 };
 
-/** Resolves once the signal is aborted and the helper process has ended. Rejects if the helper ends earlier, or can't be started. */
+/**
+ * Reports nftables changes to the listener, using a Perl helper process. Resolves once the signal is aborted and the
+ * helper has exited. Rejects if the helper exits earlier or cannot be started.
+ */
 export async function followTableChanges(listener: TableChangeListener, signal: AbortSignal): Promise<void> {
   const program = readScript(new URL('./table-changes.pl', import.meta.url));
   const child = spawn('perl', ['-e', program], { env: toolEnvironment(), stdio: ['pipe', 'pipe', 'pipe'] });

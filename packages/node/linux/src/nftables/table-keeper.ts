@@ -1,8 +1,10 @@
 /**
- * Writes a table of nftables again when another program has changed it in any way: a flushed ruleset, a deleted rule, an added element.
+ * The table keeper rewrites an nftables table whenever another program has changed it in any way, for example by
+ * flushing the ruleset, deleting a rule or adding an element.
  *
- * The kernel announces each transaction, so no table is ever listed, and an idle keeper costs the same with 10,000 Services as with none.
- * Whenever announcements may have been missed, all tables count as changed. See docs/decisions/repairing-the-network.md.
+ * The kernel sends a notification for each transaction, so the content of a table is never listed, and an idle keeper
+ * costs the same with 10,000 Services as with none. Whenever notifications may have been missed, all tables are treated
+ * as changed. See docs/decisions/repairing-the-network.md.
  */
 import {
   type Backoff,
@@ -19,48 +21,66 @@ import { runNft } from './nft.ts';
 import { followTableChanges } from './table-changes.ts';
 
 export interface TableKeeperOptions {
-  /** Called with a sentence that says why a table is not in force or can't be watched, and with undefined once all are kept again. */
+  /**
+   * Called with a message that explains why a table cannot be written or watched, and with undefined once there is no
+   * such problem any more.
+   */
   readonly onProblem?: ((problem: string | undefined) => void) | undefined;
-  /** Called when another program has changed a table that is not kept, or may have. */
+  /** Called when another program has changed, or may have changed, a table that this keeper does not manage. */
   readonly onOtherTableChange?: () => void;
   readonly clock: Clock;
   readonly logger: Logger;
 }
 
 export interface TableOwner {
-  /** Replaces the whole table by its latest content, through {@link KeptTable.write}. */
+  /** Rewrites the whole table with its latest content. It must do so through {@link KeptTable.write}. */
   readonly rewrite: () => Promise<void>;
-  /** True for a table that some kernels can't have. It is kept only if its first write succeeds. Default: false. */
+  /**
+   * True for a table that some kernels do not support. Such a table is repaired only once a write of it has succeeded.
+   * Default: false.
+   */
   readonly isOptional?: boolean;
-  /** Whether the table should exist at present. Default: always. */
+  /** Returns whether the table should currently exist. Default: it should always exist. */
   readonly shouldExist?: () => boolean;
 }
 
 export interface KeptTable {
-  /** Runs `change`, which changes the table with `runNft`. The table is kept from the first call on. Calls must not overlap. */
+  /**
+   * Runs `change`, which modifies the table with `runNft`. From the first call on, the keeper repairs the table if
+   * another program changes it. Calls must not overlap.
+   */
   write(change: () => Promise<unknown>): Promise<void>;
 }
 
 export interface TableKeeper {
-  /** @param table family and name, such as `ip services` */
+  /**
+   * Registers a table with the keeper, and returns the handle through which its owner writes it.
+   * @param table family and name, such as `ip services`
+   */
   add(table: string, owner: TableOwner): KeptTable;
-  /** Waits for the repairs that are under way. The tables stay. */
+  /** Stops watching and waits for repairs in progress. The tables remain in the kernel. */
   close(): Promise<void>;
 }
 
-/** The first repair starts at once. Later ones slow down, so that a program which insists on its change causes no tight loop. */
+/**
+ * The backoff between repairs of a table. The first repair starts immediately, and later ones are delayed, so that a
+ * program that keeps reapplying its change does not cause a tight loop.
+ */
 const repairPauses = { initialMs: 100, maxMs: 2_000 };
-/** After this long without a repair, the pauses are short again. */
+/** After this long without a repair, the backoff between repairs is reset. */
 const calmMs = 5_000;
 const restartMs = 2_000;
-/** A helper process that hangs reports nothing, so the list of tables is also read this often. */
+/**
+ * How often the list of tables is checked for missing ones. This is a fallback for a helper process that hangs and so
+ * reports no changes.
+ */
 const listingPeriodMs = 60_000;
 const watchSubject = 'watch';
 
 interface Entry extends TableOwner {
   readonly table: string;
   isKept: boolean;
-  /** Why the table must be written again; undefined if it need not. */
+  /** The reason why the table must be rewritten, or undefined if it is intact. */
   damage: string | undefined;
   isRepairing: boolean;
   /** The monotonic time at which the last repair ended. */
@@ -68,7 +88,7 @@ interface Entry extends TableOwner {
   readonly pauses: Backoff;
 }
 
-/** Starts nothing until the first table is written. */
+/** Creates a table keeper. It starts no process or timer until the first table is written. */
 export function createTableKeeper(options: TableKeeperOptions): TableKeeper {
   const { clock, logger } = options;
   const group = createTaskGroup();
@@ -109,7 +129,7 @@ export function createTableKeeper(options: TableKeeperOptions): TableKeeper {
         if (!problems.has(watchSubject)) logger.warn('failed to watch nftables for lost rules', { reason });
         setProblem(
           watchSubject,
-          `lost nftables rules would not be noticed, because the watch in Perl fails: ${reason}`,
+          `lost nftables rules would not be noticed, because the Perl helper that watches them fails: ${reason}`,
         );
       });
       attempted();
@@ -146,7 +166,8 @@ export function createTableKeeper(options: TableKeeperOptions): TableKeeper {
       entries.set(table, entry);
       return {
         async write(change) {
-          // A change between this write and the start of the watch would go unnoticed.
+          // Start the watch before the first write. Otherwise a change between the write and the start of the watch
+          // would go unnoticed.
           await (started ??= start());
           const isTrial = entry.isOptional === true && !entry.isKept;
           entry.isKept = true;
@@ -178,7 +199,10 @@ async function findMissing(entries: readonly Entry[], logger: Logger): Promise<r
   }
 }
 
-/** Writes the table until it is whole, and has stayed so for one pause. */
+/**
+ * Rewrites a damaged table, with backoff, until a rewrite succeeds and no new change is reported during the following
+ * pause.
+ */
 async function repair(entry: Entry, { clock, logger }: TableKeeperOptions, signal: AbortSignal): Promise<void> {
   const { table, pauses } = entry;
   if (clock.monotonicMs() - entry.repairedMs > calmMs) pauses.reset();

@@ -1,4 +1,4 @@
-/** Directories, child processes, logs and waiting, for the tests of the node's libraries. */
+/** Test helpers for the node's libraries: temporary directories, child processes, a recording logger and polling. */
 import { type ChildProcessWithoutNullStreams, type SpawnOptionsWithoutStdio, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdirSync, mkdtempSync, realpathSync, rmSync, writeFileSync } from 'node:fs';
@@ -10,7 +10,7 @@ import type { Test } from 'tap';
 
 export const onLinux = { skip: process.platform !== 'linux' && 'needs Linux' };
 
-/** Path → content. A path that ends with a slash is a directory. */
+/** Maps a relative path to the file's content. A path that ends with a slash is a directory. */
 export type FileTable = Readonly<Record<string, string | Buffer>>;
 
 export function createFiles(directory: string, files: FileTable): void {
@@ -29,7 +29,10 @@ export function createDirectory(t: Test, files: FileTable = {}): string {
   return directory;
 }
 
-/** Resolves to `CODE: message` of the error of a promise or a function. tap would accept any message that contains the expected one. */
+/**
+ * Awaits a promise or calls a function, and returns its error as `CODE: message`. This allows an exact comparison,
+ * whereas tap would accept any message that contains the expected one.
+ */
 export async function describeFailure(work: Promise<unknown> | (() => unknown)): Promise<string> {
   try {
     await (typeof work === 'function' ? work() : work);
@@ -39,7 +42,7 @@ export async function describeFailure(work: Promise<unknown> | (() => unknown)):
   }
 }
 
-/** Waits until the condition holds. Only the file's timeout limits the wait. */
+/** Polls until the condition is true. The only time limit is the test file's timeout. */
 export async function until(condition: () => unknown): Promise<void> {
   while (!(await condition())) await setTimeout(2);
 }
@@ -59,7 +62,7 @@ export async function startScript(t: Test, script: string, options: SpawnOptions
   return child;
 }
 
-/** A script for {@link startScript} that is one process, and runs until its input is closed. */
+/** A script for {@link startScript} that starts no child process, and runs until its stdin is closed. */
 export const idleScript = 'echo; read -r line';
 
 /** Gives a property another value until the test ends, such as `process.platform` or a variable of `process.env`. */
@@ -74,7 +77,7 @@ export type LogLine = readonly [level: string, message: string, fields: LogField
 
 export interface RecordingLogger extends Logger {
   readonly lines: readonly LogLine[];
-  /** Returns the lines since the last call, and forgets them. */
+  /** Returns the log lines recorded since the last call, and clears them. */
   take(): readonly LogLine[];
 }
 

@@ -1,8 +1,11 @@
-/** The attacker's side of a symlink race. */
+/** A test helper that plays the attacker in a symlink race, by swapping paths in a tight loop. */
 
 const renameat2 = process.arch === 'arm64' ? 276 : 316;
 
-/** AT_FDCWD is -100, and RENAME_EXCHANGE is 2. Perl needs no module for this, so it also runs in a container. */
+/**
+ * A Perl loop that swaps pairs of paths with renameat2(2): -100 is AT_FDCWD, and 2 is RENAME_EXCHANGE. It needs no Perl
+ * module, so it also runs in a container.
+ */
 const script = `$| = 1; print "exchanging\\n";
 while (1) { syscall ${renameat2}, -100, $ARGV[2 * $_], -100, $ARGV[2 * $_ + 1], 2 for 0 .. $#ARGV / 2 }`;
 

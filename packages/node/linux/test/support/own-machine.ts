@@ -1,7 +1,8 @@
 /**
- * Importing this module starts the test file again, in new mount, network and PID namespaces; for an ordinary user, as root of a new user
- * namespace. There it may change routes, rules, mounts and programs, and all of it ends with the file. `/run`, `/dev/shm` and
- * `/usr/local/sbin` begin empty. Import it first, so that the outer process does not initialize the other modules.
+ * Isolates a test file from the real machine. Importing this module reruns the test file in new mount, network and PID
+ * namespaces, and for an ordinary user as root of a new user namespace. There the tests may change routes, firewall
+ * rules, mounts and programs, and all changes vanish when the file ends. `/run`, `/dev/shm` and `/usr/local/sbin` start
+ * out empty. Import this module first, so that the outer process does not initialize the other modules.
  */
 import { execFileSync, spawnSync } from 'node:child_process';
 import { existsSync, mkdtempSync, realpathSync, rmSync, writeFileSync } from 'node:fs';
@@ -12,7 +13,10 @@ import { type FileTable, createFiles } from './bench.ts';
 const marker = 'TEST_HAS_OWN_MACHINE';
 const systemDirectories = ['/usr/sbin', '/usr/bin', '/sbin', '/bin'];
 const PATH = systemDirectories.join(':');
-/** The first directory on the PATH of `toolEnvironment`. */
+/**
+ * The directory for fake programs. It is the first on the PATH of `toolEnvironment`, so they override the real
+ * programs.
+ */
 const standIns = '/usr/local/sbin';
 
 const user = process.getuid?.() === 0 ? [] : ['--user', '--map-root-user'];
@@ -21,7 +25,7 @@ const setUp = `PATH=${PATH}; ip link set lo up && for place in /run /dev/shm ${s
 const isInside = marker in process.env;
 
 if (!isInside && spawnSync('unshare', [...namespaces, 'sh', '-c', setUp]).status === 0) {
-  // The shell stays the first process, and reaps the orphans of the tests.
+  // Run the test file under a shell, which stays PID 1 and reaps the tests' orphaned processes.
   const shell = ['sh', '-c', `(${setUp}) && "$@"; exit $?`, 'sh'];
   const file = [process.execPath, ...process.execArgv, ...process.argv.slice(1)];
   const env = { ...process.env, [marker]: '1' };
@@ -32,20 +36,28 @@ function findProgram(name: string): string | undefined {
   return systemDirectories.map((directory) => join(directory, name)).find(existsSync);
 }
 
-/** Returns the options for a test that needs the namespaces and these programs. */
+/**
+ * Returns tap options that skip a test unless it runs in the isolated namespaces and the given programs are installed.
+ */
 export function onOwnMachine(...programs: readonly string[]): { readonly skip: string | false } {
   const missing = programs.filter((name) => findProgram(name) === undefined);
   if (!isInside) return { skip: 'needs namespaces and iproute2' };
   return { skip: missing.length > 0 && `needs ${missing.join(', ')}` };
 }
 
-/** Runs a shell script with the real programs, stopping at the first failure. Returns its output without surrounding whitespace. */
+/**
+ * Runs a shell script with the real programs (not the fakes of `standIn`), stopping at the first failure. Returns its
+ * trimmed output.
+ */
 export function sh(script: string): string {
   if (!isInside) throw new Error('this would change the machine: give the test the options of onOwnMachine');
   return execFileSync('/bin/sh', ['-ec', script], { env: { PATH }, encoding: 'utf8', stdio: 'pipe' }).trim();
 }
 
-/** Makes the product run a shell script in place of a program, until the test ends or the returned function is called. */
+/**
+ * Replaces a host program with a shell script for the code under test, until the test ends or the returned function is
+ * called.
+ */
 export function standIn(t: Test, program: string, script: string): () => void {
   if (!isInside) throw new Error('this would change the machine: give the test the options of onOwnMachine');
   const remove = (): void => rmSync(join(standIns, program), { force: true });
@@ -60,13 +72,16 @@ function bind(t: Test, source: string, target: string): void {
   t.teardown(() => void sh(`umount --no-canonicalize --lazy '${target}' || [ ! -e '${target}' ]`));
 }
 
-/** Covers a program with a file that can't be executed, until the test ends. */
+/** Makes a program unavailable until the test ends, by bind-mounting a non-executable file over it. */
 export function hideProgram(t: Test, program: string): void {
   const path = findProgram(program);
   if (path !== undefined) bind(t, '/dev/null', realpathSync(path));
 }
 
-/** Covers a file, such as one in /proc, until the test ends. Returns a function that changes the content. */
+/**
+ * Bind-mounts a file with the given content over `path`, such as a file in /proc, until the test ends. Returns a
+ * function that changes the content.
+ */
 export function coverFile(t: Test, path: string, content: string): (content: string) => void {
   const source = join(mkdtempSync('/run/cover-'), 'file');
   writeFileSync(source, content);
@@ -74,7 +89,7 @@ export function coverFile(t: Test, path: string, content: string): (content: str
   return (next) => writeFileSync(source, next);
 }
 
-/** Covers a directory with one that has only these files, until the test ends. */
+/** Bind-mounts a directory that has only the given files over `path`, until the test ends. */
 export function coverDirectory(t: Test, path: string, files: FileTable): void {
   const source = mkdtempSync('/run/cover-');
   createFiles(source, files);
