@@ -1,20 +1,27 @@
 /**
- * A load balancer for servers on this machine. It accepts a connection and hands the socket to a server, so it never
- * reads or copies a byte. See docs/decisions/connections-are-handed-over.md.
+ * A load balancer for servers on this machine. It accepts a connection and hands the socket over to a server, so it
+ * never reads or copies any data. See docs/decisions/connections-are-handed-over.md.
  *
- * A socket that is on its way to a server can't be taken back. So a server gets one at a time, and only right after it
- * has answered: one that hangs is left with a ping, and one that dies has read nothing. Clients wait in one queue
- * meanwhile, also at the start of a cluster, when they are up before the API servers.
+ * A socket that has been sent to a server cannot be taken back. So a server receives one socket at a time, and only
+ * right after it has answered a ping or accepted the previous socket. A server that hangs then holds only a ping, and a
+ * server that dies has not read from the socket. Meanwhile clients wait in a single queue, which also covers the start
+ * of a cluster, when clients are up before the API servers.
  */
 import { type AddressInfo, type Server, type Socket, createServer } from 'node:net';
 import { type Clock, type Logger, type Timer, limitConnections } from '@flotilla/base';
 import { type ListenAddress, listen } from './listen.ts';
 
-/** A server that takes connections which were accepted elsewhere. Its promises never reject, and are pending while it hangs. */
+/**
+ * A server to which the balancer hands over accepted connections. Its promises never reject, and stay pending while the
+ * server hangs.
+ */
 export interface Acceptor {
-  /** Resolves to false if the server is gone. */
+  /** Checks that the server is responsive. Resolves to false if the server has exited. */
   ping(): Promise<boolean>;
-  /** Resolves to false if the server has not taken the socket, which is then untouched. */
+  /**
+   * Hands a socket over to the server. Resolves to false if the server did not take it, in which case the socket is
+   * untouched and can go to another server.
+   */
   accept(socket: Socket, details: ConnectionDetails): Promise<boolean>;
 }
 
@@ -26,11 +33,14 @@ interface ConnectionDetails {
 }
 
 export interface BalancerOptions {
-  /** An address (port 0 for any free one), or a listener that was made elsewhere. */
+  /** The address to listen on (port 0 picks a free port), or a server that is already listening. */
   readonly listen: ListenAddress | Server;
-  /** The servers that are running now. Each must keep its identity between calls. */
+  /** Returns the servers that are currently running. A server must be represented by the same object in every call. */
   readonly backends: () => readonly Acceptor[];
-  /** A client's connections to one server beyond this number are reset. Default: only the connection budget limits them. */
+  /**
+   * The maximum number of connections from one client to one server; further connections are reset. Default: only the
+   * overall connection budget applies.
+   */
   readonly maxPerClient?: number | undefined;
   readonly clock: Clock;
   readonly logger: Logger;
@@ -38,19 +48,22 @@ export interface BalancerOptions {
 
 export interface Balancer {
   readonly port: number;
-  /** Connections that were handed over stay open. */
+  /** Stops listening and closes the waiting connections. Connections that were already handed over stay open. */
   close(): Promise<void>;
 }
 
-/** How long a client is held while no server takes any connection. */
+/** How long a client waits while no server accepts any connection, before its connection is closed. */
 const holdTimeoutMs = 5000;
-/** While clients wait, one more server is asked at this interval. */
+/** While clients are waiting, the balancer pings one more server at this interval. */
 const retryMs = 25;
 
-/** @throws OperatingError `PORT_IN_USE` */
+/**
+ * Starts the load balancer.
+ * @throws OperatingError `PORT_IN_USE` if the address is already in use
+ */
 export async function startBalancer(options: BalancerOptions): Promise<Balancer> {
   const { backends, maxPerClient, clock, logger } = options;
-  /** Client → when it came. Oldest first. */
+  /** The queue of waiting clients, oldest first, each with the monotonic time at which it was queued. */
   const waiting = new Map<Socket, number>();
   const asked = new Set<Acceptor>();
   let turn = 0;
@@ -78,7 +91,9 @@ export async function startBalancer(options: BalancerOptions): Promise<Balancer>
     });
   }
 
-  /** Round-robin among the servers that owe no answer. */
+  /**
+   * Offers the waiting clients to the next server, round-robin among the servers that have no ping or handover pending.
+   */
   function askNext(): void {
     const free = backends().filter((backend) => !asked.has(backend));
     const backend = free[turn++ % free.length];
@@ -101,7 +116,8 @@ export async function startBalancer(options: BalancerOptions): Promise<Balancer>
   return {
     port: (server.address() as AddressInfo).port,
     close() {
-      // The port is free at once. The `close` event would wait for the connections that were handed over.
+      // Do not wait for the `close` event, which would be delayed by the connections that were handed over. The port is
+      // released immediately anyway.
       if (server.listening) server.close();
       retry?.cancel();
       connections.destroyAll();

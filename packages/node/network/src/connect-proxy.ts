@@ -9,9 +9,11 @@ import { type DialTarget, type Logger, joinSockets, limitConnections, errorMessa
 import { type CleanupHook, registerCleanupHook } from '@flotilla/linux';
 
 export interface ConnectProxyOptions {
-  /** An old file at this path is replaced. */
+  /** The path of the Unix socket. An existing file at this path is replaced. */
   readonly socketPath: string;
-  /** Its error is the body of the 502 response. */
+  /**
+   * Connects to the target of a CONNECT request. If it rejects, the error message becomes the body of the 502 response.
+   */
   dial(target: DialTarget, headers: IncomingHttpHeaders): Promise<Socket>;
   readonly logger: Logger;
 }
@@ -26,8 +28,9 @@ export interface ConnectProxy {
 const pathMaxBytes = 107;
 
 /**
- * A path that is too long for a socket is given relative to the working directory if it lies below that, and is otherwise
- * replaced by one in a private temporary directory. A path with `..` would break when the working directory is moved.
+ * Chooses a socket path that is short enough for the kernel. If the wanted path is too long, it is made relative to the
+ * working directory when it is below that directory, and is otherwise replaced by a path in a private temporary
+ * directory. Paths with `..` are avoided, because they break when the working directory is moved.
  */
 function placeSocket(wanted: string): { readonly socketPath: string; readonly cleanup?: CleanupHook } {
   const socketPath = [wanted, relative(process.cwd(), wanted)].find(
@@ -62,7 +65,8 @@ export async function startConnectProxy({ dial, logger, ...options }: ConnectPro
         if (client.destroyed) return void upstream.destroy();
         client.write('HTTP/1.1 200 OK\r\n\r\n');
         if (head.length > 0) upstream.write(head);
-        // Node's type leaves open what a server's connections are.
+        // The cast is needed because Node.js types an HTTP server's connection as a Duplex, although here it is always
+        // a Socket.
         joinSockets(client as Socket, upstream);
       },
       (error: unknown) => client.end(`HTTP/1.1 502 Bad Gateway\r\n\r\n${errorMessageOf(error)}`),
@@ -83,7 +87,10 @@ export async function startConnectProxy({ dial, logger, ...options }: ConnectPro
   };
 }
 
-/** `host:port`, an IPv6 address in brackets. */
+/**
+ * Parses the target of a CONNECT request: `host:port`, with an IPv6 address in brackets. Returns undefined if it is
+ * malformed.
+ */
 function parseAuthority(text: string): DialTarget | undefined {
   const [, address, name, port] = /^(?:\[([\da-fA-F:.]+)\]|([^:[\]/]+)):(\d{1,5})$/.exec(text) ?? [];
   const host = address ?? name;

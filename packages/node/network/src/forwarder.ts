@@ -1,9 +1,9 @@
 /**
- * A TCP load balancer for backends on any machine: it forwards connections to live ones. It relies on one fact about
- * TLS: a client's first flight (its ClientHello) has no side effect. So until a backend has answered with a first byte,
- * the flight can be sent to another backend. The client does not notice a backend that refuses, resets or stays silent.
- * A backend that dies later costs the client a retry. While no backend is alive, clients are held for a while, because
- * at the start of a cluster they are up before the API servers.
+ * A TCP load balancer that forwards connections to live backends on any machine. It relies on a property of TLS: a
+ * client's first flight (its ClientHello) has no side effects. So until a backend has sent its first byte, the flight
+ * can be replayed to another backend, and the client does not notice a backend that refuses, resets or stays silent. If
+ * a backend dies later, the client must reconnect. While no backend is alive, clients are kept waiting for a while,
+ * because at the start of a cluster they are up before the API servers.
  */
 import { once } from 'node:events';
 import { type AddressInfo, type Socket, createConnection, createServer } from 'node:net';
@@ -17,13 +17,16 @@ interface Backend {
 }
 
 export interface ForwarderOptions {
-  /** Port 0 for any free one. */
+  /** The address to listen on. Port 0 picks a free port. */
   readonly listen: ListenAddress;
-  /** The backends in the order in which a new connection tries them. */
+  /** Returns the backends in the order in which a new connection tries them. */
   readonly backends: () => readonly Backend[];
-  /** How long a backend may answer no new connection before the next one is tried, milliseconds. Default: 2,000. */
+  /**
+   * Milliseconds to wait for a backend's first byte before trying the next backend. The wait is extended while the
+   * backend responds to other new connections. Default: 2,000.
+   */
   readonly firstByteTimeoutMs?: number;
-  /** How long a client is held while no backend answers, milliseconds. Default: 5,000. */
+  /** Milliseconds for which a client is kept waiting while no backend responds. Default: 5,000. */
   readonly holdTimeoutMs?: number;
   readonly clock: Clock;
   readonly logger: Logger;
@@ -32,25 +35,28 @@ export interface ForwarderOptions {
 export interface Forwarder extends Running {
   readonly host: string;
   readonly port: number;
-  /** Names of the backends that have connections. */
+  /** Returns the names of the backends that currently have established connections. */
   backendsInUse(): ReadonlySet<string>;
   /** Ends all connections to the backend of this name. Their clients reconnect. */
   disconnect(backend: string): void;
 }
 
 /**
- * Maximum size of a first flight; a ClientHello has a few hundred. Beyond this limit, nothing more is read from the
- * client until an answer comes.
+ * The maximum number of bytes buffered from a client before a backend has responded. A TLS ClientHello has a few
+ * hundred. At this limit, reading from the client pauses until a backend responds.
  */
 const firstFlightMaxBytes = 64 * 1024;
 
 /** How long a silent client may keep its side open after the backend has closed. */
 const lingerMs = 5000;
 
-/** The pause after all backends have failed for a waiting client, milliseconds. */
+/** The pause, in milliseconds, before a waiting client tries all backends again after each of them has failed. */
 const roundPauseMs = 25;
 
-/** @throws OperatingError `PORT_IN_USE` */
+/**
+ * Starts the forwarding load balancer.
+ * @throws OperatingError `PORT_IN_USE` if the address is already in use
+ */
 export async function startForwarder(options: ForwarderOptions): Promise<Forwarder> {
   const { backends, logger } = options;
   const sockets = new Set<Socket>();
@@ -59,7 +65,7 @@ export async function startForwarder(options: ForwarderOptions): Promise<Forward
   const track = (socket: Socket): Socket => {
     sockets.add(socket);
     socket.once('close', () => sockets.delete(socket));
-    // An error on one side closes the other side, through the close event.
+    // An error is only logged: it is followed by a `close` event, whose handler closes the other side.
     socket.on('error', (error) => logger.debug('forwarded connection broke', { reason: errorMessageOf(error) }));
     return socket;
   };
@@ -93,17 +99,20 @@ export async function startForwarder(options: ForwarderOptions): Promise<Forward
 
 /** The state that all clients of one forwarder share. */
 interface Forwarding extends ForwarderOptions {
-  /** Connection → the name of its backend. */
+  /** Maps each backend connection that has responded to the name of its backend. */
   readonly answering: Map<Socket, string>;
-  /** Backend name → how many connections it has answered. */
+  /** Maps a backend's name to the number of connections to which it has responded so far. */
   readonly answered: Map<string, number>;
-  /** Makes a socket end with the forwarder. */
+  /** Registers a socket so that it is destroyed when the forwarder closes. */
   track(socket: Socket): Socket;
-  /** Keeps a client's connection from being displaced by a flood of new ones. */
+  /** Protects a client's connection from being evicted by a flood of new connections. */
   trust(client: Socket): void;
 }
 
-/** Sends the client's first flight to one candidate after the other, and joins the client to the first one that answers. */
+/**
+ * Sends the client's first bytes (its TLS ClientHello) to one backend after another, and connects the client to the
+ * first backend that responds.
+ */
 function forwardToFirstLive(client: Socket, candidates: readonly Backend[], forwarding: Forwarding): void {
   const { answering, answered, track, trust, clock, logger } = forwarding;
   const { firstByteTimeoutMs = 2000, holdTimeoutMs = 5000 } = forwarding;
@@ -118,7 +127,7 @@ function forwardToFirstLive(client: Socket, candidates: readonly Backend[], forw
   };
   client.on('data', collect);
   client.once('close', () => backend?.destroy());
-  // A client that leaves during the handshake gets no answer.
+  // If the client closes its side before any backend has responded, drop the connection.
   const leave = (): void => void client.destroy();
   client.once('end', leave);
 
@@ -136,9 +145,10 @@ function forwardToFirstLive(client: Socket, candidates: readonly Backend[], forw
     );
     backend = attempt;
     let answeredBefore = answered.get(candidate.name);
-    // A backend that answers others is busy, not dead. Starting over would only add to its work.
+    // Give up on this backend only if it has not responded to any other connection either. Otherwise it is busy rather
+    // than dead, and reconnecting would only add to its load.
     const timer = clock.every(firstByteTimeoutMs, () => {
-      // The only backend keeps a connection that it has accepted: it may be slow, and there is no better one.
+      // Keep an established connection if there is only one backend: it may just be slow, and there is no alternative.
       const hasAlternative = candidates.length > 1 || attempt.connecting;
       if (hasAlternative && answered.get(candidate.name) === answeredBefore) attempt.destroy();
       answeredBefore = answered.get(candidate.name);
@@ -148,7 +158,8 @@ function forwardToFirstLive(client: Socket, candidates: readonly Backend[], forw
       answering.set(attempt, candidate.name);
       answered.set(candidate.name, (answered.get(candidate.name) ?? 0) + 1);
       timer.cancel();
-      // From here on the backend knows better whether the client has authenticated, and closes it if need be.
+      // Protect the connection from eviction. From now on the backend knows whether the client has authenticated, and
+      // closes the connection if necessary.
       trust(client);
       attempt.once('end', () => client.setTimeout(lingerMs, () => client.destroy()));
       client.off('data', collect);

@@ -1,4 +1,7 @@
-/** The pod network: CNI plugins, routes and VXLAN between nodes, egress, and forwarders. */
+/**
+ * The entry point of the `network` package, which provides the pod network: CNI plugins, routes and VXLAN between
+ * nodes, egress, and load balancers.
+ */
 export { type Cni, type CniSettings, cniConfigFile, openCni } from './machine/cni.ts';
 export { probeNamespace } from './machine/kernel-network.ts';
 export {

@@ -1,4 +1,4 @@
-/** The listener of an API load balancer. */
+/** Opens the listening socket of an API load balancer. */
 import { once } from 'node:events';
 import { Server } from 'node:net';
 import { OperatingError, apiListenBacklog, errorCodeOf } from '@flotilla/base';
@@ -8,7 +8,10 @@ export interface ListenAddress {
   readonly port: number;
 }
 
-/** @throws OperatingError `PORT_IN_USE` */
+/**
+ * Makes the server listen on an address, or take over the socket of another listening server.
+ * @throws OperatingError `PORT_IN_USE` if the address is already in use
+ */
 export async function listen(server: Server, where: ListenAddress | Server): Promise<void> {
   server.listen(where, apiListenBacklog);
   try {

@@ -23,16 +23,17 @@ export interface NetworkFlags {
 export interface NetworkChoice {
   /** True if the sandbox's pods are attached to the host network. */
   readonly usesMachine: boolean;
-  /** Present if CNI plugins attach them. */
+  /** The CNI settings, if CNI plugins attach the sandbox's pods to the network. */
   readonly cni: CniSettings | undefined;
   readonly routes: PodRouteSettings | undefined;
 }
 
 /**
- * Chooses the pod network. Only a kubelet that runs as root, at an address that other machines can reach, changes the
- * host network.
- * @param allocated the Node's pod CIDR, with `--pod-cidr=auto`. The kubelet then manages the network for containerd too.
- * @throws OperatingError `INVALID_OPTIONS`
+ * Chooses how pods are connected. The host's network is changed only if the kubelet runs as root and has an address
+ * that other machines can reach.
+ * @param allocated the Node's pod CIDR, if `--pod-cidr=auto` is set. The kubelet then manages the network for
+ *   containerd too.
+ * @throws OperatingError `INVALID_OPTIONS` if the flags ask for routes that cannot be set up, or a CIDR is invalid
  */
 export function chooseNetwork(flags: NetworkFlags, allocated?: string): NetworkChoice {
   const { runtime, 'pod-routes': wanted, 'cluster-cidr': clusterRanges, 'cni-conf-dir': configDirectory } = flags;
@@ -57,7 +58,7 @@ export function chooseNetwork(flags: NetworkFlags, allocated?: string): NetworkC
   if (!ownRanges.every((range) => parseIpRange(range) && isWithin(range, clusterRanges))) {
     throw invalid(`--pod-cidr must be a subnet of --cluster-cidr (${clusterRanges.join(',')}) that no other node uses`);
   }
-  // Most clouds drop packets with a pod's address, even within a subnet.
+  // A managed machine defaults to VXLAN, because most clouds drop packets with a pod's address, even within a subnet.
   const mode = wanted === 'vxlan' || (wanted === 'auto' && isManaged) ? 'vxlan' : 'direct';
   const privatePorts = flags['private-ports'].map(Number);
   return {

@@ -1,9 +1,11 @@
 /**
- * A machine's own evidence of which nodes are down. The control plane needs several seconds to give a node up, and may be down itself.
+ * Detects from this machine which other nodes are down. The control plane takes several seconds to mark a node as lost,
+ * and may be down itself.
  *
- * Each second it connects to every other node's probe address, whose kernel answers with a reset whatever Flotilla does there. A node is
- * suspected if it has answered before and now does not; one that never has, such as a kubeadm node, is not. A wrong suspicion costs
- * nothing but balance, as long as the user of the evidence falls back to suspected endpoints when it has no others.
+ * Once a second, this code connects to the probe address of every other node, where the kernel answers with a TCP reset
+ * regardless of the state of Flotilla's processes. A node is suspected if it has answered before and no longer does. A
+ * node that has never answered, such as a kubeadm node, is not suspected. A false suspicion only unbalances the load,
+ * provided that the caller falls back to suspected endpoints when it has no others.
  */
 import { type Node, internalAddressOf, nodes, probeAddressIn } from '@flotilla/api';
 import { type ApiClient, createInformer } from '@flotilla/api-client';
@@ -21,24 +23,24 @@ import {
 
 export interface PeerHealthOptions {
   readonly client: ApiClient;
-  /** This machine's node, which is not probed. */
+  /** The name of this machine's own node, which is not probed. */
   readonly nodeName?: string | undefined;
-  /** Default: from this process's network. */
+  /** Opens the probe connections. Default: connects from this process's network namespace. */
   readonly dial?: Dial;
   readonly clock: Clock;
   readonly logger: Logger;
 }
 
 const periodMs = 1_000;
-/** Long enough for the kernel to repeat a lost SYN once. */
+/** The timeout of one probe. It is long enough for the kernel to retransmit a lost SYN once. */
 const timeoutMs = 1_500;
-/** `discard`. Nothing listens at a probe address. */
+/** The port that is probed (`discard`). Nothing listens at a probe address, so the expected response is a TCP reset. */
 const probePort = 9;
 
-/** Whether a packet gets to a probe address and back. */
+/** Returns true if a node's probe address responds to a TCP connection attempt, even with a reset. */
 export async function answersProbe(address: string, dial: Dial, clock: Clock): Promise<boolean> {
   const over = new AbortController();
-  // The second timer lets an answer through that arrived while this process was stalled.
+  // The extra 1 ms timer lets the event loop first process a response that arrived while this process was stalled.
   const timer = clock.after(timeoutMs, () => clock.after(1, () => over.abort()));
   try {
     (await dial({ host: address, port: probePort }, { signal: over.signal })).destroy();
@@ -58,7 +60,7 @@ export function watchPeers({
   logger,
 }: PeerHealthOptions): Suspects & { close(): Promise<void> } {
   const informer = createInformer(client, nodes, { transform: placeOnly, clock, logger });
-  /** Node name → whether its last probe was answered. A node that has never answered is absent. */
+  /** Maps a node's name to whether it answered its last probe. A node that has never answered has no entry. */
   const answers = new Map<string, boolean>();
   const probing = new Set<string>();
   const listeners = new Set<() => void>();
@@ -104,7 +106,10 @@ export function watchPeers({
   };
 }
 
-/** Most of a Node is its images and conditions, which the pod network does not need. */
+/**
+ * Strips a Node down to its identity, pod CIDRs and addresses. Most of a Node is its images and conditions, which the
+ * pod network does not need.
+ */
 export function placeOnly({ apiVersion, kind, metadata: { name, uid, resourceVersion }, spec, status }: Node): Node {
   return {
     apiVersion,

@@ -1,6 +1,7 @@
 /**
- * Tries what a pod can reach, from a network namespace that is attached as a pod's is. Its packets therefore pass the Services' rules
- * and the INPUT and FORWARD chains of the machine's firewall. NetworkPolicies never select its address.
+ * Checks what a pod can reach, from a network namespace that is attached in the same way as a pod's. The probe's
+ * packets therefore pass through the Service rules and the INPUT and FORWARD chains of the machine's firewall. No
+ * NetworkPolicy ever selects the namespace's address.
  */
 import type { Socket as DatagramSocket } from 'node:dgram';
 import { on } from 'node:events';
@@ -28,28 +29,30 @@ export interface ProbeTargets {
 export interface ProbeOptions extends ProbeTargets {
   /** The path of the network namespace. */
   readonly namespace: string;
-  /** A name that the server must resolve. Undefined if pods have no cluster DNS. */
+  /** The cluster DNS server, and a name that it must resolve. Undefined if pods have no cluster DNS. */
   readonly dns: { readonly server: string; readonly name: string } | undefined;
   readonly clock: Clock;
   readonly signal: AbortSignal;
 }
 
 export interface ProbeFailure {
-  /** One of the `ProbeTargets`, or `dns`. */
+  /** The address from `ProbeTargets` that was not reached, or `dns`. */
   readonly target: string;
   readonly reason: string;
 }
 
-/** Long enough for the kernel to repeat a lost SYN once. */
+/** The timeout of one attempt. It is long enough for the kernel to retransmit a lost SYN once. */
 const attemptMs = 1_500;
-/** A target fails only if it has failed for this long, and this often. */
+/** A target is reported as unreachable only after it has failed for at least this long and at least this many times. */
 const giveUpAfter = { ms: 4_000, attempts: 3 };
 const pauseMs = 250;
 const noAnswer = 'no answer';
 
 /**
+ * Probes all targets from the given network namespace.
  * @returns the targets that were not reached
- * @throws OperatingError `NAMESPACE_COMMAND_FAILED` if the namespace can't be entered, `ABORTED`
+ * @throws OperatingError `NAMESPACE_COMMAND_FAILED` if the namespace cannot be entered; `ABORTED` if the signal is
+ *   aborted
  */
 export async function probePodNetwork(options: ProbeOptions): Promise<readonly ProbeFailure[]> {
   const sockets = createSocketFactory([`--net=${options.namespace}`]);
@@ -62,7 +65,8 @@ export async function probePodNetwork(options: ProbeOptions): Promise<readonly P
 
 async function probeAll(sockets: NetworkAccess, options: ProbeOptions): Promise<readonly ProbeFailure[]> {
   const { servers, peers, silentPeers, dns, clock, signal } = options;
-  // This waits for the helper process, whose start must not count against a target on a slow machine.
+  // Opening this socket first also waits for the helper process to start, so that on a slow machine its startup does
+  // not count against a target's timeout.
   const datagrams = await sockets.openDatagrams('udp4');
   const reachPeer = async (address: string): Promise<string | undefined> =>
     (await answersProbe(address, sockets.dial, clock)) ? undefined : noAnswer;
@@ -85,7 +89,8 @@ async function probeAll(sockets: NetworkAccess, options: ProbeOptions): Promise<
     ...silentPeers.map((peer) => [peer, reachPeer(peer)] as const),
   ];
   if (dns) probes.push(['dns', persist(() => withinLimit(clock, (limit) => resolve(datagrams, dns, limit)))]);
-  // `resolve` gets the errors that come during an attempt. One between two attempts comes again in the next.
+  // Errors can be ignored here: `resolve` receives those that occur during an attempt, and an error between two
+  // attempts recurs in the next.
   datagrams.on('error', () => undefined);
   const reasons = await Promise.all(probes.map(([, probe]) => probe)).finally(() => datagrams.close());
   return probes.flatMap(([target], index) => (reasons[index] === undefined ? [] : { target, reason: reasons[index] }));
@@ -96,13 +101,13 @@ function parseServer(server: string): DialTarget {
   return { host: server.slice(0, colon), port: Number(server.slice(colon + 1)) };
 }
 
-/** Returns why the attempt failed; undefined if it succeeded. */
+/** Runs one attempt with a timeout. Returns the reason why it failed, or undefined if it succeeded. */
 async function withinLimit(
   clock: Clock,
   attempt: (limit: AbortSignal) => Promise<string | undefined>,
 ): Promise<string | undefined> {
   const over = new AbortController();
-  // The second timer lets an answer through that arrived while this process was stalled.
+  // The extra 1 ms timer lets the event loop first process a response that arrived while this process was stalled.
   const timer = clock.after(attemptMs, () => clock.after(1, () => over.abort()));
   try {
     return await attempt(over.signal);
@@ -113,12 +118,15 @@ async function withinLimit(
   }
 }
 
-/** An ID, the flag that asks for recursion, and a count of one question (RFC 1035, 4.1.1). */
+/** The header of a DNS query: an ID, the "recursion desired" flag, and a question count of one (RFC 1035, 4.1.1). */
 const queryHeader = Buffer.of(0xf1, 0x07, 1, 0, 0, 1, 0, 0, 0, 0, 0, 0);
-/** The end of the name, the type A and the class IN. */
+/** The end of a DNS question: the zero byte that terminates the name, the type A and the class IN. */
 const queryEnd = Buffer.of(0, 0, 1, 0, 1);
 
-/** Returns why the server gave no address for the name; undefined if it gave one. */
+/**
+ * Sends a DNS query for the name. Returns undefined if the server answers with an address, and otherwise the reason for
+ * the failure.
+ */
 async function resolve(
   socket: DatagramSocket,
   { server, name }: NonNullable<ProbeOptions['dns']>,

@@ -1,6 +1,7 @@
 /**
- * Keeps this machine's part of the pod network in sync with the Node objects, and repairs what other programs change. The kernel's
- * announcements say when a pass is needed, so an idle machine only reads a few sysctls. See docs/decisions/repairing-the-network.md.
+ * Keeps this machine's part of the pod network in sync with the Node objects, and repairs changes made by other
+ * programs. Kernel notifications trigger the reconciliation passes, so an idle machine only polls a few sysctls. See
+ * docs/decisions/repairing-the-network.md.
  */
 import { existsSync } from 'node:fs';
 import { type Node, type Pod, isTerminating, nodes } from '@flotilla/api';
@@ -15,9 +16,12 @@ import { routesRemoval } from './machine/managed-network.ts';
 import { placeOnly } from './peer-health.ts';
 
 export interface PodRouteSettings extends MachineNetworkSettings {
-  /** Removes the routes when this process exits. False if the pods outlive it. */
+  /** Whether the routes are removed when this process exits. It is false if the pods outlive the kubelet. */
   readonly endWithKubelet: boolean;
-  /** Called with the reason while a part of the network can't be set up or repaired, and with undefined afterwards. */
+  /**
+   * Called with the reason while a part of the network cannot be set up or repaired, and with undefined once the
+   * problem is resolved.
+   */
   readonly onRepairProblem?: ((problem: string | undefined) => void) | undefined;
 }
 
@@ -32,20 +36,31 @@ interface PodRoutesOptions extends PodRouteSettings {
 }
 
 export interface PodRoutes {
-  /** Resolves once the rules for the pods' links are written, or have failed. Start no pod before that. */
+  /**
+   * Starts reconciling. Resolves once the first attempt to write the filter rules for the pods' links has finished,
+   * even if it failed. No pod may be started before that.
+   */
   start(group: TaskGroup): Promise<void>;
   /**
-   * Why the routes have not been set yet. Later failures go to `onRepairProblem`: one bad Node must not make all nodes
-   * NotReady.
+   * Returns why the routes have not been set up yet, which keeps the node NotReady, or undefined once they have been.
+   * Later failures go to `onRepairProblem` instead, because one invalid Node must not make all nodes NotReady.
    */
   problem(): string | undefined;
-  /** Call this after the task group has ended. */
+  /**
+   * Stops the table keeper, and removes the routes if `endWithKubelet` is set. Call it after the task group has ended.
+   */
   close(): Promise<void>;
 }
 
-/** Changes are collected for this long, so a burst of pods or a program that undoes our work costs one pass in each period. */
+/**
+ * The interval between checks. Changes are batched for this long, so a burst of new pods, or a program that keeps
+ * undoing the configuration, causes at most one pass per interval.
+ */
 const checkMs = 2_000;
-/** A pass also runs this often without an announcement. Changes inside the probe namespace have none. */
+/**
+ * A full pass runs at least this often even without a kernel notification, because changes inside the probe namespace
+ * produce none.
+ */
 const resyncMs = 60_000;
 
 export function createPodRoutes(options: PodRoutesOptions): PodRoutes {
@@ -64,7 +79,8 @@ export function createPodRoutes(options: PodRoutesOptions): PodRoutes {
   };
   const keeper = createTableKeeper({
     onProblem: problems.setTablesProblem,
-    // The rules in iptables live in a table of nftables too.
+    // A change of another table also triggers a pass, because the kubelet's iptables rules are stored in an nftables
+    // table that the keeper does not manage.
     onOtherTableChange: requestPass,
     clock,
     logger,
@@ -100,7 +116,10 @@ export function createPodRoutes(options: PodRoutesOptions): PodRoutes {
       await check();
     }
   };
-  /** While `ip monitor` does not run, each check is a whole pass. */
+  /**
+   * Requests a pass on each kernel notification, and restarts `ip monitor` if it exits. While the monitor is not
+   * running, every periodic check is a full pass.
+   */
   const followKernel = async (signal: AbortSignal): Promise<void> => {
     while (!signal.aborted) {
       await followLinkChanges(requestPass, signal).catch((error: unknown) => {
@@ -136,22 +155,32 @@ export function createPodRoutes(options: PodRoutesOptions): PodRoutes {
   };
 }
 
-/** Decides which failures keep the node from becoming Ready, and which are reported as problems of repairs. */
+/**
+ * Tracks network failures, and decides which of them keep the node NotReady and which are only reported through
+ * `onRepairProblem`.
+ */
 function createProblemReport(options: PodRoutesOptions) {
   const { logger } = options;
-  // The network of an earlier kubelet still works. A node that became NotReady at each restart would lose its endpoints.
+  // If an earlier kubelet set up the network, it still works, so start out as ready. A node that became NotReady at
+  // each kubelet restart would lose its endpoints.
   const isAdopted = options.isManaged && existsSync(`/run/netns/${probeNamespace}`);
   let problem = isAdopted
     ? undefined
     : 'the other nodes are not known yet; if that lasts, check that the group system:nodes may list and watch nodes';
   let tablesProblem: string | undefined;
   let lastFailure: string | undefined;
-  /** A single failure is normal when a pod's link is deleted during a pass. */
+  /**
+   * The last failure, if the check before it failed too. A single failure is not reported, because it is normal when a
+   * pod's link is deleted during a pass.
+   */
   let repeatedFailure: string | undefined;
   const reportRepairs = (): void => options.onRepairProblem?.(tablesProblem ?? repeatedFailure);
   return {
     describeNotReady: () => problem && `pod network not ready: ${problem}`,
-    /** Has no effect once the network has been ready. */
+    /**
+     * Updates the reason why the network is not ready; undefined marks it as ready. Has no effect once the network has
+     * been ready.
+     */
     setNotReady(found: string | undefined): void {
       if (problem === undefined || problem === found) return;
       problem = found;
@@ -161,7 +190,10 @@ function createProblemReport(options: PodRoutesOptions) {
       tablesProblem = found;
       reportRepairs();
     },
-    /** @param failure undefined if the check has succeeded */
+    /**
+     * Records the result of a check.
+     * @param failure the error message, or undefined if the check succeeded
+     */
     noteCheck(failure: string | undefined): void {
       if (failure !== undefined && failure !== lastFailure)
         logger.warn('failed to set up the pod network', { reason: failure });

@@ -1,4 +1,4 @@
-/** The balancer that hands connections to servers on this machine. */
+/** Tests the load balancer that hands accepted sockets over to servers on the same machine. */
 import { connect, type Socket } from 'node:net';
 import { once } from 'node:events';
 import t, { type Test } from 'tap';
@@ -7,7 +7,10 @@ import { createRecordingLogger, until } from '@flotilla/linux/test/support/bench
 import { type Acceptor, startBalancer } from '@flotilla/network';
 import { awaitEnd, connectTo, owned, receive, startServer } from './support/sockets.ts';
 
-/** A server that greets each client with its name, unless the test replaces its answers. */
+/**
+ * Creates a fake server that sends its name to each client that it accepts. A test can replace `answerPing` and
+ * `answerOffer` to make it hang or refuse.
+ */
 function createBackend(t: Test, name: string) {
   const backend = {
     pings: 0,
@@ -41,7 +44,7 @@ async function openBalancer(t: Test, backends: readonly Acceptor[], maxPerClient
   };
   const balancer = await startBalancer({ listen: loopback, backends: list, maxPerClient, clock, logger });
   t.teardown(() => balancer.close());
-  /** Resolves when the balancer has accepted the client. */
+  /** Connects a client, and resolves when the balancer has accepted the connection. */
   const open = async (): Promise<Socket> => {
     const before = lookups;
     const client = await connectTo(t, balancer.port);
@@ -51,7 +54,7 @@ async function openBalancer(t: Test, backends: readonly Acceptor[], maxPerClient
   return { balancer, clock, logger, open };
 }
 
-t.test('servers take turns, and get each socket unread with the limit for its client', async (t) => {
+t.test('the balancer hands unread sockets to its servers round-robin, along with the per-client limit', async (t) => {
   const [a, b] = [createBackend(t, 'a'), createBackend(t, 'b')];
   const { balancer, clock, open } = await openBalancer(t, [a, b], 1);
   const clients = [await open(), await open(), await open()];
@@ -66,20 +69,23 @@ t.test('servers take turns, and get each socket unread with the limit for its cl
   await t.rejects(connectTo(t, balancer.port), { code: 'ECONNREFUSED' });
 });
 
-t.test('a server that hangs is left with one ping, and one that is gone or declines costs no client', async (t) => {
-  const hanging = Object.assign(createBackend(t, 'h'), { answerPing: never });
-  const gone = Object.assign(createBackend(t, 'g'), { answerPing: refuse });
-  const declining = Object.assign(createBackend(t, 'd'), { answerOffer: refuse });
-  const { clock, open } = await openBalancer(t, [hanging, gone, declining, createBackend(t, 'w')]);
-  for (let round = 0; round < 3; round++) {
-    const client = await open();
-    await clock.advance(150);
-    t.equal(await receive(client, 1), 'w');
-  }
-  t.strictSame([hanging.pings, gone.pings > 1, declining.pings > 1], [1, true, true]);
-});
+t.test(
+  'the balancer pings a hung server only once, and loses no client to a server that has exited or declines',
+  async (t) => {
+    const hanging = Object.assign(createBackend(t, 'h'), { answerPing: never });
+    const gone = Object.assign(createBackend(t, 'g'), { answerPing: refuse });
+    const declining = Object.assign(createBackend(t, 'd'), { answerOffer: refuse });
+    const { clock, open } = await openBalancer(t, [hanging, gone, declining, createBackend(t, 'w')]);
+    for (let round = 0; round < 3; round++) {
+      const client = await open();
+      await clock.advance(150);
+      t.equal(await receive(client, 1), 'w');
+    }
+    t.strictSame([hanging.pings, gone.pings > 1, declining.pings > 1], [1, true, true]);
+  },
+);
 
-t.test('clients that come before any server are handed over oldest first', async (t) => {
+t.test('the balancer hands over clients that connected before any server existed, oldest first', async (t) => {
   const backends: Acceptor[] = [];
   const { clock, open } = await openBalancer(t, backends);
   const clients = [await open(), await open()];
@@ -93,7 +99,7 @@ t.test('clients that come before any server are handed over oldest first', async
   );
 });
 
-t.test('each client is held for 5 s while no server takes any', async (t) => {
+t.test('the balancer closes a waiting client after 5 s in which no server accepted any connection', async (t) => {
   const { clock, open } = await openBalancer(t, []);
   const first = await open();
   await clock.advance(1000);
@@ -108,7 +114,7 @@ t.test('each client is held for 5 s while no server takes any', async (t) => {
   t.strictSame([await awaitEnd(second), clock.pending], ['end', 0]);
 });
 
-t.test('a client waits longer while a slow server still takes others', async (t) => {
+t.test('the balancer keeps a client waiting beyond 5 s while a slow server still accepts other clients', async (t) => {
   const slow = createBackend(t, 's');
   const { clock, open } = await openBalancer(t, [slow]);
   slow.answerOffer = () => new Promise((resolve) => clock.after(3000, () => resolve(true)));
@@ -117,7 +123,7 @@ t.test('a client waits longer while a slow server still takes others', async (t)
   t.strictSame(await Promise.all(clients.map((client) => receive(client, 1))), ['s', 's', 's']);
 });
 
-t.test('waiting clients are limited, and end with the balancer', async (t) => {
+t.test('the balancer limits the waiting connections per client, and closes them when it closes', async (t) => {
   const backend = createBackend(t, 'a');
   let decline = (): void => undefined;
   backend.answerOffer = () => new Promise((resolve) => (decline = () => resolve(false)));
@@ -131,15 +137,18 @@ t.test('waiting clients are limited, and end with the balancer', async (t) => {
   t.equal(clock.pending, 0);
 });
 
-t.test('a listener that was made elsewhere can be used, and only a port in use has its own error', async (t) => {
-  const { server, port } = await startServer(t);
-  const options = { backends: () => [backend], clock: createManualClock(), logger: createRecordingLogger() };
-  const backend = createBackend(t, 'a');
-  await t.rejects(startBalancer({ ...options, listen: { ...loopback, port } }), { code: 'PORT_IN_USE' });
-  const foreign = { host: 'fe80::1', port: 0 };
-  await t.rejects(startBalancer({ ...options, listen: foreign }), { code: /^E(INVAL|ADDRNOTAVAIL|AFNOSUPPORT)$/ });
-  const balancer = await startBalancer({ ...options, listen: server });
-  t.teardown(() => balancer.close());
-  t.equal(balancer.port, port);
-  t.equal(String((await once(await connectTo(t, port), 'data'))[0]), 'a');
-});
+t.test(
+  'startBalancer accepts an existing listener, and throws PORT_IN_USE only if the address is in use',
+  async (t) => {
+    const { server, port } = await startServer(t);
+    const options = { backends: () => [backend], clock: createManualClock(), logger: createRecordingLogger() };
+    const backend = createBackend(t, 'a');
+    await t.rejects(startBalancer({ ...options, listen: { ...loopback, port } }), { code: 'PORT_IN_USE' });
+    const foreign = { host: 'fe80::1', port: 0 };
+    await t.rejects(startBalancer({ ...options, listen: foreign }), { code: /^E(INVAL|ADDRNOTAVAIL|AFNOSUPPORT)$/ });
+    const balancer = await startBalancer({ ...options, listen: server });
+    t.teardown(() => balancer.close());
+    t.equal(balancer.port, port);
+    t.equal(String((await once(await connectTo(t, port), 'data'))[0]), 'a');
+  },
+);

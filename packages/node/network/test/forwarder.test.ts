@@ -1,3 +1,6 @@
+/**
+ * Tests the forwarder, a TCP load balancer that replays a client's first bytes to the next backend until one responds.
+ */
 import { once } from 'node:events';
 import { type AddressInfo, type Socket, createConnection, createServer } from 'node:net';
 import { text } from 'node:stream/consumers';
@@ -12,7 +15,9 @@ interface TestBackend {
   kill(): void;
 }
 
-/** Answers each line with `<name>:<line>`, or, when mute, accepts and says nothing. */
+/**
+ * Starts a backend that answers each line with `<name>:<line>`. A mute backend accepts connections but never responds.
+ */
 async function startBackend(t: { teardown(end: () => void): void }, name: string, mute = false): Promise<TestBackend> {
   const sockets = new Set<Socket>();
   const server = createServer((socket) => {
@@ -52,7 +57,10 @@ async function startWith(
   return forwarder;
 }
 
-/** A forwarder with its default timeouts on a manual clock, in front of two servers whose connections the test handles. */
+/**
+ * Starts a forwarder with its default timeouts on a manual clock, in front of two servers whose connections the test
+ * handles directly.
+ */
 async function startWithServers(t: Test) {
   const [first, second] = [await startServer(t), await startServer(t)];
   const [clock, logger] = [createManualClock(), createRecordingLogger()];
@@ -82,7 +90,7 @@ async function askOnce(port: number, line: string): Promise<string> {
   }
 }
 
-void t.test('connections go to the first backend, and bytes go both ways', async (t) => {
+void t.test('the forwarder connects clients to the first backend, and relays data both ways', async (t) => {
   const a = await startBackend(t, 'a');
   const b = await startBackend(t, 'b');
   const { port } = await startWith(t, [a.port, b.port]);
@@ -93,7 +101,7 @@ void t.test('connections go to the first backend, and bytes go both ways', async
   t.equal(await ask(socket, 'y'), 'a:y');
 });
 
-void t.test('a dead backend is passed over without the client noticing', async (t) => {
+void t.test('the forwarder skips a dead backend without new clients noticing', async (t) => {
   const a = await startBackend(t, 'a');
   const b = await startBackend(t, 'b');
   const { port } = await startWith(t, [a.port, b.port]);
@@ -104,14 +112,17 @@ void t.test('a dead backend is passed over without the client noticing', async (
   for (let i = 0; i < 4; i++) t.equal(await askOnce(port, 'x'), 'b:x');
 });
 
-void t.test('a mute backend is passed over with the same first flight', async (t) => {
-  const mute = await startBackend(t, 'mute', true);
-  const b = await startBackend(t, 'b');
-  const { port } = await startWith(t, [mute.port, b.port], { firstByteTimeoutMs: 50 });
-  t.equal(await askOnce(port, 'hello'), 'b:hello');
-});
+void t.test(
+  "the forwarder replays a client's first bytes to the next backend if the first does not respond",
+  async (t) => {
+    const mute = await startBackend(t, 'mute', true);
+    const b = await startBackend(t, 'b');
+    const { port } = await startWith(t, [mute.port, b.port], { firstByteTimeoutMs: 50 });
+    t.equal(await askOnce(port, 'hello'), 'b:hello');
+  },
+);
 
-void t.test('a client keeps its place at a backend that is busy with others', async (t) => {
+void t.test('the forwarder keeps waiting for a backend that is still responding to other connections', async (t) => {
   const server = createServer().listen(0, '127.0.0.1');
   t.teardown(() => void server.close());
   await once(server, 'listening');
@@ -131,7 +142,7 @@ void t.test('a client keeps its place at a backend that is busy with others', as
   t.equal(await waiting.answer, 'second');
 });
 
-void t.test('a client keeps its place at the only backend, however slow that is', async (t) => {
+void t.test('the forwarder keeps waiting for the only backend, however slow it is', async (t) => {
   const server = createServer().listen(0, '127.0.0.1');
   t.teardown(() => void server.close());
   await once(server, 'listening');
@@ -147,10 +158,10 @@ void t.test('a client keeps its place at the only backend, however slow that is'
   t.equal(await text(client), 'late');
 });
 
-void t.test('a client that comes before any backend is held until one lives', async (t) => {
+void t.test('the forwarder keeps a client waiting until a backend comes up', async (t) => {
   const a = await startBackend(t, 'a');
   const { port: later } = a;
-  // The forwarder listens first, so that it can't be given the backend's port.
+  // Start the forwarder before killing the backend, so that the forwarder cannot be assigned the backend's freed port.
   const { port } = await startWith(t, [later]);
   a.kill();
   const answer = askOnce(port, 'early');
@@ -160,7 +171,7 @@ void t.test('a client that comes before any backend is held until one lives', as
   t.equal(await answer, 'later:early');
 });
 
-void t.test('with no living backend the connection is closed in the end', async (t) => {
+void t.test("the forwarder closes a client's connection after the hold timeout if no backend is alive", async (t) => {
   const a = await startBackend(t, 'a');
   const { port } = await startWith(t, [a.port], { holdTimeoutMs: 50 });
   a.kill();
@@ -170,7 +181,7 @@ void t.test('with no living backend the connection is closed in the end', async 
   await once(socket, 'close');
 });
 
-void t.test('a client that leaves takes its backend connection along', async (t) => {
+void t.test('the forwarder closes the backend connection when its client disconnects', async (t) => {
   const { first, open } = await startWithServers(t);
   const [answered, unanswered] = [await open(first), await open(first)];
   answered.backend.write('x');
@@ -181,7 +192,7 @@ void t.test('a client that leaves takes its backend connection along', async (t)
   }
 });
 
-void t.test('a client that says nothing and leaves is let go', async (t) => {
+void t.test('the forwarder closes the connection of a client that disconnects without sending anything', async (t) => {
   const mute = await startBackend(t, 'mute', true);
   const { port } = await startWith(t, [mute.port]);
   const socket = createConnection({ host: '127.0.0.1', port });
@@ -189,7 +200,7 @@ void t.test('a client that says nothing and leaves is let go', async (t) => {
   await once(socket, 'close');
 });
 
-void t.test('a port in use is a clear error, and close ends everything', async (t) => {
+void t.test('startForwarder throws PORT_IN_USE for an occupied port, and close ends all connections', async (t) => {
   const a = await startBackend(t, 'a');
   await t.rejects(
     startForwarder({
@@ -215,7 +226,7 @@ void t.test('a port in use is a clear error, and close ends everything', async (
 });
 
 t.test(
-  'a backend that is silent for 2 s is given up, and the next one gets all that the client has sent',
+  "the forwarder gives up on a backend after 2 s of silence, and replays all the client's data to the next",
   async (t) => {
     const { first, second, clock, logger, forwarder, open } = await startWithServers(t);
     const { client, backend } = await open(first);
@@ -237,7 +248,7 @@ t.test(
   },
 );
 
-t.test('a backend that stops answering others is given up too', async (t) => {
+t.test('the forwarder gives up on a busy backend once it stops responding to other connections too', async (t) => {
   const { first, second, clock, open } = await startWithServers(t);
   const answer = async ({ client, backend }: Awaited<ReturnType<typeof open>>): Promise<void> => {
     backend.write('x');
@@ -252,7 +263,7 @@ t.test('a backend that stops answering others is given up too', async (t) => {
   await answer({ ...waiting, backend: await second.next() });
 });
 
-t.test('after the first answer, either side may close its half of the connection', async (t) => {
+t.test("the forwarder supports half-close from either side after the backend's first response", async (t) => {
   const { first, forwarder, open } = await startWithServers(t);
   const { client, backend } = await open(first);
   backend.write('a');
@@ -270,19 +281,22 @@ t.test('after the first answer, either side may close its half of the connection
   t.equal(await receive(other.backend, 12), 'late request');
 });
 
-t.test('a first flight beyond 64 KiB is read only after the answer, and arrives whole', async (t) => {
-  const { first, clock, open } = await startWithServers(t);
-  const { client, backend } = await open(first);
-  client.write('x'.repeat(65_536));
-  await receive(backend, 65_536);
-  client.write('more');
-  await clock.advance(0);
-  t.equal(backend.read(), null);
-  backend.write('a');
-  t.equal(await receive(backend, 4), 'more');
-});
+t.test(
+  'the forwarder buffers at most 64 KiB before a backend responds, and delivers the rest afterwards',
+  async (t) => {
+    const { first, clock, open } = await startWithServers(t);
+    const { client, backend } = await open(first);
+    client.write('x'.repeat(65_536));
+    await receive(backend, 65_536);
+    client.write('more');
+    await clock.advance(0);
+    t.equal(backend.read(), null);
+    backend.write('a');
+    t.equal(await receive(backend, 4), 'more');
+  },
+);
 
-t.test('a client is held for 5 s while every backend refuses', async (t) => {
+t.test('the forwarder keeps a client waiting for 5 s while every backend refuses connections', async (t) => {
   const { backends, clock, logger, forwarder } = await startWithServers(t);
   backends.splice(0, 2, { name: 'dead', host: '127.0.0.1', port: await findClosedPort(t) });
   const client = await connectTo(t, forwarder.port);
@@ -306,22 +320,25 @@ t.test('a client is held for 5 s while every backend refuses', async (t) => {
   t.strictSame([clock.pending, await awaitEnd(held)], [0, 'end']);
 });
 
-t.test("one backend's connections can be ended, and a flood ends only those that have no answer yet", async (t) => {
-  const { first, second, backends, logger, forwarder, open } = await startWithServers(t);
-  const toFirst = await open(first);
-  backends.reverse();
-  const [toSecond, unanswered] = [await open(second), await open(second)];
-  for (const { client, backend } of [toFirst, toSecond]) {
-    backend.write('a');
-    await receive(client, 1);
-  }
-  t.strictSame([forwarder.host, forwarder.backendsInUse()], ['127.0.0.1', new Set(['first', 'second'])]);
-  squeezeBudget(5);
-  await awaitEnd(unanswered.client);
-  t.match(logger.lines[0], ['warn', /too many open files/, { listener: 'API load balancer' }]);
-  forwarder.disconnect('first');
-  await awaitEnd(toFirst.client);
-  t.strictSame(forwarder.backendsInUse(), new Set(['second']));
-  await Promise.all([forwarder.close(), forwarder.stopped]);
-  t.equal(await awaitEnd(toSecond.backend), 'end');
-});
+t.test(
+  'the forwarder can disconnect one backend, and under descriptor pressure evicts only connections without a response',
+  async (t) => {
+    const { first, second, backends, logger, forwarder, open } = await startWithServers(t);
+    const toFirst = await open(first);
+    backends.reverse();
+    const [toSecond, unanswered] = [await open(second), await open(second)];
+    for (const { client, backend } of [toFirst, toSecond]) {
+      backend.write('a');
+      await receive(client, 1);
+    }
+    t.strictSame([forwarder.host, forwarder.backendsInUse()], ['127.0.0.1', new Set(['first', 'second'])]);
+    squeezeBudget(5);
+    await awaitEnd(unanswered.client);
+    t.match(logger.lines[0], ['warn', /too many open files/, { listener: 'API load balancer' }]);
+    forwarder.disconnect('first');
+    await awaitEnd(toFirst.client);
+    t.strictSame(forwarder.backendsInUse(), new Set(['second']));
+    await Promise.all([forwarder.close(), forwarder.stopped]);
+    t.equal(await awaitEnd(toSecond.backend), 'end');
+  },
+);

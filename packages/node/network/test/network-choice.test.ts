@@ -1,3 +1,4 @@
+/** Tests `chooseNetwork`, which decides from the kubelet's flags how pods are connected. */
 import t, { type Test } from 'tap';
 import { createDirectory, describeFailure, override } from '@flotilla/linux/test/support/bench';
 import { chooseNetwork } from '@flotilla/network';
@@ -34,7 +35,7 @@ const routes = {
 };
 const managed = { ...routes, mode: 'vxlan', ownRanges: [allocated], isManaged: true };
 
-t.test("only root, at an IPv4 address that other machines reach, changes the machine's network", async (t) => {
+t.test("chooseNetwork changes the machine's network only for root with a non-loopback IPv4 node address", async (t) => {
   asUser(t, 0);
   t.strictSame(choose({}), { usesMachine: true, cni: undefined, routes });
   const others = [{ 'node-ip': '127.0.0.2' }, { 'node-ip': '2001:db8::11' }, { 'sandbox-namespaces': 7 }];
@@ -43,45 +44,51 @@ t.test("only root, at an IPv4 address that other machines reach, changes the mac
   t.strictSame(choose({}, allocated), untouched);
 });
 
-t.test('the runtime, the CNI configuration and an allocated pod CIDR decide who makes links and routes', async (t) => {
-  asUser(t, 0);
-  const configDirectory = createDirectory(t, { 'bridge.conf': '' });
-  const [plugins, containerd] = [{ 'cni-conf-dir': configDirectory }, { runtime: 'containerd' }];
-  const cni = { configDirectory, pluginDirectories: ['/opt/cni/bin'] };
-  const cases: readonly (readonly [string, Partial<Flags>, string | undefined, object])[] = [
-    ['a machine with the sandbox', {}, allocated, { usesMachine: true, routes: managed }],
-    ['a machine with containerd', containerd, allocated, { routes: { ...managed, linkMaker: 'ptp' } }],
-    ['containerd with its own network', containerd, undefined, {}],
-    ['containerd with plugins', { ...containerd, ...plugins }, allocated, {}],
-    ['the process runtime', { runtime: 'process' }, undefined, {}],
-    ['the sandbox with plugins', plugins, allocated, { usesMachine: true, cni }],
-    [
-      'plugins with our routes',
-      { ...plugins, 'pod-routes': 'vxlan' },
-      undefined,
-      { usesMachine: true, cni, routes: { ...routes, mode: 'vxlan', linkMaker: 'plugins' } },
-    ],
-    [
-      'direct routes on a machine',
-      { 'pod-routes': 'direct' },
-      allocated,
-      { usesMachine: true, routes: { ...managed, mode: 'direct' } },
-    ],
-    ['no routes', { 'pod-routes': 'none' }, allocated, { usesMachine: true }],
-  ];
-  for (const [title, flags, range, expected] of cases)
-    t.strictSame(choose(flags, range), { ...untouched, ...expected }, title);
-});
+t.test(
+  'chooseNetwork picks who creates links and routes from the runtime, the CNI configuration and an allocated pod CIDR',
+  async (t) => {
+    asUser(t, 0);
+    const configDirectory = createDirectory(t, { 'bridge.conf': '' });
+    const [plugins, containerd] = [{ 'cni-conf-dir': configDirectory }, { runtime: 'containerd' }];
+    const cni = { configDirectory, pluginDirectories: ['/opt/cni/bin'] };
+    const cases: readonly (readonly [string, Partial<Flags>, string | undefined, object])[] = [
+      ['a machine with the sandbox', {}, allocated, { usesMachine: true, routes: managed }],
+      ['a machine with containerd', containerd, allocated, { routes: { ...managed, linkMaker: 'ptp' } }],
+      ['containerd with its own network', containerd, undefined, {}],
+      ['containerd with plugins', { ...containerd, ...plugins }, allocated, {}],
+      ['the process runtime', { runtime: 'process' }, undefined, {}],
+      ['the sandbox with plugins', plugins, allocated, { usesMachine: true, cni }],
+      [
+        'plugins with our routes',
+        { ...plugins, 'pod-routes': 'vxlan' },
+        undefined,
+        { usesMachine: true, cni, routes: { ...routes, mode: 'vxlan', linkMaker: 'plugins' } },
+      ],
+      [
+        'direct routes on a machine',
+        { 'pod-routes': 'direct' },
+        allocated,
+        { usesMachine: true, routes: { ...managed, mode: 'direct' } },
+      ],
+      ['no routes', { 'pod-routes': 'none' }, allocated, { usesMachine: true }],
+    ];
+    for (const [title, flags, range, expected] of cases)
+      t.strictSame(choose(flags, range), { ...untouched, ...expected }, title);
+  },
+);
 
-t.test("the routes end with the kubelet only if the sandbox's pods do", async (t) => {
-  asUser(t, 0);
-  const ends = (flags: Partial<Flags>) => choose(flags, allocated).routes?.endWithKubelet;
-  t.equal(ends({ 'stop-pods-on-exit': true }), true);
-  t.equal(ends({ 'end-pods-when-killed': true }), true);
-  t.equal(ends({ 'stop-pods-on-exit': true, runtime: 'containerd' }), false);
-});
+t.test(
+  "chooseNetwork removes the routes on kubelet exit only if the sandbox's pods also end with the kubelet",
+  async (t) => {
+    asUser(t, 0);
+    const ends = (flags: Partial<Flags>) => choose(flags, allocated).routes?.endWithKubelet;
+    t.equal(ends({ 'stop-pods-on-exit': true }), true);
+    t.equal(ends({ 'end-pods-when-killed': true }), true);
+    t.equal(ends({ 'stop-pods-on-exit': true, runtime: 'containerd' }), false);
+  },
+);
 
-t.test('routes that cannot be set up are refused with the flag to correct', async (t) => {
+t.test('chooseNetwork rejects routes that cannot be set up, and names the flag to correct', async (t) => {
   asUser(t, 0);
   const needs =
     "--pod-routes=vxlan needs root, the sandbox or containerd runtime, and the machine's IPv4 address as --node-ip";

@@ -1,4 +1,4 @@
-/** The probes by which a machine finds out which nodes are down. */
+/** Tests the peer health probes with which a machine detects which other nodes are down. */
 import { Socket } from 'node:net';
 import t, { type Test } from 'tap';
 import { type Node, nodes } from '@flotilla/api';
@@ -12,7 +12,7 @@ const failWith = (code: string): Promise<never> => Promise.reject(Object.assign(
 const staySilent: Dial = (_, options) =>
   new Promise((_resolve, reject) => options?.signal?.addEventListener('abort', () => reject(new Error('aborted'))));
 
-t.test('a reset or a connection is an answer, and any other error is none', async (t) => {
+t.test('answersProbe is true for a connection or a reset, and false for any other error or a timeout', async (t) => {
   const [clock, socket] = [createManualClock(), new Socket()];
   const probe = (dial: Dial) => answersProbe('10.244.2.255', dial, clock);
   t.equal(await probe(() => failWith('ECONNREFUSED')), true);
@@ -52,7 +52,7 @@ const own = createNode('own', ['192.0.2.11'], ['10.244.1.0/24']);
 const two = createNode('two', ['192.0.2.12'], ['10.244.2.0/24']);
 const three = createNode('three', [], ['10.244.3.0/24']);
 
-t.test('each second the other nodes are probed at the last address of their pod CIDR', async (t) => {
+t.test('watchPeers probes every other node once a second, at the last address of its pod CIDR', async (t) => {
   const { clock, probed, published, peers, logger } = await watch(t, [own, two, createNode('new', ['192.0.2.14'])]);
   await clock.advance(2000);
   t.strictSame(probed, ['10.244.2.255:9', '10.244.2.255:9']);
@@ -64,7 +64,7 @@ t.test('each second the other nodes are probed at the last address of their pod 
   t.strictSame(alone.probed, [], 'the only node of a cluster is not probed');
 });
 
-t.test('a node is suspected, by its name and its address, only if it has answered before', async (t) => {
+t.test('watchPeers suspects a silent node, by name and address, only if the node has answered before', async (t) => {
   const { clock, down, published, logger } = await watch(t, [own, two, three]);
   down.add('10.244.3.255');
   await clock.advance(2000);
@@ -83,7 +83,7 @@ t.test('a node is suspected, by its name and its address, only if it has answere
   ]);
 });
 
-t.test('a silent node has one probe at a time, and a deleted one is forgotten', async (t) => {
+t.test('watchPeers runs only one probe at a time for a silent node, and forgets a deleted node', async (t) => {
   const { client, clock, silent, probed, published } = await watch(t, [own, two]);
   await clock.advance(1000);
   silent.add('10.244.2.255');
@@ -98,7 +98,7 @@ t.test('a silent node has one probe at a time, and a deleted one is forgotten', 
   t.equal(published.length, 2, 'a new node of the same name has no history');
 });
 
-t.test('of a Node, only its identity, its pod CIDRs and its addresses are kept', async (t) => {
+t.test("placeOnly keeps only a Node's identity, pod CIDRs and addresses", async (t) => {
   const metadata = { name: 'two', uid: 'u', resourceVersion: '5' };
   const whole = {
     ...two,

@@ -1,4 +1,4 @@
-/** When the kubelet runs a pass over the machine's network, and what it reports. */
+/** Tests when the kubelet reconciles the machine's pod network, and which problems it reports. */
 import { coverDirectory, hideProgram, sh, standIn } from '@flotilla/linux/test/support/own-machine';
 import { setTimeout } from 'node:timers/promises';
 import t, { type Test } from 'tap';
@@ -22,10 +22,10 @@ const neighborRoute = '10.244.2.0/24 via 192.0.2.12 dev uplink';
 const unknownNodes =
   'the other nodes are not known yet; if that lasts, check that the group system:nodes may list and watch nodes';
 
-/** The kernel announces nothing, so that only the test decides when a pass is due. */
+/** Replaces `ip monitor` with a process that prints nothing, so that only the test triggers reconciliation passes. */
 const silenceMonitor = (t: Test) => standIn(t, 'setpriv', 'exec sleep 1000');
 
-/** Starts with an API server that holds back the list of Nodes until `listNodes` is called. */
+/** Starts the route reconciler against an API server that delays the list of Nodes until `listNodes` is called. */
 async function startRoutes(
   t: Test,
   changed: Partial<PodRouteSettings> = {},
@@ -61,7 +61,10 @@ async function startRoutes(
   };
   t.teardown(close);
   await routes.start(group);
-  /** Each check ends with a report. */
+  /**
+   * Runs `cause` and waits for the next check to finish, which it detects by the `onRepairProblem` call that ends each
+   * check.
+   */
   const awaitCheck = async (cause: () => unknown): Promise<void> => {
     const before = seen.reports.length;
     await cause();
@@ -71,14 +74,14 @@ async function startRoutes(
   const tick = () => awaitCheck(() => clock.advance(2000));
   const listNodes = async (): Promise<void> => {
     await awaitCheck(answerList);
-    // The first list may ask for a second pass.
+    // Run one more check, because the first list of Nodes may have requested a second pass.
     await tick();
   };
   return { ...seen, api: client.resource(nodes), clock, logger, routes, close, awaitCheck, tick, listNodes };
 }
 
 t.test(
-  'the links are guarded before the Nodes are known, and the routes follow the Nodes at once',
+  'the kubelet writes the pod link rules before the Nodes are listed, and updates routes as soon as a Node changes',
   options,
   async (t) => {
     createUplink(t);
@@ -109,7 +112,7 @@ t.test(
 );
 
 t.test(
-  'without an announcement, sysctls are compared every 2 s, and everything else once a minute',
+  'without kernel notifications, the kubelet checks sysctls every 2 s and the rest of the pod network once a minute',
   options,
   async (t) => {
     createUplink(t);
@@ -133,31 +136,38 @@ t.test(
   },
 );
 
-/** Lets checks run until the condition holds, but fewer than the minute after which a pass would run anyway. */
+/**
+ * Runs periodic checks until the condition is true, and returns whether it is. It stops well before the resync after
+ * one minute, which would repair the network anyway.
+ */
 async function isRepairedEarly(tick: () => Promise<void>, condition: () => boolean): Promise<boolean> {
   for (let round = 0; round < 14 && !condition(); round++) await setTimeout(2 ** round).then(tick);
   return condition();
 }
 
-t.test("an announcement leads to a pass, in which only a running pod's link is created again", options, async (t) => {
-  createUplink(t);
-  await startPod(t);
-  const { pods, tick, listNodes } = await startRoutes(t);
-  const podIn = (phase: string, metadata = {}) => ({ metadata, status: { phase, podIP: '10.244.1.5' } }) as Pod;
-  pods.push({ metadata: {} } as Pod, podIn('Running'));
-  await listNodes();
-  const hasLink = (): boolean => sh('ip link').includes('pod0af40105');
-  sh('ip link delete pod0af40105');
-  t.ok(await isRepairedEarly(tick, hasLink));
-  sh('ip route flush proto 244');
-  t.ok(await isRepairedEarly(tick, () => listNodeRoutes().length === 1));
-  pods.splice(1, 1, podIn('Succeeded'), podIn('Running', { deletionTimestamp: '2026-01-01T00:00:00Z' }));
-  sh('ip link delete pod0af40105; ip route flush proto 244');
-  t.ok(await isRepairedEarly(tick, () => listNodeRoutes().length === 1));
-  t.equal(hasLink(), false);
-});
+t.test(
+  'a kernel notification triggers a network repair, which recreates a deleted link only for a running pod',
+  options,
+  async (t) => {
+    createUplink(t);
+    await startPod(t);
+    const { pods, tick, listNodes } = await startRoutes(t);
+    const podIn = (phase: string, metadata = {}) => ({ metadata, status: { phase, podIP: '10.244.1.5' } }) as Pod;
+    pods.push({ metadata: {} } as Pod, podIn('Running'));
+    await listNodes();
+    const hasLink = (): boolean => sh('ip link').includes('pod0af40105');
+    sh('ip link delete pod0af40105');
+    t.ok(await isRepairedEarly(tick, hasLink));
+    sh('ip route flush proto 244');
+    t.ok(await isRepairedEarly(tick, () => listNodeRoutes().length === 1));
+    pods.splice(1, 1, podIn('Succeeded'), podIn('Running', { deletionTimestamp: '2026-01-01T00:00:00Z' }));
+    sh('ip link delete pod0af40105; ip route flush proto 244');
+    t.ok(await isRepairedEarly(tick, () => listNodeRoutes().length === 1));
+    t.equal(hasLink(), false);
+  },
+);
 
-t.test('while the kernel cannot be watched, each check is a pass', options, async (t) => {
+t.test('while ip monitor cannot be started, every periodic check is a full network pass', options, async (t) => {
   createUplink(t);
   hideProgram(t, 'setpriv');
   const { logger, tick, listNodes } = await startRoutes(t);
@@ -168,31 +178,35 @@ t.test('while the kernel cannot be watched, each check is a pass', options, asyn
   t.strictSame(logger.lines[0], ['warn', 'failed to watch the links and routes', { reason: 'spawn setpriv EACCES' }]);
 });
 
-t.test('a failure keeps a new node not ready, and later is only reported, if it repeats', options, async (t) => {
-  createUplink(t);
-  silenceMonitor(t);
-  const [lose, regain] = ['flush uplink', 'add 192.0.2.11/24 dev uplink'].map(
-    (words) => () => sh(`ip address ${words}`),
-  );
-  const reason = 'no link of this machine has the address 192.0.2.11';
-  lose?.();
-  const { api, logger, routes, problems, reports, tick, awaitCheck, listNodes } = await startRoutes(t, {}, []);
-  t.strictSame([reports, routes.problem()], [[undefined], `pod network not ready: ${unknownNodes}`]);
-  await listNodes();
-  t.strictSame([reports.at(-1), problems], [reason, [`pod network not ready: ${reason}`]]);
-  t.strictSame(logger.take(), [['warn', 'failed to set up the pod network', { reason }]]);
-  regain?.();
-  await tick();
-  t.strictSame([reports.at(-1), problems.slice(1), logger.take()], [undefined, [undefined], []]);
+t.test(
+  'a network failure keeps a new node NotReady, but on a ready node is only reported, and only if it repeats',
+  options,
+  async (t) => {
+    createUplink(t);
+    silenceMonitor(t);
+    const [lose, regain] = ['flush uplink', 'add 192.0.2.11/24 dev uplink'].map(
+      (words) => () => sh(`ip address ${words}`),
+    );
+    const reason = 'no link of this machine has the address 192.0.2.11';
+    lose?.();
+    const { api, logger, routes, problems, reports, tick, awaitCheck, listNodes } = await startRoutes(t, {}, []);
+    t.strictSame([reports, routes.problem()], [[undefined], `pod network not ready: ${unknownNodes}`]);
+    await listNodes();
+    t.strictSame([reports.at(-1), problems], [reason, [`pod network not ready: ${reason}`]]);
+    t.strictSame(logger.take(), [['warn', 'failed to set up the pod network', { reason }]]);
+    regain?.();
+    await tick();
+    t.strictSame([reports.at(-1), problems.slice(1), logger.take()], [undefined, [undefined], []]);
 
-  lose?.();
-  await awaitCheck(() => api.create(neighborNode));
-  t.equal(reports.at(-1), undefined);
-  await tick();
-  t.strictSame([reports.at(-1), routes.problem(), problems.length], [reason, undefined, 2]);
-});
+    lose?.();
+    await awaitCheck(() => api.create(neighborNode));
+    t.equal(reports.at(-1), undefined);
+    await tick();
+    t.strictSame([reports.at(-1), routes.problem(), problems.length], [reason, undefined, 2]);
+  },
+);
 
-t.test('a table that cannot be written is reported at once', options, async (t) => {
+t.test('the kubelet immediately reports an nftables table that it cannot write', options, async (t) => {
   createUplink(t);
   silenceMonitor(t);
   standIn(t, 'nft', 'echo "no nftables" >&2; exit 1');
@@ -200,26 +214,30 @@ t.test('a table that cannot be written is reported at once', options, async (t) 
   t.strictSame(new Set(reports), new Set(["the nftables table inet flotilla-links can't be written: no nftables"]));
 });
 
-t.test("a managed machine adopts an earlier kubelet's network, and keeps its rules in iptables", options, async (t) => {
-  createUplink(t);
-  silenceMonitor(t);
-  standIn(t, 'iptables', 'echo >> /run/iptables-calls');
-  const countCalls = (): number => Number(sh('wc -l < /run/iptables-calls'));
-  const first = await startRoutes(t, { isManaged: true });
-  t.match(first.routes.problem(), unknownNodes);
-  await first.listNodes();
-  await first.close();
+t.test(
+  'a restarted kubelet on a managed machine adopts the existing pod network, and maintains its iptables rules',
+  options,
+  async (t) => {
+    createUplink(t);
+    silenceMonitor(t);
+    standIn(t, 'iptables', 'echo >> /run/iptables-calls');
+    const countCalls = (): number => Number(sh('wc -l < /run/iptables-calls'));
+    const first = await startRoutes(t, { isManaged: true });
+    t.match(first.routes.problem(), unknownNodes);
+    await first.listNodes();
+    await first.close();
 
-  coverDirectory(t, `/proc/${process.pid}/net`, {});
-  const { routes, tick, listNodes } = await startRoutes(t, { isManaged: true });
-  t.equal(routes.problem(), undefined);
-  await listNodes();
-  const calls = countCalls();
-  await tick();
-  t.equal(countCalls(), calls, 'the kernel announces the changes of an iptables that uses nftables');
-  sh('nft add table ip filter');
-  t.ok(await isRepairedEarly(tick, () => countCalls() === calls + 1));
-  createFiles(`/proc/${process.pid}/net`, { ip_tables_names: 'filter\n' });
-  await tick();
-  t.equal(countCalls(), calls + 2, 'the legacy iptables is asked at each check');
-});
+    coverDirectory(t, `/proc/${process.pid}/net`, {});
+    const { routes, tick, listNodes } = await startRoutes(t, { isManaged: true });
+    t.equal(routes.problem(), undefined);
+    await listNodes();
+    const calls = countCalls();
+    await tick();
+    t.equal(countCalls(), calls, 'the kernel announces the changes of an iptables that uses nftables');
+    sh('nft add table ip filter');
+    t.ok(await isRepairedEarly(tick, () => countCalls() === calls + 1));
+    createFiles(`/proc/${process.pid}/net`, { ip_tables_names: 'filter\n' });
+    await tick();
+    t.equal(countCalls(), calls + 2, 'the legacy iptables is asked at each check');
+  },
+);

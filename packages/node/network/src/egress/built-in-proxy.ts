@@ -1,6 +1,7 @@
 /**
- * The egress provider that needs only nftables and Perl. TPROXY rules redirect TCP and UDP to this process, which opens
- * sockets of its own on the host. Other protocols, such as ICMP echo, are not forwarded.
+ * The built-in egress provider, which needs only nftables and Perl. TPROXY rules redirect the pods' TCP and UDP traffic
+ * to this process, which forwards it through ordinary sockets on the host. Other protocols, such as ICMP echo, are not
+ * forwarded.
  */
 import { type EndStep, endAfter, endAll } from '@flotilla/base';
 import { readScript } from '@flotilla/base/child-process';

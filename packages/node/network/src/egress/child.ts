@@ -1,4 +1,4 @@
-/** Starts a provider's process in the user namespace of the gateway. */
+/** Starts the process of an egress provider in the user namespace that owns the gateway's network namespace. */
 import { type ChildProcess, type StdioOptions, spawn } from '@flotilla/base/child-process';
 import { toolEnvironment } from '@flotilla/linux';
 import type { RunningProvider } from './provider.ts';
@@ -11,10 +11,14 @@ export interface ProviderChild extends RunningProvider {
 
 const stderrMaxLength = 500;
 
-/** @param enter arguments of `nsenter`, if any. @param stdio must have a pipe for stderr */
+/**
+ * Starts the process of an egress provider.
+ * @param enter the `nsenter` arguments; if empty, the program is started directly
+ * @param stdio must have a pipe for stderr
+ */
 export function startChild(enter: readonly string[], argv: readonly string[], stdio: StdioOptions): ProviderChild {
   const [file = '', ...args] = enter.length > 0 ? ['nsenter', ...enter, ...argv] : argv;
-  // Detached, so that Ctrl-C leaves the pods their egress while they terminate.
+  // The process is detached so that Ctrl-C does not kill it, and pods still have egress while they terminate.
   const child = spawn(file, args, { env: toolEnvironment(), stdio, detached: true });
   let stderr = '';
   child.stderr?.on('data', (bytes: Buffer) => (stderr = (stderr + bytes.toString()).slice(-stderrMaxLength)));

@@ -1,7 +1,8 @@
 /**
- * Egress for the pods of a local cluster: they reach what the machine reaches, except its loopback. IPv4 goes through
- * slirp4netns or pasta where one is installed and works, and through the built-in proxy otherwise. IPv6 always goes
- * through the proxy. A provider that exits is restarted. See docs/decisions/egress.md.
+ * Provides egress for the pods of a local cluster: they can reach everything that the machine can reach, except its
+ * loopback addresses. IPv4 goes through slirp4netns or pasta if one of them is installed and works, and through the
+ * built-in proxy otherwise. IPv6 always goes through the built-in proxy. A provider that exits is restarted. See
+ * docs/decisions/egress.md.
  */
 import {
   type IpFamily,
@@ -29,27 +30,30 @@ const providers = { slirp4netns: startSlirp, pasta: startPasta, 'built-in': star
 export type EgressProviderName = keyof typeof providers;
 
 export interface EgressOptions extends Pick<ProviderContext, 'gateway' | 'clock' | 'logger'> {
-  /** The cluster's own CIDRs. If one is IPv6, that family gets egress too. */
+  /** The cluster's own CIDRs, which are not forwarded. If one of them is IPv6, IPv6 egress is started too. */
   readonly clusterRanges: readonly string[];
   /** The providers to try for IPv4, in order. Default: all. */
   readonly candidates?: readonly EgressProviderName[];
-  /** Default: derived from the descriptor limit. */
+  /** The per-pod limits on connections and UDP flows. Default: derived from this process's file descriptor limit. */
   readonly limits?: EgressLimits;
 }
 
 export interface Egress {
-  /** The provider for IPv4. */
+  /** The provider that is in use for IPv4. */
   readonly provider: EgressProviderName;
   close(): Promise<void>;
 }
 
 /**
- * On the host these ranges would mean its loopback or its links. `::/64` contains `::1` and `::ffff:127.0.0.1`, which a
- * pod can reach with a raw socket.
+ * Destinations that are never forwarded, because on the host they would reach its loopback interface or its local
+ * links. `::/64` contains `::1` and `::ffff:127.0.0.1`, which a pod can address with a raw socket.
  */
 const neverForwarded = ['0.0.0.0/8', '127.0.0.0/8', '224.0.0.0/4', '255.255.255.255', '::/64', 'fe80::/10', 'ff00::/8'];
 
-/** @throws OperatingError `EGRESS_FAILED` with the reason of the last candidate */
+/**
+ * Starts egress with the first provider that works on this machine.
+ * @throws OperatingError `EGRESS_FAILED` if none works; the message is the error of the last provider tried
+ */
 export async function startEgress(options: EgressOptions): Promise<Egress> {
   const { clusterRanges, candidates = ['slirp4netns', 'pasta', 'built-in'], limits = defaultEgressLimits() } = options;
   const group = createTaskGroup();

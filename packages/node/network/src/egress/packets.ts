@@ -1,4 +1,7 @@
-/** Reads a pod's SYN, and builds the TCP resets and ICMP errors that make its system calls fail as the host's did. */
+/**
+ * Parses a pod's TCP SYN packets, and builds the TCP resets and ICMP errors that make the pod's system calls fail with
+ * the same error that the proxy got on the host.
+ */
 import { type DialTarget, ipFamilyOf, ipNumber, ipText } from '@flotilla/base';
 
 export interface Endpoints {
@@ -7,14 +10,17 @@ export interface Endpoints {
 }
 
 export interface Syn extends Endpoints {
-  /** The TCP header and what follows it. */
+  /** The TCP segment: its header and any payload. */
   readonly segment: Buffer;
 }
 
 const protocols = { icmp: 1, tcp: 6, udp: 17, icmpv6: 58 } as const;
 const tcpHeaderBytes = 20;
 
-/** Undefined for a packet that is too short, or has IPv6 extension headers. */
+/**
+ * Parses an IPv4 or IPv6 packet that carries a TCP SYN. Returns undefined if the packet is too short, is not TCP, or
+ * has IPv6 extension headers.
+ */
 export function parseSyn(packet: Buffer): Syn | undefined {
   const first = packet[0] ?? 0;
   const { family, protocolAt, sourceAt, addressBytes, headerBytes } =
@@ -31,28 +37,36 @@ export function parseSyn(packet: Buffer): Syn | undefined {
   };
 }
 
-/** The SYN with a valid checksum: a veth pair leaves that to hardware that is not there. */
+/**
+ * Rebuilds the SYN packet with a valid TCP checksum. The original has none, because a veth pair offloads checksums to
+ * hardware that does not exist.
+ */
 export function synPacket(syn: Syn): Buffer {
   return ipPacket(syn, protocols.tcp, withChecksum(syn, protocols.tcp, syn.segment));
 }
 
-/** The answer to a SYN whose connection failed with this code of Node's. */
+/**
+ * Builds the reply to a SYN whose connection failed on the host with the Node.js error `code`: a TCP reset for
+ * ECONNREFUSED, and otherwise an ICMP "destination unreachable".
+ */
 export function synRejection(syn: Syn, code: string | undefined): Buffer {
   if (code !== 'ECONNREFUSED') return unreachable(syn, synPacket(syn), code);
   const segment = Buffer.concat([ports(reversed(syn)), Buffer.alloc(tcpHeaderBytes - 4)]);
   segment.writeUInt32BE((syn.segment.readUInt32BE(4) + 1) >>> 0, 8);
-  // A header of five words, with RST and ACK.
+  // 0x5014 sets a header length of five 32-bit words, and the RST and ACK flags.
   segment.writeUInt16BE(0x5014, 12);
   return ipPacket(reversed(syn), protocols.tcp, withChecksum(reversed(syn), protocols.tcp, segment));
 }
 
-/** The answer to a datagram that failed with this code of Node's. */
+/**
+ * Builds the ICMP "destination unreachable" reply to a datagram that failed on the host with the Node.js error `code`.
+ */
 export function datagramRejection(datagram: Endpoints, code: string | undefined): Buffer {
   const header = Buffer.concat([ports(datagram), Buffer.from([0, 8, 0, 0])]);
   return unreachable(datagram, ipPacket(datagram, protocols.udp, header), code);
 }
 
-/** Node's code → the code of "destination unreachable" in ICMP (RFC 792) and ICMPv6 (RFC 4443). */
+/** Maps a Node.js error code to the "destination unreachable" codes of ICMP (RFC 792) and ICMPv6 (RFC 4443). */
 const unreachableCodes = new Map<string | undefined, readonly [number, number]>([
   ['ENETUNREACH', [0, 0]],
   ['ECONNREFUSED', [3, 4]],
@@ -67,7 +81,10 @@ function unreachable(endpoints: Endpoints, offending: Buffer, code: string | und
   return ipPacket(reversed(endpoints), protocol, withChecksum(reversed(endpoints), protocol, message));
 }
 
-/** The kernel fills in the checksum of an IPv4 header that it sends, and does not check that of a quoted one. */
+/**
+ * Builds an IPv4 or IPv6 packet. The IPv4 header checksum is left at 0: the kernel fills it in when sending, and does
+ * not check it in a packet that an ICMP error quotes.
+ */
 function ipPacket(endpoints: Endpoints, protocol: number, payload: Buffer): Buffer {
   const hopLimit = 64;
   const head = isIpv4(endpoints)
@@ -76,7 +93,10 @@ function ipPacket(endpoints: Endpoints, protocol: number, payload: Buffer): Buff
   return Buffer.concat([Buffer.from(head), addresses(endpoints), payload]);
 }
 
-/** RFC 1071. All protocols but ICMP include a pseudo-header. */
+/**
+ * Returns a copy of a TCP or ICMP message with its checksum (RFC 1071) filled in. For all protocols except ICMPv4, the
+ * checksum also covers a pseudo-header.
+ */
 function withChecksum(endpoints: Endpoints, protocol: number, payload: Buffer): Buffer {
   const at = protocol === protocols.tcp ? 16 : 2;
   const result = Buffer.from(payload).fill(0, at, at + 2);

@@ -1,25 +1,30 @@
-/** The seam between egress and the programs that provide it. */
+/** The interface between `egress.ts` and the egress providers: slirp4netns, pasta and the built-in proxy. */
 import { type Clock, type Dial, type IpFamily, type Logger, maxFileDescriptors } from '@flotilla/base';
 
 /** The network namespace that is the nodes' default gateway. */
 export interface GatewayNamespace {
   /** Path of the network namespace. */
   readonly network: string;
-  /** `nsenter` arguments for the user namespace that owns it; empty for root. */
+  /**
+   * The `nsenter` arguments that enter the user namespace which owns the gateway's network namespace. Empty for root.
+   */
   readonly enterUser: readonly string[];
-  /** Runs a shell script in it, with `args` as $1, $2 and so on. */
+  /** Runs a shell script in the gateway's network namespace, with `args` as $1, $2 and so on. */
   run(script: string, args: readonly string[]): Promise<void>;
   readonly dial: Dial;
 }
 
-/** Limits for each source address. */
+/** The egress limits that apply to each pod, identified by its source address. */
 export interface EgressLimits {
-  /** More TCP connections are refused. */
+  /** The maximum number of open TCP connections. Further connections are refused. */
   readonly connections: number;
   readonly udpFlows: number;
 }
 
-/** A connection costs the built-in proxy two descriptors, so one pod gets less than a fifth of them in all. */
+/**
+ * Returns the default limits: a sixteenth of the file descriptor limit each for TCP and UDP. A TCP connection uses two
+ * descriptors in the built-in proxy, so one pod can use less than a fifth of all descriptors.
+ */
 export function defaultEgressLimits(): EgressLimits {
   const share = Math.floor(maxFileDescriptors() / 16);
   return { connections: Math.min(share, 4096), udpFlows: Math.min(share, 1000) };
@@ -36,10 +41,13 @@ export interface ProviderContext {
 }
 
 export interface RunningProvider {
-  /** Resolves with the reason when its process has exited. */
+  /** Resolves, with the reason, when the provider's process has exited. */
   readonly ended: Promise<string>;
   close(): Promise<void>;
 }
 
-/** Replaces the rules and routes of an earlier provider. Rejects, leaving no process, if it does not work on this machine. */
+/**
+ * Starts an egress provider, replacing the nftables rules and routes of any earlier one. If the provider does not work
+ * on this machine, it rejects and leaves no process running.
+ */
 export type Provider = (context: ProviderContext) => Promise<RunningProvider>;

@@ -1,6 +1,7 @@
 /**
- * slirp4netns and pasta, which translate between a tap device in the gateway's namespace and sockets on the host. Their
- * sockets do not count against this process's descriptors; nftables limits those of each pod.
+ * The egress providers slirp4netns and pasta, which translate between a tap device in the gateway's namespace and
+ * sockets on the host. Their sockets do not count against this process's file descriptor limit; nftables rules limit
+ * the connections of each pod.
  */
 import { once } from 'node:events';
 import { closeSync, existsSync, mkdtempSync, openSync, readFileSync, rmSync } from 'node:fs';
@@ -14,15 +15,22 @@ import { isInstalled } from '@flotilla/linux';
 import { type ProviderChild, startChild } from './child.ts';
 import type { GatewayNamespace, Provider, ProviderContext } from './provider.ts';
 
-/** Link-local, so that it hides no network of the machine. The router's address is fixed in slirp4netns. */
+/**
+ * The addresses on the tap device. The range is link-local, so that it does not shadow any network that the machine can
+ * reach. slirp4netns always uses `.2` as the router's address.
+ */
 const link = { cidr: '169.254.243.0/24', address: '169.254.243.100', router: '169.254.243.2' };
 const rules = readScript(new URL('./tap-rules.sh', import.meta.url));
 const pastaRules = readScript(new URL('./pasta-rules.sh', import.meta.url));
-/** pasta drops the capabilities that it would need to open another process's namespace, and closes all but 0, 1 and 2. */
+/**
+ * The gateway's network namespace is passed to the helper as its stdin. pasta drops the capabilities that it would need
+ * to open another process's namespace by path, and closes all descriptors except 0, 1 and 2.
+ */
 const networkOnStdin = '/proc/self/fd/0';
 /**
- * The sandbox of slirp4netns 1.2.0 unmounts its old root, having made only `/` private. Run by root where mounts are shared,
- * as under systemd, it would unmount the machine's /proc, /dev/pts and cgroups too.
+ * The command prefix that gives a helper its own mount namespace. The sandbox of slirp4netns 1.2.0 unmounts its old
+ * root after making only `/` private. Run by root on a machine with shared mounts, as under systemd, that would also
+ * unmount the machine's /proc, /dev/pts and cgroups.
  */
 const ownMounts = ['unshare', '--mount', '--propagation=slave'];
 
@@ -94,7 +102,10 @@ async function startHelper(context: ProviderContext, program: string, args: read
 
 const trialTimeoutMs = 15_000;
 
-/** pasta's versions differ much, so it is tried with a connection to the machine. */
+/**
+ * Checks that pasta really forwards traffic, by connecting from the gateway's namespace to a temporary server on the
+ * machine. The check is needed because pasta's versions differ considerably.
+ */
 async function checkForwards({ dial }: GatewayNamespace): Promise<void> {
   const addresses = Object.values(networkInterfaces()).flatMap((all) => all ?? []);
   const host = addresses.find(({ family, internal }) => family === 'IPv4' && !internal)?.address;

@@ -1,6 +1,7 @@
 /**
- * The built-in proxy's TCP. A pod's SYN is held while the host connects to the target. If that fails, the pod gets the
- * same error. Otherwise the SYN goes on to the listener, and the accepted connection is joined to the host's.
+ * The TCP half of the built-in egress proxy. A pod's SYN is held back while the host connects to the target. If that
+ * connection fails, the pod gets the same error. Otherwise the SYN is passed on to the proxy's listener, and the
+ * accepted connection is joined to the host's connection.
  */
 import type { Server, Socket } from 'node:net';
 import { type Timer, errorCodeOf, connectionBudget, dialTcp, joinSockets, limitedWarnings } from '@flotilla/base';
@@ -8,13 +9,16 @@ import { type Endpoints, type Syn, parseSyn, synPacket, synRejection } from './p
 import type { ProviderContext } from './provider.ts';
 import type { PacketRelay } from './transparent-sockets.ts';
 
-/** A pod that has given up does not complete the handshake. */
+/**
+ * How long to wait for a pod to complete the handshake after its SYN is released. A pod that has given up in the
+ * meantime never completes it.
+ */
 const acceptTimeoutMs = 10_000;
 
 interface Connection {
-  /** Aborted when the connection is over. */
+  /** Aborted when the connection has ended, which triggers all its cleanup. */
   readonly over: AbortController;
-  /** Set while the target has accepted and the pod has not yet. */
+  /** Set while the connection to the target is established but the pod has not yet completed its handshake. */
   waiting?: { readonly upstream: Socket; readonly timer: Timer } | undefined;
 }
 
@@ -26,7 +30,7 @@ export interface TcpProxy {
 export function createTcpProxy(listener: Server, relay: PacketRelay, context: ProviderContext): TcpProxy {
   const { limits, clock, logger } = context;
   const warn = limitedWarnings(logger, clock);
-  /** The connections whose handshake is not complete, by `keyOf`. */
+  /** The connections whose handshake is not complete, keyed by source and target (`keyOf`). */
   const opening = new Map<string, Connection>();
   const byPod = new Map<string, Set<Connection>>();
 
@@ -53,7 +57,7 @@ export function createTcpProxy(listener: Server, relay: PacketRelay, context: Pr
     const { over } = connection;
     try {
       const upstream = await dialTcp(syn.target, { signal: over.signal });
-      // The target may send and close before the pod's handshake is complete.
+      // Allow half-open, because the target may send data and close its side before the pod's handshake is complete.
       upstream.allowHalfOpen = true;
       upstream.on('error', () => upstream.destroy());
       whenOver(connection, () => upstream.destroy());

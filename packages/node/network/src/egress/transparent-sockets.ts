@@ -1,6 +1,7 @@
 /**
- * The built-in proxy's sockets in the gateway's namespace. Perl opens them, because Node has neither transparent
- * (IP_TRANSPARENT) nor raw sockets. They are bound to the loopback, so only `tproxy-rules.sh` leads to them.
+ * Opens the built-in egress proxy's sockets in the gateway's network namespace. A Perl helper opens them, because
+ * Node.js supports neither transparent (IP_TRANSPARENT) nor raw sockets. They are bound to loopback, so traffic reaches
+ * them only through the rules in `tproxy-rules.sh`.
  */
 import { once } from 'node:events';
 import { Server } from 'node:net';
@@ -12,21 +13,27 @@ import type { Endpoints } from './packets.ts';
 import type { ProviderContext, RunningProvider } from './provider.ts';
 
 export interface Datagram extends Endpoints {
-  /** Equal for all datagrams with the same source and target. */
+  /** The key of the UDP flow. It is the same for all datagrams with the same source and target. */
   readonly flow: string;
   readonly payload: Buffer;
 }
 
-/** Packets are dropped while the send buffer is full. */
+/**
+ * Relays UDP datagrams and raw IP packets between this process and the pods, through a Perl helper. Outgoing packets
+ * are dropped while the send buffer is full.
+ */
 export interface PacketRelay extends RunningProvider {
   readonly udpPort: number;
-  /** Sets the only receivers. Earlier packets are dropped. */
+  /**
+   * Sets the handlers for incoming datagrams and SYNs. Call it only once. Packets that arrive before the call are
+   * dropped.
+   */
   receive(receivers: { readonly datagram: (one: Datagram) => void; readonly syn: (packet: Buffer) => void }): void;
-  /** Replies to a flow's source, from its target's address. */
+  /** Sends a UDP reply to the source of a flow, with the flow's target as the sender address. */
   answer(flow: string, payload: Buffer): void;
   /** Sends an IP packet to a pod. */
   send(packet: Buffer): void;
-  /** Passes a held SYN on to the listener. */
+  /** Passes a SYN that was held back on to the proxy's TCP listener. */
   release(syn: Buffer): void;
 }
 
@@ -38,11 +45,17 @@ const handOver = `
 const server = require('net').createServer().listen({ fd: Number(process.argv[1]) }, () =>
   process.send({ port: server.address().port }, server, () => process.exit()));`;
 
-/** Architecture → syscall number of `recvmsg`. Newer architectures use Linux's generic table. */
+/**
+ * The system call number of `recvmsg` for each architecture. Architectures that are not listed use Linux's generic
+ * system call table.
+ */
 const recvmsgNumbers: Readonly<Record<string, number>> = { x64: 47, ia32: 372, arm: 297, ppc64: 342, s390x: 372 };
 const genericRecvmsgNumber = 212;
 
-/** A listener whose connections have the original destination as their local address. */
+/**
+ * Opens a transparent TCP listener in the gateway's namespace. The local address of each accepted connection is its
+ * original destination.
+ */
 export async function openTransparentListener(
   context: ProviderContext,
 ): Promise<{ readonly server: Server; readonly port: number }> {
@@ -58,7 +71,7 @@ export async function openPacketRelay(context: ProviderContext, logGroup: string
   const perl = startPerl(context, ['packets', String(recvmsg), logGroup], 'pipe');
   const { stdin, stdout } = perl.child;
   assert(stdin !== null && stdout !== null, 'stdin and stdout are pipes');
-  // `ended` reports that the program has exited.
+  // A write error needs no reporting here, because `ended` reports that the Perl helper has exited.
   stdin.on('error', () => stdin.destroy());
   const lines = createInterface({ input: stdout });
   const [port] = await perl.unlessEnded(once(lines, 'line') as Promise<[string]>);

@@ -1,6 +1,7 @@
 /**
- * The built-in proxy's UDP. Each flow (a source and a target) has a connected socket on the host, so that only the
- * target can answer. A flow ends after two idle minutes, or when its pod is at its limit and opens another.
+ * The UDP half of the built-in egress proxy. Each flow (a source and a target) gets a connected socket on the host, so
+ * that only the target can reply. A flow is closed after two idle minutes, or when its pod is at the flow limit and
+ * opens another flow.
  */
 import { type Socket, createSocket } from 'node:dgram';
 import { once } from 'node:events';
@@ -11,14 +12,14 @@ import type { Datagram, PacketRelay } from './transparent-sockets.ts';
 
 /** The shortest idle timeout that RFC 4787 allows a NAT. */
 const idleMs = 120_000;
-/** Datagrams of one flow that the kernel has not taken yet; more are dropped. */
+/** The maximum number of datagrams queued for sending on one flow. Further datagrams are dropped. */
 const waitingMax = 256;
 
 interface Flow {
   readonly key: string;
   readonly pod: string;
   readonly socket: Socket;
-  /** False when the machine has no route to the target. */
+  /** Resolves to true once the socket is connected, or to false if the machine has no route to the target. */
   readonly connected: Promise<boolean>;
   readonly lease: BudgetLease;
   idle?: Timer;
@@ -30,7 +31,9 @@ export interface UdpProxy {
 }
 
 export function createUdpProxy(relay: PacketRelay, { family, limits, clock }: ProviderContext): UdpProxy {
-  /** Each pod's flows by key, least recently used first. */
+  /**
+   * The open flows, by pod IP and then by flow key. Each pod's flows are ordered with the least recently used first.
+   */
   const byPod = new Map<string, Map<string, Flow>>();
   const isOpen = (flow: Flow): boolean => byPod.get(flow.pod)?.get(flow.key) === flow;
 
@@ -73,7 +76,8 @@ export function createUdpProxy(relay: PacketRelay, { family, limits, clock }: Pr
     return flow;
   };
   const forward = async (datagram: Datagram): Promise<void> => {
-    // A raw socket can send to port 0. Node throws when it is told to connect there.
+    // Drop datagrams to port 0. A pod can send them with a raw socket, and Node.js throws on an attempt to connect to
+    // that port.
     if (datagram.target.port === 0) return;
     const flow = byPod.get(datagram.source.host)?.get(datagram.flow) ?? open(datagram);
     touch(flow);

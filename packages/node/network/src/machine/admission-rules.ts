@@ -1,14 +1,17 @@
 /**
- * The nftables table with which the machine's own firewall decides about connections to published ports.
+ * Builds the nftables table that lets the machine's own firewall decide on connections to published ports.
  *
- * A firewall filters after DNAT. It would see a pod's address instead of the port that its administrator has opened, and firewalld accepts
- * all that was translated. So the first packet of a connection from outside passes the machine twice:
+ * A firewall filters after DNAT. It would see a pod's address instead of the port that its administrator has opened,
+ * and firewalld accepts every connection that was translated. So the first packet of a connection from outside passes
+ * through the machine twice:
  *
- *     1. The proxy does not translate it, and marks it as held. The firewall sees a packet for port 80 of the machine, as if a program
- *        listened there, and drops it or accepts it.
- *     2. The last chain sends an accepted packet to the probe namespace, which sends it back. Now the proxy translates it.
+ *     1. The Service proxy does not translate the packet, and marks it as held. The firewall sees a packet for, say,
+ *        port 80 of the machine, as if a program listened there, and drops or accepts it.
+ *     2. The last chain sends an accepted packet to the probe namespace, which routes it back. This time the proxy
+ *        translates it.
  *
- * All later packets belong to a known connection, and take the usual way. See docs/decisions/the-firewall-decides.md.
+ * All later packets belong to a tracked connection, and take the normal path. See
+ * docs/decisions/the-firewall-decides.md.
  */
 import { probeAddressIn } from '@flotilla/api';
 import { firewallMarks } from '@flotilla/linux';
@@ -18,13 +21,19 @@ import { type LinkRuleInput, fromPod } from './link-rules.ts';
 export const admissionTable = 'ip flotilla-admission';
 
 export interface AdmissionRuleInput extends LinkRuleInput {
-  /** The index of the probe namespace's link. While there is none, no connection from outside reaches a published port. */
+  /**
+   * The interface index of the link to the probe namespace. While it is undefined, no connection from outside can reach
+   * a published port.
+   */
   readonly probeLinkIndex: number | undefined;
 }
 
 const { unchecked, held, admitted } = firewallMarks;
 
-/** Returns the content of {@link admissionTable}. The proxy translates between the chains `arriving` and `translated`. */
+/**
+ * Returns the content of {@link admissionTable}. The Service proxy's DNAT runs between the chains `arriving` and
+ * `translated`.
+ */
 export function admissionRules(input: AdmissionRuleInput): string {
   const { ownRanges, clusterRanges, probeLinkIndex } = input;
   const [pods = ''] = clusterRanges;

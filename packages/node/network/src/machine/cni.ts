@@ -1,6 +1,7 @@
 /**
  * Runs the host's CNI plugins (specification 0.3 to 1.0). A file for each pod caches the configuration and the result
- * of ADD, so that DEL gets both even after a kubelet restart. Plugins get no host ports: the proxy serves those.
+ * of ADD, so that DEL receives both even after a kubelet restart. Host ports are not passed to the plugins, because the
+ * Service proxy implements them.
  */
 import { existsSync, mkdirSync, readFileSync, readdirSync, rmSync } from 'node:fs';
 import { delimiter, join } from 'node:path';
@@ -23,11 +24,15 @@ interface CniPod {
 
 export interface Cni {
   /**
+   * Attaches a pod to the network by running ADD for each plugin.
    * @returns the pod's IPs, IPv4 first
-   * @throws OperatingError `NETWORK_SETUP_FAILED`
+   * @throws OperatingError `NETWORK_SETUP_FAILED` if the configuration is invalid or a plugin fails
    */
   add(pod: CniPod): Promise<readonly [string, ...string[]]>;
-  /** Idempotent. @throws OperatingError `NETWORK_SETUP_FAILED` */
+  /**
+   * Detaches a pod from the network by running DEL for each plugin. Idempotent.
+   * @throws OperatingError `NETWORK_SETUP_FAILED` if a plugin fails
+   */
   remove(id: string): Promise<void>;
 }
 
@@ -47,10 +52,13 @@ interface Attachment extends CniPod {
   readonly result?: unknown;
 }
 
-/** The configuration that the kubelet of a machine writes for containerd. */
+/** The name of the CNI configuration file that the kubelet itself writes for containerd. */
 export const ownCniFile = '10-flotilla.conflist';
 
-/** The first configuration file in lexical order, except for the kubelet's own. */
+/**
+ * Returns the path of the first CNI configuration file in lexical order, ignoring the file that the kubelet itself
+ * writes. Returns undefined if there is none.
+ */
 export function cniConfigFile(directory: string): string | undefined {
   const names = existsSync(directory) ? readdirSync(directory).sort() : [];
   const name = names.find((one) => one !== ownCniFile && /\.(conf|conflist|json)$/.test(one));
@@ -58,12 +66,14 @@ export function cniConfigFile(directory: string): string | undefined {
 }
 
 interface CniOptions extends CniSettings {
-  /** The directory of the cached results. */
+  /** The directory in which each pod's CNI configuration and result are cached. */
   readonly directory: string;
   readonly logger: Logger;
 }
 
-/** Opens the CNI configuration. First frees the IPs of pods that died without DEL, e.g. in a power failure. */
+/**
+ * Creates the CNI client. It first releases the IPs of pods that died without a DEL, for example in a power failure.
+ */
 export async function openCni({ configDirectory, pluginDirectories, directory, logger }: CniOptions): Promise<Cni> {
   const read = (id: string): Attachment | undefined =>
     readJson(join(directory, id), (value): value is Attachment => isRecord(value) && isRecord(value['network']));
@@ -93,7 +103,7 @@ export async function openCni({ configDirectory, pluginDirectories, directory, l
 
   const add: Cni['add'] = async (pod) => {
     const network = readNetwork(configDirectory);
-    // A chain with a missing plugin could not be rolled back, so it is not started.
+    // Check that all plugins exist before running any, because a chain with a missing plugin could not be rolled back.
     for (const plugin of network.plugins) programOf(plugin, pluginDirectories);
     writeJson(join(directory, pod.id), { ...pod, network });
     try {

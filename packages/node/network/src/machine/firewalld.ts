@@ -1,6 +1,7 @@
 /**
- * Puts the pods' range into firewalld's zone `trusted`, and takes it out again. The change is made in the running and in the permanent
- * configuration, so it survives a reload without a gap, and needs no reload, which would discard the administrator's temporary rules.
+ * Adds the pod CIDR to firewalld's `trusted` zone, and removes it again. The change is made in both the runtime and the
+ * permanent configuration. It therefore survives a reload without interruption, and does not itself need a reload,
+ * which would discard the administrator's temporary rules.
  */
 import { existsSync, readFileSync, rmSync } from 'node:fs';
 import { runProgram } from '@flotilla/base/child-process';
@@ -8,32 +9,44 @@ import { isInstalled, readJson, toolEnvironment, writeJson } from '@flotilla/lin
 import { runTool } from './run-tool.ts';
 
 const zoneFile = '/etc/firewalld/zones/trusted.xml';
-/** This file exists while the range is in the zone because of Flotilla. A range that the administrator has put into a zone stays there. */
+/**
+ * The file that records that Flotilla added the pod CIDR to the zone. Without it the CIDR is never removed, so a CIDR
+ * that the administrator added stays in its zone.
+ */
 const receiptFile = '/etc/firewalld/flotilla.json';
 
 interface Receipt {
   readonly range: string;
-  /** The content of {@link zoneFile}, if that file exists only because of the range. */
+  /**
+   * The content of {@link zoneFile}, if that file was created only to add the pod CIDR. The file is deleted on cleanup
+   * if it is still unchanged.
+   */
   readonly createdZone?: string;
 }
 
 const isReceipt = (value: unknown): value is Receipt => typeof (value as Partial<Receipt> | null)?.range === 'string';
 
-/** Returns the output of `firewall-cmd`, or undefined if its answer is "no". */
+/**
+ * Runs a `firewall-cmd` query and returns its output, or undefined if it exits with a non-zero code, which means "no".
+ */
 async function ask(...args: readonly string[]): Promise<string | undefined> {
   const { code, stdout } = await runProgram(['firewall-cmd', ...args], { env: toolEnvironment() });
   return code === 0 ? stdout.trim() : undefined;
 }
 
-/** True if the rules that firewalld has written into nftables give this source range a zone. */
+/**
+ * Returns true if firewalld's nftables rules assign the source range to a zone. `table` is the listing of firewalld's
+ * table.
+ */
 export function hasZoneFor(range: string, table: string): boolean {
   return table.split('\n').some((rule) => rule.includes(`ip saddr ${range} `) && /(goto|jump) filter_IN_/.test(rule));
 }
 
 /**
- * Has a running firewalld accept the pods' traffic. `firewall-cmd` is slow, so it runs only if the kernel's rules lack the range.
- * @returns a line for each change
- * @throws OperatingError `NETWORK_SETUP_FAILED`
+ * Configures a running firewalld to accept traffic from the pod CIDR. `firewall-cmd` is slow, so it runs only if the
+ * range is missing from the kernel's rules.
+ * @returns a description of each change made
+ * @throws OperatingError `NETWORK_SETUP_FAILED` if a command fails
  */
 export async function trustInFirewalld(range: string): Promise<readonly string[]> {
   if (hasZoneFor(range, await runTool(['nft', 'list', 'table', 'inet', 'firewalld']))) return [];
@@ -50,7 +63,10 @@ export async function trustInFirewalld(range: string): Promise<readonly string[]
   return [`firewall-cmd ${addition.join(' ')}`];
 }
 
-/** Undoes {@link trustInFirewalld}, also while firewalld is stopped. Idempotent. @throws OperatingError `NETWORK_SETUP_FAILED` */
+/**
+ * Undoes {@link trustInFirewalld}, even while firewalld is stopped. Idempotent.
+ * @throws OperatingError `NETWORK_SETUP_FAILED` if a command fails
+ */
 export async function distrustInFirewalld(): Promise<void> {
   const receipt = readJson(receiptFile, isReceipt);
   if (!receipt) return;

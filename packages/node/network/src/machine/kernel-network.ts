@@ -2,18 +2,21 @@
 import { OperatingError, endAll } from '@flotilla/base';
 import { runTool } from './run-tool.ts';
 
-/** Marks the kubelet's routes to other nodes. */
+/** The route protocol number that identifies the kubelet's routes to other nodes. */
 export const routeProtocol = '244';
 export const tunnel = { name: 'flotilla-vxlan', port: 4789, id: 244 } as const;
-/** The name of the network namespace at the node's probe address, and of its link. */
+/**
+ * The name of the network namespace that holds the node's probe address (which other nodes use for health checks), and
+ * of the link to that namespace.
+ */
 export const probeNamespace = 'flotilla-probe';
-/** The headers of IPv4, UDP, VXLAN and Ethernet. */
+/** The bytes that VXLAN encapsulation adds to a packet: the IPv4, UDP, VXLAN and Ethernet headers. */
 export const tunnelOverheadBytes = 50;
 
 export interface NodeRanges {
-  /** IPv4. */
+  /** The node's IPv4 address. */
   readonly nodeAddress: string;
-  /** This node's pod CIDRs, and the cluster CIDRs. */
+  /** `ownRanges` are this node's pod CIDRs, and `clusterRanges` are the cluster CIDRs. */
   readonly ownRanges: readonly string[];
   readonly clusterRanges: readonly string[];
 }
@@ -33,7 +36,7 @@ export interface Link {
 }
 
 export interface KernelRoute {
-  /** A CIDR, or one address without a prefix length. */
+  /** The route's destination: a CIDR, or a single address without a prefix length. */
   readonly dst: string;
   readonly gateway?: string;
   readonly dev?: string;
@@ -45,7 +48,7 @@ export interface KernelNetwork {
   readonly links: readonly Link[];
   /** The routes of the main table that have {@link routeProtocol}. */
   readonly nodeRoutes: readonly KernelRoute[];
-  /** The routes of the main table into this node's pod CIDRs. */
+  /** The routes of the main table whose destination is within this node's pod CIDRs. */
   readonly podRoutes: readonly KernelRoute[];
   /** The tunnel's permanent neighbor entries. */
   readonly neighbors: readonly { readonly dst: string; readonly lladdr?: string }[];
@@ -53,16 +56,20 @@ export interface KernelNetwork {
   readonly fdb: readonly { readonly mac: string; readonly dst?: string }[];
 }
 
-/** One difference between the kernel and what it should have. */
+/** A command that corrects one difference between the kernel's network state and the desired state. */
 export interface Correction {
   readonly tool: 'ip' | 'bridge';
-  /** A line of the tool's batch mode. */
+  /** The command, as one line of input for `ip -batch` or `bridge -batch`. */
   readonly command: string;
 }
 
-/** @throws OperatingError `NETWORK_SETUP_FAILED`, as all functions here do */
+/**
+ * Reads the machine's links, routes, and the tunnel's neighbor and FDB entries.
+ * @throws OperatingError `NETWORK_SETUP_FAILED` if a command fails, like all functions in this file
+ */
 export async function readKernelNetwork(ownRanges: readonly string[]): Promise<KernelNetwork> {
-  // Links come last. A pod's link that is deleted meanwhile is then absent, and does not look like one that lost its route.
+  // Links are queried last. If a pod's link is deleted between the queries, it is then missing from the result, instead
+  // of looking like a link that has lost its route.
   const queries = [
     `route show table all proto ${routeProtocol}`,
     ...ownRanges.map((range) => `route show table all root ${range}`),
@@ -97,7 +104,7 @@ export function findUplink({ links }: Pick<KernelNetwork, 'links'>, nodeAddress:
   throw new OperatingError('NETWORK_SETUP_FAILED', `no link of this machine has the address ${nodeAddress}`);
 }
 
-/** Runs the commands in their order. One that fails does not keep the others from running. */
+/** Runs the corrections in order. A command that fails does not prevent the remaining ones from running. */
 export async function applyCorrections(corrections: readonly Correction[]): Promise<void> {
   const [first] = corrections;
   if (!first) return;

@@ -1,4 +1,4 @@
-/** Follows the kernel's announcements of changed links, addresses, routes, and neighbor and FDB entries. */
+/** Watches the kernel's notifications of changes to links, addresses, routes, and neighbor and FDB entries. */
 import { once } from 'node:events';
 import { createInterface } from 'node:readline';
 import { spawn } from '@flotilla/base/child-process';
@@ -6,8 +6,9 @@ import { toolEnvironment } from '@flotilla/linux';
 import { tunnel } from './kernel-network.ts';
 
 /**
- * Calls `changed` for each change that may concern the pod network, and when announcements were lost. Resolves when `ip monitor` has
- * ended, which it does when the signal is aborted or this process dies. Rejects if it can't be started.
+ * Runs `ip monitor`, and calls `changed` for each change that may affect the pod network and whenever notifications
+ * were lost. Resolves when `ip monitor` has exited; it is killed when the signal is aborted or this process dies.
+ * Rejects if it cannot be started.
  */
 export async function followLinkChanges(changed: () => void, signal: AbortSignal): Promise<void> {
   const monitor = ['ip', '-oneline', 'monitor', 'label', 'link', 'address', 'route', 'neigh'];
@@ -16,9 +17,10 @@ export async function followLinkChanges(changed: () => void, signal: AbortSignal
     stdio: ['ignore', 'pipe', 'pipe'],
   });
   createInterface({ input: child.stdout }).on('line', (line) => {
-    // The neighbor entries of other links change all the time.
+    // Ignore the neighbor entries of links other than the tunnel, which change all the time.
     const isOtherNeighbor = line.startsWith('[NEIGH]') && !line.includes(tunnel.name);
-    // So does the lifetime of the cluster's virtual address. The pod network has no address with a lifetime.
+    // Ignore renewals of addresses that have a lifetime, such as the cluster's virtual IP, which are frequent. The pod
+    // network has no such address.
     const isRenewedAddress = /^\[ADDR\](?!Deleted).* dynamic /.test(line);
     if (!isOtherNeighbor && !isRenewedAddress) changed();
   });

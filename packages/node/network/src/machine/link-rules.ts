@@ -1,6 +1,7 @@
 /**
- * The nftables tables that limit what the machine takes from its pods' links, and that keep pods out of the tunnel. They know a link by
- * its name and need nothing from the API server. So they are written before any pod starts, and also hold for links that are there already.
+ * Builds the nftables tables that restrict which packets the machine accepts from its pods' links, and that stop pods
+ * from injecting packets into the VXLAN tunnel. The rules match links by name and need nothing from the API server.
+ * They can therefore be written before any pod starts, and also apply to links that already exist.
  */
 import { ipFamilyOf } from '@flotilla/base';
 import { type NodeRanges, tunnel } from './kernel-network.ts';
@@ -8,16 +9,26 @@ import { type NodeRanges, tunnel } from './kernel-network.ts';
 export const linkTable = 'inet flotilla-links';
 export const arpTable = 'arp flotilla-links';
 
-/** The maker of the pods' links: the sandbox, the plugin `ptp` as the kubelet configures it for containerd, or the administrator's plugins. */
+/**
+ * The component that creates the pods' links: the sandbox runtime, the `ptp` CNI plugin that the kubelet configures for
+ * containerd, or the administrator's own CNI plugins.
+ */
 export type LinkMaker = 'sandbox' | 'ptp' | 'plugins';
 
 export interface LinkRuleInput extends NodeRanges {
   readonly linkMaker: LinkMaker;
-  /** The name of the link that has the node's address. It is never a pod's, whatever its name. */
+  /**
+   * The name of the link that has the node's address. It is never treated as a pod's link, even if its name looks like
+   * one.
+   */
   readonly uplink: string;
 }
 
-/** Podman's bridges begin like the sandbox's links. Rules never see the name of a veth that belongs to a bridge, as Docker's do. */
+/**
+ * Returns the nftables expression that matches a pod's link by name. `podman*` is excluded because Podman's bridges
+ * also match the sandbox's `pod*`. Docker's `veth*` links need no exclusion, because the rules never see the name of a
+ * veth that is attached to a bridge.
+ */
 export function fromPod({ linkMaker, uplink }: LinkRuleInput, direction: 'iifname' | 'oifname' = 'iifname'): string {
   const names = linkMaker === 'sandbox' ? `"pod*" ${direction} != "podman*"` : '"veth*"';
   return `${direction} ${names} ${direction} != "${uplink}"`;
@@ -37,9 +48,10 @@ export function linkRules(input: LinkRuleInput): string {
 type InEachFamily = (rule: (ip: string, pods: string) => string) => string;
 
 /**
- * A pod sends only from its own address, and only to one host. This runs before reassembly, so that a forged fragment can't become part of
- * another sender's datagram. `fib` accepts unspecified and link-local sources. Neighbor discovery does without them: when a pod's probe
- * from its link-local address is dropped, its next packet asks from its real address.
+ * Returns the chains that allow a pod to send only from its own address, and only to unicast destinations. They run
+ * before IP reassembly, so that a forged fragment cannot become part of another sender's datagram. Unspecified and
+ * link-local sources are dropped explicitly, because the `fib` check accepts them. Neighbor discovery still works: if a
+ * pod's solicitation from its link-local address is dropped, its next packet triggers one from its real address.
  */
 function addressChains(input: LinkRuleInput): string {
   return `
@@ -57,7 +69,10 @@ chain arriving {
 }`;
 }
 
-/** A machine believes a lower path MTU for any destination. So a pod may report one only to a pod, for a tracked connection. */
+/**
+ * Returns the chains that filter ICMP from pods. A machine accepts a lower path MTU for any destination, so a pod may
+ * send "packet too big" only to another pod, and only for a tracked connection.
+ */
 function icmpChains(input: LinkRuleInput, inEachFamily: InEachFamily): string {
   return `
 chain check-path-mtu {
@@ -79,10 +94,12 @@ chain tracked {
 }
 
 /**
- * Pods reach the ports of the tunnel and of DHCP clients only at other pods, because nobody knows all addresses of all nodes. These chains
- * run after the DNAT of Services, whose masquerading would make any client look like a node.
+ * Returns the chains that let pods send to the VXLAN and DHCP client ports only if the destination is another pod.
+ * Blocking only the nodes' addresses would not work, because not all addresses of all nodes are known. The chains run
+ * after the DNAT of Services, whose masquerading would make any client look like a node.
  *
- * They don't look at the VXLAN header. With `UDP_SEGMENT`, a pod sends many datagrams as one packet, and rules see only the first.
+ * The rules do not inspect the VXLAN header. With `UDP_SEGMENT`, a pod can send many datagrams as one packet, and the
+ * rules see only the first.
  */
 function portChains(inEachFamily: InEachFamily): string {
   const ports = `udp dport { ${tunnel.port}, 68, 546 }`;
@@ -107,9 +124,10 @@ chain ending {
 }
 
 /**
- * Returns the content of {@link arpTable}. The kernel makes a neighbor entry for the sender of each request, except for an address probe
- * (RFC 5227), which it only answers. So every request of a pod is turned into a probe. A reply counts only if the machine has asked for
- * that address on that link, and the machine asks only for the address that it routes there.
+ * Returns the content of {@link arpTable}, which prevents ARP spoofing by pods. The kernel creates a neighbor entry for
+ * the sender of each ARP request, except for an address probe (RFC 5227), which it only answers. So every request from
+ * a pod is rewritten into a probe. A reply is accepted only if the machine has requested that address on that link, and
+ * the machine requests only the address that it routes to that link.
  */
 export function arpRules(input: LinkRuleInput): string {
   return `

@@ -1,6 +1,7 @@
 /**
- * Keeps a managed machine working with the firewall that its administrator runs: the firewall accepts what the pods send, and it decides
- * about everything that comes from outside. A machine without a firewall gets none of this.
+ * Makes the pod network of a machine that Flotilla manages work with the administrator's firewall: the firewall accepts
+ * traffic from pods, and still decides on all traffic from outside. On a machine without a firewall, none of this is
+ * set up.
  */
 import { existsSync, readFileSync } from 'node:fs';
 import { firewallMarks } from '@flotilla/linux';
@@ -20,17 +21,26 @@ interface Chain {
 
 interface MachineFirewallOptions extends NodeRanges {
   readonly linkMaker: LinkMaker;
-  /** Gives {@link admissionTable} this content. */
+  /** Replaces the content of {@link admissionTable}. */
   writeTable(content: string): Promise<void>;
 }
 
-/** The methods throw OperatingError `NETWORK_SETUP_FAILED` or `NFT_FAILED`. */
+/**
+ * Integrates the pod network with the machine's firewall. The methods throw OperatingError `NETWORK_SETUP_FAILED` or
+ * `NFT_FAILED`.
+ */
 export interface MachineFirewall {
-  /** Looks for a firewall, and puts published ports behind it. It needs nothing from the API server. */
+  /**
+   * Detects a firewall and, if there is one, makes connections to published ports subject to it. This needs nothing
+   * from the API server.
+   */
   guard(kernel: KernelNetwork, uplink: Link): Promise<void>;
-  /** Lets the cluster's traffic pass. Call it after `guard`, once the probe namespace exists. @returns a line for each change */
+  /**
+   * Configures the firewall to allow the cluster's traffic. Call it after `guard`, once the probe namespace exists.
+   * @returns a description of each change made
+   */
   open(uplink: Link): Promise<readonly string[]>;
-  /** Does only that part of `open` which concerns iptables. */
+  /** Like `open`, but updates only the iptables rules. */
   openIptables(): Promise<readonly string[]>;
   /** True once a firewall has been found. */
   isGuarding(): boolean;
@@ -39,7 +49,7 @@ export interface MachineFirewall {
 export function createMachineFirewall(options: MachineFirewallOptions): MachineFirewall {
   const [pods = ''] = options.clusterRanges;
   const [ownNetwork = ''] = options.ownRanges.join().split('/');
-  // This stays true, because a firewall has no rules for a moment while it reloads.
+  // Once a firewall has been found, this is never reset, because a firewall briefly has no rules while it reloads.
   let isGuarding = false;
   let hasFirewalld = false;
 
@@ -80,8 +90,9 @@ async function listChains(): Promise<readonly Chain[]> {
 }
 
 /**
- * Returns the tables of other programs that filter the IPv4 packets for this machine, such as `inet firewalld`. The admission table
- * counts too: an earlier kubelet has written it, and this one must keep it.
+ * Returns the nftables tables of other programs that filter incoming IPv4 packets, such as `inet firewalld`. Flotilla's
+ * own admission table is included too: if it exists, an earlier kubelet found a firewall, and this kubelet must keep
+ * maintaining the table.
  */
 export function inputFilterTables(chains: readonly Chain[]): readonly string[] {
   return chains
@@ -90,7 +101,10 @@ export function inputFilterTables(chains: readonly Chain[]): readonly string[] {
     .filter((table) => table === admissionTable || !table.includes(' flotilla-'));
 }
 
-/** True if the machine filters with the iptables that predates nftables. The kernel announces no change of its rules. */
+/**
+ * Returns true if the machine filters packets with legacy iptables, which predates nftables. The kernel sends no
+ * notifications when legacy rules change.
+ */
 export function hasLegacyIptables(): boolean {
   const tableNames = '/proc/net/ip_tables_names';
   return existsSync(tableNames) && readFileSync(tableNames, 'utf8').includes('filter');

@@ -1,7 +1,8 @@
 /**
- * The kubelet's part of the machine's network: its nftables tables, one VXLAN link, the routes with its protocol number, the pods'
- * links, and sysctls. Each pass reads the kernel's state and changes only what differs, so it also corrects what an earlier kubelet left.
- * A difference in something that an earlier pass had set up is logged as a repair.
+ * Reconciles the kubelet's part of the machine's network: its nftables tables, one VXLAN link, the routes with its
+ * protocol number, the pods' links, and sysctls. Each pass reads the kernel's state and changes only what differs, so
+ * it also corrects what an earlier kubelet left behind. A change to something that an earlier pass had already set up
+ * is logged as a repair.
  */
 import { type Node, internalAddressOf } from '@flotilla/api';
 import { type Logger, endAll, ipFamilyOf } from '@flotilla/base';
@@ -28,33 +29,45 @@ import { routeCorrections } from './route-corrections.ts';
 import { type Sysctl, correctSysctl, forwardingSysctl, podLinkSysctls } from './sysctls.ts';
 
 export interface MachineNetworkSettings extends NodeRanges {
-  /** `direct`: plain routes to nodes on the same subnet, VXLAN to the others. `vxlan`: VXLAN to all. */
+  /**
+   * How pod traffic reaches other nodes. `direct`: plain routes to nodes on the same subnet, and VXLAN to all other
+   * nodes. `vxlan`: VXLAN to all nodes.
+   */
   readonly mode: 'direct' | 'vxlan';
   readonly linkMaker: LinkMaker;
-  /** Whether the kubelet also keeps the parts of `managed-network.ts` and `machine-firewall.ts`. */
+  /**
+   * Whether the kubelet also maintains the probe namespace (`managed-network.ts`) and the firewall integration
+   * (`machine-firewall.ts`).
+   */
   readonly isManaged: boolean;
   /** Ports of the node's address that only nodes and pods may use. */
   readonly privatePorts: readonly number[];
 }
 
 interface MachineNetworkOptions extends MachineNetworkSettings {
-  /** The addresses of the node's pods that are running and not terminating. */
+  /** Returns the IPs of the node's pods that are running and not terminating. */
   runningAddresses(): ReadonlySet<string>;
   readonly keeper: TableKeeper;
   readonly logger: Logger;
 }
 
-/** Calls must not overlap. Each rejects or throws if something could not be corrected, after it has tried all the rest. */
+/**
+ * Reconciles the machine's network. Calls must not overlap. If something cannot be corrected, a method still attempts
+ * everything else, and then rejects or throws.
+ */
 export interface MachineNetwork {
-  /** Runs a pass over what concerns only this node's pods. */
+  /** Reconciles only the parts that concern this node's own pods, which do not depend on the list of Nodes. */
   guardLinks(): Promise<void>;
-  /** Runs a pass over everything. */
+  /** Reconciles the whole network, including the routes to the given Nodes. */
   connect(nodes: readonly Node[]): Promise<void>;
-  /** True once the routes to the other nodes have been set up, even if a pass failed at something else. */
+  /** Returns true once the routes to the other nodes have been set up, even if another part of that pass failed. */
   isConnected(): boolean;
-  /** Compares only the sysctls of the last pass. It starts no program. */
+  /** Checks and corrects only the sysctls that the last pass set. This is cheap, because it starts no program. */
   checkSysctls(): void;
-  /** Compares only the rules in iptables. A firewall that appears there for the first time gets a whole pass. */
+  /**
+   * Checks and corrects only the iptables rules. As long as no firewall has been detected, it runs a full pass instead,
+   * to pick up a new one.
+   */
   checkIptables(): Promise<void>;
 }
 
@@ -68,13 +81,16 @@ export function createMachineNetwork(options: MachineNetworkOptions): MachineNet
   };
   const firewall = createMachineFirewall({ ...options, writeTable: keptTable(admissionTable, keeper) });
   let podLinks: readonly PodLink[] = [];
-  /** The links of running pods that could not be created again yet. */
+  /** The deleted links of running pods that could not be recreated yet. */
   let lostLinks: readonly PodLink[] = [];
-  /** The sysctls by the index of their link; 0 for those of the whole machine. */
+  /** The desired sysctls, by interface index. Index 0 holds the machine-wide sysctls. */
   let sysctls: ReadonlyMap<number, readonly Sysctl[]> = new Map();
-  /** The routes that were last set, as JSON. Undefined until then. */
+  /** The route plan that was last applied, as JSON. Undefined before the first one. */
   let plan: string | undefined;
-  /** The nodes of the last pass that has set up the managed parts. */
+  /**
+   * The Nodes of the last pass that set up the probe namespace and the firewall rules. Undefined before the first such
+   * pass.
+   */
   let managedNodes: readonly Node[] | undefined;
 
   const logRepairs = (changes: readonly string[]): void => {
@@ -111,7 +127,7 @@ export function createMachineNetwork(options: MachineNetworkOptions): MachineNet
   };
   const keepRoutes = async (nodes: readonly Node[], kernel: KernelNetwork, uplink: Link): Promise<void> => {
     const peers = nodes.flatMap((node) => internalAddressOf(node) ?? []);
-    // Without these rules, anybody could send into the tunnel.
+    // Write the filter rules before creating the tunnel. Without them, any host could inject packets into it.
     await tables.nodes(nodeRules({ ...options, peers }));
     const subnets = uplink.addr_info.map(({ local, prefixlen }) => `${local}/${prefixlen}`);
     const routes = planRoutes({ ...options, nodes, directSubnets: options.mode === 'direct' ? subnets : [] });
@@ -154,7 +170,7 @@ export function createMachineNetwork(options: MachineNetworkOptions): MachineNet
   };
 }
 
-/** Returns the sysctls by the index of their link; 0 for those of the whole machine. */
+/** Returns the desired sysctls, by interface index. Index 0 holds the machine-wide sysctls. */
 function wantedSysctls(
   { links }: KernelNetwork,
   { uplink, podLinks, hasIpv6 }: { uplink: Link; podLinks: readonly PodLink[]; hasIpv6: boolean },
@@ -167,13 +183,19 @@ function wantedSysctls(
   ]);
 }
 
-/** The packets that the probe namespace returns have the source addresses of clients. */
+/**
+ * Sets loose reverse path filtering on the probe link, because the packets that the probe namespace sends back have the
+ * source addresses of external clients.
+ */
 const looseProbeFilter: Sysctl = { path: `ipv4/conf/${probeNamespace}/rp_filter`, value: 2 };
 const ipv6Forwarding: Sysctl = { path: 'ipv6/conf/all/forwarding', value: 1 };
-/** The most changes that one line of the log names. */
+/** The maximum number of changes listed in one log line. */
 const loggedMax = 20;
 
-/** Returns a function that gives the table this content, unless it has it already. The keeper repairs the table in between. */
+/**
+ * Returns a function that writes the given content to an nftables table, unless the table already has that content.
+ * Between calls, the table keeper repairs the table.
+ */
 function keptTable(table: string, keeper: TableKeeper): (content: string) => Promise<void> {
   let wanted = '';
   let written: string | undefined;

@@ -1,6 +1,7 @@
 /**
- * The parts of the pod network that only a machine of `init` or `join` has, besides its routes: the probe namespace and
- * containerd's CNI configuration. `machine-firewall.ts` has those that concern the machine's firewall.
+ * Sets up and removes the parts of the pod network that exist only on a machine set up by `flotilla init` or
+ * `flotilla join`: the probe namespace and containerd's CNI configuration. The firewall integration of such a machine
+ * is in `machine-firewall.ts`.
  */
 import { mkdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
@@ -30,15 +31,19 @@ ip -6 route flush proto ${routeProtocol}
 ip link delete ${tunnel.name}
 ${[nodeTable, linkTable, arpTable].map((table) => `nft delete table ${table}`).join('\n')}`;
 
-/** Returns the script that creates a probe namespace. Its arguments: the namespace, its address, the node's address, and the link. */
+/**
+ * Returns the shell script that creates a probe namespace. The script's arguments are the namespace's name, its
+ * address, the node's address, and the link's name.
+ */
 export function probeNamespaceScript(): string {
   return readScript(new URL('./probe-namespace.sh', import.meta.url));
 }
 
 /**
- * Returns the tables that the kubelet and the proxy of a machine should have, and that the kernel lacks.
+ * Returns the nftables tables that the kubelet and the Service proxy should have created on this machine, but that do
+ * not exist.
  * @param hasPolicies whether the cluster has a NetworkPolicy
- * @throws OperatingError `NFT_FAILED`, `NETWORK_SETUP_FAILED`
+ * @throws OperatingError `NFT_FAILED` or `NETWORK_SETUP_FAILED` if `nft` fails
  */
 export async function findMissingTables({
   hasPolicies,
@@ -59,8 +64,8 @@ export async function findMissingTables({
 
 /**
  * Creates or repairs the probe namespace.
- * @returns a line for each change
- * @throws OperatingError `NETWORK_SETUP_FAILED`, as all functions here do
+ * @returns a description of each change made
+ * @throws OperatingError `NETWORK_SETUP_FAILED` if a command fails, like all functions in this file
  */
 export function ensureProbeNamespace({ nodeAddress, ownRanges }: NodeRanges): Promise<readonly string[]> {
   const address = probeAddressIn(ownRanges) ?? '';
@@ -73,7 +78,10 @@ export function ensureProbeNamespace({ nodeAddress, ownRanges }: NodeRanges): Pr
   );
 }
 
-/** Gives containerd's pods routed veth pairs, like the sandbox's. The leases are in /run, because no pod outlives a boot. */
+/**
+ * Writes the CNI configuration that gives containerd's pods routed veth pairs, as the sandbox runtime does. The IP
+ * allocations are stored in /run, because no pod survives a reboot.
+ */
 export async function writeCniConfig(directory: string, { nodeAddress, ownRanges }: NodeRanges): Promise<void> {
   const { mtu } = findUplink(await readKernelNetwork(ownRanges), nodeAddress);
   const ipam = {

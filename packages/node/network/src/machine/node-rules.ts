@@ -1,4 +1,7 @@
-/** The nftables table that depends on the other nodes: masquerading, and who may send into the tunnel. */
+/**
+ * Builds the nftables table that depends on the list of nodes. It masquerades pod egress, and restricts which hosts may
+ * send into the VXLAN tunnel.
+ */
 import { ipFamilyOf } from '@flotilla/base';
 import { type NodeRanges, tunnel } from './kernel-network.ts';
 
@@ -12,12 +15,15 @@ export interface NodeRuleInput extends NodeRanges {
 }
 
 /**
- * Masquerades egress traffic with the host's address. Non-pod traffic into the tunnel gets the tunnel's address, so
- * that replies return through the tunnel. Only nodes may send into the tunnel, and only at this node's registered address: anybody else
- * could forge any pod's packets. TCP segments are clamped to the tunnel's MTU, because many clients never hear of a lower one.
+ * Returns the content of {@link nodeTable}. Egress traffic is masqueraded with the host's address. Non-pod traffic into
+ * the tunnel is masqueraded with the tunnel's address, so that replies return through the tunnel. Only nodes may send
+ * into the tunnel, and only to this node's registered address, because any other sender could forge the packets of any
+ * pod. The TCP MSS is clamped to the tunnel's MTU, because many clients never receive the ICMP message about a lower
+ * MTU.
  *
- * Masquerading keeps a source port if it can. A pod that sent from port 4789 to each port of another node would therefore get that
- * node's tunnel traffic as its replies. So connections from such ports get high ones. NFS servers insist on 600 to 1023.
+ * Masquerading preserves the source port if it can. A pod that sent from port 4789 to every port of another node would
+ * therefore receive that node's tunnel traffic as replies. So connections from such ports are mapped to high ports. TCP
+ * source ports 600 to 1023 are preserved, because NFS servers require them.
  */
 export function nodeRules({ nodeAddress, ownRanges, clusterRanges, peers, privatePorts }: NodeRuleInput): string {
   const ownUdpPorts = `udp sport { ${[...new Set([tunnel.port, ...privatePorts])].join(', ')} }`;

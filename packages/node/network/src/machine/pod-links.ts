@@ -1,6 +1,6 @@
 /**
- * The machine's ends of its pods' veth pairs. The runtime or the plugin `ptp` creates them. The kubelet remembers each one as it first
- * sees it, and restores what is missing later.
+ * Tracks and repairs the host ends of the pods' veth pairs. The runtime or the `ptp` CNI plugin creates each pair. The
+ * kubelet records a link's configuration when it first sees the link, and later restores any part that is missing.
  */
 import { OperatingError, ipFamilyOf, ipv4Text } from '@flotilla/base';
 import { isWithin } from './route-plan.ts';
@@ -13,13 +13,16 @@ export interface PodLink {
   readonly mtu: number;
   /** Identifies the pod's network namespace for as long as that exists. */
   readonly namespaceId: number | undefined;
-  /** The machine's addresses on the link, without prefix lengths. */
+  /** The host's addresses on the link, which the pod uses as its gateways, without prefix lengths. */
   readonly routers: readonly string[];
   /** A route to each of the pod's addresses. */
   readonly routes: readonly KernelRoute[];
 }
 
-/** Returns the pods' links that exist, each with all that it has now or had before. A pure function. */
+/**
+ * Returns the pod links that currently exist, each with the addresses and routes that it has now or had in an earlier
+ * pass. This is a pure function.
+ */
 export function findPodLinks(known: readonly PodLink[], node: NodeRanges, kernel: KernelNetwork): readonly PodLink[] {
   const knownByIndex = new Map(known.map((link) => [link.index, link]));
   return kernel.links.flatMap((link): readonly PodLink[] => {
@@ -40,14 +43,20 @@ export function findPodLinks(known: readonly PodLink[], node: NodeRanges, kernel
   });
 }
 
-/** The name of a sandbox's link contains the pod's address, so its route is known even if it was lost while no kubelet ran. */
+/**
+ * Derives the route to a pod from the name of its link. The sandbox runtime encodes the pod IP in that name, so the
+ * route can be restored even if it was lost while no kubelet was running.
+ */
 function routesInName({ ifname }: Link, { nodeAddress, ownRanges }: NodeRanges): PodLink['routes'] {
   if (!ifname.startsWith('pod')) return [];
   const dst = ipv4Text(Number.parseInt(ifname.slice('pod'.length), 16));
   return isWithin(dst, ownRanges) ? [{ dst, prefsrc: nodeAddress }] : [];
 }
 
-/** Returns the commands that restore the machine's end of a link that exists. A pure function. */
+/**
+ * Returns the commands that restore the state, addresses and routes of the host end of an existing pod link. This is a
+ * pure function.
+ */
 export function podLinkCorrections(
   { name, routers, routes }: PodLink,
   kernel: Pick<KernelNetwork, 'links' | 'podRoutes'>,
@@ -72,15 +81,16 @@ function addressOnLink(address: string, link: string): string {
 }
 
 /**
- * Returns the known links that were deleted although their pods should run. A pure function.
- * @param runningAddresses the addresses of the node's pods that are running and not terminating
+ * Returns the known pod links that have been deleted although their pods are still running. This is a pure function.
+ * @param runningAddresses the IPs of the node's pods that are running and not terminating
  */
 export function findLostLinks(
   known: readonly PodLink[],
   runningAddresses: ReadonlySet<string>,
   { links, podRoutes }: KernelNetwork,
 ): readonly PodLink[] {
-  // A new namespace may have got the id of one that is gone, and a new pod may have got the address.
+  // Skip a link whose namespace ID or pod IP is in use again: a new namespace may have reused the ID, and a new pod may
+  // have been given the address.
   const connected = new Set(links.map(({ link_netnsid: id }) => id));
   const routed = new Set(podRoutes.map(({ dst }) => dst));
   return known.filter(
@@ -90,15 +100,15 @@ export function findLostLinks(
 }
 
 /**
- * Connects a pod's network namespace with a new veth pair, without restarting the pod.
- * @throws OperatingError `NETWORK_SETUP_FAILED`, also while no process runs in the namespace
+ * Reconnects a pod's network namespace with a new veth pair, without restarting the pod.
+ * @throws OperatingError `NETWORK_SETUP_FAILED` if a command fails, or no process runs in the namespace
  */
 export async function reconnectPod(link: PodLink, nodeAddress: string): Promise<void> {
   const { name, mtu, namespaceId, routers, routes } = link;
   const listing = await runTool(['lsns', '--type=net', '--noheadings', '--raw', '--output=NETNSID,PID']);
   const pid = new RegExp(`^${namespaceId} ([1-9]\\d*)$`, 'm').exec(listing)?.[1];
   if (pid === undefined) {
-    const message = `the pod at ${routes[0]?.dst} has lost its link ${name}, and has no process to connect: delete the pod`;
+    const message = `the pod at ${routes[0]?.dst} has lost its link ${name}, which can't be recreated because no process runs in the pod: delete the pod`;
     throw new OperatingError('NETWORK_SETUP_FAILED', message);
   }
   const onMachine = [

@@ -1,4 +1,7 @@
-/** Compares the tunnel and the routes to other nodes with the kernel. A pure function. */
+/**
+ * Compares the desired VXLAN tunnel and routes to other nodes with the kernel's state, and computes the commands that
+ * correct it. All functions here are pure.
+ */
 import { ipAddressIn, ipNumber } from '@flotilla/base';
 import { type PodRoute, tunnelMacAddress } from './route-plan.ts';
 import {
@@ -16,7 +19,10 @@ import {
 const ip = (command: string): Correction => ({ tool: 'ip', command });
 const bridge = (command: string): Correction => ({ tool: 'bridge', command });
 
-/** Returns the commands that make the kernel have these routes and no others of ours. It is empty if the kernel is right. */
+/**
+ * Returns the commands that set up the given routes and their tunnel, and delete any other route that the kubelet owns.
+ * The list is empty if the kernel's state is already correct.
+ */
 export function routeCorrections(
   routes: readonly PodRoute[],
   node: NodeRanges,
@@ -25,7 +31,8 @@ export function routeCorrections(
   const found = kernel.links.find(({ ifname }) => ifname === tunnel.name);
   const isNeeded = routes.some(({ tunnelTo }) => tunnelTo !== undefined);
   const link = isNeeded && found && isOurTunnel(found, node.nodeAddress) ? found : undefined;
-  // A deleted link takes its routes and entries with it.
+  // If the tunnel link is missing or about to be deleted, treat its routes, neighbor entries and FDB entries as absent,
+  // because the kernel removes them with the link.
   const present = link
     ? kernel
     : { ...kernel, neighbors: [], fdb: [], nodeRoutes: kernel.nodeRoutes.filter(({ dev }) => dev !== tunnel.name) };
@@ -56,7 +63,10 @@ function linkCorrections(link: Link | undefined, node: NodeRanges, kernel: Kerne
   ].map(ip);
 }
 
-/** A neighbor entry maps a route's next hop to a MAC address, and an FDB entry maps that to the node. */
+/**
+ * Returns the commands that correct the tunnel's neighbor and FDB entries. A neighbor entry maps a route's next hop to
+ * a MAC address, and an FDB entry maps that MAC address to the remote node.
+ */
 function endCorrections(routes: readonly PodRoute[], { neighbors, fdb }: KernelNetwork): readonly Correction[] {
   const ends = routes.flatMap(({ via, tunnelTo }) => (tunnelTo === undefined ? [] : [{ via, tunnelTo }]));
   const wantedMacs = new Map(ends.map(({ via, tunnelTo }) => [via, tunnelMacAddress(tunnelTo)]));
@@ -77,7 +87,7 @@ function endCorrections(routes: readonly PodRoute[], { neighbors, fdb }: KernelN
 }
 
 function tableCorrections(routes: readonly PodRoute[], present: readonly KernelRoute[]): readonly Correction[] {
-  // If two Nodes claim one range, the kernel can have only one of their routes.
+  // Deduplicate by CIDR: if two Nodes claim the same pod CIDR, the kernel can hold only one of their routes.
   const wanted = new Map(routes.map((route) => [route.range, route]));
   const found = new Map(present.map((route) => [route.dst, route]));
   const isInPlace = ({ range, via, tunnelTo }: PodRoute): boolean => {
@@ -95,7 +105,7 @@ function tableCorrections(routes: readonly PodRoute[], present: readonly KernelR
   ].map(ip);
 }
 
-/** An IPv6 address can be written in several ways. */
+/** Compares two IP addresses by value, because an IPv6 address can be written in several ways. */
 function isSameAddress(one: string, other: string): boolean {
   return ipNumber(one) === ipNumber(other);
 }

@@ -1,9 +1,9 @@
 /**
- * Plans the routes to the other nodes' pod CIDRs. A pure function.
+ * Plans the routes to the other nodes' pod CIDRs, as a pure function.
  *
- * A node on one of this machine's subnets is the next hop for its pods. Routers in between know nothing of pod CIDRs,
- * so traffic to other nodes is encapsulated in VXLAN. A tunnel endpoint's addresses follow from its Node alone, so
- * nodes need not exchange anything.
+ * A node on one of this machine's subnets is the direct next hop for its pods. Routers between subnets have no routes
+ * for pod CIDRs, so traffic to all other nodes is encapsulated in VXLAN. The addresses of a tunnel endpoint are derived
+ * from its Node object alone, so nodes do not need to exchange any information.
  */
 import type { Node } from '@flotilla/api';
 import { ipAddressIn, ipFamilyOf, ipNumber, parseIpRange } from '@flotilla/base';
@@ -20,7 +20,8 @@ export interface RoutePlanInput {
   /** This node's pod CIDRs. */
   readonly ownRanges: readonly string[];
   /**
-   * A pod CIDR outside these gets no route. Otherwise a node could redirect any of this machine's traffic to itself.
+   * The cluster CIDRs. A Node's pod CIDR gets a route only if it is within them; otherwise a node could redirect any of
+   * this machine's traffic to itself.
    */
   readonly clusterRanges: readonly string[];
   /** The subnets that carry pod traffic without encapsulation. */
@@ -48,12 +49,15 @@ export function planRoutes({ nodes, ownRanges, clusterRanges, directSubnets }: R
   });
 }
 
-/** The MAC address of a node's tunnel endpoint: 10.0.0.7 has 02:f1:0a:00:00:07. */
+/**
+ * Returns the MAC address of a node's tunnel endpoint, which is derived from the node's IPv4 address: 10.0.0.7 gives
+ * 02:f1:0a:00:00:07.
+ */
 export function tunnelMacAddress(nodeAddress: string): string {
   return ['02', 'f1', ...nodeAddress.split('.').map((part) => Number(part).toString(16).padStart(2, '0'))].join(':');
 }
 
-/** Whether an address, or a whole range, lies in one of the ranges. */
+/** Returns true if an address, or a whole CIDR, is contained in one of the given CIDRs. */
 export function isWithin(text: string, ranges: readonly string[]): boolean {
   const inner = parseIpRange(text.includes('/') ? text : `${text}/${ipFamilyOf(text) === 'IPv4' ? 32 : 128}`);
   return ranges
@@ -63,7 +67,7 @@ export function isWithin(text: string, ranges: readonly string[]): boolean {
 
 /** A node's IPv6 address and pod CIDR in a dual-stack cluster. */
 export interface NodeIpv6 {
-  /** E.g. `fd00:10:244:1::/64`. */
+  /** The node's IPv6 pod CIDR, such as `fd00:10:244:1::/64`. */
   readonly podCidr: string;
   readonly nodeAddress: string;
 }

@@ -10,7 +10,10 @@ interface ToolInput {
 
 const timeoutMs = 240_000;
 
-/** @returns the program's stdout. @throws OperatingError `NETWORK_SETUP_FAILED` with the program's output */
+/**
+ * Runs a network tool and returns its stdout.
+ * @throws OperatingError `NETWORK_SETUP_FAILED` if the program fails; the message contains its output
+ */
 export async function runTool(argv: readonly string[], { input = '', env }: ToolInput = {}): Promise<string> {
   const options = { input, timeoutMs, env: { ...toolEnvironment(), ...env } };
   const { code, stdout, stderr } = await runProgram(argv, options).catch((error: unknown) => {
@@ -24,7 +27,7 @@ export async function runTool(argv: readonly string[], { input = '', env }: Tool
   );
 }
 
-/** Runs a shell script of this package. @returns the lines that it has printed */
+/** Runs one of this package's shell scripts, and returns the non-empty lines of its output. */
 export async function runScript(url: URL, ...args: readonly string[]): Promise<readonly string[]> {
   const output = await runTool(['sh', '-c', readScript(url), 'sh', ...args]);
   return output.split('\n').filter((line) => line !== '');

@@ -1,9 +1,12 @@
-/** The sysctls that the pod network needs. The kernel announces no change of most of them, so they are read again and again. */
+/**
+ * Defines and corrects the sysctls that the pod network needs. The kernel sends no notification when most of them
+ * change, so they are polled.
+ */
 import { closeSync, openSync, readSync, writeFileSync } from 'node:fs';
 import { errorCodeOf } from '@flotilla/base';
 
 export interface Sysctl {
-  /** Below /proc/sys/net. */
+  /** The sysctl's path, relative to /proc/sys/net. */
   readonly path: string;
   readonly value: 0 | 1 | 2;
 }
@@ -13,8 +16,9 @@ export function forwardingSysctl(link: string): Sysctl {
 }
 
 /**
- * The settings of the node's end of a pod's link. They repeat part of `link-rules.ts`, because they also hold while the ruleset is flushed,
- * and on a node without nftables. A kernel without IPv6 lacks the last two.
+ * Returns the sysctls for the host end of a pod's link. They duplicate some of the protections in `link-rules.ts`,
+ * because sysctls also apply while the nftables ruleset is flushed, and on a node without nftables. The last two do not
+ * exist on a kernel without IPv6.
  */
 export function podLinkSysctls(link: string, { hasIpv6 }: { readonly hasIpv6: boolean }): readonly Sysctl[] {
   return [
@@ -31,7 +35,8 @@ export function podLinkSysctls(link: string, { hasIpv6 }: { readonly hasIpv6: bo
 }
 
 /**
- * Sets a sysctl if it has another value. One that does not exist is skipped: its link has just been deleted, or the kernel has no IPv6.
+ * Sets a sysctl if its current value differs. A sysctl that does not exist is skipped, because its link has just been
+ * deleted or the kernel has no IPv6.
  * @returns true if the value was changed
  */
 export function correctSysctl({ path, value }: Sysctl): boolean {
@@ -48,7 +53,10 @@ export function correctSysctl({ path, value }: Sysctl): boolean {
 
 const character = Buffer.alloc(1);
 
-/** `readFileSync` costs half as much again, which counts with seven files for each pod. */
+/**
+ * Reads the first character of a file. `readFileSync` would take 50 % longer, which matters because seven sysctl files
+ * are polled for each pod.
+ */
 function readFirstCharacter(file: string): string {
   const fd = openSync(file, 'r');
   try {

@@ -1,4 +1,7 @@
-/** Egress from a pod through a gateway to this file's own machine, and the choice and restart of its provider. */
+/**
+ * Tests egress from a pod through a gateway namespace to the test's isolated machine, and how the egress provider is
+ * chosen and restarted.
+ */
 import { hideProgram, onOwnMachine, sh, standIn } from '@flotilla/linux/test/support/own-machine';
 import { execFile } from 'node:child_process';
 import { createSocket } from 'node:dgram';
@@ -26,7 +29,10 @@ const options = onOwnMachine('nft');
 const limits = { connections: 20, udpFlows: 10 };
 const ipv4Ranges = ['10.244.0.0/16'];
 
-/** A gateway that has no network of its own, and only records what it is asked. */
+/**
+ * Creates a fake gateway that has no network namespace of its own, and records the scripts and dials that are requested
+ * of it.
+ */
 function createIdleGateway() {
   const runs: (readonly string[])[] = [];
   const dialed: DialTarget[] = [];
@@ -48,7 +54,7 @@ const readArguments = (): readonly string[] => readFileSync('/run/arguments', 'u
 const readyPasta =
   'echo "$@" > /run/arguments; for a; do case $a in --pid=*) echo 1 > "${a#--pid=}";; esac; done; exec sleep 1000';
 
-t.test('the providers are tried in turn, and the last reason is the error', options, async (t) => {
+t.test("startEgress tries each provider in turn, and fails with the last provider's error", options, async (t) => {
   const bench = createIdleGateway();
   const before = listChildProcesses(process.pid);
   hideProgram(t, 'slirp4netns');
@@ -63,43 +69,47 @@ t.test('the providers are tried in turn, and the last reason is the error', opti
   t.strictSame(listChildProcesses(process.pid), before);
 });
 
-t.test("slirp4netns runs sandboxed, with its own mounts and without the host's loopback", options, async (t) => {
-  const bench = createIdleGateway();
-  standIn(
-    t,
-    'slirp4netns',
-    'echo "$@" > /run/arguments; readlink /proc/self/ns/mnt /proc/self/fd/0 > /run/seen; echo; exec sleep 1000',
-  );
-  const [before, descriptors] = [listChildProcesses(process.pid), readdirSync('/proc/self/fd').length];
-  const egress = await startEgress(bench);
-  t.equal(egress.provider, 'slirp4netns');
-  const internal = '10.244.0.0/16, 0.0.0.0/8, 127.0.0.0/8, 224.0.0.0/4, 255.255.255.255, 169.254.243.0/24';
-  t.strictSame(bench.runs, [['other', '169.254.243.100', '169.254.243.2', internal, '20', '10']]);
-  const safety = ['--disable-host-loopback', '--disable-dns', '--enable-sandbox', '--enable-seccomp'];
-  const link = [
-    '--ready-fd=1',
-    '--mtu=65520',
-    '--cidr=169.254.243.0/24',
-    '--netns-type=path',
-    '/proc/self/fd/0',
-    'egress',
-  ];
-  t.strictSame(readArguments(), [...safety, ...link]);
-  const [mounts, network] = sh('cat /run/seen').split('\n');
-  t.strictSame([mounts === sh('readlink /proc/self/ns/mnt'), network], [false, sh('readlink /proc/self/ns/net')]);
-  await egress.close();
-  t.strictSame(
-    [listChildProcesses(process.pid), bench.logger.lines, readdirSync('/proc/self/fd').length],
-    [before, [], descriptors],
-  );
+t.test(
+  "startEgress runs slirp4netns sandboxed, in its own mount namespace and without access to the host's loopback",
+  options,
+  async (t) => {
+    const bench = createIdleGateway();
+    standIn(
+      t,
+      'slirp4netns',
+      'echo "$@" > /run/arguments; readlink /proc/self/ns/mnt /proc/self/fd/0 > /run/seen; echo; exec sleep 1000',
+    );
+    const [before, descriptors] = [listChildProcesses(process.pid), readdirSync('/proc/self/fd').length];
+    const egress = await startEgress(bench);
+    t.equal(egress.provider, 'slirp4netns');
+    const internal = '10.244.0.0/16, 0.0.0.0/8, 127.0.0.0/8, 224.0.0.0/4, 255.255.255.255, 169.254.243.0/24';
+    t.strictSame(bench.runs, [['other', '169.254.243.100', '169.254.243.2', internal, '20', '10']]);
+    const safety = ['--disable-host-loopback', '--disable-dns', '--enable-sandbox', '--enable-seccomp'];
+    const link = [
+      '--ready-fd=1',
+      '--mtu=65520',
+      '--cidr=169.254.243.0/24',
+      '--netns-type=path',
+      '/proc/self/fd/0',
+      'egress',
+    ];
+    t.strictSame(readArguments(), [...safety, ...link]);
+    const [mounts, network] = sh('cat /run/seen').split('\n');
+    t.strictSame([mounts === sh('readlink /proc/self/ns/mnt'), network], [false, sh('readlink /proc/self/ns/net')]);
+    await egress.close();
+    t.strictSame(
+      [listChildProcesses(process.pid), bench.logger.lines, readdirSync('/proc/self/fd').length],
+      [before, [], descriptors],
+    );
 
-  standIn(t, 'perl', 'exit 3');
-  const dualStack = { ...bench, clusterRanges: [...ipv4Ranges, 'fd00:244::/32'] };
-  t.equal(await describeFailure(startEgress(dualStack)), 'EGRESS_FAILED: exit code 3');
-  t.strictSame(listChildProcesses(process.pid), before, 'it ends if IPv6 gets no egress');
-});
+    standIn(t, 'perl', 'exit 3');
+    const dualStack = { ...bench, clusterRanges: [...ipv4Ranges, 'fd00:244::/32'] };
+    t.equal(await describeFailure(startEgress(dualStack)), 'EGRESS_FAILED: exit code 3');
+    t.strictSame(listChildProcesses(process.pid), before, 'it ends if IPv6 gets no egress');
+  },
+);
 
-t.test('a provider that exits is restarted, more slowly while that fails', options, async (t) => {
+t.test('an egress provider that exits is restarted, with backoff while it keeps failing', options, async (t) => {
   const bench = createIdleGateway();
   const { clock, logger } = bench;
   const working = 'echo $$ > /run/pid; echo; exec sleep 1000';
@@ -132,7 +142,7 @@ t.test('a provider that exits is restarted, more slowly while that fails', optio
   t.strictSame([bench.runs.length, clock.pending], [4, 0], 'nothing is started after the close');
 });
 
-t.test("a provider's end is explained by the last 500 characters of its complaint", options, async (t) => {
+t.test("the reason for an egress provider's exit is the last 500 characters of its stderr", options, async (t) => {
   const run = (...argv: readonly string[]) => startChild([], argv, ['ignore', 'ignore', 'pipe']).ended;
   t.equal(await run('sh', '-c', 'printf "first %0500d" 1 >&2'), `${'0'.repeat(499)}1`);
   t.equal(await run('absent'), 'spawn absent ENOENT');
@@ -140,13 +150,16 @@ t.test("a provider's end is explained by the last 500 characters of its complain
   t.equal(session, '0', 'it has its own session, so that Ctrl-C does not reach it');
 });
 
-t.test('one pod gets a sixteenth of the descriptors for each protocol, up to a limit', async (t) => {
-  const share = Math.floor(maxFileDescriptors() / 16);
-  t.strictSame(defaultEgressLimits(), {
-    connections: share > 4096 ? 4096 : share,
-    udpFlows: share > 1000 ? 1000 : share,
-  });
-});
+t.test(
+  'defaultEgressLimits gives a pod a sixteenth of the file descriptors for each protocol, up to a fixed maximum',
+  async (t) => {
+    const share = Math.floor(maxFileDescriptors() / 16);
+    t.strictSame(defaultEgressLimits(), {
+      connections: share > 4096 ? 4096 : share,
+      udpFlows: share > 1000 ? 1000 : share,
+    });
+  },
+);
 
 function connectMachine(t: Test): void {
   sh(`ip link add lan up type veth peer name switch; ip link set switch up; ip address add 192.0.2.1/24 dev lan
@@ -156,7 +169,7 @@ function connectMachine(t: Test): void {
 }
 
 t.test(
-  'pasta forwards no ports, and counts as usable once a connection to the machine gets through',
+  'startEgress runs pasta without port forwarding, and uses it only if a test connection to the machine succeeds',
   options,
   async (t) => {
     connectMachine(t);
@@ -236,37 +249,45 @@ async function checkEgress(t: Test, { sockets }: Pod, host: string): Promise<voi
   t.match([String(payload), from], ['re: time?', { address: host, port: 123 }], `UDP to ${host}`);
 }
 
-t.test('the built-in proxy carries TCP and UDP of both families, and their errors', options, async (t) => {
-  connectMachine(t);
-  const pod = await createPodBehindGateway(t);
-  const bench = { ...createIdleGateway(), candidates: ['built-in'] as const };
-  const before = listChildProcesses(process.pid).length;
-  const run = () => Promise.reject(new Error('no TPROXY'));
-  t.equal(
-    await describeFailure(startEgress({ ...bench, gateway: { ...pod.gateway, run } })),
-    'EGRESS_FAILED: no TPROXY',
-  );
-  await until(() => listChildProcesses(process.pid).length === before);
+t.test(
+  'the built-in egress proxy forwards TCP and UDP over IPv4 and IPv6, and passes connection errors to the pod',
+  options,
+  async (t) => {
+    connectMachine(t);
+    const pod = await createPodBehindGateway(t);
+    const bench = { ...createIdleGateway(), candidates: ['built-in'] as const };
+    const before = listChildProcesses(process.pid).length;
+    const run = () => Promise.reject(new Error('no TPROXY'));
+    t.equal(
+      await describeFailure(startEgress({ ...bench, gateway: { ...pod.gateway, run } })),
+      'EGRESS_FAILED: no TPROXY',
+    );
+    await until(() => listChildProcesses(process.pid).length === before);
 
-  const egress = await startEgress({ ...bench, gateway: pod.gateway, clusterRanges: [...ipv4Ranges, 'fd00:244::/32'] });
-  t.teardown(() => egress.close());
-  t.equal(egress.provider, 'built-in');
-  t.match(pod.rules(), 'ip6 daddr { ::/64, fd00:244::/32, fe80::/10, ff00::/8 } accept');
-  for (const [host, unreachable] of [
-    ['192.0.2.1', '203.0.113.1'],
-    ['2001:db8::1', '2001:db8:2::1'],
-  ] as const) {
-    await checkEgress(t, pod, host);
-    await t.rejects(pod.sockets.dial({ host, port: 1 }), { code: 'ECONNREFUSED' });
-    await t.rejects(pod.sockets.dial({ host: unreachable, port: 1 }), { code: 'EHOSTUNREACH' });
-  }
-  await egress.close();
-  t.strictSame(
-    [listChildProcesses(process.pid).length, bench.clock.pending],
-    [before + 1, 0],
-    "only the pod's helper is left",
-  );
-});
+    const egress = await startEgress({
+      ...bench,
+      gateway: pod.gateway,
+      clusterRanges: [...ipv4Ranges, 'fd00:244::/32'],
+    });
+    t.teardown(() => egress.close());
+    t.equal(egress.provider, 'built-in');
+    t.match(pod.rules(), 'ip6 daddr { ::/64, fd00:244::/32, fe80::/10, ff00::/8 } accept');
+    for (const [host, unreachable] of [
+      ['192.0.2.1', '203.0.113.1'],
+      ['2001:db8::1', '2001:db8:2::1'],
+    ] as const) {
+      await checkEgress(t, pod, host);
+      await t.rejects(pod.sockets.dial({ host, port: 1 }), { code: 'ECONNREFUSED' });
+      await t.rejects(pod.sockets.dial({ host: unreachable, port: 1 }), { code: 'EHOSTUNREACH' });
+    }
+    await egress.close();
+    t.strictSame(
+      [listChildProcesses(process.pid).length, bench.clock.pending],
+      [before + 1, 0],
+      "only the pod's helper is left",
+    );
+  },
+);
 
 function mayOpenTapDevices(): boolean {
   try {
@@ -280,7 +301,7 @@ function mayOpenTapDevices(): boolean {
 
 for (const provider of ['slirp4netns', 'pasta'] as const) {
   const skip = onOwnMachine('nft', provider).skip || (!mayOpenTapDevices() && 'needs /dev/net/tun');
-  t.test(`the real ${provider} carries TCP and UDP`, { skip }, async (t) => {
+  t.test(`egress through the real ${provider} forwards TCP and UDP`, { skip }, async (t) => {
     connectMachine(t);
     const pod = await createPodBehindGateway(t);
     const egress = await startEgress({ ...createIdleGateway(), gateway: pod.gateway, candidates: [provider] });

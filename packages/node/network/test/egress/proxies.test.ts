@@ -1,4 +1,7 @@
-/** The built-in proxy's packets, TCP and UDP, between a relay that the test plays and real sockets on the host. */
+/**
+ * Tests the built-in egress proxy: the packets that it builds, and its TCP and UDP forwarding between a fake packet
+ * relay and real sockets on the host.
+ */
 import { type RemoteInfo, createSocket } from 'node:dgram';
 import { once } from 'node:events';
 import { type Socket, createServer } from 'node:net';
@@ -16,7 +19,7 @@ import { awaitEnd, connectTo, findClosedPort, receive, squeezeBudget, startServe
 const bytes = (hex: string): Buffer => Buffer.from(hex.replaceAll(' ', ''), 'hex');
 const hex16 = (value: number): string => value.toString(16).padStart(4, '0');
 
-/** Replaces `....` by the checksum of RFC 1071, which also covers a pseudo-header. */
+/** Replaces the `....` in a hex message with its RFC 1071 checksum, which also covers the optional pseudo-header. */
 function withChecksum(message: string, pseudoHeader = ''): string {
   const words = (pseudoHeader + message.replace('....', '0000')).replaceAll(' ', '').match(/.{4}/g) ?? [];
   let sum = words.reduce((total, word) => total + Number.parseInt(word, 16), 0);
@@ -26,7 +29,7 @@ function withChecksum(message: string, pseudoHeader = ''): string {
 
 const ipv4 = { pod: '0af40005', target: 'c0000201' };
 const ipv6 = { pod: 'fd000000000000000000000000000005', target: '00640000000000000000000000000001' };
-/** From port 40000 to port 443, with the last sequence number and an option. */
+/** A TCP SYN segment from port 40000 to port 443, with the highest possible sequence number and an MSS option. */
 const segment = '9c40 01bb ffffffff 00000000 6002 faf0 .... 0000 020405b4';
 const unsummed = segment.replace('....', '1234');
 const syn4 = parseSyn(bytes(`46 00 0030 abcd 4000 3f 06 1111 ${ipv4.pod} ${ipv4.target} 01010100 ${unsummed}`)) as Syn;
@@ -34,7 +37,7 @@ const syn6 = parseSyn(bytes(`60012345 0018 06 3f ${ipv6.pod} ${ipv6.target} ${un
 const packet4 = `45 00 002c 0000 0000 40 06 0000 ${ipv4.pod} ${ipv4.target} ${withChecksum(segment, `${ipv4.pod}${ipv4.target} 0006 0018`)}`;
 const packet6 = `60000000 0018 06 40 ${ipv6.pod} ${ipv6.target} ${withChecksum(segment, `${ipv6.pod}${ipv6.target} 0006 0018`)}`;
 
-t.test('a SYN is read from either family, and sent again with a valid checksum', async (t) => {
+t.test('parseSyn reads IPv4 and IPv6 SYNs, and synPacket rebuilds them with a valid checksum', async (t) => {
   const expected = (source: string, target: string) => ({
     source: { host: source, port: 40_000 },
     target: { host: target, port: 443 },
@@ -47,7 +50,7 @@ t.test('a SYN is read from either family, and sent again with a valid checksum',
   t.strictSame(others.map(parseSyn), [undefined, undefined, undefined]);
 });
 
-t.test('a refused connection is answered with a reset that acknowledges the SYN', async (t) => {
+t.test('synRejection answers a refused connection with a TCP reset that acknowledges the SYN', async (t) => {
   const reset = (addresses: string): string =>
     `${addresses} ${withChecksum('01bb 9c40 00000000 00000000 5014 0000 .... 0000', `${addresses} 0006 0014`)}`;
   t.strictSame(
@@ -57,38 +60,41 @@ t.test('a refused connection is answered with a reset that acknowledges the SYN'
   t.strictSame(synRejection(syn6, 'ECONNREFUSED'), bytes(`60000000 0014 06 40 ${reset(ipv6.target + ipv6.pod)}`));
 });
 
-t.test('other failures are answered with the ICMP error that gives the pod the same errno', async (t) => {
-  const icmp4 = (code: string, quoted: string): Buffer => {
-    const message = withChecksum(`03 ${code} .... 00000000 ${quoted}`);
-    return bytes(
-      `45 00 ${hex16(28 + bytes(quoted).length)} 0000 0000 40 01 0000 ${ipv4.target} ${ipv4.pod} ${message}`,
-    );
-  };
-  const icmp6 = (code: string, quoted: string): Buffer => {
-    const [length, addresses] = [hex16(8 + bytes(quoted).length), ipv6.target + ipv6.pod];
-    const message = withChecksum(`01 ${code} .... 00000000 ${quoted}`, `${addresses} 003a ${length}`);
-    return bytes(`60000000 ${length} 3a 40 ${addresses} ${message}`);
-  };
-  for (const [error, code4, code6] of [
-    ['ENETUNREACH', '00', '00'],
-    ['EHOSTUNREACH', '01', '03'],
-    [undefined, '01', '03'],
-  ] as const) {
-    t.strictSame(
-      [synRejection(syn4, error), synRejection(syn6, error)],
-      [icmp4(code4, packet4), icmp6(code6, packet6)],
-    );
-  }
-  const udp = '9c40 01bb 0008 0000';
-  const [quoted4, quoted6] = [
-    `45 00 001c 0000 0000 40 11 0000 ${ipv4.pod} ${ipv4.target} ${udp}`,
-    `60000000 0008 11 40 ${ipv6.pod} ${ipv6.target} ${udp}`,
-  ];
-  t.strictSame(datagramRejection(syn4, 'ECONNREFUSED'), icmp4('03', quoted4));
-  t.strictSame(datagramRejection(syn6, 'ECONNREFUSED'), icmp6('04', quoted6));
-  const large = { ...syn4, segment: Buffer.concat([syn4.segment, Buffer.alloc(1400)]) };
-  t.equal(synRejection(large, 'ENETUNREACH').length, 20 + 8 + 128, 'only the beginning of a large packet is quoted');
-});
+t.test(
+  'the egress proxy answers unreachable targets and refused datagrams with the ICMP error that gives the pod the same errno',
+  async (t) => {
+    const icmp4 = (code: string, quoted: string): Buffer => {
+      const message = withChecksum(`03 ${code} .... 00000000 ${quoted}`);
+      return bytes(
+        `45 00 ${hex16(28 + bytes(quoted).length)} 0000 0000 40 01 0000 ${ipv4.target} ${ipv4.pod} ${message}`,
+      );
+    };
+    const icmp6 = (code: string, quoted: string): Buffer => {
+      const [length, addresses] = [hex16(8 + bytes(quoted).length), ipv6.target + ipv6.pod];
+      const message = withChecksum(`01 ${code} .... 00000000 ${quoted}`, `${addresses} 003a ${length}`);
+      return bytes(`60000000 ${length} 3a 40 ${addresses} ${message}`);
+    };
+    for (const [error, code4, code6] of [
+      ['ENETUNREACH', '00', '00'],
+      ['EHOSTUNREACH', '01', '03'],
+      [undefined, '01', '03'],
+    ] as const) {
+      t.strictSame(
+        [synRejection(syn4, error), synRejection(syn6, error)],
+        [icmp4(code4, packet4), icmp6(code6, packet6)],
+      );
+    }
+    const udp = '9c40 01bb 0008 0000';
+    const [quoted4, quoted6] = [
+      `45 00 001c 0000 0000 40 11 0000 ${ipv4.pod} ${ipv4.target} ${udp}`,
+      `60000000 0008 11 40 ${ipv6.pod} ${ipv6.target} ${udp}`,
+    ];
+    t.strictSame(datagramRejection(syn4, 'ECONNREFUSED'), icmp4('03', quoted4));
+    t.strictSame(datagramRejection(syn6, 'ECONNREFUSED'), icmp6('04', quoted6));
+    const large = { ...syn4, segment: Buffer.concat([syn4.segment, Buffer.alloc(1400)]) };
+    t.equal(synRejection(large, 'ENETUNREACH').length, 20 + 8 + 128, 'only the beginning of a large packet is quoted');
+  },
+);
 
 function createContext() {
   const [clock, logger] = [createManualClock(), createRecordingLogger()];
@@ -126,7 +132,10 @@ async function openTcpProxy(t: Test) {
     await until(() => bench.released.length > before);
     return target.next();
   };
-  /** Completes the handshake. As after TPROXY, the accepted socket has the addresses of the SYN. */
+  /**
+   * Simulates a pod that completes its handshake with the proxy's listener. As with TPROXY, the accepted socket has the
+   * addresses of the SYN.
+   */
   const complete = async ({ source, target: { port } }: Syn): Promise<Socket> => {
     const [pod, accepted] = [await connectTo(t, pairs.port), await pairs.next()];
     for (const [name, value] of Object.entries({
@@ -141,76 +150,90 @@ async function openTcpProxy(t: Test) {
   return { ...bench, proxy, listener, target, synFrom, begin, complete };
 }
 
-t.test("a pod's SYN is held until the target has accepted, and then the two connections are joined", async (t) => {
-  const { proxy, clock, released, target, synFrom, complete } = await openTcpProxy(t);
-  const syn = synFrom('10.244.0.5', 1000);
-  for (const packet of [Buffer.from('no packet'), synPacket(syn), synPacket(syn)]) proxy.connect(packet);
-  t.strictSame(released, []);
-  const upstream = await target.next();
-  await until(() => released.length > 0);
-  proxy.connect(synPacket(syn));
-  t.strictSame(released, [synPacket(syn), synPacket(syn)], 'a SYN that is repeated later is released again');
-  upstream.end('greeting');
-  await clock.advance(9999);
-  const pod = await complete(syn);
-  t.strictSame([await receive(pod, 8), await awaitEnd(pod), clock.pending], ['greeting', 'end', 0]);
-  pod.end('reply');
-  t.strictSame([await text(upstream), target.accepted], ['reply', []]);
-});
+t.test(
+  "the TCP egress proxy holds a pod's SYN until the target has accepted, and then joins the two connections",
+  async (t) => {
+    const { proxy, clock, released, target, synFrom, complete } = await openTcpProxy(t);
+    const syn = synFrom('10.244.0.5', 1000);
+    for (const packet of [Buffer.from('no packet'), synPacket(syn), synPacket(syn)]) proxy.connect(packet);
+    t.strictSame(released, []);
+    const upstream = await target.next();
+    await until(() => released.length > 0);
+    proxy.connect(synPacket(syn));
+    t.strictSame(released, [synPacket(syn), synPacket(syn)], 'a SYN that is repeated later is released again');
+    upstream.end('greeting');
+    await clock.advance(9999);
+    const pod = await complete(syn);
+    t.strictSame([await receive(pod, 8), await awaitEnd(pod), clock.pending], ['greeting', 'end', 0]);
+    pod.end('reply');
+    t.strictSame([await text(upstream), target.accepted], ['reply', []]);
+  },
+);
 
-t.test("a target's refusal or early reset reaches the pod, and a connection without a SYN is reset", async (t) => {
-  const { proxy, clock, sent, synFrom, begin, complete } = await openTcpProxy(t);
-  const refused = synFrom('10.244.0.5', 1000, await findClosedPort(t));
-  for (const count of [1, 2]) {
-    proxy.connect(synPacket(refused));
-    await until(() => sent.length === count);
-  }
-  t.strictSame(sent[1], synRejection(refused, 'ECONNREFUSED'));
-  t.equal(await awaitEnd(await complete(refused)), 'ECONNRESET');
-  const syn = synFrom('10.244.0.5', 1001);
-  (await begin(syn)).resetAndDestroy();
-  await clock.advance(0);
-  t.equal(await awaitEnd(await complete(syn)), 'ECONNRESET');
-});
+t.test(
+  "the TCP egress proxy passes a target's refusal or early reset to the pod, and resets a connection with no known SYN",
+  async (t) => {
+    const { proxy, clock, sent, synFrom, begin, complete } = await openTcpProxy(t);
+    const refused = synFrom('10.244.0.5', 1000, await findClosedPort(t));
+    for (const count of [1, 2]) {
+      proxy.connect(synPacket(refused));
+      await until(() => sent.length === count);
+    }
+    t.strictSame(sent[1], synRejection(refused, 'ECONNREFUSED'));
+    t.equal(await awaitEnd(await complete(refused)), 'ECONNRESET');
+    const syn = synFrom('10.244.0.5', 1001);
+    (await begin(syn)).resetAndDestroy();
+    await clock.advance(0);
+    t.equal(await awaitEnd(await complete(syn)), 'ECONNRESET');
+  },
+);
 
-t.test('a pod at its limit is refused until one of its connections is over, and other pods are not', async (t) => {
-  const { proxy, clock, logger, sent, released, synFrom, begin, complete } = await openTcpProxy(t);
-  const [first, second, third] = [1, 2, 3].map((port) => synFrom('10.244.0.5', port)) as [Syn, Syn, Syn];
-  const [upstream, abandoned, pod] = [await begin(first), await begin(second), await complete(first)];
-  proxy.connect(synPacket(third));
-  t.strictSame(sent, [synRejection(third, 'ECONNREFUSED')]);
-  t.strictSame(logger.lines, [['warn', 'refused a connection: the pod has too many', { pod: '10.244.0.5', limit: 2 }]]);
-  await begin(synFrom('10.244.0.6', 1));
+t.test(
+  'the TCP egress proxy refuses a pod at its connection limit until a connection ends, without affecting other pods',
+  async (t) => {
+    const { proxy, clock, logger, sent, released, synFrom, begin, complete } = await openTcpProxy(t);
+    const [first, second, third] = [1, 2, 3].map((port) => synFrom('10.244.0.5', port)) as [Syn, Syn, Syn];
+    const [upstream, abandoned, pod] = [await begin(first), await begin(second), await complete(first)];
+    proxy.connect(synPacket(third));
+    t.strictSame(sent, [synRejection(third, 'ECONNREFUSED')]);
+    t.strictSame(logger.lines, [
+      ['warn', 'refused a connection: the pod has too many', { pod: '10.244.0.5', limit: 2 }],
+    ]);
+    await begin(synFrom('10.244.0.6', 1));
 
-  await clock.advance(10_000);
-  t.equal(await awaitEnd(abandoned), 'end', 'a handshake that is not completed in 10 s is given up');
-  await begin(second);
-  proxy.connect(synPacket(third));
-  t.equal(sent.length, 2, 'the established connection still counts');
-  pod.resetAndDestroy();
-  await awaitEnd(upstream);
-  await clock.advance(0);
-  await begin(first);
-  t.strictSame([sent.length, released.length], [2, 5]);
-});
+    await clock.advance(10_000);
+    t.equal(await awaitEnd(abandoned), 'end', 'a handshake that is not completed in 10 s is given up');
+    await begin(second);
+    proxy.connect(synPacket(third));
+    t.equal(sent.length, 2, 'the established connection still counts');
+    pod.resetAndDestroy();
+    await awaitEnd(upstream);
+    await clock.advance(0);
+    await begin(first);
+    t.strictSame([sent.length, released.length], [2, 5]);
+  },
+);
 
-t.test('connections end with the proxy, or when the process runs out of descriptors', async (t) => {
-  const { proxy, clock, logger, listener, sent, synFrom, begin, complete } = await openTcpProxy(t);
-  const evicted = await begin(synFrom('10.244.0.5', 1));
-  squeezeBudget(2);
-  t.equal(clock.pending, 1);
-  squeezeBudget(1);
-  t.strictSame([await awaitEnd(evicted), clock.pending], ['end', 0]);
-  listener.emit('error', new Error('accept EMFILE'));
-  t.strictSame(logger.lines, [['warn', 'egress listener error', { reason: 'accept EMFILE' }]]);
+t.test(
+  'the TCP egress proxy closes its connections when it closes, or when the process runs out of descriptors',
+  async (t) => {
+    const { proxy, clock, logger, listener, sent, synFrom, begin, complete } = await openTcpProxy(t);
+    const evicted = await begin(synFrom('10.244.0.5', 1));
+    squeezeBudget(2);
+    t.equal(clock.pending, 1);
+    squeezeBudget(1);
+    t.strictSame([await awaitEnd(evicted), clock.pending], ['end', 0]);
+    listener.emit('error', new Error('accept EMFILE'));
+    t.strictSame(logger.lines, [['warn', 'egress listener error', { reason: 'accept EMFILE' }]]);
 
-  const syn = synFrom('10.244.0.5', 2);
-  const sockets = [await begin(syn), await complete(syn)];
-  proxy.connect(synPacket(synFrom('10.244.0.6', 1)));
-  await proxy.close();
-  await Promise.all(sockets.map(awaitEnd));
-  t.strictSame([listener.listening, sent, clock.pending], [false, [], 0]);
-});
+    const syn = synFrom('10.244.0.5', 2);
+    const sockets = [await begin(syn), await complete(syn)];
+    proxy.connect(synPacket(synFrom('10.244.0.6', 1)));
+    await proxy.close();
+    await Promise.all(sockets.map(awaitEnd));
+    t.strictSame([listener.listening, sent, clock.pending], [false, [], 0]);
+  },
+);
 
 async function openUdpProxy(t: Test) {
   const bench = createContext();
@@ -227,14 +250,17 @@ async function openUdpProxy(t: Test) {
     target: { host: '127.0.0.1', port },
     payload: Buffer.from(`from ${flow}`),
   });
-  /** Resolves to the port of the flow's socket on the host. */
+  /** Sends a datagram on a flow, and resolves to the port of that flow's socket on the host. */
   const send = async (flow: string, host?: string): Promise<number> => {
     proxy.forward(datagram(flow, host));
     const [payload, { port }] = (await once(server, 'message')) as [Buffer, RemoteInfo];
     t.equal(String(payload), `from ${flow}`);
     return port;
   };
-  /** Answers each port in turn, and resolves to what the relay has got. The last flow must be open. */
+  /**
+   * Sends a reply to each of the ports, and resolves to the replies that reached the relay. The flow of the last port
+   * must still be open.
+   */
   const answer = async (ports: readonly number[]): Promise<readonly string[]> => {
     for (const [index, port] of ports.entries()) server.send(String(index), port, '127.0.0.1');
     await until(() => bench.answers.some((one) => one.endsWith(` ${ports.length - 1}`)));
@@ -244,20 +270,23 @@ async function openUdpProxy(t: Test) {
   return { ...bench, proxy, datagram, send, answer };
 }
 
-t.test('a UDP flow keeps its socket until it has been idle in both directions for two minutes', async (t) => {
-  const { clock, send, answer } = await openUdpProxy(t);
-  const port = await send('a');
-  await clock.advance(119_999);
-  t.equal(await send('a'), port);
-  await clock.advance(119_999);
-  t.strictSame(await answer([port]), ['a 0']);
-  await clock.advance(119_999);
-  t.equal(clock.pending, 1);
-  await clock.advance(1);
-  t.strictSame(await answer([port, await send('b')]), ['b 1']);
-});
+t.test(
+  "the UDP egress proxy keeps a flow's socket until the flow has been idle in both directions for two minutes",
+  async (t) => {
+    const { clock, send, answer } = await openUdpProxy(t);
+    const port = await send('a');
+    await clock.advance(119_999);
+    t.equal(await send('a'), port);
+    await clock.advance(119_999);
+    t.strictSame(await answer([port]), ['a 0']);
+    await clock.advance(119_999);
+    t.equal(clock.pending, 1);
+    await clock.advance(1);
+    t.strictSame(await answer([port, await send('b')]), ['b 1']);
+  },
+);
 
-t.test('a pod at its limit loses its least recently used flow', async (t) => {
+t.test('the UDP egress proxy closes the least recently used flow of a pod that exceeds its flow limit', async (t) => {
   const { proxy, clock, send, answer } = await openUdpProxy(t);
   const [a, b, other] = [await send('a'), await send('b'), await send('other', '10.244.0.6')];
   await send('a');
@@ -269,7 +298,7 @@ t.test('a pod at its limit loses its least recently used flow', async (t) => {
   t.doesNotThrow(() => squeezeBudget(0));
 });
 
-t.test('a closed port is reported to the pod, and port 0 is ignored', async (t) => {
+t.test('the UDP egress proxy reports a closed target port to the pod, and ignores datagrams to port 0', async (t) => {
   const { proxy, clock, sent, datagram } = await openUdpProxy(t);
   proxy.forward(datagram('zero', '10.244.0.5', 0));
   t.equal(clock.pending, 0);
@@ -277,7 +306,7 @@ t.test('a closed port is reported to the pod, and port 0 is ignored', async (t) 
   proxy.forward(refused);
   await until(() => sent.length > 0);
   t.strictSame([sent, clock.pending], [[datagramRejection(refused, 'ECONNREFUSED')], 0]);
-  // The flow ends while its socket is still connecting.
+  // Closing the proxy while a flow's socket is still connecting must not throw.
   proxy.forward(datagram('brief'));
   proxy.close();
   await clock.advance(0);

@@ -1,3 +1,4 @@
+/** Tests how the kubelet finds its CNI configuration and runs CNI plugins, using shell scripts as plugins. */
 import { existsSync, mkdirSync, readFileSync, readdirSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import t, { type Test } from 'tap';
@@ -10,7 +11,7 @@ import {
 } from '@flotilla/linux/test/support/bench';
 import { cniConfigFile, openCni } from '@flotilla/network';
 
-void t.test("a CNI plugin's type names no program outside the plugin directories", async (t) => {
+void t.test('a CNI plugin type cannot refer to a program outside the plugin directories', async (t) => {
   const root = createDirectory(t);
   mkdirSync(join(root, 'bin'));
   const plugin = `#!/bin/sh\ncat >"$0.ran"\necho '{"ips": [{"address": "10.0.0.2/24"}]}'\n`;
@@ -30,7 +31,7 @@ void t.test("a CNI plugin's type names no program outside the plugin directories
   t.notOk(existsSync(join(root, 'outside.ran')));
 });
 
-t.test("the first configuration in lexical order counts, but never the kubelet's own", async (t) => {
+t.test("cniConfigFile picks the first configuration in lexical order, but never the kubelet's own file", async (t) => {
   const cases: readonly (readonly [readonly string[], string | undefined])[] = [
     [['30-c.json', '20-b.conflist', '10-flotilla.conflist'], '20-b.conflist'],
     [['05-a.conf.bak', '30-c.json'], '30-c.json'],
@@ -43,7 +44,10 @@ t.test("the first configuration in lexical order counts, but never the kubelet's
   t.equal(cniConfigFile(join(createDirectory(t), 'absent')), undefined);
 });
 
-/** A plugin that records its calls, and answers with the content of `NAME.result`. It fails while `NAME.COMMAND-fails` exists. */
+/**
+ * A fake CNI plugin that records its calls, and responds with the content of the file `NAME.result`. It fails while the
+ * file `NAME.COMMAND-fails` exists.
+ */
 const recordingPlugin = `#!/bin/sh
 echo "\${0##*/} $CNI_COMMAND $CNI_CONTAINERID $CNI_NETNS $CNI_IFNAME $CNI_PATH $CNI_ARGS $(cat)" >> "\${0%/*}/calls"
 [ ! -e "$0.$CNI_COMMAND-fails" ] || { printf '{\\n  "msg": "no IPs left"\\n}\\n'; echo in the range >&2; exit 1; }
@@ -77,45 +81,52 @@ async function openBench(t: Test) {
 
 const summarize = (calls: readonly string[][]) => calls.map((call) => call.slice(0, 4).join(' ').trim());
 
-t.test('a chain is added in order and deleted in reverse, as the CNI specification says', async (t) => {
-  const { root, directory, open, cni, pod, takeCalls } = await openBench(t);
-  t.equal(statSync(directory).mode & 0o777, 0o700);
-  t.strictSame(await cni.add(pod), ['10.0.0.2', 'fd00::2'], 'the pod has one address of each family, IPv4 first');
-  // Another kubelet deletes the pod with the configuration that it was added with.
-  rmSync(join(root, 'config/net.conflist'));
-  const next = await open();
-  await next.remove('s1');
-  await next.remove('s1');
-  const args = 'IgnoreUnknown=1;K8S_POD_NAMESPACE=shop;K8S_POD_NAME=web;K8S_POD_UID=u1;K8S_POD_INFRA_CONTAINER_ID=s1';
-  const common = ['s1', '/namespace', 'eth0', '/empty:/bin', args];
-  const network = { name: 'net', cniVersion: '1.0.0' };
-  t.strictSame(
-    takeCalls().map((call) => [...call.slice(0, -1), JSON.parse(call.at(-1) ?? '') as unknown]),
-    [
-      ['first', 'ADD', ...common, { ...network, type: 'first', mtu: 1400 }],
-      ['second', 'ADD', ...common, { ...network, type: 'second', prevResult: results.first }],
-      ['second', 'DEL', ...common, { ...network, type: 'second', prevResult: results.second }],
-      ['first', 'DEL', ...common, { ...network, type: 'first', mtu: 1400, prevResult: results.second }],
-    ],
-  );
-  t.strictSame(readdirSync(directory), []);
-});
+t.test(
+  'a CNI plugin chain runs ADD in order and DEL in reverse order, as the CNI specification requires',
+  async (t) => {
+    const { root, directory, open, cni, pod, takeCalls } = await openBench(t);
+    t.equal(statSync(directory).mode & 0o777, 0o700);
+    t.strictSame(await cni.add(pod), ['10.0.0.2', 'fd00::2'], 'the pod has one address of each family, IPv4 first');
+    // Simulate a restarted kubelet whose configuration file is gone. It must run DEL with the configuration cached at
+    // ADD.
+    rmSync(join(root, 'config/net.conflist'));
+    const next = await open();
+    await next.remove('s1');
+    await next.remove('s1');
+    const args = 'IgnoreUnknown=1;K8S_POD_NAMESPACE=shop;K8S_POD_NAME=web;K8S_POD_UID=u1;K8S_POD_INFRA_CONTAINER_ID=s1';
+    const common = ['s1', '/namespace', 'eth0', '/empty:/bin', args];
+    const network = { name: 'net', cniVersion: '1.0.0' };
+    t.strictSame(
+      takeCalls().map((call) => [...call.slice(0, -1), JSON.parse(call.at(-1) ?? '') as unknown]),
+      [
+        ['first', 'ADD', ...common, { ...network, type: 'first', mtu: 1400 }],
+        ['second', 'ADD', ...common, { ...network, type: 'second', prevResult: results.first }],
+        ['second', 'DEL', ...common, { ...network, type: 'second', prevResult: results.second }],
+        ['first', 'DEL', ...common, { ...network, type: 'first', mtu: 1400, prevResult: results.second }],
+      ],
+    );
+    t.strictSame(readdirSync(directory), []);
+  },
+);
 
-t.test("a chain that fails or gives no IP is rolled back, and the error has the plugin's output", async (t) => {
-  const { root, directory, cni, pod, takeCalls } = await openBench(t);
-  const rolledBack = ['first ADD', 'second ADD', 'second DEL', 'first DEL'].map((call) => `${call} s1 /namespace`);
-  for (const result of ['null', '{}', '{"ips":[null]}']) {
-    createFiles(root, { 'bin/second.result': result });
-    t.equal(await describeFailure(cni.add(pod)), 'NETWORK_SETUP_FAILED: the CNI plugins assigned no IP to the pod');
-    t.strictSame(summarize(takeCalls()), rolledBack);
-  }
-  createFiles(root, { 'bin/second.ADD-fails': '' });
-  const message = `NETWORK_SETUP_FAILED: ${root}/bin/second: { "msg": "no IPs left" } in the range`;
-  t.equal(await describeFailure(cni.add(pod)), message);
-  t.strictSame([summarize(takeCalls()), readdirSync(directory)], [rolledBack, []]);
-});
+t.test(
+  "a CNI chain that fails or assigns no IP is rolled back, and the error contains the plugin's output",
+  async (t) => {
+    const { root, directory, cni, pod, takeCalls } = await openBench(t);
+    const rolledBack = ['first ADD', 'second ADD', 'second DEL', 'first DEL'].map((call) => `${call} s1 /namespace`);
+    for (const result of ['null', '{}', '{"ips":[null]}']) {
+      createFiles(root, { 'bin/second.result': result });
+      t.equal(await describeFailure(cni.add(pod)), 'NETWORK_SETUP_FAILED: the CNI plugins assigned no IP to the pod');
+      t.strictSame(summarize(takeCalls()), rolledBack);
+    }
+    createFiles(root, { 'bin/second.ADD-fails': '' });
+    const message = `NETWORK_SETUP_FAILED: ${root}/bin/second: { "msg": "no IPs left" } in the range`;
+    t.equal(await describeFailure(cni.add(pod)), message);
+    t.strictSame([summarize(takeCalls()), readdirSync(directory)], [rolledBack, []]);
+  },
+);
 
-t.test('a plugin that is silent, killed or not executable is named in the error', async (t) => {
+t.test('the error names a CNI plugin that fails silently, is killed or is not executable', async (t) => {
   const { root, cni, pod } = await openBench(t);
   const program = join(root, 'bin/first');
   for (const [script, mode, reason] of [
@@ -129,7 +140,7 @@ t.test('a plugin that is silent, killed or not executable is named in the error'
   }
 });
 
-t.test('no plugin runs with a configuration that is invalid or incomplete', async (t) => {
+t.test('no CNI plugin runs if the configuration is invalid or a plugin is missing', async (t) => {
   const { root, cni, pod, takeCalls } = await openBench(t);
   const invalid = `${root}/config/net.conflist is not a valid CNI configuration`;
   const cases = {
@@ -147,21 +158,24 @@ t.test('no plugin runs with a configuration that is invalid or incomplete', asyn
   t.strictSame(takeCalls(), []);
 });
 
-t.test('the IPs of pods whose namespace is gone are released at the start, or at a later one', async (t) => {
-  const { root, directory, logger, open, cni, pod, takeCalls } = await openBench(t);
-  await cni.add(pod);
-  await cni.add({ ...pod, id: 'living', namespacePath: root });
-  rmSync(pod.namespacePath);
-  createFiles(root, { 'bin/second.DEL-fails': '', 'state/results/damaged': '{}', 'state/results/null': 'null' });
-  await open();
-  const reason = `${root}/bin/second: { "msg": "no IPs left" } in the range`;
-  t.strictSame(logger.take(), [['warn', 'failed to release the IP of a terminated pod', { sandbox: 's1', reason }]]);
-  rmSync(join(root, 'bin/second.DEL-fails'));
-  takeCalls();
-  await open();
-  t.strictSame(summarize(takeCalls()), ['second DEL s1', 'first DEL s1'], 'the plugins get no namespace');
-  t.strictSame(
-    ['s1', 'living'].map((id) => existsSync(join(directory, id))),
-    [false, true],
-  );
-});
+t.test(
+  'openCni releases the IPs of pods whose network namespace is gone, and retries a failed release at the next start',
+  async (t) => {
+    const { root, directory, logger, open, cni, pod, takeCalls } = await openBench(t);
+    await cni.add(pod);
+    await cni.add({ ...pod, id: 'living', namespacePath: root });
+    rmSync(pod.namespacePath);
+    createFiles(root, { 'bin/second.DEL-fails': '', 'state/results/damaged': '{}', 'state/results/null': 'null' });
+    await open();
+    const reason = `${root}/bin/second: { "msg": "no IPs left" } in the range`;
+    t.strictSame(logger.take(), [['warn', 'failed to release the IP of a terminated pod', { sandbox: 's1', reason }]]);
+    rmSync(join(root, 'bin/second.DEL-fails'));
+    takeCalls();
+    await open();
+    t.strictSame(summarize(takeCalls()), ['second DEL s1', 'first DEL s1'], 'the plugins get no namespace');
+    t.strictSame(
+      ['s1', 'living'].map((id) => existsSync(join(directory, id))),
+      [false, true],
+    );
+  },
+);

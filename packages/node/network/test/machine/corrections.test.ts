@@ -1,3 +1,7 @@
+/**
+ * Tests the pure functions that compute the commands to correct the VXLAN tunnel, the routes to other nodes, and the
+ * pods' links.
+ */
 import t from 'tap';
 import type { KernelNetwork, Link } from '../../dist/machine/kernel-network.js';
 import { findLostLinks, findPodLinks, podLinkCorrections } from '../../dist/machine/pod-links.js';
@@ -27,7 +31,7 @@ const whole: KernelNetwork = {
   fdb: [{ mac: peerMac, dst: route.tunnelTo }],
 };
 
-t.test('only what differs from the plan is corrected', (t) => {
+t.test('routeCorrections returns commands only for what differs from the planned tunnel and routes', (t) => {
   const creation = ['link add', 'link set', 'address replace', 'neighbour replace', 'fdb replace', 'route replace'];
   const withTunnel = (change: Partial<Link>) => ({ links: [uplink, { ...tunnel, ...change }] });
   const cases: readonly (readonly [string, Partial<KernelNetwork>, readonly string[]])[] = [
@@ -71,68 +75,81 @@ t.test('only what differs from the plan is corrected', (t) => {
   t.end();
 });
 
-t.test('a node that has left loses its entries, and a neighbor needs no tunnel', async (t) => {
-  const direct = { range: '10.244.3.0/24', via: '192.0.2.13' };
-  const moved = { range: '10.244.4.0/24', via: '10.244.4.0', tunnelTo: '192.0.3.14' };
-  const describe = (...routes: Parameters<typeof routeCorrections>[0]) =>
-    routeCorrections(routes, node, whole).map(({ tool, command }) => `${tool} ${command}`);
-  t.strictSame(describe(direct, moved), [
-    `ip neighbour delete 10.244.2.0 dev ${dev}`,
-    `ip neighbour replace 10.244.4.0 lladdr 02:f1:c0:00:03:0e dev ${dev}`,
-    `bridge fdb delete ${peerMac} dev ${dev}`,
-    `bridge fdb replace 02:f1:c0:00:03:0e dev ${dev} dst 192.0.3.14`,
-    'ip route delete 10.244.2.0/24 proto 244',
-    'ip route replace 10.244.3.0/24 proto 244 via 192.0.2.13',
-    `ip route replace 10.244.4.0/24 proto 244 via 10.244.4.0 dev ${dev} onlink`,
-  ]);
-  const ipv6 = { range: 'fd00:244:3::/64', via: '2001:db8:0:0::13' };
-  const kernel = { ...whole, links: [uplink], nodeRoutes: [{ dst: ipv6.range, gateway: '2001:db8::13', dev: 'eth0' }] };
-  t.strictSame(routeCorrections([ipv6], node, kernel), [], 'an IPv6 address may be spelt in another way');
-});
+t.test(
+  'routeCorrections removes the entries of a departed node, and routes to a node on the same subnet without the tunnel',
+  async (t) => {
+    const direct = { range: '10.244.3.0/24', via: '192.0.2.13' };
+    const moved = { range: '10.244.4.0/24', via: '10.244.4.0', tunnelTo: '192.0.3.14' };
+    const describe = (...routes: Parameters<typeof routeCorrections>[0]) =>
+      routeCorrections(routes, node, whole).map(({ tool, command }) => `${tool} ${command}`);
+    t.strictSame(describe(direct, moved), [
+      `ip neighbour delete 10.244.2.0 dev ${dev}`,
+      `ip neighbour replace 10.244.4.0 lladdr 02:f1:c0:00:03:0e dev ${dev}`,
+      `bridge fdb delete ${peerMac} dev ${dev}`,
+      `bridge fdb replace 02:f1:c0:00:03:0e dev ${dev} dst 192.0.3.14`,
+      'ip route delete 10.244.2.0/24 proto 244',
+      'ip route replace 10.244.3.0/24 proto 244 via 192.0.2.13',
+      `ip route replace 10.244.4.0/24 proto 244 via 10.244.4.0 dev ${dev} onlink`,
+    ]);
+    const ipv6 = { range: 'fd00:244:3::/64', via: '2001:db8:0:0::13' };
+    const kernel = {
+      ...whole,
+      links: [uplink],
+      nodeRoutes: [{ dst: ipv6.range, gateway: '2001:db8::13', dev: 'eth0' }],
+    };
+    t.strictSame(routeCorrections([ipv6], node, kernel), [], 'an IPv6 address may be spelt in another way');
+  },
+);
 
 const ptp = link(7, 'veth0123abcd', '10.244.1.1', { link_netnsid: 4 });
 const withPod = { ...whole, links: [uplink, ptp], podRoutes: [{ dst: '10.244.1.5', dev: ptp.ifname, scope: 'host' }] };
 const known = findPodLinks([], node, withPod);
 
-t.test("a pod's link gets back what it had, and the links of other programs are left alone", (t) => {
-  const commands = (links: readonly Link[]): readonly string[] => {
-    const kernel = { ...whole, links };
-    return findPodLinks(known, node, kernel).flatMap((one) =>
-      podLinkCorrections(one, kernel).map(({ command }) => command),
+t.test(
+  "podLinkCorrections restores the state, address and route of a pod's link, and ignores other programs' links",
+  (t) => {
+    const commands = (links: readonly Link[]): readonly string[] => {
+      const kernel = { ...whole, links };
+      return findPodLinks(known, node, kernel).flatMap((one) =>
+        podLinkCorrections(one, kernel).map(({ command }) => command),
+      );
+    };
+    t.same(
+      known.flatMap((one) => podLinkCorrections(one, withPod)),
+      [],
     );
-  };
-  t.same(
-    known.flatMap((one) => podLinkCorrections(one, withPod)),
-    [],
-  );
-  t.same(commands([{ ...ptp, flags: [], addr_info: [] }]), [
-    'link set veth0123abcd up',
-    'address replace 10.244.1.1 dev veth0123abcd',
-    'route replace 10.244.1.5 dev veth0123abcd scope host',
-  ]);
-  t.same(commands([link(8, 'pod0af40106')]), ['route replace 10.244.1.6 dev pod0af40106 scope link src 192.0.2.11']);
-  t.same(
-    commands([link(8, 'pod0af40906'), link(9, 'podman0'), link(10, 'veth99999999', undefined, { flags: [] })]),
-    [],
-  );
-  t.end();
-});
-
-t.test('a deleted link counts as lost only while its pod runs, and nothing has taken its place', (t) => {
-  const running = new Set(['10.244.1.5']);
-  t.same(findLostLinks(known, running, whole), known);
-  t.same(findLostLinks(known, running, withPod), []);
-  t.same(findLostLinks(known, new Set(), whole), []);
-  t.same(
-    findLostLinks(known, running, { ...whole, links: [link(9, 'veth99999999', undefined, { link_netnsid: 4 })] }),
-    [],
-  );
-  t.same(findLostLinks(known, running, { ...whole, podRoutes: [{ dst: '10.244.1.5', dev: 'veth99999999' }] }), []);
-  t.end();
-});
+    t.same(commands([{ ...ptp, flags: [], addr_info: [] }]), [
+      'link set veth0123abcd up',
+      'address replace 10.244.1.1 dev veth0123abcd',
+      'route replace 10.244.1.5 dev veth0123abcd scope host',
+    ]);
+    t.same(commands([link(8, 'pod0af40106')]), ['route replace 10.244.1.6 dev pod0af40106 scope link src 192.0.2.11']);
+    t.same(
+      commands([link(8, 'pod0af40906'), link(9, 'podman0'), link(10, 'veth99999999', undefined, { flags: [] })]),
+      [],
+    );
+    t.end();
+  },
+);
 
 t.test(
-  "a pod's link is known by its name, its routes to single addresses, and its routers in the pod CIDRs",
+  'findLostLinks reports a deleted link only if its pod still runs and its namespace ID and IP were not reused',
+  (t) => {
+    const running = new Set(['10.244.1.5']);
+    t.same(findLostLinks(known, running, whole), known);
+    t.same(findLostLinks(known, running, withPod), []);
+    t.same(findLostLinks(known, new Set(), whole), []);
+    t.same(
+      findLostLinks(known, running, { ...whole, links: [link(9, 'veth99999999', undefined, { link_netnsid: 4 })] }),
+      [],
+    );
+    t.same(findLostLinks(known, running, { ...whole, podRoutes: [{ dst: '10.244.1.5', dev: 'veth99999999' }] }), []);
+    t.end();
+  },
+);
+
+t.test(
+  "findPodLinks recognizes a pod's link by name, and records its host routes and its gateway addresses in the pod CIDRs",
   async (t) => {
     const dualStack = { ...node, ownRanges: [...node.ownRanges, 'fd00:244:1::/64'] };
     const addresses = [

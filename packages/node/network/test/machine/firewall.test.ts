@@ -1,4 +1,7 @@
-/** A managed machine with a firewall, against the real kernel. test/e2e/machines/firewalls.long.test.ts has the real ufw and firewalld. */
+/**
+ * Tests the pod network on a managed machine that has a firewall, against the real kernel.
+ * test/e2e/machines/firewalls.long.test.ts tests with the real ufw and firewalld.
+ */
 import { sh } from '@flotilla/linux/test/support/own-machine';
 import { createSocket } from 'node:dgram';
 import { once } from 'node:events';
@@ -11,23 +14,26 @@ import { createMachineNetwork } from '../../dist/machine/machine-network.js';
 import { findMissingTables } from '../../dist/machine/managed-network.js';
 import { asRootOfNode, createUplink, ownNode, settings } from '../support/machine.ts';
 
-void t.test("only another program's filter of incoming IPv4 packets is a firewall", async (t) => {
-  const cases = [
-    ['inet', 'firewalld', 'filter', 'input', true],
-    ['ip', 'filter', 'filter', 'input', true],
-    ['ip', 'flotilla-admission', 'filter', 'input', true],
-    ['inet', 'flotilla-pods', 'filter', 'input', false],
-    ['ip', 'filter', 'filter', 'forward', false],
-    ['ip', 'nat', 'nat', 'input', false],
-    ['ip6', 'filter', 'filter', 'input', false],
-  ] as const;
-  for (const [family, table, type, hook, counts] of cases) {
-    const found = inputFilterTables([{ family, table, type, hook }]);
-    t.strictSame(found, counts ? [`${family} ${table}`] : [], `${family} ${table} ${type} ${hook}`);
-  }
-});
+void t.test(
+  'inputFilterTables counts only IPv4 input filter chains of other programs, and the admission table, as a firewall',
+  async (t) => {
+    const cases = [
+      ['inet', 'firewalld', 'filter', 'input', true],
+      ['ip', 'filter', 'filter', 'input', true],
+      ['ip', 'flotilla-admission', 'filter', 'input', true],
+      ['inet', 'flotilla-pods', 'filter', 'input', false],
+      ['ip', 'filter', 'filter', 'forward', false],
+      ['ip', 'nat', 'nat', 'input', false],
+      ['ip6', 'filter', 'filter', 'input', false],
+    ] as const;
+    for (const [family, table, type, hook, counts] of cases) {
+      const found = inputFilterTables([{ family, table, type, hook }]);
+      t.strictSame(found, counts ? [`${family} ${table}`] : [], `${family} ${table} ${type} ${hook}`);
+    }
+  },
+);
 
-void t.test("a range has a zone if firewalld's rules send it to one", async (t) => {
+void t.test('hasZoneFor is true only if a firewalld rule sends exactly that source range to a zone', async (t) => {
   const cases = {
     'ip saddr 10.244.0.0/16 goto filter_IN_trusted': true,
     'ip saddr 10.244.0.0/16 jump filter_IN_internal': true,
@@ -46,7 +52,10 @@ function openNetwork() {
   return createMachineNetwork({ ...settings, isManaged: true, keeper, logger, runningAddresses: () => new Set() });
 }
 
-/** Publishes the UDP ports 53 and 54 as the proxy does, and returns the datagrams that arrive, as `SOURCE LENGTH`. */
+/**
+ * Publishes the UDP ports 53 and 54 with rules like the Service proxy's. Returns a list to which each datagram that
+ * arrives is added as `SOURCE LENGTH`.
+ */
 async function publishPorts(t: Test): Promise<readonly string[]> {
   const { unchecked, held } = firewallMarks;
   sh(`nft 'table ip flotilla-services { chain arriving {
@@ -61,52 +70,56 @@ async function publishPorts(t: Test): Promise<readonly string[]> {
   return received;
 }
 
-/** Sends a datagram of each length through one socket of the namespace `client`. */
+/** Sends one datagram of each given length from a single socket in the network namespace `client`. */
 function send(source: string, port: number, ...lengths: readonly number[]): void {
   sh(`ip netns exec client perl -MSocket -e 'socket my $s, AF_INET, SOCK_DGRAM, 0; bind $s, pack_sockaddr_in 0, inet_aton "${source}";
     for (@ARGV) { send $s, "x" x $_, 0, pack_sockaddr_in ${port}, inet_aton "192.0.2.11"; select undef, undef, undef, 0.05 }' ${lengths.join(' ')}`);
 }
 
-void t.test('the firewall decides by the published port and by the client', asRootOfNode, async (t) => {
-  createUplink(t);
-  sh(`ip netns add client; ip link set switch netns client; ip -n client link set switch up
+void t.test(
+  "the machine's firewall filters connections to published ports by their original port and client address",
+  asRootOfNode,
+  async (t) => {
+    createUplink(t);
+    sh(`ip netns add client; ip link set switch netns client; ip -n client link set switch up
     for address in 192.0.2.1/24 192.0.2.2/24 10.244.9.9/32; do ip -n client address add $address dev switch; done
     echo 0 | tee /proc/sys/net/ipv4/conf/all/rp_filter /proc/sys/net/ipv4/conf/uplink/rp_filter; ip route add default dev uplink`);
-  const received = await publishPorts(t);
-  const network = openNetwork();
-  await network.connect([ownNode]);
-  t.notMatch(sh('nft list tables'), 'flotilla-admission', 'a machine without a firewall has no rules for one');
-  const lacksAdmission = async (): Promise<boolean> =>
-    (await findMissingTables({ hasPolicies: false })).includes('ip flotilla-admission');
-  t.notOk(await lacksAdmission(), 'and does not lack them');
+    const received = await publishPorts(t);
+    const network = openNetwork();
+    await network.connect([ownNode]);
+    t.notMatch(sh('nft list tables'), 'flotilla-admission', 'a machine without a firewall has no rules for one');
+    const lacksAdmission = async (): Promise<boolean> =>
+      (await findMissingTables({ hasPolicies: false })).includes('ip flotilla-admission');
+    t.notOk(await lacksAdmission(), 'and does not lack them');
 
-  sh(`for chain in INPUT FORWARD OUTPUT; do iptables -P $chain DROP; done
+    sh(`for chain in INPUT FORWARD OUTPUT; do iptables -P $chain DROP; done
     iptables -A INPUT -s 192.0.2.1 -p udp --dport 53 -j ACCEPT
     iptables -A FORWARD -d 10.244.0.0/16 -m comment --comment flotilla-pods -j ACCEPT`);
-  t.ok(await lacksAdmission(), 'with a firewall, status would name the missing rules');
-  await network.checkIptables();
-  t.notOk(await lacksAdmission(), 'until the kubelet has written them');
-  t.notMatch(sh('iptables -S FORWARD'), '-d 10.244.0.0/16 -m comment', "an earlier release's rule is removed");
-  const receives = async (expected: readonly string[], title: string): Promise<void> => {
-    const count = received.length + expected.length;
-    await until(() => received.length >= count);
-    t.strictSame(received.slice(count - expected.length), expected, title);
-  };
-  send('192.0.2.1', 54, 1);
-  send('192.0.2.2', 53, 2);
-  send('10.244.9.9', 5353, 3);
-  send('192.0.2.1', 53, 4000, 5, 6);
-  await receives(
-    ['192.0.2.1 4000', '192.0.2.1 5', '192.0.2.1 6'],
-    'a fragmented datagram, and those that follow without an answer',
-  );
+    t.ok(await lacksAdmission(), 'with a firewall, status would name the missing rules');
+    await network.checkIptables();
+    t.notOk(await lacksAdmission(), 'until the kubelet has written them');
+    t.notMatch(sh('iptables -S FORWARD'), '-d 10.244.0.0/16 -m comment', "an earlier release's rule is removed");
+    const receives = async (expected: readonly string[], title: string): Promise<void> => {
+      const count = received.length + expected.length;
+      await until(() => received.length >= count);
+      t.strictSame(received.slice(count - expected.length), expected, title);
+    };
+    send('192.0.2.1', 54, 1);
+    send('192.0.2.2', 53, 2);
+    send('10.244.9.9', 5353, 3);
+    send('192.0.2.1', 53, 4000, 5, 6);
+    await receives(
+      ['192.0.2.1 4000', '192.0.2.1 5', '192.0.2.1 6'],
+      'a fragmented datagram, and those that follow without an answer',
+    );
 
-  await openNetwork().guardLinks();
-  send('192.0.2.1', 53, 7);
-  await receives(['192.0.2.1 7'], 'a restarted kubelet closes no port while the API server is away');
-  sh('ip link delete flotilla-probe');
-  send('192.0.2.1', 53, 8);
-  await network.connect([ownNode]);
-  send('192.0.2.1', 53, 9);
-  await receives(['192.0.2.1 9'], 'nothing passes without the probe namespace, until it is repaired');
-});
+    await openNetwork().guardLinks();
+    send('192.0.2.1', 53, 7);
+    await receives(['192.0.2.1 7'], 'a restarted kubelet closes no port while the API server is away');
+    sh('ip link delete flotilla-probe');
+    send('192.0.2.1', 53, 8);
+    await network.connect([ownNode]);
+    send('192.0.2.1', 53, 9);
+    await receives(['192.0.2.1 9'], 'nothing passes without the probe namespace, until it is repaired');
+  },
+);

@@ -1,4 +1,6 @@
-/** The passes that set up and repair a machine's part of the pod network, against the real kernel. */
+/**
+ * Tests the reconciliation passes that set up and repair a machine's part of the pod network, against the real kernel.
+ */
 import { coverDirectory, sh, standIn } from '@flotilla/linux/test/support/own-machine';
 import { createSocket } from 'node:dgram';
 import { once } from 'node:events';
@@ -57,7 +59,7 @@ function openNetwork(t: Test, changed: Partial<MachineNetworkSettings> = {}) {
 }
 
 t.test(
-  'a neighbor gets a plain route and a distant node the tunnel, and a later pass repairs them',
+  'a node on the same subnet gets a plain route, any other node a tunnel route, and a later pass repairs both',
   options,
   async (t) => {
     const { network, logger, writes, rewrites } = openNetwork(t);
@@ -104,7 +106,7 @@ t.test(
   },
 );
 
-t.test('in the mode vxlan, a neighbor is behind the tunnel too, in both families', options, async (t) => {
+t.test('in vxlan mode, IPv4 and IPv6 routes use the tunnel even for a node on the same subnet', options, async (t) => {
   const ranges = { ownRanges: ['10.244.1.0/24', 'fd00:244:1::/64'], clusterRanges: ['10.244.0.0/16', 'fd00:244::/32'] };
   const { network, logger } = openNetwork(t, { ...ranges, mode: 'vxlan' });
   await startPod(t);
@@ -124,7 +126,7 @@ t.test('in the mode vxlan, a neighbor is behind the tunnel too, in both families
   t.strictSame([count, String(changes).split('; ').length], [21, 20], 'a line of the log names at most 20 changes');
 });
 
-t.test("a pod's link is guarded, repaired, and created again while the pod runs", options, async (t) => {
+t.test("a pod's link is protected against spoofing, repaired, and recreated while the pod runs", options, async (t) => {
   const { network, logger, running } = openNetwork(t);
   const pod = await startPod(t);
   const [ipv4, ipv6] = ['ipv4/conf/pod0af40105', 'ipv6/conf/pod0af40105'];
@@ -147,7 +149,7 @@ t.test("a pod's link is guarded, repaired, and created again while the pod runs"
   const removeStandIn = standIn(t, 'lsns', 'echo "unassigned 1"; echo "0 0"');
   t.equal(
     await describeFailure(network.guardLinks()),
-    'NETWORK_SETUP_FAILED: the pod at 10.244.1.5 has lost its link pod0af40105, and has no process to connect: delete the pod',
+    "NETWORK_SETUP_FAILED: the pod at 10.244.1.5 has lost its link pod0af40105, which can't be recreated because no process runs in the pod: delete the pod",
   );
   removeStandIn();
   await network.guardLinks();
@@ -158,7 +160,7 @@ t.test("a pod's link is guarded, repaired, and created again while the pod runs"
   const server = createSocket('udp4').bind(5353, '192.0.2.11');
   t.teardown(() => void server.close());
   await once(server, 'listening');
-  // Without the reverse path filter, only the rules keep a pod from forging its source.
+  // Disable the reverse path filter, so that only the nftables rules stop the pod from forging its source address.
   sh(`cd /proc/sys/net/ipv4/conf; echo 0 | tee all/rp_filter pod0af40105/rp_filter`);
   pod.run(`ip address add 10.244.1.6 dev eth0; perl -MSocket -e 'for ("10.244.1.6", "10.244.1.5") {
     socket my $s, AF_INET, SOCK_DGRAM, 0; bind $s, pack_sockaddr_in 0, inet_aton $_;
@@ -171,7 +173,7 @@ t.test("a pod's link is guarded, repaired, and created again while the pod runs"
 });
 
 t.test(
-  "a pod of ptp gets its own router back, and the links of an administrator's plugins are left alone",
+  "a recreated ptp link gets its original gateway back, and links from an administrator's CNI plugins are not touched",
   options,
   async (t) => {
     const { network, running } = openNetwork(t, { linkMaker: 'ptp' });
@@ -193,39 +195,43 @@ t.test(
   },
 );
 
-t.test('a pass does all that it can, but opens no tunnel without its rules', options, async (t) => {
-  const { network, writes } = openNetwork(t);
-  const removeStandIn = standIn(t, 'nft', 'echo "no nftables" >&2; exit 1');
-  t.equal(await describeFailure(network.connect(nodes)), 'NFT_FAILED: no nftables');
-  t.strictSame([readSysctls('ipv4/ip_forward'), listNodeRoutes(), network.isConnected()], ['1', [], false]);
-  removeStandIn();
-  await network.connect(nodes);
-  t.equal(writes.length, 3, 'a table that failed is written by the next pass');
-  sh('ip address flush uplink');
-  const failure = await describeFailure(network.guardLinks());
-  t.equal(failure, 'NETWORK_SETUP_FAILED: no link of this machine has the address 192.0.2.11');
+t.test(
+  'a network pass continues after a failure, but creates no tunnel if its nftables rules cannot be written',
+  options,
+  async (t) => {
+    const { network, writes } = openNetwork(t);
+    const removeStandIn = standIn(t, 'nft', 'echo "no nftables" >&2; exit 1');
+    t.equal(await describeFailure(network.connect(nodes)), 'NFT_FAILED: no nftables');
+    t.strictSame([readSysctls('ipv4/ip_forward'), listNodeRoutes(), network.isConnected()], ['1', [], false]);
+    removeStandIn();
+    await network.connect(nodes);
+    t.equal(writes.length, 3, 'a table that failed is written by the next pass');
+    sh('ip address flush uplink');
+    const failure = await describeFailure(network.guardLinks());
+    t.equal(failure, 'NETWORK_SETUP_FAILED: no link of this machine has the address 192.0.2.11');
 
-  const commands = [
-    { tool: 'ip', command: 'link set absent up' },
-    { tool: 'ip', command: 'link set uplink mtu 1300' },
-    { tool: 'bridge', command: 'fdb delete 02:00:00:00:00:01 dev absent' },
-    { tool: 'ip', command: 'link set uplink alias corrected' },
-  ] as const;
-  await t.rejects(applyCorrections(commands), {
-    code: 'NETWORK_SETUP_FAILED',
-    message: /^ip: Cannot find device "absent"/,
-  });
-  t.match(sh('ip link show uplink'), /mtu 1300 .*alias corrected/s);
-  t.throws(() => correctSysctl({ path: 'ipv4/conf', value: 1 }), { code: 'EISDIR' });
-  const descriptors = readdirSync('/proc/self/fd').length;
-  t.strictSame(
-    [correctSysctl({ path: 'ipv4/ip_forward', value: 1 }), readdirSync('/proc/self/fd').length],
-    [false, descriptors],
-  );
-});
+    const commands = [
+      { tool: 'ip', command: 'link set absent up' },
+      { tool: 'ip', command: 'link set uplink mtu 1300' },
+      { tool: 'bridge', command: 'fdb delete 02:00:00:00:00:01 dev absent' },
+      { tool: 'ip', command: 'link set uplink alias corrected' },
+    ] as const;
+    await t.rejects(applyCorrections(commands), {
+      code: 'NETWORK_SETUP_FAILED',
+      message: /^ip: Cannot find device "absent"/,
+    });
+    t.match(sh('ip link show uplink'), /mtu 1300 .*alias corrected/s);
+    t.throws(() => correctSysctl({ path: 'ipv4/conf', value: 1 }), { code: 'EISDIR' });
+    const descriptors = readdirSync('/proc/self/fd').length;
+    t.strictSame(
+      [correctSysctl({ path: 'ipv4/ip_forward', value: 1 }), readdirSync('/proc/self/fd').length],
+      [false, descriptors],
+    );
+  },
+);
 
 t.test(
-  'a managed machine gets a probe namespace and an opening in iptables, and can remove all',
+  'a managed machine gets a probe namespace and iptables accept rules, and removeMachineNetwork removes everything',
   options,
   async (t) => {
     const { network, logger } = openNetwork(t, { isManaged: true });
@@ -276,7 +282,7 @@ t.test(
   },
 );
 
-t.test('the legacy iptables counts only if it has a filter table', options, async (t) => {
+t.test('hasLegacyIptables is true only if legacy iptables has a filter table', options, async (t) => {
   const directory = `/proc/${process.pid}/net`;
   coverDirectory(t, directory, {});
   t.equal(hasLegacyIptables(), false);
@@ -286,24 +292,28 @@ t.test('the legacy iptables counts only if it has a filter table', options, asyn
   t.equal(hasLegacyIptables(), true);
 });
 
-t.test("the kernel's announcements are followed, except for the neighbors of other links", options, async (t) => {
-  const stop = new AbortController();
-  let changes = 0;
-  const following = followLinkChanges(() => changes++, stop.signal);
-  await until(() => sh('ip route add 10.9.0.0/24 dev lo; ip route delete 10.9.0.0/24') === '' && changes > 0);
-  stop.abort();
-  await following;
+t.test(
+  'followLinkChanges reports kernel network changes, except neighbor entries of links other than the tunnel',
+  options,
+  async (t) => {
+    const stop = new AbortController();
+    let changes = 0;
+    const following = followLinkChanges(() => changes++, stop.signal);
+    await until(() => sh('ip route add 10.9.0.0/24 dev lo; ip route delete 10.9.0.0/24') === '' && changes > 0);
+    stop.abort();
+    await following;
 
-  const cases = {
-    'echo "[NEIGH]192.0.2.1 dev uplink REACHABLE"': 0,
-    'echo "[NEIGH]Deleted 10.244.3.0 dev flotilla-vxlan PERMANENT"': 1,
-    'echo "No buffer space available" >&2': 1,
-    'for object in link address route neigh; do case " $* " in *" $object "*) echo "[$object]";; esac; done': 4,
-  };
-  for (const [script, expected] of Object.entries(cases)) {
-    standIn(t, 'ip', script);
-    changes = 0;
-    await followLinkChanges(() => changes++, new AbortController().signal);
-    t.equal(changes, expected, script);
-  }
-});
+    const cases = {
+      'echo "[NEIGH]192.0.2.1 dev uplink REACHABLE"': 0,
+      'echo "[NEIGH]Deleted 10.244.3.0 dev flotilla-vxlan PERMANENT"': 1,
+      'echo "No buffer space available" >&2': 1,
+      'for object in link address route neigh; do case " $* " in *" $object "*) echo "[$object]";; esac; done': 4,
+    };
+    for (const [script, expected] of Object.entries(cases)) {
+      standIn(t, 'ip', script);
+      changes = 0;
+      await followLinkChanges(() => changes++, new AbortController().signal);
+      t.equal(changes, expected, script);
+    }
+  },
+);

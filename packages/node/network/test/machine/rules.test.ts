@@ -1,4 +1,7 @@
-/** The parts of the nftables rules that depend on the node. `machine-network.test.ts` gives the rules to the kernel. */
+/**
+ * Tests the text of the nftables rules that depend on the node's configuration. `machine-network.test.ts` loads the
+ * rules into the kernel.
+ */
 import t from 'tap';
 import { type LinkMaker, arpRules, linkRules } from '../../dist/machine/link-rules.js';
 import { nodeRules } from '../../dist/machine/node-rules.js';
@@ -15,31 +18,36 @@ const dualStack = {
 };
 const [pods4, pods6] = ['{ 10.244.0.0/16, 10.8.0.0/16 }', '{ fd00:244::/32 }'];
 
-/** The rules of one chain, without the line that names its hook. */
+/** Returns the rules of one chain, without the line that declares its hook. */
 function readChain(table: string, name: string): readonly string[] {
   const [, body = ''] = new RegExp(`^chain ${name} \\{\\n(.*?)\\n\\}$`, 'ms').exec(table) ?? [];
   return body.split('\n').flatMap((line) => (line.includes(' hook ') ? [] : line.trim() || []));
 }
 
-t.test("a pod's link is known by the names that its maker gives, and is never the uplink", async (t) => {
-  const cases: readonly (readonly [LinkMaker, string])[] = [
-    ['sandbox', 'iifname "pod*" iifname != "podman*" iifname != "eth0"'],
-    ['ptp', 'iifname "veth*" iifname != "eth0"'],
-    ['plugins', 'iifname "veth*" iifname != "eth0"'],
-  ];
-  for (const [linkMaker, fromPod] of cases) {
-    const input = { ...ipv4, linkMaker, uplink: 'eth0' };
-    t.strictSame(readChain(linkRules(input), 'arriving'), [`${fromPod} goto check-addresses`]);
-    t.strictSame(readChain(linkRules(input), 'tracked'), [`meta l4proto { icmp, icmpv6 } ${fromPod} goto check-icmp`]);
-    t.strictSame(readChain(arpRules(input), 'arriving'), [`${fromPod} goto check-arp`]);
-    t.match(
-      readChain(arpRules(input), 'leaving')[0],
-      `${fromPod.replaceAll('iif', 'oif')} arp operation request update`,
-    );
-  }
-});
+t.test(
+  'the link rules match pod links by the name prefix of the runtime or CNI plugin, and never match the uplink',
+  async (t) => {
+    const cases: readonly (readonly [LinkMaker, string])[] = [
+      ['sandbox', 'iifname "pod*" iifname != "podman*" iifname != "eth0"'],
+      ['ptp', 'iifname "veth*" iifname != "eth0"'],
+      ['plugins', 'iifname "veth*" iifname != "eth0"'],
+    ];
+    for (const [linkMaker, fromPod] of cases) {
+      const input = { ...ipv4, linkMaker, uplink: 'eth0' };
+      t.strictSame(readChain(linkRules(input), 'arriving'), [`${fromPod} goto check-addresses`]);
+      t.strictSame(readChain(linkRules(input), 'tracked'), [
+        `meta l4proto { icmp, icmpv6 } ${fromPod} goto check-icmp`,
+      ]);
+      t.strictSame(readChain(arpRules(input), 'arriving'), [`${fromPod} goto check-arp`]);
+      t.match(
+        readChain(arpRules(input), 'leaving')[0],
+        `${fromPod.replaceAll('iif', 'oif')} arp operation request update`,
+      );
+    }
+  },
+);
 
-t.test('in each family, pods reach the ports of the tunnel and of DHCP only at other pods', async (t) => {
+t.test('linkRules lets pods send to the VXLAN and DHCP ports only of other pods, in both IP families', async (t) => {
   const rules = linkRules({ ...dualStack, linkMaker: 'sandbox', uplink: 'eth0' });
   const throughService = 'udp dport 4789 ct status dnat drop';
   t.strictSame(readChain(rules, 'passing'), ['udp dport { 4789, 68, 546 } goto check-target']);
@@ -62,18 +70,21 @@ t.test('in each family, pods reach the ports of the tunnel and of DHCP only at o
   ]);
 });
 
-t.test('traffic that leaves the pod network is masqueraded in each family, never to a port of the node', async (t) => {
-  const rules = nodeRules({ ...dualStack, peers: [], privatePorts: [53, 4789] });
-  t.strictSame(readChain(rules, 'leaving'), [
-    `ip saddr 10.244.1.0/24 ip daddr != ${pods4} fib daddr type unicast goto egress`,
-    `oifname "flotilla-vxlan" ip saddr != ${pods4} masquerade`,
-    `ip6 saddr fd00:244:1::/64 ip6 daddr != ${pods6} fib daddr type unicast goto egress`,
-    `oifname "flotilla-vxlan" ip6 saddr != ${pods6} masquerade`,
-  ]);
-  t.equal(readChain(rules, 'egress')[0], 'udp sport { 4789, 53 } masquerade to :32768-65535');
-});
+t.test(
+  "nodeRules masquerades traffic that leaves the pod network in both IP families, and avoids the node's own ports",
+  async (t) => {
+    const rules = nodeRules({ ...dualStack, peers: [], privatePorts: [53, 4789] });
+    t.strictSame(readChain(rules, 'leaving'), [
+      `ip saddr 10.244.1.0/24 ip daddr != ${pods4} fib daddr type unicast goto egress`,
+      `oifname "flotilla-vxlan" ip saddr != ${pods4} masquerade`,
+      `ip6 saddr fd00:244:1::/64 ip6 daddr != ${pods6} fib daddr type unicast goto egress`,
+      `oifname "flotilla-vxlan" ip6 saddr != ${pods6} masquerade`,
+    ]);
+    t.equal(readChain(rules, 'egress')[0], 'udp sport { 4789, 53 } masquerade to :32768-65535');
+  },
+);
 
-t.test('only nodes send into the tunnel, and only nodes and pods reach the private ports', async (t) => {
+t.test('nodeRules lets only nodes send into the tunnel, and only nodes and pods reach the private ports', async (t) => {
   const rules = nodeRules({
     ...dualStack,
     peers: ['192.0.2.12', '192.0.2.10', '192.0.2.12'],

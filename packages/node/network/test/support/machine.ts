@@ -1,11 +1,17 @@
-/** A node on the test file's own machine: its uplink, and pods that are network namespaces. */
+/**
+ * Test helpers that simulate a node in the test file's isolated namespaces: an uplink, and pods that are bare network
+ * namespaces.
+ */
 import { onOwnMachine, sh } from '@flotilla/linux/test/support/own-machine';
 import type { Test } from 'tap';
 import { isRootOfMachine } from '@flotilla/linux';
 import { idleScript, startScript } from '@flotilla/linux/test/support/bench';
 import { createNode } from './nodes.ts';
 
-/** The rules for ARP edit packets, which the kernel allows no user namespace. */
+/**
+ * Test options that skip a test unless it runs as real root. The ARP rules modify packets, which the kernel does not
+ * allow in a user namespace.
+ */
 export const asRootOfNode = {
   skip: onOwnMachine('nft', 'bridge', 'lsns', 'iptables').skip || (!isRootOfMachine() && 'needs root'),
 };
@@ -24,7 +30,7 @@ export const ownNode = createNode('own', ['192.0.2.11'], ['10.244.1.0/24']);
 export const neighborNode = createNode('neighbor', ['192.0.2.12'], ['10.244.2.0/24']);
 export const distantNode = createNode('distant', ['198.51.100.13'], ['10.244.3.0/24']);
 
-/** Gives the machine the link `uplink` with the node's address. After the test, the machine has only its loopback again. */
+/** Creates the link `uplink` with the node's address. After the test, all links except loopback are removed. */
 export function createUplink(t: Test): void {
   sh(`ip link add uplink up mtu 1400 type veth peer name switch mtu 1400; ip link set switch up
     ip address add 192.0.2.11/24 dev uplink`);
@@ -35,7 +41,10 @@ export function createUplink(t: Test): void {
   );
 }
 
-/** Starts a pod at 10.244.1.5 behind the link `pod0af40105`, as the sandbox does. */
+/**
+ * Simulates a pod at 10.244.1.5: a network namespace that is attached through the link `pod0af40105`, as the sandbox
+ * runtime does it.
+ */
 export async function startPod(t: Test) {
   const child = await startScript(t, `exec unshare --net sh -c '${idleScript}'`);
   const run = (script: string): string => sh(`nsenter -t ${child.pid} -n sh -e <<'END'\n${script}\nEND`);
@@ -49,5 +58,5 @@ export async function startPod(t: Test) {
 export const splitLines = (output: string): readonly string[] =>
   output.split('\n').flatMap((line) => line.trim() || []);
 
-/** The kubelet's IPv4 routes to other nodes. */
+/** Returns the kubelet's IPv4 routes to other nodes, as `ip route` prints them. */
 export const listNodeRoutes = (): readonly string[] => splitLines(sh('ip route show proto 244'));

@@ -1,4 +1,4 @@
-/** Node objects with only what the pod network reads. */
+/** Builds Node objects for tests, with only the fields that the pod network reads. */
 import type { Node } from '@flotilla/api';
 
 export function createNode(name: string, internalIps: readonly string[], podCIDRs?: readonly string[]): Node {

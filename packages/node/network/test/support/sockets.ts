@@ -1,11 +1,14 @@
-/** Servers and clients on real sockets, which end with their test. */
+/** Test helpers for TCP servers and clients on real sockets, which are closed when their test ends. */
 import { once } from 'node:events';
 import { type AddressInfo, type Socket, connect, createServer } from 'node:net';
 import type { Test } from 'tap';
 import { errorCodeOf, connectionBudget, maxFileDescriptors } from '@flotilla/base';
 import { until } from '@flotilla/linux/test/support/bench';
 
-/** Destroys the socket after the test. Its errors are remembered in `errored`. */
+/**
+ * Registers a socket to be destroyed after the test. An error on it is not thrown, but is available in
+ * `socket.errored`.
+ */
 export function owned(t: Test, socket: Socket): Socket {
   t.teardown(() => void socket.destroy());
   return socket.on('error', () => socket.destroy());
@@ -43,14 +46,20 @@ export async function receive(socket: Socket, length: number): Promise<string> {
   return String(bytes);
 }
 
-/** Discards what still arrives, and resolves to `end` or to the code of the error with which the connection is over. */
+/**
+ * Discards incoming data until the connection ends. Resolves to `end` for a clean close, and otherwise to the error
+ * code.
+ */
 export async function awaitEnd(socket: Socket): Promise<string> {
   socket.resume();
   await until(() => socket.readableEnded || socket.destroyed);
   return errorCodeOf(socket.errored) ?? 'end';
 }
 
-/** Takes this process's budget of descriptors but for `left`, which closes connections if they hold more than that. */
+/**
+ * Briefly claims all but `left` descriptors of this process's connection budget. This evicts connections if together
+ * they use more than `left`.
+ */
 export function squeezeBudget(left: number): void {
   const capacity = Math.floor(Math.min(maxFileDescriptors() * 0.75, 32_768));
   const take = (client: string, descriptors: number) => connectionBudget().admit({ client, descriptors, evict() {} });
