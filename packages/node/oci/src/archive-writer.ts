@@ -1,4 +1,6 @@
-/** Writes images of the store as an OCI archive with Docker's `manifest.json`, as `docker save` does. */
+/**
+ * Writes images from the image store as an OCI archive that also has Docker's `manifest.json`, as `docker save` does.
+ */
 import { createReadStream, readFileSync } from 'node:fs';
 import { OperatingError } from '@flotilla/base';
 import { type Descriptor, manifestTypes, parseDocument } from './format/manifest.ts';
@@ -6,9 +8,9 @@ import { blockBytes, formatHeader, newHeader, blockPadding, tarTypes } from './l
 import type { ImageStore } from './store/image-store.ts';
 
 export interface ArchivedImage {
-  /** The canonical reference. */
+  /** The image's canonical reference, such as `docker.io/library/nginx:latest`. */
   readonly name: string;
-  /** Digest of the manifest. */
+  /** The digest of the image's manifest. */
   readonly digest: string;
 }
 

@@ -28,18 +28,20 @@ import {
   unusableImageError,
 } from './format/manifest.ts';
 
-/** The path of a file, or its bytes. */
+/** An image archive, given as a file path or as a stream of bytes. */
 export type ArchiveSource = string | AsyncIterable<Buffer>;
 
 export interface LoadOptions {
   readonly store: ImageStore;
   readonly platform: Platform;
-  /** For an archive that names no image. */
+  /** The name to give the image if the archive itself does not name it. */
   readonly name?: string | undefined;
   readonly clock: Clock;
 }
 
-/** Path in the archive → what it holds. */
+/**
+ * Maps each path in the archive to the unpacked file on disk with its digest, or to the target if the member is a link.
+ */
 type Members = ReadonlyMap<string, { readonly path: string; readonly digest: string } | { readonly link: string }>;
 
 interface FoundImage {
@@ -48,7 +50,11 @@ interface FoundImage {
   readonly names: readonly string[];
 }
 
-/** Returns the images by their names. @throws OperatingError `IMAGE_ARCHIVE_INVALID`, `IMAGE_NAME_INVALID` */
+/**
+ * Imports the images of an archive into the store, and returns one record for each image name.
+ * @throws OperatingError `IMAGE_ARCHIVE_INVALID` if the archive is malformed; `IMAGE_NAME_INVALID` if an image has no
+ *   valid name
+ */
 export async function loadImages(
   source: ArchiveSource,
   { store, platform, name, clock }: LoadOptions,
@@ -58,7 +64,7 @@ export async function loadImages(
   mkdirSync(draft, { mode: 0o700 });
   const holder = { process: identifyChild(process.pid) };
   try {
-    // Its compression is recognized by the first bytes of a file.
+    // Save a stream to a file first, because the archive reader detects the compression from the first bytes of a file.
     const path = typeof source === 'string' ? source : join(draft, 'input');
     if (typeof source !== 'string') await pipeline(source, createWriteStream(path, { mode: 0o600 }));
     const members = await unpackMembers({ path, file }, draft);
@@ -70,7 +76,7 @@ export async function loadImages(
       layers: [],
     });
     try {
-      // An index lists an image once for each of its names.
+      // Deduplicate by name, because an index lists an image once for each of its names.
       const records = new Map<string, ImageRecord>();
       for (const { manifest, bytes, names } of images) {
         const called = names.length === 0 && name !== undefined ? [name] : names;
@@ -106,7 +112,7 @@ export async function loadImages(
   }
 }
 
-/** Unpacks the archive's members under numbers, so that their own names are never used as paths. */
+/** Unpacks the archive's members into numbered files, so that their untrusted names are never used as paths. */
 async function unpackMembers(
   { path: from, file }: { readonly path: string; readonly file: string },
   directory: string,
@@ -158,7 +164,7 @@ function tapInto(hash: { update(chunk: Buffer): unknown }) {
 
 function memberAt(members: Members, path: string): { readonly path: string; readonly digest: string } | undefined {
   const member = members.get(path);
-  // Docker's older archives store a shared layer once, and link to it.
+  // Follow a link, because older Docker archives store a shared layer once and link to it from other images.
   const target = member && 'link' in member ? members.get(member.link) : member;
   return target && 'path' in target ? target : undefined;
 }
@@ -168,7 +174,10 @@ function documentAt(members: Members, path: string): Buffer | undefined {
   return member && readDocument(member.path, `file "${path}"`);
 }
 
-/** @param description names the document in the error */
+/**
+ * Reads a manifest, index or config from a file, after checking that it is within the size limit.
+ * @param description names the document in the error message
+ */
 function readDocument(path: string, description: string): Buffer {
   if (statSync(path).size > documentMaxBytes)
     throw unusableImageError(`its ${description} is larger than ${documentMaxBytes >> 20} MiB`);
@@ -183,7 +192,10 @@ function imagesOf(members: Members, platform: Platform): readonly FoundImage[] {
   throw unusableImageError('it has neither an index.json nor a manifest.json');
 }
 
-/** Recent versions of `docker save` write both files. The index has the full reference in an annotation. */
+/**
+ * The index annotations that may hold an image's name, in order of preference. Recent versions of `docker save` write
+ * both `index.json` and `manifest.json`, and put the full reference in an annotation of the index.
+ */
 const nameAnnotations = ['io.containerd.image.name', 'org.opencontainers.image.ref.name'];
 
 function imagesOfIndex(
@@ -200,9 +212,9 @@ function imagesOfIndex(
     const { manifest, bytes } = manifestAt(members, descriptor, platform);
     const [annotated] = nameAnnotations.flatMap((key) => descriptor.annotations[key] ?? []);
     const names = dockerNames.find(([digest]) => digest === manifest.config.digest)?.[1];
-    // Many archives give only the tag, which does not identify an image.
+    // In many archives the annotation is only a tag, such as `latest`, which is not enough to name an image.
     const isWhole = typeof annotated === 'string' && /[:/]/.test(annotated);
-    // Docker's list has no place for a reference by digest.
+    // Docker's `manifest.json` cannot list a reference by digest, so take such a name from the annotation.
     if (names?.length === 0 && isWhole && annotated.includes('@')) return { manifest, bytes, names: [annotated] };
     return { manifest, bytes, names: names ?? (isWhole ? [annotated] : []) };
   });
@@ -216,7 +228,10 @@ function manifestAt(members: Members, descriptor: Descriptor, platform: Platform
   return 'config' in manifest ? { manifest, bytes } : manifestAt(members, choosePlatform(manifest, platform), platform);
 }
 
-/** Docker's own format has no OCI manifest, so one is generated. */
+/**
+ * Returns the images of an archive in Docker's own format. That format has no OCI manifest, so one is generated for
+ * each image.
+ */
 function imagesOfDocker(members: Members, document: Uint8Array): readonly FoundImage[] {
   return dockerEntries(document).map(({ config, layers, names }) => {
     const describe = (path: string, mediaType: string) => {

@@ -1,4 +1,6 @@
-/** Lists, names, adds and removes the images of a machine. Unpacking them is the runtime's job. */
+/**
+ * The image library lists, tags, pulls, loads and removes the images of a machine. Unpacking them is the runtime's job.
+ */
 import { accessSync, constants, mkdirSync } from 'node:fs';
 import { isAbsolute, join } from 'node:path';
 import { type Clock, type TargetCheck, OperatingError, homeDirectory } from '@flotilla/base';
@@ -22,13 +24,15 @@ import { fromAnyServer } from './registry/image-servers.ts';
 import { readRegistrySettings, type RegistrySettings } from './registry/settings.ts';
 
 export interface ImageLibraryOptions {
-  /** Several processes may share this directory. */
+  /** The directory of the image store. Several processes may share it. */
   readonly directory: string;
-  /** Default: no mirrors, and `localhost` is allowed. */
+  /**
+   * The registry mirrors, certificates and credentials. Default: no mirrors, and registries on `localhost` are allowed.
+   */
   readonly registries?: RegistrySettings | undefined;
   /** Unix socket of a CONNECT proxy for image pulls. */
   readonly registryProxy?: string | undefined;
-  /** Names the HTTP proxies and CA files. Default: this process's environment. */
+  /** The environment variables that configure HTTP proxies and CA files. Default: this process's environment. */
   readonly env?: NodeJS.ProcessEnv;
   readonly clock: Clock;
 }
@@ -36,40 +40,52 @@ export interface ImageLibraryOptions {
 export interface ImageLibrary {
   readonly store: ImageStore;
   list(): readonly Image[];
-  /** Finds an image by its id or any of its names. @throws OperatingError `IMAGE_NAME_INVALID` */
+  /**
+   * Finds an image by its ID or any of its names.
+   * @throws OperatingError `IMAGE_NAME_INVALID` if the name is malformed
+   */
   find(image: string): { readonly image: Image; readonly stored: StoredImage } | undefined;
   /**
-   * Returns the id. The image is not removed until `use` has finished.
-   * @throws OperatingError `IMAGE_NAME_INVALID`, `IMAGE_PULL_FAILED`, `REGISTRY_UNAVAILABLE`
+   * Pulls an image and returns its ID. The image is protected from garbage collection until `options.use` has finished.
+   * @throws OperatingError `IMAGE_NAME_INVALID`, `IMAGE_PULL_FAILED` or `REGISTRY_UNAVAILABLE`
    */
   pull(image: string, options: PullingOptions): Promise<string>;
-  /** Returns the id that `pull` would return, and downloads only manifests. Throws like `pull`. */
+  /** Returns the image ID that `pull` would return, but downloads only manifests. Throws the same errors as `pull`. */
   resolve(image: string, options: Pick<PullingOptions, 'auth' | 'check' | 'signal'>): Promise<string>;
   /**
-   * Imports an image archive, and returns the images' names.
-   * @param name for an archive that names no image
-   * @throws OperatingError `IMAGE_ARCHIVE_INVALID`, `IMAGE_NAME_INVALID`
+   * Imports an image archive, and returns the names of its images.
+   * @param name the name to use if the archive does not name its image
+   * @throws OperatingError `IMAGE_ARCHIVE_INVALID` or `IMAGE_NAME_INVALID`
    */
   load(source: ArchiveSource, name?: string): Promise<readonly string[]>;
-  /** Writes an archive that `load` reads. @throws OperatingError `IMAGE_NOT_FOUND`, `IMAGE_NAME_INVALID` */
+  /**
+   * Yields an archive of the given images, in a format that `load` can import.
+   * @throws OperatingError `IMAGE_NOT_FOUND` or `IMAGE_NAME_INVALID`
+   */
   save(images: readonly string[]): AsyncIterable<Buffer>;
-  /** Gives an image another name, and returns that. @throws OperatingError `IMAGE_NOT_FOUND`, `IMAGE_NAME_INVALID` */
+  /**
+   * Gives an image an additional name, and returns that name in canonical form.
+   * @throws OperatingError `IMAGE_NOT_FOUND` or `IMAGE_NAME_INVALID`
+   */
   tag(image: string, name: string): Promise<string>;
   /**
-   * Returns the digest of the manifest in the registry.
-   * @throws OperatingError `IMAGE_NOT_FOUND`, `IMAGE_NAME_INVALID`, `IMAGE_PUSH_FAILED`, `REGISTRY_UNAVAILABLE`
+   * Pushes an image to its registry, and returns the digest of the pushed manifest.
+   * @throws OperatingError `IMAGE_NOT_FOUND`, `IMAGE_NAME_INVALID`, `IMAGE_PUSH_FAILED` or `REGISTRY_UNAVAILABLE`
    */
   push(image: string, options: Omit<PushRequest, 'name' | 'tag'>): Promise<string>;
-  /** Fetches a URL with the proxies, the CAs and the loopback rule of pulls. @throws OperatingError `DOWNLOAD_FAILED` */
+  /**
+   * Downloads a URL, with the same proxies, CAs and restriction on loopback addresses as image pulls.
+   * @throws OperatingError `DOWNLOAD_FAILED` if the download fails
+   */
   download(url: URL, signal: AbortSignal): AsyncIterable<Buffer>;
   /**
-   * Removes an image with all its names. Containers keep the parts that they need. A missing image is not an error.
-   * @throws OperatingError `IMAGE_NAME_INVALID`
+   * Removes an image with all its names. Layers that existing containers use are kept. A missing image is not an error.
+   * @throws OperatingError `IMAGE_NAME_INVALID` if the name is malformed
    */
   remove(image: string): Promise<void>;
   /**
-   * Like `remove`, but given one of an image's several tags, it removes only that tag.
-   * @throws OperatingError `IMAGE_NAME_INVALID`
+   * Like `remove`, but if `image` is one of several tags of an image, only that tag is removed.
+   * @throws OperatingError `IMAGE_NAME_INVALID` if the name is malformed
    */
   removeTag(image: string): Promise<void>;
   close(): Promise<void>;
@@ -78,15 +94,18 @@ export interface ImageLibrary {
 export interface PullingOptions {
   readonly auth?: AuthConfig | undefined;
   readonly shared?: SharedSource | undefined;
-  /** Each address that is dialed must pass it, except those of allowed registries. Use one function for many pulls: each has its own connections. */
+  /**
+   * A check that every dialed address must pass, except the addresses of explicitly allowed registries. Reuse the same
+   * function across pulls, because each distinct function gets its own connection pool.
+   */
   readonly check?: TargetCheck | undefined;
   readonly signal: AbortSignal;
   readonly use?: UseImage;
 }
 
 /**
- * The image store's default directory: system-wide for root, and per user for others, who cannot read each other's
- * layers.
+ * Returns the image store's default directory. It is system-wide for root, and per user otherwise, because users cannot
+ * read each other's layers.
  */
 export function defaultImageDirectory(): string {
   if (isRootOfMachine()) return '/var/lib/flotilla/images';
@@ -95,7 +114,10 @@ export function defaultImageDirectory(): string {
   return join(isAbsolute(given) ? given : join(homeDirectory(), '.local/share'), 'flotilla/images');
 }
 
-/** If the kubelet's user has no home, images go into the runtime's directory. */
+/**
+ * Returns the directory for the kubelet's images: the default image directory, or a subdirectory of the runtime's
+ * directory if the default is not writable, as for a user without a home.
+ */
 export function imageDirectoryFor(runtimeDirectory: string): string {
   const shared = defaultImageDirectory();
   try {
@@ -103,7 +125,7 @@ export function imageDirectoryFor(runtimeDirectory: string): string {
     accessSync(shared, constants.W_OK);
     return shared;
   } catch {
-    // Whatever the error is, images need another place.
+    // The default directory is unusable, for whatever reason, so fall back to the runtime's directory.
     return join(runtimeDirectory, 'images');
   }
 }
@@ -187,7 +209,7 @@ export function openImageLibrary(options: ImageLibraryOptions): ImageLibrary {
   };
 }
 
-/** All names of an image, beginning with the given one. */
+/** Returns the records of all names of an image, starting with the name that was given. */
 function findRecords(store: ImageStore, image: string): readonly ImageRecord[] {
   const id = imageIdPattern.exec(image)?.[1];
   const name = id === undefined ? formatImageName(parseImageName(image)) : undefined;
@@ -196,7 +218,10 @@ function findRecords(store: ImageStore, image: string): readonly ImageRecord[] {
   return found ? [found, ...records.filter((record) => record.id === found.id && record !== found)] : [];
 }
 
-/** @throws OperatingError `IMAGE_NOT_FOUND` */
+/**
+ * Returns the record and the stored documents of an image.
+ * @throws OperatingError `IMAGE_NOT_FOUND` if the store does not have the complete image
+ */
 function requireImage(
   store: ImageStore,
   image: string,
@@ -207,7 +232,11 @@ function requireImage(
   return { record, stored };
 }
 
-/** Returns undefined if a part of the image is missing. @param held the ids of the images that containers use */
+/**
+ * Builds the CRI description of an image from the records of its names. Returns undefined if a part of the image is
+ * missing from the store.
+ * @param held the IDs of the images that containers use
+ */
 function describeImage(store: ImageStore, records: readonly ImageRecord[], held: ReadonlySet<string>) {
   const [first] = records;
   const stored = first && store.read(first.manifest);
@@ -230,7 +259,9 @@ function describeImage(store: ImageStore, records: readonly ImageRecord[], held:
   return { image, stored };
 }
 
-/** The version of ARM's instructions that Node was built for, which the machine runs in any case. */
+/**
+ * Returns the ARM architecture version that Node.js was built for, which this machine is therefore known to support.
+ */
 function armVersion(): number {
   const { variables } = process.config as { readonly variables: { readonly arm_version?: string } };
   return Number(variables.arm_version ?? 7);

@@ -1,4 +1,7 @@
-/** Images for a runtime: CRI's ImageService, and the layers and config that a container gets from its image. */
+/**
+ * Provides images to a runtime: the CRI ImageService, and the unpacked layers and config that a container gets from its
+ * image.
+ */
 import { OperatingError, type Clock } from '@flotilla/base';
 import { type ContainerConfig, type ImageService, hostImage } from '@flotilla/cri';
 import type { KeptIds, UserNamespace } from '@flotilla/linux';
@@ -12,7 +15,7 @@ export interface ImagesOptions {
   readonly library: ImageLibrary;
   /** The user namespace that owns the layers' files. */
   readonly users: UserNamespace;
-  /** The ids that some containers keep. Default: none does. */
+  /** The swapped IDs for containers that use keep-id. Default: no container uses keep-id. */
   readonly keptIds?: KeptIds | undefined;
   readonly clock: Clock;
 }
@@ -20,22 +23,24 @@ export interface ImagesOptions {
 export interface Images {
   readonly service: ImageService;
   /**
-   * Completes a container's config from its image, and holds the image as long as the container's directory exists.
-   * Returns undefined for `hostImage`.
-   * @throws OperatingError `INVALID_CONTAINER`
+   * Unpacks a container's image and fills in the container's config from it. The image is protected from garbage
+   * collection as long as the container's directory exists. Returns undefined for `hostImage`, which runs the host's
+   * programs.
+   * @throws OperatingError `INVALID_CONTAINER` if the image is missing or unusable
    */
   prepare(config: ContainerConfig, directory: string): Promise<PreparedImage | undefined>;
   /**
-   * Unpacks an image, and holds it as long as the directory exists.
-   * @param options `keepsIds`: returns the copy of the layers in which a container with kept ids sees the image's owners
-   * @throws OperatingError `INVALID_CONTAINER`
+   * Unpacks an image, and protects it from garbage collection as long as `directory` exists.
+   * @param options with `keepsIds`, returns a separate copy of the layers whose owners are swapped for a keep-id
+   *   container
+   * @throws OperatingError `INVALID_CONTAINER` if the image is missing or unusable
    */
   layersOf(name: string, directory: string, options?: Partial<UseOptions>): Promise<UnpackedImage>;
 }
 
 interface UseOptions {
   readonly keepsIds: boolean;
-  /** Checks the layers for damage, even if this process has done so before. */
+  /** Whether to check the unpacked layers for damage again, even if this process has already checked them. */
   readonly recheck: boolean;
 }
 
@@ -75,7 +80,7 @@ export function createImages({ library, users, keptIds, clock }: ImagesOptions):
     async prepare(config, directory) {
       if (config.image.image === hostImage) return undefined;
       const image = find(config.image.image);
-      // A container that is restarted may have crashed because of a damaged layer.
+      // Check the layers again when a container is restarted, because a damaged layer may be why it crashed.
       const unpacked = await use(image, directory, { recheck: config.metadata.attempt > 0 });
       const read = (path: string): string => readImageFile(unpacked.layers, path);
       const accounts = { passwd: read('/etc/passwd'), group: read('/etc/group') };
@@ -90,7 +95,10 @@ interface ServiceParts {
   readonly clock: Clock;
 }
 
-/** All methods are `async`: what the library throws must reject. */
+/**
+ * Creates the CRI ImageService. All methods are `async`, so that an error that the library throws synchronously becomes
+ * a rejection.
+ */
 function createService(library: ImageLibrary, { unpack, clock }: ServiceParts): ImageService {
   /* eslint-disable typescript/require-await */
   return {

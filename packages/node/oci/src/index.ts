@@ -1,4 +1,6 @@
-/** OCI images: references, registries, the image store, layers. */
+/**
+ * The entry point of the `oci` package, which handles OCI images: references, registries, the image store and layers.
+ */
 export { defaultImageDirectory, imageDirectoryFor, type ImageLibrary, openImageLibrary } from './image-library.ts';
 export { parseImageConfig } from './format/image-config.ts';
 export { formatImageName, parseImageName } from './format/image-name.ts';

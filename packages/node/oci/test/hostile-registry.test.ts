@@ -1,4 +1,7 @@
-/** A pod's author chooses the registry, and so all that a pull reads. */
+/**
+ * Tests image pulls from a hostile registry. A pod's author chooses the registry, and so controls everything that a
+ * pull reads.
+ */
 import { createHash } from 'node:crypto';
 import { once } from 'node:events';
 import { writeFileSync } from 'node:fs';
@@ -33,21 +36,24 @@ function writeForever(stream: Writable | null, text: string): void {
   stream?.write(text.repeat(1000), (error) => error ?? setImmediate(writeForever, stream, text));
 }
 
-t.test('a pull fails when a manifest, a token or the informational responses do not end', async (t) => {
-  const pull = openLibrary(t);
-  await t.rejects(pull(await serve(t, (_, response) => writeForever(response, ' '.repeat(64)))), {
-    message: /too large/,
-  });
-  const tokens = await serve(t, ({ url, headers }, response) => {
-    if (url?.startsWith('/token') === true) return writeForever(response, ' ');
-    response.writeHead(401, { 'www-authenticate': `Bearer realm="http://${headers.host}/token"` }).end();
-  });
-  await t.rejects(pull(tokens), { message: /too large/ });
-  const hints = await serve(t, ({ socket }) => writeForever(socket, 'HTTP/1.1 103 Early Hints\r\n\r\n'));
-  await t.rejects(pull(hints), { message: /too many 1xx/ });
-});
+t.test(
+  'an image pull fails if a registry sends an endless manifest, an endless token or endless 1xx responses',
+  async (t) => {
+    const pull = openLibrary(t);
+    await t.rejects(pull(await serve(t, (_, response) => writeForever(response, ' '.repeat(64)))), {
+      message: /too large/,
+    });
+    const tokens = await serve(t, ({ url, headers }, response) => {
+      if (url?.startsWith('/token') === true) return writeForever(response, ' ');
+      response.writeHead(401, { 'www-authenticate': `Bearer realm="http://${headers.host}/token"` }).end();
+    });
+    await t.rejects(pull(tokens), { message: /too large/ });
+    const hints = await serve(t, ({ socket }) => writeForever(socket, 'HTTP/1.1 103 Early Hints\r\n\r\n'));
+    await t.rejects(pull(hints), { message: /too many 1xx/ });
+  },
+);
 
-t.test('an image whose config is too large is refused before that config is fetched', async (t) => {
+t.test('an image pull rejects an oversized config before fetching it', async (t) => {
   const config = {
     mediaType: 'application/vnd.oci.image.config.v1+json',
     digest: `sha256:${'0'.repeat(64)}`,
@@ -81,7 +87,9 @@ t.test("a registry that never finishes a blob does not block another registry's 
   await t.rejects(stalled, { name: 'AbortError' });
 });
 
-/** A zstd frame whose blocks each have 4 bytes, and stand for 128 KiB of one letter. */
+/**
+ * Writes a zstd bomb to a file and returns its path: a frame whose 4-byte blocks each expand to 128 KiB of one letter.
+ */
 function writeZstdRuns(
   t: Test,
   { blocks, windowLog }: { readonly blocks: number; readonly windowLog: number },

@@ -1,3 +1,4 @@
+/** Tests the parsing of image names, the matching of registry credentials, and the validation of registry settings. */
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -10,7 +11,7 @@ import {
   readRegistrySettings,
 } from '@flotilla/oci';
 
-t.test('images are called as with Docker', (t) => {
+t.test('parseImageName expands short image names and rejects invalid ones, as Docker does', (t) => {
   const digest = `sha256:${'a'.repeat(64)}`;
   const whole = {
     nginx: 'docker.io/library/nginx:latest',
@@ -27,7 +28,7 @@ t.test('images are called as with Docker', (t) => {
   t.end();
 });
 
-t.test('the credential for the longest part of a name comes first', (t) => {
+t.test('credentialsFor returns the credential with the longest matching key first', (t) => {
   const entry = (username: string) => ({ auth: Buffer.from(`${username}:secret`).toString('base64') });
   const auths = {
     'https://index.docker.io/v1/': entry('hub'),
@@ -46,7 +47,7 @@ t.test('the credential for the longest part of a name comes first', (t) => {
   t.end();
 });
 
-t.test('everything that is wrong with the settings of registries is said at once', (t) => {
+t.test('readRegistrySettings reports all problems of a settings file in one error', (t) => {
   const directory = mkdtempSync(join(tmpdir(), 'flotilla-registries-'));
   t.teardown(() => rmSync(directory, { recursive: true }));
   const file = join(directory, 'registries.yaml');

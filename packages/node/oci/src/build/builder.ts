@@ -23,18 +23,18 @@ import { buildStage, checkPlatform } from './stages.ts';
 export interface BuildRequest {
   /** The directory of the build context. */
   readonly context: string;
-  /** Path. Default: `Dockerfile` in the context. */
+  /** The path of the Dockerfile. Default: `Dockerfile` in the context directory. */
   readonly dockerfile?: string | undefined;
-  /** Takes the place of the file's text. */
+  /** The Dockerfile's content. If set, it is used instead of reading the file. */
   readonly dockerfileText?: string | undefined;
-  /** An image without a tag is named by its digest. */
+  /** The tags for the built image. If there are none, the image is named by its digest. */
   readonly tags: readonly string[];
   /** Default: the last stage. */
   readonly target?: string | undefined;
   readonly args?: Readonly<Record<string, string>> | undefined;
   readonly labels?: Readonly<Record<string, string>> | undefined;
   readonly secrets?: Readonly<Record<string, Uint8Array>> | undefined;
-  /** Must be the machine's. */
+  /** The target platform, such as `linux/amd64`. It must match this machine, because cross-builds are not supported. */
   readonly platform?: string | undefined;
   readonly noCache?: boolean | undefined;
   /** Pulls base images even if the store has them. */
@@ -44,9 +44,14 @@ export interface BuildRequest {
 
 export interface BuildOptions {
   readonly library: ImageLibrary;
-  /** Makes sure that the library has an image. @param pull see `BuildRequest` */
+  /**
+   * Ensures that the image library has the named image, pulling it if necessary.
+   * @param pull if true, pulls the image even if the library already has it
+   */
   provideImage(name: string, options: { readonly pull: boolean }): Promise<void>;
-  /** Called at the first RUN that is not cached. The build closes the runner. */
+  /**
+   * Opens the sandbox for RUN instructions. Called at the first RUN that is not cached; the build closes the runner.
+   */
   openRunner(): Promise<StepRunner>;
   readonly report: (line: string) => void;
   readonly clock: Clock;
@@ -54,13 +59,17 @@ export interface BuildOptions {
 }
 
 export interface BuiltImage {
-  /** Digest of its config. */
+  /** The image ID, which is the digest of its config. */
   readonly id: string;
-  /** Canonical references. */
+  /** The canonical references under which the image was stored. */
   readonly names: readonly string[];
 }
 
-/** @throws OperatingError `BUILD_FAILED`, which names the line; `IMAGE_NAME_INVALID` */
+/**
+ * Builds an image from a Dockerfile and adds it to the image store.
+ * @throws OperatingError `BUILD_FAILED` if the build fails, with the Dockerfile line in the message;
+ *   `IMAGE_NAME_INVALID` if a tag is invalid
+ */
 export async function build(request: BuildRequest, options: BuildOptions): Promise<BuiltImage> {
   const { library, report, clock, signal } = options;
   const tags = request.tags.map((tag) => formatImageName(parseTag(tag)));
@@ -96,7 +105,7 @@ export async function build(request: BuildRequest, options: BuildOptions): Promi
         const stored = library.find(name)?.stored;
         if (stored) cache.hold({ blobs: blobDigestsOf(stored.manifest) });
         if (!stored?.manifest.layers.every(library.store.hasBlob))
-          throw instructionError(`${name} was removed meanwhile`);
+          throw instructionError(`the image ${name} was removed during the build`);
         progress.done();
         return stageOfImage(library.store, stored, platform);
       },
@@ -119,7 +128,10 @@ function failure(message: string, cause?: unknown): OperatingError {
   return new OperatingError('BUILD_FAILED', message, { cause });
 }
 
-/** A cluster's keys are in the user's state directory, which a context may contain. Older versions kept them in the project. */
+/**
+ * Paths that are always excluded from the build context, because they contain a cluster's private keys: the user's
+ * state directory, and `.flotilla`, where older versions kept the keys inside the project.
+ */
 const clusterState = ['**/.flotilla', '**/.local/state/flotilla'];
 
 function readSources({ context, dockerfile: path = join(context, 'Dockerfile'), dockerfileText }: BuildRequest) {

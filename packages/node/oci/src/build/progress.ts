@@ -9,7 +9,7 @@ export interface StepProgress {
 
 const titleMaxLength = 200;
 
-/** Returns a function that begins a step. */
+/** Returns a function that prints the title of a new build step, and returns the reporter for that step's progress. */
 export function createProgress(report: (line: string) => void, clock: Clock): (title: string) => StepProgress {
   let count = 0;
   return (title) => {

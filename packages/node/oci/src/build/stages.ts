@@ -1,4 +1,7 @@
-/** Executes the stages of a Dockerfile. A stage is built when another one first needs it, so unused ones are not. */
+/**
+ * Executes the stages of a Dockerfile. A stage is built only when the target or another stage needs it, so unused
+ * stages are skipped.
+ */
 import { setImmediate } from 'node:timers/promises';
 import { OperatingError, assert, errorMessageOf } from '@flotilla/base';
 import { formatPlatform } from '../format/manifest.ts';
@@ -28,14 +31,20 @@ const layerInstructions: Readonly<Record<string, (scope: Scope) => Promise<Layer
 
 const inputsPerTurn = 64;
 
-/** @throws OperatingError `BUILD_FAILED` */
+/**
+ * Builds the target stage and all stages that it depends on.
+ * @throws OperatingError `BUILD_FAILED` if an instruction fails
+ */
 export async function buildStage(target: StageSource, options: StagesOptions): Promise<Stage> {
   const { dockerfile, givenArgs, findImage } = options;
   const { stages } = dockerfile;
   const globals = await globalArgs(options);
   const argValue: Build['argValue'] = (name, byDefault) => givenArgs.get(name) ?? byDefault ?? globals.get(name);
   const build = { ...options, argValue };
-  /** The key is a stage's source or an image's name. The value is undefined while a stage is being built. */
+  /**
+   * The stages built so far, keyed by their parsed source or by an image's name. The value is undefined while a stage
+   * is being built, which detects circular dependencies.
+   */
   const built = new Map<StageSource | string, Stage | undefined>();
 
   const need = async (source: StageSource | string): Promise<Stage> => {
@@ -133,13 +142,16 @@ async function findOrMake(
   return result;
 }
 
-/** Lets a signal handler run: reading the context and expanding words never wait. */
+/**
+ * Yields to the event loop, and throws if the build was aborted. Reading the context and expanding words are
+ * synchronous, so without this a signal handler could not run.
+ */
 async function checkpoint(signal: AbortSignal): Promise<void> {
   await setImmediate();
   signal.throwIfAborted();
 }
 
-/** Names the instruction in the errors of `work`. */
+/** Runs `work`, and adds the instruction's location and text to the message of any expected error that it throws. */
 async function located<T>(instruction: Instruction, { signal }: StagesOptions, work: () => Promise<T> | T): Promise<T> {
   try {
     await checkpoint(signal);
@@ -153,7 +165,9 @@ async function located<T>(instruction: Instruction, { signal }: StagesOptions, w
   }
 }
 
-/** The predefined platform arguments, and those that are declared before the first FROM. */
+/**
+ * Returns the global build arguments: the predefined platform arguments, and the ARGs declared before the first FROM.
+ */
 async function globalArgs(options: StagesOptions): Promise<ReadonlyMap<string, string>> {
   const { platform, givenArgs, dockerfile } = options;
   const { os: OS, architecture: ARCH, variant: VARIANT = '' } = platform;
@@ -171,7 +185,10 @@ async function globalArgs(options: StagesOptions): Promise<ReadonlyMap<string, s
   return variables;
 }
 
-/** @throws OperatingError `INSTRUCTION_FAILED` unless it is this machine's */
+/**
+ * Checks that the requested platform is this machine's.
+ * @throws OperatingError `INSTRUCTION_FAILED` if it is another platform
+ */
 export function checkPlatform(wanted: string, { platform }: Pick<Build, 'platform'>): void {
   const own = formatPlatform(platform);
   const normalized = wanted

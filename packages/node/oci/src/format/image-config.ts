@@ -8,21 +8,24 @@ import { parseDocument, unusableImageError } from './manifest.ts';
 export interface ImageConfig {
   readonly entrypoint: readonly string[];
   readonly command: readonly string[];
-  /** `NAME=value`. */
+  /** The image's environment variables, each as `NAME=value`. */
   readonly environment: readonly string[];
-  /** `user` or `user:group`, each a name or a number; empty for root. */
+  /** The image's USER: `user` or `user:group`, each a name or a number. Empty means root. */
   readonly user: string;
   readonly workingDirectory: string;
   /** The image's VOLUME directories. */
   readonly volumes: readonly string[];
-  /** E.g. `SIGQUIT`, or a number; empty for SIGTERM. */
+  /** The image's STOPSIGNAL: a name such as `SIGQUIT`, or a number. Empty means SIGTERM. */
   readonly stopSignal: string;
   readonly healthcheck: Image['healthcheck'];
   /** Digests of the uncompressed layers, the lowest one first. */
   readonly diffIds: readonly string[];
 }
 
-/** @throws OperatingError `IMAGE_PULL_FAILED` */
+/**
+ * Parses an image's config document.
+ * @throws OperatingError `IMAGE_PULL_FAILED` if the document is malformed
+ */
 export function parseImageConfig(bytes: Uint8Array): ImageConfig {
   const document = parseDocument(bytes, 'config');
   const config = isRecord(document['config']) ? document['config'] : {};
@@ -60,8 +63,8 @@ function healthcheckOf(check: unknown): Image['healthcheck'] {
 }
 
 /**
- * Computes the chain id of each layer, which identifies it together with all layers below, as in the OCI specification.
- * A layer's files on disk depend on those layers.
+ * Computes the chain ID of each layer, as in the OCI specification. A chain ID identifies a layer together with all
+ * layers below it, on which the layer's unpacked files depend.
  */
 export function chainIds(diffIds: readonly string[]): readonly string[] {
   const chain: string[] = [];
@@ -73,7 +76,11 @@ export function chainIds(diffIds: readonly string[]): readonly string[] {
   return chain;
 }
 
-/** The pod's settings override the image's. @throws OperatingError `INVALID_CONTAINER` */
+/**
+ * Fills in a container's config with the image's defaults: command, environment, user, working directory and stop
+ * signal. The pod's settings override the image's.
+ * @throws OperatingError `INVALID_CONTAINER` if there is no command, or the user or group is invalid
+ */
 export function applyImage(config: ContainerConfig, image: ImageConfig, accounts: Accounts): ContainerConfig {
   const ownCommand = config.command.length > 0;
   // A `command` in the pod spec also discards the image's CMD.

@@ -1,4 +1,6 @@
-/** Image references in Docker's notation: `nginx` is `docker.io/library/nginx:latest`. */
+/**
+ * Parses and formats image references in Docker's notation, in which `nginx` means `docker.io/library/nginx:latest`.
+ */
 import { OperatingError } from '@flotilla/base';
 
 export interface ImageName {
@@ -20,14 +22,17 @@ const tagPattern = /^\w[\w.-]{0,127}$/;
 const digestPattern = /^(?:sha256:[0-9a-f]{64}|sha512:[0-9a-f]{128})$/;
 const repositoryMaxLength = 255;
 
-/** @throws OperatingError `IMAGE_NAME_INVALID` */
+/**
+ * Parses an image reference, filling in Docker's defaults for the registry and the tag.
+ * @throws OperatingError `IMAGE_NAME_INVALID` if the reference is malformed
+ */
 export function parseImageName(text: string): ImageName {
   const invalid = (why: string): OperatingError =>
     new OperatingError('IMAGE_NAME_INVALID', `couldn't parse image name "${text}": invalid reference format${why}`);
   const at = text.indexOf('@');
   const digest = at === -1 ? undefined : text.slice(at + 1);
   const named = at === -1 ? text : text.slice(0, at);
-  // A colon before a slash belongs to the registry's port.
+  // Look for the tag's colon only after the last slash, because an earlier colon introduces the registry's port.
   const colon = named.indexOf(':', named.lastIndexOf('/') + 1);
   const tag = colon === -1 ? undefined : named.slice(colon + 1);
   const { host, repository } = splitHost(colon === -1 ? named : named.slice(0, colon));
@@ -41,14 +46,17 @@ export function parseImageName(text: string): ImageName {
   return { host, repository, version: { digest } };
 }
 
-/** Parses a name that is to be given to an image. @throws OperatingError `IMAGE_NAME_INVALID` */
+/**
+ * Parses a name with which an image is to be tagged.
+ * @throws OperatingError `IMAGE_NAME_INVALID` if the name is malformed or has a digest
+ */
 export function parseTag(text: string): ImageName & { readonly version: { readonly tag: string } } {
   const { version, ...name } = parseImageName(text);
   if (version.digest === undefined) return { ...name, version };
   throw new OperatingError('IMAGE_NAME_INVALID', `"${text}" has a digest: write NAME or NAME:TAG`);
 }
 
-/** The canonical reference, which is the same for every spelling of the image. */
+/** Returns an image's canonical reference, which is the same however the name was abbreviated. */
 export function formatImageName({ host, repository, version }: ImageName): string {
   return `${host}/${repository}${version.digest === undefined ? `:${version.tag}` : `@${version.digest}`}`;
 }

@@ -1,7 +1,7 @@
-/** The users and groups of an image, from its own `/etc/passwd` and `/etc/group`. */
+/** Resolves the user and groups of a container from its image's own `/etc/passwd` and `/etc/group`. */
 import { OperatingError } from '@flotilla/base';
 
-/** The texts of the two files; empty where the image has none. */
+/** The contents of an image's `/etc/passwd` and `/etc/group`. A file that the image lacks is an empty string. */
 export interface Accounts {
   readonly passwd: string;
   readonly group: string;
@@ -23,10 +23,16 @@ export interface WantedUser {
   readonly gid: number | undefined;
 }
 
-/** A hostile image has millions, which would take gigabytes of the kubelet's memory. */
+/**
+ * The maximum number of lines read from /etc/passwd or /etc/group. A hostile image could have millions, which would use
+ * gigabytes of the kubelet's memory.
+ */
 const maxRows = 100_000;
 
-/** The kernel truncates an id to 32 bits, and reads the largest such number as "unchanged". Both could leave root (CVE-2024-40635). */
+/**
+ * The largest valid uid or gid. The kernel truncates an ID to 32 bits, and treats 2^32 - 1 as "leave unchanged", so a
+ * larger ID could leave the process running as root (CVE-2024-40635).
+ */
 const maxId = 2 ** 32 - 2;
 
 interface Account {
@@ -36,7 +42,10 @@ interface Account {
   readonly home: string;
 }
 
-/** @throws OperatingError `INVALID_CONTAINER` for a name that the image does not have, or an id that is out of range */
+/**
+ * Returns the uid, gid, supplementary groups and home directory with which a container runs.
+ * @throws OperatingError `INVALID_CONTAINER` if the image has no such user or group name, or an ID is out of range
+ */
 export function resolveUser({ image, uid: wantedUid, gid: wantedGid }: WantedUser, accounts: Accounts): ContainerUser {
   const [userText = '', groupText = ''] = wantedUid === undefined ? image.split(':') : [String(wantedUid)];
   const users = rowsOf(accounts.passwd).map(accountOf);

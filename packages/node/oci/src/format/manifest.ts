@@ -1,6 +1,6 @@
 /**
- * Parses and validates untrusted image documents: an index names a manifest for each platform, and a manifest names the
- * image's config and layers. OCI and Docker have the same shapes under different media types.
+ * Parses and validates untrusted image documents. An index lists a manifest for each platform, and a manifest lists the
+ * image's config and layers. OCI and Docker use the same structures under different media types.
  */
 import { createHash } from 'node:crypto';
 import { OperatingError, isRecord } from '@flotilla/base';
@@ -8,15 +8,15 @@ import { OperatingError, isRecord } from '@flotilla/base';
 export interface Descriptor {
   readonly mediaType: string;
   readonly digest: string;
-  /** Bytes. */
+  /** The size of the referenced content, in bytes. */
   readonly size: number;
-  /** Other places that have a foreign layer. Default: none. */
+  /** URLs outside the registry from which a foreign layer can be downloaded. Default: none. */
   readonly urls?: readonly string[];
   readonly platform?: Platform | undefined;
   readonly annotations: Readonly<Record<string, unknown>>;
 }
 
-/** With Go's names, e.g. `linux`, `arm`, `v7`. */
+/** An image's platform, with Go's names for the parts, such as `linux`, `arm` and `v7`. */
 export interface Platform {
   readonly os: string;
   readonly architecture: string;
@@ -25,7 +25,7 @@ export interface Platform {
 
 export interface Manifest {
   readonly config: Descriptor;
-  /** The lowest one first. */
+  /** The image's layers, starting with the lowest. */
   readonly layers: readonly Descriptor[];
 }
 
@@ -53,14 +53,17 @@ export const layerTypes = {
 
 /** Maximum size of a manifest, index or config, as in registries. */
 export const documentMaxBytes = 4 << 20;
-/** overlayfs allows 500 layers; Docker builds at most 127. */
+/** The maximum number of layers in an image, which is the limit of overlayfs. Docker builds images with at most 127. */
 const maxLayers = 500;
 
 export function sha256Digest(bytes: Uint8Array): string {
   return `sha256:${createHash('sha256').update(bytes).digest('hex')}`;
 }
 
-/** @throws OperatingError `IMAGE_PULL_FAILED` */
+/**
+ * Parses an image manifest or an image index.
+ * @throws OperatingError `IMAGE_PULL_FAILED` if the document is malformed or unsupported
+ */
 export function parseManifest(bytes: Uint8Array): Manifest | ImageIndex {
   const document = parseDocument(bytes, 'manifest');
   if (isAmbiguous(document)) throw unusableImageError('its manifest claims to be both a manifest and an index');
@@ -82,14 +85,21 @@ export function parseManifest(bytes: Uint8Array): Manifest | ImageIndex {
   return { config: described, layers: layers.map(descriptorOf) };
 }
 
-/** A scanner and a node could see different images behind the digest of such a document (GHSA-5j5w-g665-5m35). */
+/**
+ * Returns true if a document could be read as both a manifest and an index. A vulnerability scanner and a node could
+ * then see different images for the same digest (GHSA-5j5w-g665-5m35).
+ */
 function isAmbiguous({ mediaType, manifests, config, layers }: Readonly<Record<string, unknown>>): boolean {
   const isFilled = (list: unknown): boolean => Array.isArray(list) && list.length > 0;
   const isIndex = isFilled(manifests) || indexTypes.some((type) => type === mediaType);
   return isIndex && (isRecord(config) || isFilled(layers) || manifestTypes.some((type) => type === mediaType));
 }
 
-/** The manifest for a platform; of several variants, the highest that the machine can run. @throws OperatingError `IMAGE_PULL_FAILED` */
+/**
+ * Returns the index's manifest for a platform. If several variants match, it picks the highest that the machine can
+ * run.
+ * @throws OperatingError `IMAGE_PULL_FAILED` if no manifest matches
+ */
 export function choosePlatform({ manifests }: ImageIndex, wanted: Platform): Descriptor {
   const runnable = manifests.filter(({ platform }) => platform === undefined || runs(wanted, platform));
   const [best] = runnable.sort((a, b) => variantNumber(b.platform) - variantNumber(a.platform));
@@ -103,14 +113,20 @@ export function choosePlatform({ manifests }: ImageIndex, wanted: Platform): Des
   );
 }
 
-/** @throws OperatingError `IMAGE_PULL_FAILED` */
+/**
+ * Parses an image document that must be a JSON object. `what` names the document in error messages.
+ * @throws OperatingError `IMAGE_PULL_FAILED` if it is not a JSON object
+ */
 export function parseDocument(bytes: Uint8Array, what: string): Readonly<Record<string, unknown>> {
   const document = parseJson(bytes, what);
   if (!isRecord(document)) throw unusableImageError(`its ${what} is not an object`);
   return document;
 }
 
-/** @throws OperatingError `IMAGE_PULL_FAILED` */
+/**
+ * Parses an image document as JSON. `what` names the document in error messages.
+ * @throws OperatingError `IMAGE_PULL_FAILED` if it is not valid JSON
+ */
 export function parseJson(bytes: Uint8Array, what: string): unknown {
   try {
     return JSON.parse(Buffer.from(bytes).toString());
@@ -151,7 +167,7 @@ function platformOf(value: unknown): Platform | undefined {
   return { os, architecture, variant: typeof variant === 'string' ? variant : undefined };
 }
 
-/** Variants that every machine of an architecture runs. */
+/** For each architecture, the highest CPU variant that every machine can run: v1 for amd64, and v8 for arm64. */
 const commonVariants: Readonly<Record<string, number>> = { amd64: 1, arm64: 8 };
 
 function runs(machine: Platform, platform: Platform): boolean {
@@ -160,7 +176,7 @@ function runs(machine: Platform, platform: Platform): boolean {
   return variantNumber(platform) <= (commonVariants[architecture] ?? variantNumber(machine));
 }
 
-/** `v7` → 7. */
+/** Returns the number of a platform's variant, such as 7 for `v7`, or 0 if it has none. */
 function variantNumber(platform: Platform | undefined): number {
   return Number(/^v(\d+)/.exec(platform?.variant ?? '')?.[1] ?? 0);
 }

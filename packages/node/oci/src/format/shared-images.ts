@@ -1,6 +1,7 @@
 /**
- * The list of a cluster's shared images: those that an administrator loaded on a server. It is one ConfigMap, which
- * nodes may read and not write. Each image has a key of its own, so that concurrent patches do not conflict.
+ * Defines the list of a cluster's shared images, which are the images that an administrator has loaded on a server. The
+ * list is one ConfigMap, which nodes may read but not write. Each image has its own key, so that concurrent patches do
+ * not conflict.
  */
 import { createHash } from 'node:crypto';
 import { isRecord } from '@flotilla/base';
@@ -8,32 +9,42 @@ import { isRecord } from '@flotilla/base';
 export const sharedImagesMap = { namespace: 'kube-system', name: 'flotilla-images' } as const;
 
 export interface SharedImage {
-  /** The canonical reference. */
+  /** The image's canonical reference, such as `docker.io/library/nginx:latest`. */
   readonly name: string;
-  /** Digest of its manifest. */
+  /** The digest of the image's manifest. */
   readonly digest: string;
-  /** Digest of its config, which runtimes use as the image's id. */
+  /** The digest of the image's config, which runtimes use as the image ID. */
   readonly id: string;
-  /** Bytes. */
+  /** The size of the image, in bytes. */
   readonly size: number;
 }
 
-/** A key can't contain the slashes and colons of a name. */
+/**
+ * Returns the ConfigMap key for an image name. It is a hash, because a key cannot contain the slashes and colons of a
+ * name.
+ */
 export function sharedImageKey(name: string): string {
   return createHash('sha256').update(name).digest('hex').slice(0, 32);
 }
 
-/** A server stores a shared image by its digest, because a tag may be reloaded here before the list says so. */
+/**
+ * Returns the name under which a server stores a shared image. It uses the digest rather than the tag, because a new
+ * image may be loaded under the same tag before the ConfigMap is updated.
+ */
 export const storedImageName = (digest: string): string => `localhost/shared@${digest}`;
 
-/** Leaves out values that are not images. @param data of the ConfigMap */
+/**
+ * Parses the list of shared images, skipping values that are not valid entries.
+ * @param data the `data` field of the ConfigMap
+ */
 export function parseSharedImages(data: Readonly<Record<string, string>> = {}): readonly SharedImage[] {
   return Object.values(data).flatMap((text) => {
     try {
       const value: unknown = JSON.parse(text);
       return isSharedImage(value) ? [value] : [];
     } catch {
-      // Somebody has edited the value by hand. It must not keep the other images from running.
+      // Skip a value that is not JSON, for example after a manual edit, so that it does not prevent the other images
+      // from being used.
       return [];
     }
   });

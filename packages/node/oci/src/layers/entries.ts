@@ -1,10 +1,11 @@
 /**
- * Translates a layer into the archive that GNU tar unpacks for overlayfs. Paths are resolved as containerd resolves
- * them: `..` and the layer's own symlinks stay inside the layer. In a layer, `.wh.NAME` is a whiteout that deletes NAME
- * from the lower layers, and `.wh..wh..opq` makes its directory opaque; overlayfs expects a character device 0,0 for
- * each whiteout. Paths are latin1 strings (`tar.ts`) without a leading or trailing slash.
+ * Translates an image layer into the archive that GNU tar unpacks for overlayfs. Paths are resolved as containerd
+ * resolves them: `..` and the layer's own symlinks stay inside the layer. In a layer, `.wh.NAME` is a whiteout that
+ * deletes NAME from the lower layers, and `.wh..wh..opq` makes its directory opaque; overlayfs expects a character
+ * device 0,0 for each whiteout. Paths are latin1 strings (see `tar.ts`) without a leading or trailing slash.
  *
- * Directories, symlinks and whiteouts are kept in memory, up to a limit. Files are listed on disk, and have none.
+ * The paths of directories, symlinks and whiteouts are kept in memory, up to a limit. The paths of files are listed on
+ * disk, so their number is not limited.
  */
 import { posix } from 'node:path';
 import { unusableImageError } from '../format/manifest.ts';
@@ -23,32 +24,47 @@ import {
   withOwner,
 } from './tar.ts';
 
-/** The index of a layer, which the layers above it need. */
+/** The paths in an unpacked layer, which are needed to translate the layers above it. */
 export interface LayerEntries {
   readonly directories: ReadonlyMap<string, FileMetadata>;
-  /** All entries that are not directories. */
+  /** The paths of all entries that are not directories. */
   readonly files: AsyncIterable<string>;
 }
 
-/** Path of a directory or symlink → position in the layer of the last entry that replaces it. `tar` fails at those. */
+/**
+ * The directories and symlinks that a later entry of the same layer replaces, which `tar` cannot handle. Maps each such
+ * path to the position of the last entry that replaces it.
+ */
 export type Replacements = ReadonlyMap<string, number>;
 
 export interface TranslationOptions {
-  /** The layers under this one, the nearest first. */
+  /** The layers below this one, starting with the nearest. */
   readonly below: readonly LayerEntries[];
-  /** Gets the layer's `files`. */
+  /** The list to which the paths of the layer's non-directory entries are added. */
   readonly files: PathList;
-  /** Only the machine's root may create devices. Others leave them out, as containerd does. */
+  /**
+   * Whether device nodes are unpacked. Only real root may create them; for other users they are skipped, as containerd
+   * does.
+   */
   readonly keepsDevices: boolean;
-  /** From an earlier pass. What is replaced is left out, with its content. */
+  /**
+   * The replacements that an earlier pass found. Entries that are replaced later in the layer are omitted, along with
+   * everything below them.
+   */
   readonly skipped: Replacements;
-  /** Applies to the archive, not to `directories`. Default: the owners stay. */
+  /**
+   * Maps the owners of the entries in the output archive. It does not affect `directories`. Default: the owners are
+   * unchanged.
+   */
   readonly mapOwner?: MapOwner | undefined;
 }
 
-/** The other members are complete when the archive has ended. */
+/**
+ * The result of translating a layer. All fields other than `archive` are complete only once `archive` has been read to
+ * its end.
+ */
 export interface LayerTranslation extends Pick<LayerEntries, 'directories'> {
-  /** Throws OperatingError `IMAGE_PULL_FAILED`. */
+  /** The translated tar archive. Reading it throws OperatingError `IMAGE_PULL_FAILED` if the layer is invalid. */
   readonly archive: AsyncIterable<Buffer>;
   readonly whiteouts: readonly string[];
   readonly replacements: Replacements;
@@ -56,7 +72,7 @@ export interface LayerTranslation extends Pick<LayerEntries, 'directories'> {
 
 interface Layer extends LayerEntries {
   readonly directories: Map<string, FileMetadata>;
-  /** All directories, with the implicit ones, which have no tar entry. */
+  /** All directories of the layer, including implicit parent directories that have no tar entry. */
   readonly tree: Set<string>;
   /** Whiteouts: paths deleted from the lower layers. */
   readonly removed: string[];
@@ -67,15 +83,24 @@ interface Layer extends LayerEntries {
 export const whiteout = '.wh.';
 export const opaqueMarker = '.wh..wh..opq';
 const newDirectory: FileMetadata = { mode: 0o755, uid: 0, gid: 0, mtime: 0 };
-/** As in Linux. */
+/** The maximum number of symlinks followed while resolving one path, as in Linux. */
 export const maxSymlinks = 40;
 const pathMaxBytes = 4096;
-/** Enough for about 700,000 paths. */
+/**
+ * The memory limit for the index of an image's directories, symlinks and whiteouts. It is enough for about 700,000
+ * paths.
+ */
 const indexMaxBytes = 128 << 20;
-/** The time for a path grows with the square of its depth, so a file that lies deeper counts against the limit too. */
+/**
+ * Files nested deeper than this also count against the index limit, because the time to process a path grows with the
+ * square of its depth.
+ */
 const freeDepth = 64;
 
-/** Counts a path against the limit of the index. @throws OperatingError `IMAGE_PULL_FAILED` */
+/**
+ * Counts a path against the memory limit of the layer index.
+ * @throws OperatingError `IMAGE_PULL_FAILED` if the limit is exceeded
+ */
 type CountPath = (path: string) => void;
 
 function pathCounter(below: readonly LayerEntries[]): CountPath {
@@ -110,12 +135,15 @@ export function translateLayer(
 
   const addWhiteout = (parent: string, name: string): void => {
     if (name === opaqueMarker) layer.opaque.add(parent);
-    // Other names that begin with `.wh..wh.` are private to the programs that build layers.
+    // Any other name that begins with `.wh..wh.` is private to the programs that build layers, and is ignored.
     else if (!/^\.wh\.(?:\.wh\.|\.{0,2}$)/.test(name))
       layer.removed.push(posix.join(parent, name.slice(whiteout.length)));
   };
 
-  /** Adds an entry to the index. Returns false if it is not unpacked. */
+  /**
+   * Adds an entry to the layer's index. Returns false if the entry must not be unpacked, such as a whiteout or a
+   * skipped device.
+   */
   const add = (entry: TarEntry): boolean => {
     const { type, path, link } = entry;
     const [name, parent] = [posix.basename(path), parentOf(path)];
@@ -166,7 +194,7 @@ export function translateLayer(
   return { archive: archive(), directories: layer.directories, whiteouts, replacements };
 }
 
-/** Follows the symlinks in all but the last part of a path. */
+/** Resolves a path within a layer, following the layer's symlinks in every component except the last. */
 export function resolvePath(path: string, symlinks: ReadonlyMap<string, string>, count: CountPath): string {
   const pending = splitEntryPath(posix.join('/', path)).reverse();
   let resolved = '';
@@ -191,19 +219,23 @@ export function splitEntryPath(path: string): string[] {
   return path.split('/').filter((part) => part !== '' && part !== '.');
 }
 
-/** Entries that a layer on disk needs beside its own files. */
+/** The entries that must be added to a layer's own entries when it is unpacked for overlayfs. */
 interface LayerAdditions {
   /** Implicit directories, which have no tar entry. They inherit owner, mode and mtime from the lower layers. */
   readonly directories: ReadonlyMap<string, FileMetadata>;
-  /** Paths that hide what is below. */
+  /** The paths that need an overlayfs whiteout, to hide entries of the lower layers. */
   readonly whiteouts: readonly string[];
 }
 
-/** `below`: the layers under this one, the nearest first. */
+/**
+ * Computes the implicit directories and the overlayfs whiteouts that must be added to a layer. `below` lists the lower
+ * layers, starting with the nearest.
+ */
 async function additionsTo(layer: Layer, below: readonly LayerEntries[], count: CountPath): Promise<LayerAdditions> {
   const { tree, directories } = layer;
   const hidden = await hiddenBy(layer, below, count);
-  // A file or a link needs no whiteout, and hides all that was below its name.
+  // A path at which this layer has a file or link needs no whiteout, because that entry already hides everything at and
+  // below the path.
   const files = new Set<string>();
   for await (const path of layer.files) if (tree.has(path) || hidden.has(path)) files.add(path);
   const isNeeded = (path: string): boolean => ![path, ...ancestorsOf(path)].some((one) => files.has(one));
@@ -216,7 +248,7 @@ async function additionsTo(layer: Layer, below: readonly LayerEntries[], count: 
   };
 }
 
-/** The paths of lower layers that a layer removes, except those at which it has a directory. */
+/** Returns the paths of lower layers that this layer removes, except paths at which it has a directory itself. */
 async function hiddenBy(
   { tree, removed, opaque }: Layer,
   below: readonly LayerEntries[],
@@ -224,7 +256,10 @@ async function hiddenBy(
 ): Promise<ReadonlySet<string>> {
   const hidden = new Set(removed.filter((path) => !tree.has(path)));
   const renewed = new Set([...opaque, ...removed.filter((path) => tree.has(path))]);
-  /** Hides the uppermost part of an old path that the layer lacks, if that lies in a directory which is new. */
+  /**
+   * If a lower layer's path lies below a directory that this layer has made opaque or recreated, hides the topmost
+   * component of the path that this layer does not have.
+   */
   const hide = (path: string): void => {
     const parts = [path, ...ancestorsOf(path), ''];
     const top = parts.findLastIndex((part, index) => index > 0 && renewed.has(part));
@@ -244,7 +279,7 @@ function depthOf(path: string): number {
   return path.split('/').length;
 }
 
-/** `a/b/c` → `a/b`, `a`. */
+/** Returns the ancestors of a path, nearest first: `a/b/c` gives `a/b` and `a`. */
 function ancestorsOf(path: string): string[] {
   const ancestors: string[] = [];
   for (let at = parentOf(path); at !== ''; at = parentOf(at)) ancestors.push(at);

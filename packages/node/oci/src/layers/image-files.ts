@@ -6,12 +6,16 @@ import { maxSymlinks, splitEntryPath } from './entries.ts';
 const fileMaxBytes = 16 << 20;
 
 /**
- * Returns the text of a regular file, or an empty one if the image has no such file or it is larger than 16 MiB.
- * @param layers directories, the lowest one first
+ * Returns the text of a regular file in an image, or an empty string if the image has no such file or it is larger than
+ * 16 MiB.
+ * @param layers the directories of the unpacked layers, starting with the lowest
  */
 export function readImageFile(layers: readonly string[], path: string): string {
   const pending = splitEntryPath(path).reverse();
-  /** For the root and each directory on the path: the layers' directories that overlayfs merges there, highest first. */
+  /**
+   * A stack with one element for the root and for each directory entered so far. Each element lists the layer
+   * directories that overlayfs would merge at that path, highest layer first.
+   */
   const merged = [layers.toReversed()];
   let followed = 0;
   for (let part = pending.pop(); part !== undefined; part = pending.pop()) {

@@ -1,8 +1,11 @@
-/** A list of paths in a file, each terminated by NUL. It takes no memory however long it is. */
+/**
+ * A list of paths that is stored in a file, each path terminated by NUL, so that its memory use does not grow with its
+ * length.
+ */
 import { appendFileSync, createReadStream, writeFileSync } from 'node:fs';
 import { splitStream } from './streams.ts';
 
-/** Iterating it writes what is still buffered. */
+/** An append-only list of paths in a file. Iterating over it first flushes the buffered paths. */
 export interface PathList extends AsyncIterable<string> {
   add(path: string): void;
 }

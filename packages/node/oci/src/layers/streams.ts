@@ -1,6 +1,6 @@
 /**
- * Streams of layers. A layer is a plain, gzip or zstd tar archive; the magic bytes decide, because media types are
- * often wrong.
+ * Reads and decompresses image layers as streams. A layer is a plain, gzip or zstd tar archive. The format is detected
+ * from the magic bytes, because media types are often wrong.
  */
 import { on } from 'node:events';
 import { closeSync, createReadStream, openSync, readSync } from 'node:fs';
@@ -10,9 +10,12 @@ import * as zlib from 'node:zlib';
 import { layerTypes } from '../format/manifest.ts';
 import type { ZstdJob } from './zstd-thread.ts';
 
-/** Reads the archive in a file, and decompresses no faster than it is read. Decompression errors are thrown to the reader. */
+/**
+ * Returns the decompressed content of an archive file as a stream, which decompresses no faster than it is read.
+ * Decompression errors are thrown to the reader.
+ */
 export function readArchive(path: string): AsyncIterable<Buffer> {
-  // An unreadable file throws here, where the caller can catch it.
+  // This opens the file synchronously, so an unreadable file throws here, where the caller can catch the error.
   const type = detectLayerMediaType(path);
   if (type === layerTypes.zstd && !createZstdDecompress) return readZstdInThread(path);
   const decompressor = decompressorFor(type);
@@ -23,14 +26,17 @@ export function readArchive(path: string): AsyncIterable<Buffer> {
   return file.pipe(decompressor);
 }
 
-/** The media type that fits the content of a file. */
+/** Returns the layer media type (plain, gzip or zstd) that matches a file's magic bytes. */
 export function detectLayerMediaType(path: string): string {
   const magic = firstBytes(path);
   if (magic.startsWith('1f8b')) return layerTypes.gzip;
   return magic === '28b52ffd' ? layerTypes.zstd : layerTypes.plain;
 }
 
-/** Node's own zstd is five times as fast as `fzstd`, but exists only since Node 22.15. */
+/**
+ * The zstd decompressor of Node.js, if available. It is five times as fast as the `fzstd` fallback, but exists only
+ * since Node.js 22.15.
+ */
 const { createZstdDecompress } = zlib as { readonly createZstdDecompress?: () => Transform };
 
 function decompressorFor(type: string): Transform | undefined {
@@ -51,12 +57,12 @@ async function* readZstdInThread(path: string): AsyncGenerator<Buffer, void> {
       Atomics.notify(job.unread, 0);
     }
   } finally {
-    // The reader has left, so a later failure of the thread concerns nobody.
+    // The reader has finished or given up, so any later error of the worker thread can be ignored.
     await worker.on('error', () => undefined).terminate();
   }
 }
 
-/** In hex. */
+/** Returns the first four bytes of a file, in hex. */
 export function firstBytes(path: string): string {
   const bytes = Buffer.alloc(4);
   const file = openSync(path, 'r');
@@ -68,7 +74,10 @@ export function firstBytes(path: string): string {
   return bytes.toString('hex');
 }
 
-/** The records of a stream, each of which ends with the terminator. They are latin1 strings, and keep no chunk alive. */
+/**
+ * Splits a stream into the records that end with `terminator`. The records are latin1 strings that hold no reference to
+ * the stream's chunks.
+ */
 export async function* splitStream(chunks: AsyncIterable<Buffer>, terminator: string): AsyncGenerator<string> {
   let rest: Buffer = Buffer.alloc(0);
   for await (const chunk of chunks) {
@@ -82,7 +91,7 @@ export async function* splitStream(chunks: AsyncIterable<Buffer>, terminator: st
   }
 }
 
-/** A writable stream of Node or of `tar-stream`. */
+/** A writable stream, either from Node.js or from the `tar-stream` package. */
 interface Sink {
   readonly destroyed: boolean;
   write(chunk: Buffer): boolean;

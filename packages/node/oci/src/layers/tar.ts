@@ -1,7 +1,7 @@
 /**
- * Reads the entries of a tar archive as Go's `archive/tar` does, and writes them again for GNU tar with every path spelt
- * out. Strings hold one byte a character (latin1): file names and extended attributes need not be UTF-8, which
- * `tar-stream` assumes.
+ * Reads the entries of a tar archive as Go's `archive/tar` does, and writes them again for GNU tar with each full path
+ * in a PAX record. Strings hold one byte per character (latin1), because file names and extended attributes need not be
+ * UTF-8, although `tar-stream` assumes that they are.
  */
 import { unusableImageError } from '../format/manifest.ts';
 
@@ -14,20 +14,20 @@ export interface TarHeader {
   readonly path: string;
   /** The target of a link. */
   readonly link: string;
-  /** Bytes of content. */
+  /** The size of the entry's content, in bytes. */
   readonly size: number;
-  /** The header as it was read, which has the mode, the owner and so on. */
+  /** The raw 512-byte header block, which holds the mode, the owner and the other metadata. */
   readonly block: Buffer;
-  /** PAX records, which override the block. */
+  /** The entry's PAX records, which override the fields of `block`. */
   readonly records: ReadonlyMap<string, string>;
 }
 
 export interface TarEntry extends TarHeader {
-  /** Must be read to its end before the next entry. */
+  /** The entry's content. It must be read to its end before the next entry is requested. */
   readonly content: AsyncIterable<Buffer>;
 }
 
-/** Offset and length. */
+/** The offset and length of each field in a tar header block. */
 const fields = {
   name: [0, 100],
   mode: [100, 8],
@@ -45,12 +45,15 @@ const fields = {
 type Field = keyof typeof fields;
 
 const ustarMagic = 'ustar\x0000';
-/** For all extended headers of one entry. Go allows each of them as much. */
+/** The maximum total size of one entry's extended headers. Go applies the same limit to each header separately. */
 const metadataMaxBytes = 1 << 20;
-/** GNU's long names, and the records that they stand for. */
+/** Maps the types of GNU's long-name headers to the equivalent PAX record keys. */
 const longNames: Readonly<Record<string, string>> = { L: 'path', K: 'linkpath' };
 
-/** Stops at the end marker, or where the bytes end between two entries. @throws OperatingError `IMAGE_PULL_FAILED` */
+/**
+ * Yields the entries of a tar archive. Stops at the end marker, or if the input ends between two entries.
+ * @throws OperatingError `IMAGE_PULL_FAILED` if the archive is malformed
+ */
 export async function* readTar(chunks: AsyncIterator<Buffer>): AsyncGenerator<TarEntry> {
   const input = byteReader(chunks);
   let records = new Map<string, string>();
@@ -84,14 +87,14 @@ function headerOf(block: Buffer, records: ReadonlyMap<string, string>): TarHeade
   const link = records.get('linkpath') ?? readTextField(block, 'link');
   const type = readTextField(block, 'type') || (path.endsWith('/') ? tarTypes.directory : tarTypes.file);
   if (!/^[0-7]$/.test(type)) throw unusableImageError(`a layer has an entry of the unknown type "${type}"`);
-  // Only files have content, whatever the size says.
+  // Only regular files have content, so the size field of any other type is ignored.
   const size = /[1-6]/.test(type) ? 0 : Number(records.get('size') ?? numberOf(block, 'size'));
   if (!Number.isSafeInteger(size) || size < 0 || `${path}${link}`.includes('\0'))
     throw unusableImageError('a layer has an invalid tar header');
   return { type, path, link, size, block, records };
 }
 
-/** Each record is `LENGTH KEY=VALUE\n`. */
+/** Parses the records of a PAX header, each of which has the form `LENGTH KEY=VALUE\n`. */
 function* parseRecords(text: string): Generator<[string, string]> {
   for (let at = 0; at < text.length;) {
     const length = Number.parseInt(text.slice(at, at + 20), 10);
@@ -107,7 +110,7 @@ export interface FileMetadata {
   readonly mode: number;
   readonly uid: number;
   readonly gid: number;
-  /** Seconds since the epoch. */
+  /** The modification time, in seconds since the epoch. */
   readonly mtime: number;
 }
 
@@ -116,7 +119,7 @@ export function readFileMetadata({ block, records }: TarHeader): FileMetadata {
   return { mode: numberOf(block, 'mode') & 0o7777, uid: read('uid'), gid: read('gid'), mtime: read('mtime') };
 }
 
-/** Returns other ids for an entry's owner and group. */
+/** Maps an entry's uid and gid to different ones. */
 export type MapOwner = (owner: Pick<FileMetadata, 'uid' | 'gid'>) => Pick<FileMetadata, 'uid' | 'gid'>;
 
 export function withOwner(header: TarHeader, mapOwner: MapOwner): TarHeader {
@@ -124,7 +127,7 @@ export function withOwner(header: TarHeader, mapOwner: MapOwner): TarHeader {
   return { ...header, records: new Map([...header.records, ['uid', String(uid)], ['gid', String(gid)]]) };
 }
 
-/** A header with the size 0. */
+/** Creates the header of an entry without content. */
 export function newHeader(type: string, path: string, { mode, ...others }: FileMetadata): TarHeader {
   const block = Buffer.alloc(blockBytes);
   block.write(ustarMagic, fields.magic[0], 'latin1');
@@ -135,7 +138,7 @@ export function newHeader(type: string, path: string, { mode, ...others }: FileM
 
 const keptRecords = /^(?:uid|gid|mtime|SCHILY\.xattr\..*|GNU\.sparse\.(?!name$).*)$/s;
 
-/** Encodes a header as a PAX header and the entry's own block. */
+/** Encodes a header as a PAX extended header, followed by the entry's own header block. */
 export function formatHeader({ type, path, link, size, block, records }: TarHeader): Buffer {
   const kept = [...records].filter(([key]) => keptRecords.test(key));
   const own = { path, ...(link !== '' && { linkpath: link }), size: String(size) };
@@ -148,7 +151,7 @@ export function formatHeader({ type, path, link, size, block, records }: TarHead
 
 function formatRecord([key, value]: readonly [string, string]): string {
   const rest = ` ${key}=${value}\n`;
-  // The length counts its own digits.
+  // The length of a PAX record includes the digits of the length itself.
   return `${rest.length + String(rest.length + String(rest.length).length).length}${rest}`;
 }
 
@@ -158,7 +161,7 @@ function sealed(block: Buffer, type: string): Buffer {
   return block;
 }
 
-/** The zeros that fill the last block of some content. */
+/** Returns the zero bytes that pad content of the given size to a whole number of tar blocks. */
 export function blockPadding(size: number): Buffer {
   return Buffer.alloc(paddingOf(size));
 }
@@ -183,7 +186,7 @@ function untilNul(text: string): string {
   return text.split('\0', 1)[0] ?? '';
 }
 
-/** Octal, or big-endian if the first bit is set. */
+/** Reads a numeric header field, which is octal text, or big-endian binary if its first bit is set. */
 function numberOf(block: Buffer, field: Field): number {
   const [start, length] = fields[field];
   if ((block[start] ?? 0) < 0x80) return Number.parseInt(readTextField(block, field).trim() || '0', 8);
@@ -197,7 +200,7 @@ function setNumber(block: Buffer, field: Field, value: number): void {
 
 function byteReader(chunks: AsyncIterator<Buffer>) {
   let rest: Buffer = Buffer.alloc(0);
-  /** Undefined at the end. */
+  /** Returns up to `maxBytes` of the input, or undefined at the end of the input. */
   const take = async (maxBytes: number): Promise<Buffer | undefined> => {
     while (rest.length === 0) {
       const next = await chunks.next();

@@ -1,7 +1,7 @@
 /**
- * Unpacks layers into the store, once for all their users. The host's `tar` writes the files as root in the containers'
- * user namespace, so owners, hard links, extended attributes and modes are preserved as far as the uids are mapped.
- * `tar` follows no symlink out of its directory, and writes nowhere else.
+ * Unpacks image layers into the store, where all containers share one copy. The host's `tar` writes the files as root
+ * in the containers' user namespace, so owners, hard links, extended attributes and modes are preserved as far as the
+ * uids are mapped. `tar` follows no symlink out of its target directory, and writes nowhere else.
  */
 import { createHash, randomUUID } from 'node:crypto';
 import { once } from 'node:events';
@@ -27,16 +27,16 @@ import { createPathList, readPathList } from './path-list.ts';
 import { writeWithBackpressure, readArchive, splitStream } from './streams.ts';
 import { type FileMetadata, type MapOwner, readTar } from './tar.ts';
 
-/** Below a layer's directory. */
+/** The names of the entries in an unpacked layer's directory. */
 const filesName = 'files';
 const directoriesName = 'directories.json';
 const fileListName = 'file-list';
 /** The file that lists a layer's whiteouts: paths that start with `./`, each terminated by NUL. */
 export const whiteoutsName = 'whiteouts';
 
-/** An image on disk. */
+/** An image whose layers are unpacked on disk. */
 export interface UnpackedImage {
-  /** Directories of the layers, the lowest one first. */
+  /** The directories of the unpacked layers, starting with the lowest. */
   readonly layers: readonly string[];
   /** True if the layers can be mounted with overlayfs. Otherwise they must be copied. */
   readonly canOverlay: boolean;
@@ -44,9 +44,9 @@ export interface UnpackedImage {
 
 export interface Unpacker {
   /**
-   * Unpacks the layers that are missing or damaged. A layer is checked when this process first uses it, and again with
-   * `recheck`.
-   * @throws OperatingError `IMAGE_PULL_FAILED`
+   * Unpacks those layers of an image that are missing or damaged. Each layer is checked for damage when this process
+   * first uses it, and again if `recheck` is set.
+   * @throws OperatingError `IMAGE_PULL_FAILED` if a layer cannot be unpacked
    */
   unpack(image: StoredImage, options?: UnpackOptions): Promise<UnpackedImage>;
 }
@@ -60,7 +60,10 @@ interface UnpackOptions {
 export interface UnpackerOptions {
   readonly store: ImageStore;
   readonly users: UserNamespace;
-  /** Unpacks a separate copy of the layers, for the containers that keep these ids. Default: the copy for all others. */
+  /**
+   * If set, a separate copy of the layers is unpacked, with these IDs swapped for keep-id containers. Default: the copy
+   * that all other containers share.
+   */
   readonly keptIds?: KeptIds;
   readonly clock: Clock;
 }
@@ -70,7 +73,7 @@ export function createUnpacker({ store, users, keptIds, clock }: UnpackerOptions
   const pathOf = (chain: string): string => store.layerPath(copy, chain);
   const mapOwner: MapOwner | undefined =
     keptIds && (({ uid, gid }) => ({ uid: toClusterId(uid, keptIds.user), gid: toClusterId(gid, keptIds.group) }));
-  /** Path → the check of that layer, which all containers that start together await. */
+  /** The damage check of each layer, by path. Containers that start at the same time all await the same check. */
   const checks = new Map<string, Promise<void>>();
 
   const unpackOne = async (image: StoredImage, index: number): Promise<void> => {
@@ -90,7 +93,7 @@ export function createUnpacker({ store, users, keptIds, clock }: UnpackerOptions
       await unpackLayer({ blob, diffId: image.config.diffIds[index] ?? '', path, below, users, mapOwner });
     } catch (error) {
       if (existsSync(blob) && (await digestOfFile(blob)) === digest) throw error;
-      // Without the blob the image is not present, so the kubelet pulls it again.
+      // The blob itself is damaged. Removing it makes the image count as absent, so the kubelet pulls it again.
       rmSync(blob, { force: true });
       throw unusableImageError(`its layer ${digest} was damaged on disk; it must be pulled or loaded again`, error);
     }
@@ -112,7 +115,10 @@ export function createUnpacker({ store, users, keptIds, clock }: UnpackerOptions
   };
 }
 
-/** An id that the container does not have becomes its root's, as in the other copy. */
+/**
+ * Maps a uid or gid of the image to the cluster's ID for a keep-id container. An ID beyond the mapped range becomes the
+ * container's root, as it does in the ordinary copy of the layers.
+ */
 function toClusterId(id: number, { own, partner, count }: KeptId): number {
   if (id === own) return 0;
   return id === 0 || id >= count ? partner : id;
@@ -122,7 +128,10 @@ function summaryOf(path: string): LayerSummary | undefined {
   return readJson(join(path, layerSummary), isSummary);
 }
 
-/** Containers may still have the layer mounted, so it is only moved aside, where the garbage collector finds it. */
+/**
+ * Checks an unpacked layer against its recorded fingerprint, and discards it if it differs. Containers may still have
+ * the layer mounted, so it is only renamed, and the garbage collector removes it later.
+ */
 async function discardIfDamaged(path: string, users: UserNamespace): Promise<void> {
   if (!existsSync(path)) return;
   const expected = summaryOf(path)?.fingerprint;
@@ -130,12 +139,15 @@ async function discardIfDamaged(path: string, users: UserNamespace): Promise<voi
   try {
     renameSync(path, `${path}-damaged-${randomUUID()}`);
   } catch (error) {
-    // Another process was faster.
+    // ENOENT means that another process has already moved the damaged layer.
     if (errorCodeOf(error) !== 'ENOENT') throw error;
   }
 }
 
-/** Counts a layer's files and their bytes, with `tar`'s privileges: its directories may be closed to the kubelet. */
+/**
+ * Counts a layer's files and their total size. It runs with the same privileges as `tar`, because the kubelet itself
+ * may not be able to read the layer's directories.
+ */
 async function surveyOf(path: string, users: UserNamespace): Promise<{ bytes: number; fingerprint: string }> {
   const places = [filesName, directoriesName, fileListName, whiteoutsName].map((name) => join(path, name));
   const [file = '', ...args] = users.command(['find', ...places, '!', '-type', 'd', '-printf', '%s\\n']);
@@ -156,7 +168,7 @@ interface LayerOnDisk {
   readonly blob: string;
   readonly diffId: string;
   readonly path: string;
-  /** Directories of the layers under it, the nearest first. */
+  /** The directories of the layers below this one, starting with the nearest. */
   readonly below: readonly string[];
   readonly users: UserNamespace;
   readonly mapOwner: MapOwner | undefined;
@@ -169,24 +181,28 @@ async function unpackLayer(layer: LayerOnDisk): Promise<void> {
   try {
     const canOverlay = await unpackInto(draft, layer, new Map());
     writeJson(join(draft, layerSummary), { ...(await surveyOf(draft, users)), canOverlay });
-    // One syncfs(2) costs less than an fsync for each of thousands of files.
+    // One syncfs(2) is faster than an fsync of each of thousands of files.
     const { code, stderr } = await runProgram(['sync', '-f', draft], { env: toolEnvironment() });
     if (code !== 0) throw unusableImageError(`a layer can't be written to disk: ${stderr.trim()}`);
     await commitDraft(draft, path);
   } catch (error) {
     await removeTree(draft);
-    // Another process was faster.
+    // ENOTEMPTY and EEXIST mean that another process has already unpacked the same layer.
     if (!['ENOTEMPTY', 'EEXIST'].includes(errorCodeOf(error) ?? '')) throw error;
   }
 }
 
-/** Returns whether overlayfs can mount the result. A layer that replaces its own entries takes a second pass. */
+/**
+ * Unpacks a layer into a draft directory, and returns whether overlayfs can mount the result. If the layer replaces
+ * some of its own entries, `tar` fails, and the layer is unpacked again without the replaced entries.
+ */
 async function unpackInto(draft: string, layer: LayerOnDisk, skipped: Replacements): Promise<boolean> {
   const { blob, diffId, below, users, mapOwner } = layer;
   const target = join(draft, filesName);
   mkdirSync(target, { mode: 0o755 });
   const hash = createHash('sha256');
-  // This also bounds what is never written, such as the content of whiteouts and the bytes after the end marker.
+  // Limit the decompressed size to the free disk space. This also bounds data that is never written, such as the
+  // content of whiteouts and the bytes after the end marker.
   const maxBytes = freeBytes(draft);
   const chunks = (async function* () {
     let bytes = 0;
@@ -220,7 +236,7 @@ async function unpackInto(draft: string, layer: LayerOnDisk, skipped: Replacemen
       await removeTree(target);
       return await unpackInto(draft, layer, replacements);
     }
-    // What follows the end marker counts for the digest.
+    // Read the rest of the stream, because the bytes after the end marker are part of the layer's digest.
     while ((await chunks.next()).done !== true);
     const found = `sha256:${hash.digest('hex')}`;
     if (found !== diffId)
@@ -256,10 +272,16 @@ const tarOptions = [
 /** This many bytes may wait for `tar`, so that it writes files while this process hashes the next chunk. */
 const tarLeadBytes = 512 << 10;
 const cannotMakeDevice = /Cannot mknod: Operation not permitted$/;
-/** A file whose owner lies beyond the mapped ids stays root's. */
+/**
+ * Matches the `tar` messages that are ignored. If a file's owner is beyond the mapped IDs, the chown fails and the file
+ * stays owned by root.
+ */
 const harmless = /^$|Cannot change ownership .*: Invalid argument$|Exiting with failure status due to previous errors$/;
 
-/** `canOverlay` is false when a whiteout was left out because the user or the file system does not allow it. */
+/**
+ * Unpacks an archive into `target` with the host's `tar`. In the result, `canOverlay` is false if a whiteout could not
+ * be created because the user or the file system does not allow it.
+ */
 export async function untar(
   archive: AsyncIterable<Buffer>,
   { target, users }: { readonly target: string; readonly users: UserNamespace },
@@ -269,7 +291,7 @@ export async function untar(
   const child = spawn(file, args, { env: toolEnvironment(), stdio: ['pipe', 'ignore', 'pipe'] });
   const ending = Promise.all([readComplaints(child.stderr), once(child, 'close')]);
   const beforeWrite = spaceGuard(dirname(target));
-  // If `tar` stops reading, its own message says why.
+  // A write error needs no reporting here: if `tar` stops reading, its stderr explains why.
   child.stdin.on('error', () => child.stdin.destroy());
   const writing = (async () => {
     for await (const chunk of archive) {
@@ -283,7 +305,7 @@ export async function untar(
       else await writeWithBackpressure(child.stdin, chunk);
     }
   })().finally(() => child.stdin.end());
-  // `tar` must have exited before its files are removed.
+  // Wait for `tar` to exit even if writing failed, because the caller may then remove its files.
   await Promise.allSettled([writing, ending]);
   await writing;
   const [{ canOverlay, serious }] = await ending;
@@ -291,7 +313,10 @@ export async function untar(
   return { canOverlay, failure: serious ?? `tar exited with code ${child.exitCode}` };
 }
 
-/** `tar` may complain about each of millions of files. */
+/**
+ * Reads the stderr of `tar` line by line, and keeps only the first serious error, because `tar` may print a message for
+ * each of millions of files.
+ */
 async function readComplaints(stderr: AsyncIterable<Buffer>) {
   let canOverlay = true;
   let serious: string | undefined;

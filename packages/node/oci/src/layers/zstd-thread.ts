@@ -1,6 +1,7 @@
 /**
- * Decompresses one zstd file with `fzstd`, for Node before 22.15. That library is synchronous and has no limits: a few
- * kilobytes can keep it busy for minutes, and produce gigabytes. So it runs in this thread, which waits for its reader.
+ * A worker thread that decompresses one zstd file with `fzstd`, for Node.js before 22.15. That library is synchronous
+ * and has no limits: a few kilobytes can keep it busy for minutes and produce gigabytes. So it runs in a separate
+ * thread, which pauses whenever the reader falls behind.
  */
 import { openSync, closeSync, readSync } from 'node:fs';
 import { parentPort, workerData } from 'node:worker_threads';
@@ -9,11 +10,14 @@ import { Decompress } from 'fzstd';
 
 export interface ZstdJob {
   readonly path: string;
-  /** Shared. Its only element counts the blocks that were posted and not yet read. `undefined` is posted after the last. */
+  /**
+   * A counter in shared memory: the number of blocks that were posted but not yet read. After the last block, the
+   * thread posts `undefined`.
+   */
   readonly unread: Int32Array;
 }
 
-/** The limit of the zstd library, and thus of newer versions of Node. */
+/** The maximum zstd window size. It is the limit of the zstd library, which newer versions of Node.js use. */
 const windowMaxBytes = 128 << 20;
 const maxUnreadBlocks = 16;
 
@@ -22,7 +26,8 @@ const { path, unread } = workerData as ZstdJob;
 // oxlint-disable-next-line flotilla/bounded-decompression -- the callback bounds both the output and the window
 const decompressor = new Decompress((block) => {
   if (block.length > 0) post(block);
-  // `fzstd` has no option for this. It calls back after each block, before it writes to the frame's window.
+  // `fzstd` has no option to limit the window size, so check its internal state here. It calls back after each block,
+  // before it writes to the frame's window.
   const frame: unknown = Reflect.get(decompressor, 's');
   if (isRecord(frame) && !(Number(frame['e']) <= windowMaxBytes)) {
     throw new Error('Frame requires too much memory for decoding');

@@ -1,18 +1,18 @@
 /**
- * Registry authentication: basic auth, or a bearer token from a token server. The `WWW-Authenticate` challenge of a
- * rejected request says which.
+ * Implements registry authentication: basic auth, or a bearer token from a token server. The `WWW-Authenticate`
+ * challenge of a rejected request determines which one is used.
  */
 import { Buffer } from 'node:buffer';
 import { OperatingError, isRecord } from '@flotilla/base';
 import type { AuthConfig } from '@flotilla/cri';
 
 export interface Challenge {
-  /** In lower case, e.g. `bearer`. */
+  /** The authentication scheme in lower case, such as `bearer`. */
   readonly scheme: string;
   readonly parameters: ReadonlyMap<string, string>;
 }
 
-/** `Bearer realm="https://auth.example.com/token",service="registry"`. */
+/** Parses a `WWW-Authenticate` header, such as `Bearer realm="https://auth.example.com/token",service="registry"`. */
 export function parseChallenges(header: string): readonly Challenge[] {
   const challenges: { scheme: string; parameters: Map<string, string> }[] = [];
   for (const [, scheme, name, quoted, plain] of header.matchAll(
@@ -35,7 +35,7 @@ export interface TokenRequest {
   readonly body?: string;
 }
 
-/** Builds the request for the token that a challenge asks for; undefined if the challenge names no server. */
+/** Builds the token request for a bearer challenge. Returns undefined if the challenge has no valid `realm` URL. */
 export function tokenRequest(
   { parameters }: Challenge,
   { repository, auth }: { readonly repository: string; readonly auth: AuthConfig | undefined },
@@ -62,7 +62,10 @@ export function tokenRequest(
   return { url: url.href, method: 'GET', headers };
 }
 
-/** @throws OperatingError `IMAGE_PULL_FAILED` for an answer without a token */
+/**
+ * Returns the token from a token server's JSON response.
+ * @throws OperatingError `IMAGE_PULL_FAILED` if the response has no token
+ */
 export function readBearerToken(answer: unknown): string {
   const { token, access_token: accessToken } = isRecord(answer) ? answer : {};
   const found = token ?? accessToken;

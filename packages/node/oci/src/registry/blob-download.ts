@@ -22,12 +22,15 @@ export interface BlobSource {
 const maxIdleTries = 3;
 const retryMs = 250;
 /**
- * A pull waits this long for another download of the same blob, and then starts its own. Any registry can name the digest
- * of a popular layer, and then send it a byte at a time.
+ * How long a pull waits for a concurrent download of the same blob before it starts its own. The wait is limited
+ * because a hostile registry could claim the digest of a popular layer and then send it one byte at a time.
  */
 const sharedWaitMs = 60_000;
 
-/** @throws OperatingError `IMAGE_PULL_FAILED`, `REGISTRY_UNAVAILABLE` */
+/**
+ * Downloads a blob into the store, unless the store already has it.
+ * @throws OperatingError `IMAGE_PULL_FAILED` or `REGISTRY_UNAVAILABLE` if the download fails
+ */
 export async function downloadBlob(store: ImageStore, blob: Descriptor, source: BlobSource): Promise<void> {
   const path = store.blobPath(blob.digest);
   const { signal } = source.request;
@@ -55,10 +58,11 @@ export async function downloadBlob(store: ImageStore, blob: Descriptor, source: 
   } finally {
     closeSync(file);
   }
-  // An earlier pull may have left more than this manifest announces.
+  // Check the size too, because a resumed file from an earlier pull may be longer than this manifest declares.
   if (found === blob.digest && statSync(draft).size === blob.size) return commitDraft(draft, path);
   rmSync(draft);
-  // A power loss may have damaged the part that was already there.
+  // If a resumed download has the wrong digest, download it again from the start, because a power loss may have damaged
+  // the earlier part.
   if (resumed !== undefined) return downloadBlob(store, blob, source);
   throw new OperatingError(
     'IMAGE_PULL_FAILED',
@@ -102,11 +106,14 @@ interface Part {
   readonly stream: AsyncIterable<Buffer>;
   /** Offset of the stream's first byte in the blob. */
   readonly offset: number;
-  /** Bytes of the whole blob. */
+  /** The size of the whole blob, in bytes. */
   readonly size: number;
 }
 
-/** Skips the bytes that the file already has, if the registry sends them again. */
+/**
+ * Appends a response body to the partial download. Bytes that the file already has are skipped, in case the registry
+ * sends them again.
+ */
 async function append(progress: Progress, { stream, offset, size }: Part): Promise<void> {
   let position = offset;
   for await (const chunk of stream) {

@@ -1,6 +1,7 @@
 /**
- * Talks to registries by the OCI distribution API: manifests whole, layers as streams that can begin anywhere.
- * Reads go to the mirrors before the registry itself. The answers are not trusted: the caller compares digests.
+ * A client for the OCI distribution API. It fetches manifests whole, and layers as streams that can start at any
+ * offset. Reads try the mirrors before the registry itself. Responses are not trusted: the caller must verify their
+ * digests.
  */
 import type { Readable } from 'node:stream';
 import { OperatingError, errorCodeOf, errorMessageOf } from '@flotilla/base';
@@ -24,19 +25,28 @@ export interface BlobBody {
   readonly offset: number;
 }
 
-/** Reads throw OperatingError `IMAGE_PULL_FAILED`, writes `IMAGE_PUSH_FAILED`, and both `REGISTRY_UNAVAILABLE`. */
+/**
+ * A client for image registries. Reads throw OperatingError `IMAGE_PULL_FAILED`, writes throw `IMAGE_PUSH_FAILED`, and
+ * both throw `REGISTRY_UNAVAILABLE` if the registry cannot be reached.
+ */
 export interface RegistryClient {
   manifest(request: RegistryRequest, reference: string): Promise<Uint8Array>;
-  /** A foreign layer that the registry lacks is fetched from its `urls`. */
+  /**
+   * Opens a blob for reading, starting at `offset`. A foreign layer that the registry does not have is fetched from its
+   * `urls`.
+   */
   blob(request: RegistryRequest, blob: Descriptor, offset: number): Promise<BlobBody>;
-  /** Returns false if the registry has the blob already. */
+  /** Uploads a blob. Returns false, without uploading, if the registry already has it. */
   putBlob(request: RegistryRequest, blob: Pick<Descriptor, 'digest' | 'size'>, open: () => Readable): Promise<boolean>;
   putManifest(
     request: RegistryRequest,
     tag: string,
     manifest: { readonly mediaType: string; readonly bytes: Uint8Array },
   ): Promise<void>;
-  /** Gets any URL, without a credential. @throws OperatingError `DOWNLOAD_FAILED` */
+  /**
+   * Downloads any URL, without sending credentials.
+   * @throws OperatingError `DOWNLOAD_FAILED` if the download fails
+   */
   download(url: URL, signal: AbortSignal): AsyncIterable<Buffer>;
   close(): Promise<void>;
 }
@@ -100,7 +110,10 @@ export function createRegistryClient({ settings, ...options }: RegistryClientOpt
   };
 }
 
-/** Sends a request of a pull to the mirrors and then to the registry, until one of them has the content. */
+/**
+ * Sends a pull request for a manifest or blob to each mirror and then to the registry itself, and returns the first
+ * response that has the content.
+ */
 async function ask({ settings, askOne }: Exchanger, what: Ask, request: RegistryRequest): Promise<Response> {
   const { host, repository } = request.name;
   const failures: OperatingError[] = [];
@@ -115,11 +128,15 @@ async function ask({ settings, askOne }: Exchanger, what: Ask, request: Registry
       failures.push(unreachable(endpoint, error));
     }
   }
-  // A rejection by one endpoint is more informative than the failure to reach another.
+  // Prefer an endpoint's rejection as the error, because it is more informative than the failure to reach another
+  // endpoint.
   throw failures.findLast(({ code }) => code !== 'REGISTRY_UNAVAILABLE') ?? failures.at(-1) ?? noEndpoint(host);
 }
 
-/** Sends a request of a push, which no mirror gets: to the given endpoint, or to the first one that answers. */
+/**
+ * Sends one request of a push to the given endpoint, or else to the first of the registry's endpoints that responds.
+ * Mirrors are never used.
+ */
 async function write(
   { settings, askOne }: Exchanger,
   what: Ask,
@@ -145,7 +162,10 @@ async function write(
   throw failure ?? noEndpoint(host);
 }
 
-/** The URLs get no credential, and the loopback rule holds for them as for a redirect of the registry. */
+/**
+ * Fetches a foreign layer from the first of its URLs that has it. No credentials are sent, and loopback addresses are
+ * restricted in the same way as for a redirect from the registry.
+ */
 async function askForeign(
   { follow }: Exchanger,
   urls: readonly string[],
@@ -199,12 +219,15 @@ function unreachable({ base }: Endpoint, cause: unknown): OperatingError {
 
 function reasonOf(error: unknown): string {
   const message = errorMessageOf(error) || (errorCodeOf(error) ?? 'no answer');
-  // The gateway of a local cluster passes on only the text of a refusal.
+  // Match on the message, because the gateway of a local cluster passes on only the text of a refused connection, not
+  // its error code.
   if (message.includes(' is an address of ')) return `${message}; ${allowRegistryRemedy}`;
   return message.endsWith('link-local address') ? `${message}; ${loopbackRemedy}` : message;
 }
 
-/** Whether the error shows that the server speaks no TLS. An untrusted certificate does not count. */
+/**
+ * Returns true if the error shows that the server does not support TLS. An untrusted certificate is not such an error.
+ */
 function speaksNoTls(error: unknown): boolean {
   return /^(?:ERR_SSL_|EPROTO)/.test(errorCodeOf(error) ?? '');
 }

@@ -1,6 +1,6 @@
 /**
- * Registry credentials from `docker login` and image pull secrets, keyed by registry or repository prefix. Matching
- * ones are tried in turn, longest key first.
+ * Parses and matches registry credentials from `docker login` and from image pull secrets. Credentials are keyed by
+ * registry or repository prefix, and those that match an image are tried in turn, longest key first.
  */
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -8,7 +8,7 @@ import { isRecord, homeDirectory } from '@flotilla/base';
 import type { AuthConfig } from '@flotilla/cri';
 import { dockerHub, type ImageName } from '../format/image-name.ts';
 
-/** `registry.example.com/team` → its credential. */
+/** Maps a registry or repository prefix, such as `registry.example.com/team`, to its credential. */
 export type Credentials = ReadonlyMap<string, AuthConfig>;
 
 /**
@@ -19,7 +19,7 @@ export function parseDockerConfig(text: string): Credentials | undefined {
   try {
     document = JSON.parse(text);
   } catch {
-    // Only the caller knows where the text came from, so it reports the error.
+    // The caller reports invalid JSON, because only the caller knows where the text came from.
     return undefined;
   }
   if (!isRecord(document)) return undefined;
@@ -32,7 +32,7 @@ export function parseDockerConfig(text: string): Credentials | undefined {
   );
 }
 
-/** Credentials that `docker login` stored for the user who runs this process. */
+/** Returns the credentials that `docker login` has stored for the user who runs this process. */
 export function ownCredentials(): Credentials {
   const path = join(process.env['DOCKER_CONFIG'] || join(homeDirectory(), '.docker'), 'config.json');
   return (existsSync(path) ? parseDockerConfig(readFileSync(path, 'utf8')) : undefined) ?? new Map();
@@ -50,7 +50,10 @@ export function credentialsFor(
   return matching.map(([, auth]) => auth);
 }
 
-/** A `*` in a pattern matches a part of the registry's host name, as in `*.example.com`. */
+/**
+ * Returns true if a credential's key matches an image. A `*` in the key matches one label of the registry's host name,
+ * as in `*.example.com`.
+ */
 function matches(image: string, pattern: string): boolean {
   const [host = '', ...path] = pattern.split('/');
   const [imageHost = '', ...imagePath] = image.split('/');
@@ -62,7 +65,10 @@ function matches(image: string, pattern: string): boolean {
   return sameHost && path.every((part, index) => part === imagePath[index]);
 }
 
-/** Keys may also be URLs. Docker Hub is `https://index.docker.io/v1/`. */
+/**
+ * Normalizes a key of Docker's `auths` to a registry or repository prefix. A key may be a URL; Docker Hub's is
+ * `https://index.docker.io/v1/`.
+ */
 function patternOf(registry: string): string {
   const name = registry.replace(/^https?:\/\//, '').replace(/\/(?:v[12]\/?)?$/, '');
   return /^(?:index|registry-1)\.docker\.io$/.test(name) ? dockerHub : name;

@@ -1,6 +1,6 @@
 /**
- * One request to one endpoint of a registry, with its redirects and its authentication. This decides which hosts the request may
- * reach, and which of them gets a credential.
+ * Performs an *exchange*: one request to one endpoint of a registry, including its redirects and authentication. This
+ * code decides which hosts the request may reach, and which of them receive credentials.
  */
 import { OperatingError, type TargetCheck, createBoundedMap, readBytes } from '@flotilla/base';
 import type { AuthConfig } from '@flotilla/cri';
@@ -13,60 +13,65 @@ import type { Request, Response, Transport } from './transport.ts';
 export interface RegistryRequest {
   readonly name: ImageName;
   readonly auth: AuthConfig | undefined;
-  /** Each address that is dialed must pass it, except those of allowed registries. */
+  /** A check that every dialed address must pass, except the addresses of explicitly allowed registries. */
   readonly check?: TargetCheck | undefined;
   readonly signal: AbortSignal;
 }
 
-/** A request to one endpoint, which may lead to other hosts. */
+/** A registry request that is directed at one endpoint. Redirects and token requests may lead it to other hosts. */
 export interface Exchange extends RegistryRequest {
   readonly endpoint: Endpoint;
 }
 
-/** The part of an exchange that decides where its requests may go. */
+/** The fields of an exchange that determine which hosts its requests may reach. */
 type Route = Pick<Exchange, 'endpoint' | 'check' | 'signal'>;
 
-/** The method is GET unless given. */
+/** The method, headers and body of an HTTP request. The method defaults to GET. */
 type Message = Pick<Request, 'headers' | 'body'> & { readonly method?: Request['method'] };
 
 export interface Ask extends Message {
-  /** Below the repository. */
+  /** The request's path relative to the repository, such as `manifests/latest`. */
   readonly path: string;
-  /** The URL that the registry has named for an upload, in place of `path`. */
+  /** The upload URL that the registry has returned. If set, it is used instead of `path`. */
   readonly location?: URL;
 }
 
 export interface Exchanger {
   readonly settings: RegistrySettings;
-  /** Sends a request and follows its redirects, without answering a challenge. */
+  /** Sends a request and follows its redirects, without responding to an authentication challenge. */
   follow(url: string, message: Message, route: Route): Promise<Response>;
-  /** Like `follow`, but for a path of the repository, and answers a challenge once. */
+  /** Like `follow`, but for a path within the repository. After a 401 challenge, it authenticates and retries once. */
   askOne(what: Ask, exchange: Exchange): Promise<Response>;
 }
 
 /** Maximum number of redirects. Registries often serve layers from another server. */
 const maxRedirects = 5;
 const maxAuthorizations = 256;
-/** A token goes into a header, and no server takes a larger one. */
+/** The maximum size of a token server's response. The token is sent in a header, and no server accepts a larger one. */
 const tokenResponseMaxBytes = 256 * 1024;
 
 export function createExchanger(transport: Transport, settings: RegistrySettings): Exchanger {
-  /** Endpoint, repository and credential → the `Authorization` header that worked. */
+  /** Caches the `Authorization` header for each combination of endpoint, repository and credential. */
   const authorizations = createBoundedMap<string, string>(maxAuthorizations);
 
-  /** A registry on localhost may send its clients to other local servers. Any other registry may not. */
+  /**
+   * Sends one HTTP request with the address restrictions that apply to it. A registry on localhost may direct its
+   * clients to other servers on localhost; any other registry may not.
+   */
   const send = (request: Omit<Request, 'allowsLoopback' | 'signal'>, { endpoint, check, signal }: Route) => {
     const { host } = new URL(endpoint.base);
     const isLocal = isLocalhost(host) && settings.allowsLoopback(host);
     const allowsLoopback = isLocal || (request.url.host === host && settings.allowsLoopback(host));
-    // An allowed registry may keep its layers on another allowed host of the cluster.
+    // Skip the address check if both the registry and the target host are allowed, because an allowed registry may
+    // store its layers on another allowed host in the cluster.
     const isAllowed = allowsLoopback || (settings.allowsLoopback(host) && settings.allowsLoopback(request.url.host));
     return transport.send({ ...request, allowsLoopback, check: isAllowed ? undefined : check, signal });
   };
 
   /**
-   * A credential is sent only to the registry, not to the target of a redirect. That target's challenge is dropped too,
-   * because it could name its own token server and so get the credential (CVE-2020-15157).
+   * Sends a request and follows its redirects. Credentials are sent only to the registry, not to another origin that it
+   * redirects to. That origin's authentication challenge is dropped too, because it could name its own token server and
+   * so obtain the credentials (CVE-2020-15157).
    */
   const follow = async (url: string, message: Message, exchange: Route): Promise<Response> => {
     let [at, sent] = [new URL(url), message.headers];
@@ -86,7 +91,10 @@ export function createExchanger(transport: Transport, settings: RegistrySettings
     throw new OperatingError('IMAGE_PULL_FAILED', `too many redirects from ${url}`);
   };
 
-  /** The `Authorization` header that answers a challenge, if there is one. */
+  /**
+   * Returns the `Authorization` header that satisfies the response's challenge, fetching a token if necessary. Returns
+   * undefined if the challenge cannot be met.
+   */
   const authorizationFor = async (response: Response, exchange: Exchange): Promise<string | undefined> => {
     const { name, auth } = exchange;
     const challenges = parseChallenges(firstHeader(response.headers['www-authenticate']) ?? '');
@@ -127,7 +135,10 @@ export function createExchanger(transport: Transport, settings: RegistrySettings
   return { settings, follow, askOne };
 }
 
-/** @throws OperatingError `IMAGE_PULL_FAILED` if the document exceeds the size limit */
+/**
+ * Reads a whole response body, up to a size limit.
+ * @throws OperatingError `IMAGE_PULL_FAILED` if the body exceeds the limit
+ */
 export function readAll(body: AsyncIterable<Buffer>, maxBytes = documentMaxBytes): Promise<Buffer> {
   const tooLarge = (): Error => new OperatingError('IMAGE_PULL_FAILED', 'the response of the registry is too large');
   return readBytes(body, maxBytes, tooLarge);

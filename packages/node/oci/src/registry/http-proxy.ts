@@ -1,4 +1,7 @@
-/** HTTP proxies: which one the environment names for a URL, by the rules of Go and so of containerd, and CONNECT. */
+/**
+ * Supports HTTP proxies: selects the proxy for a URL from the environment variables, by the same rules as Go and
+ * containerd, and opens CONNECT tunnels.
+ */
 import { once } from 'node:events';
 import { type IncomingMessage, request } from 'node:http';
 import { type Socket, isIP } from 'node:net';
@@ -6,7 +9,10 @@ import { OperatingError, ipFamilyOf, ipNumber, isLoopbackAddress, parseIpRange }
 
 export type Environment = Readonly<Record<string, string | undefined>>;
 
-/** Undefined for a direct connection. @throws OperatingError `INVALID_OPTIONS` */
+/**
+ * Returns the proxy to use for a URL, or undefined for a direct connection.
+ * @throws OperatingError `INVALID_OPTIONS` if the proxy variable is not a valid URL
+ */
 export function proxyFor(url: URL, env: Environment): URL | undefined {
   const variable = (name: string): string => env[name] || env[name.toLowerCase()] || '';
   const name = url.protocol === 'https:' ? 'HTTPS_PROXY' : 'HTTP_PROXY';
@@ -22,7 +28,10 @@ export function proxyFor(url: URL, env: Environment): URL | undefined {
   throw new OperatingError('INVALID_OPTIONS', `${name} is not a URL such as http://proxy.example.com:3128`);
 }
 
-/** `example.com` covers that domain and its subdomains, `.example.com` only the subdomains. */
+/**
+ * Returns true if a `NO_PROXY` entry matches the URL. `example.com` matches that domain and its subdomains, and
+ * `.example.com` only the subdomains.
+ */
 function covers(exception: string, url: URL): boolean {
   const host = bareHostname(url);
   if (exception === '*' || exception === host) return true;
@@ -36,7 +45,7 @@ function covers(exception: string, url: URL): boolean {
   return url.hostname === domain || host.endsWith(domain.startsWith('.') ? domain : `.${domain}`);
 }
 
-/** Without the brackets of an IPv6 address. */
+/** Returns a URL's host name, without the brackets around an IPv6 address. */
 export function bareHostname({ hostname }: URL): string {
   return hostname.replace(/^\[|\]$/g, '');
 }
@@ -45,7 +54,9 @@ export function effectivePort({ port, protocol }: URL): number {
   return Number(port || (protocol === 'https:' ? 443 : 80));
 }
 
-/** The headers for the user and password in a proxy's URL. */
+/**
+ * Returns the `Proxy-Authorization` header for the user and password in a proxy's URL, or no headers if it has no user.
+ */
 export function proxyHeaders({ username, password }: URL): Readonly<Record<string, string>> {
   if (username === '') return {};
   const credential = Buffer.from(decodeURIComponent(`${username}:${password}`));
@@ -58,12 +69,16 @@ export interface TunnelOptions {
   readonly signal: AbortSignal;
 }
 
-/** Turns a connection to a proxy into one to the host of a URL. @throws OperatingError `PROXY_REFUSED` */
+/**
+ * Sends a CONNECT request over a connection to a proxy, and returns the tunnel to the URL's host.
+ * @throws OperatingError `PROXY_REFUSED` if the proxy rejects the request
+ */
 export async function openTunnel(proxy: Socket, { to, headers, signal }: TunnelOptions): Promise<Socket> {
   const path = `${to.hostname}:${effectivePort(to)}`;
   const options = { method: 'CONNECT', path, headers: { ...headers, host: path } };
   const call = request({ ...options, createConnection: () => proxy }).end();
-  // The request does not get the signal, which must not end the tunnel later.
+  // The signal is passed only to the wait, not to the request. Otherwise a later abort would close the established
+  // tunnel.
   const answer = await once(call, 'connect', { signal }).catch((error: unknown) => {
     call.once('error', () => proxy.destroy()).destroy();
     throw error;
@@ -71,7 +86,7 @@ export async function openTunnel(proxy: Socket, { to, headers, signal }: TunnelO
   const [response, socket, body] = answer as [IncomingMessage, Socket, Buffer];
   if (response.statusCode === 200) return socket;
   socket.destroy();
-  // A body of one line is a reason; anything longer is a web page.
+  // Use the body as the error message only if it is one short line. Anything longer is probably an HTML error page.
   const reason = /^[^<\n]{1,200}$/.exec(body.toString().trim())?.[0];
   const message = reason ?? `the proxy responded with ${response.statusCode} ${response.statusMessage}`;
   throw new OperatingError('PROXY_REFUSED', message);

@@ -1,4 +1,7 @@
-/** Fetches shared images from a cluster's API servers, each of which is a read-only registry for digests. */
+/**
+ * Fetches shared images from a cluster's API servers. Each API server acts as a read-only registry that serves images
+ * by digest.
+ */
 import { type Clock, OperatingError, errorCodeOf, errorMessageOf } from '@flotilla/base';
 import type { ImageServers } from '@flotilla/cri';
 import { parseImageName } from '../format/image-name.ts';
@@ -11,8 +14,8 @@ interface Context {
 }
 
 /**
- * Calls `use` for one server after the other, until it succeeds.
- * @throws OperatingError `IMAGE_PULL_FAILED` with the error of each server
+ * Calls `use` with a registry client for each API server in turn, until one call succeeds.
+ * @throws OperatingError `IMAGE_PULL_FAILED` if all calls fail; the message lists the error of each server
  */
 export async function fromAnyServer<T>(
   { addresses, tls }: ImageServers,
@@ -35,7 +38,10 @@ export async function fromAnyServer<T>(
   throw new OperatingError('IMAGE_PULL_FAILED', message);
 }
 
-/** The servers that answer and lack an image. A server stores the manifest last. */
+/**
+ * Returns the addresses of the servers that are reachable but do not have the image. Checking the manifest is enough,
+ * because a server stores it last.
+ */
 export async function serversWithout(
   { name, digest }: SharedImage,
   { addresses, tls }: ImageServers,
@@ -63,6 +69,7 @@ function clientOf(address: string, tls: ImageServers['tls'], clock: Clock): Regi
     credentialsOf: () => undefined,
     allowsLoopback: () => true,
   };
-  // The machine's HTTP proxy is for the outside.
+  // The environment is empty so that the machine's HTTP proxy, which is meant for external hosts, is not used for API
+  // servers.
   return createRegistryClient({ settings, gatewaySocket: undefined, env: {}, clock });
 }

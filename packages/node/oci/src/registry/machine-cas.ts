@@ -1,4 +1,7 @@
-/** The CAs that this machine trusts, from the places where Go, and so containerd, looks. Node only knows its own list. */
+/**
+ * Loads the CA certificates that this machine trusts, from the same locations as Go and containerd. By default Node.js
+ * uses only its own bundled list.
+ */
 import { readFileSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { rootCertificates } from 'node:tls';
@@ -14,7 +17,10 @@ const bundles = [
 ];
 const directories = ['/etc/ssl/certs', '/etc/pki/tls/certs'];
 
-/** Returns PEM certificates: the machine's, or Node's if it has none, and those of `NODE_EXTRA_CA_CERTS`. */
+/**
+ * Returns the trusted CA certificates as PEM: the machine's (or those bundled with Node.js if the machine has none),
+ * plus those in `NODE_EXTRA_CA_CERTS`.
+ */
 export function machineCas(env: Environment): readonly string[] {
   const listed = (env['SSL_CERT_DIR']?.split(':') ?? directories).flatMap((directory) =>
     ifReadable(() => readdirSync(directory)).map((name) => join(directory, name)),

@@ -35,7 +35,7 @@ export interface PullOptions {
 }
 
 export interface PullRequest extends RegistryRequest {
-  /** The manifest that the name stands for. Default: the registry resolves the name. */
+  /** The digest of the manifest to pull for this name. Default: the registry resolves the name. */
   readonly digest?: string | undefined;
 }
 
@@ -51,9 +51,9 @@ const parallelLayers = 3;
 const maxIndexDepth = 4;
 
 /**
- * Pulls an image, and records it under the requested name and under its digest. It is not removed before `use` has
- * ended.
- * @throws OperatingError `IMAGE_PULL_FAILED`, `REGISTRY_UNAVAILABLE`
+ * Pulls an image, and records it under the requested name and under its digest. The image is protected from garbage
+ * collection until `use` has finished.
+ * @throws OperatingError `IMAGE_PULL_FAILED` or `REGISTRY_UNAVAILABLE` if the pull fails
  */
 export async function pullImage(options: PullOptions, request: PullRequest, use?: UseImage): Promise<ImageRecord> {
   const { store, registry, clock } = options;
@@ -74,7 +74,8 @@ export async function pullImage(options: PullOptions, request: PullRequest, use?
     const index = named === digest ? undefined : named;
     const record = { id: image.id, manifest: digest, index, size, createdAtMs: clock.wallMs() };
     const byDigest = { ...request.name, version: { digest: named } };
-    // The local registry serves this very store, so a tag that is pulled from there must stay local.
+    // Do not mark an existing local tag as pulled. The local registry serves this same store, so if garbage collection
+    // removed the tag, it could not be pulled again.
     const known = store.list().filter(({ id }) => id === image.id);
     for (const name of [byDigest, request.name].map(formatImageName)) {
       const isPulled = !known.some((one) => one.name === name && isLocalTag(one, known));
@@ -83,7 +84,8 @@ export async function pullImage(options: PullOptions, request: PullRequest, use?
     return { ...record, name: formatImageName(request.name) };
   } catch (error) {
     if (!(error instanceof NoSpaceError)) throw error;
-    // The layers that did fit would take the space that other images need.
+    // The disk is full. Remove the layers that were already downloaded, because they would use space that other images
+    // need.
     for (const release of releases) release();
     await store.sweep();
     throw error;
@@ -92,7 +94,7 @@ export async function pullImage(options: PullOptions, request: PullRequest, use?
   }
 }
 
-/** Returns the id of an image in its registry, which is the digest of its config. */
+/** Looks up an image in its registry and returns its ID, which is the digest of its config. */
 export async function resolveImageId(options: PullOptions, request: PullRequest): Promise<string> {
   return (await findManifest(options, request)).manifest.config.digest;
 }
@@ -101,7 +103,10 @@ interface FoundManifest {
   readonly manifest: Manifest;
   readonly bytes: Uint8Array;
   readonly digest: string;
-  /** The digest that the reference resolves to. For an index, it differs from that of the chosen manifest. */
+  /**
+   * The digest that the reference resolves to. For a multi-platform image it is the index's digest, and differs from
+   * `digest`, which is that of the chosen manifest.
+   */
   readonly named: string;
 }
 
@@ -113,7 +118,7 @@ async function findManifest({ registry, platform }: PullOptions, request: PullRe
   for (let step = 0; step < maxIndexDepth; step += 1) {
     const bytes = await registry.manifest(request, reference);
     const digest = sha256Digest(bytes);
-    // A tag may point to any digest, but a requested digest must match.
+    // Verify the content only if it was requested by digest, because a tag may point to any digest.
     if (reference.startsWith('sha256:') && reference !== digest) {
       throw new OperatingError('IMAGE_PULL_FAILED', `the registry returned ${digest} for ${reference}`);
     }

@@ -1,4 +1,4 @@
-/** Pushes an image of the store to its registry. Layers that the store has uncompressed are compressed on the way. */
+/** Pushes an image from the store to its registry. Layers that are stored uncompressed are gzipped for the push. */
 import { createHash } from 'node:crypto';
 import { createReadStream, createWriteStream, readFileSync, rmSync } from 'node:fs';
 import { pipeline } from 'node:stream/promises';
@@ -13,7 +13,7 @@ import type { RegistryRequest } from './exchange.ts';
 
 export interface PushRequest extends RegistryRequest {
   readonly tag: string;
-  /** Gets a line for each layer. */
+  /** Called with one progress line for each blob. */
   readonly report: (line: string) => void;
 }
 
@@ -25,7 +25,10 @@ export interface PushOptions {
   readonly digest: string;
 }
 
-/** Returns the digest of the manifest in the registry. @throws OperatingError `IMAGE_PUSH_FAILED`, `REGISTRY_UNAVAILABLE` */
+/**
+ * Pushes an image, and returns the digest of the pushed manifest.
+ * @throws OperatingError `IMAGE_PUSH_FAILED` or `REGISTRY_UNAVAILABLE` if the push fails
+ */
 export async function pushImage(
   { store, registry, image, digest }: PushOptions,
   request: PushRequest,
@@ -58,7 +61,7 @@ export async function pushImage(
     ...(isRecord(layer) && layer),
     ...compressed.get(index),
   }));
-  // An unchanged manifest keeps its digest.
+  // If no layer was compressed, push the stored manifest byte for byte, so that its digest stays the same.
   const bytes = compressed.size === 0 ? stored : Buffer.from(JSON.stringify({ ...document, layers: described }));
   const mediaType = typeof document['mediaType'] === 'string' ? document['mediaType'] : manifestTypes[0];
   await registry.putManifest(request, request.tag, { mediaType, bytes });

@@ -1,7 +1,7 @@
 /**
- * How registries are reached: mirrors, certificates and credentials, in the words of k3s's `registries.yaml`. A registry that is not
- * named there is asked by HTTPS; one on this machine also by HTTP. Only a registry that is named there, or `localhost`
- * where that is allowed, may be on the machine's loopback.
+ * Reads the registry settings (mirrors, certificates and credentials), in the format of k3s's `registries.yaml`. A
+ * registry that the file does not list is contacted over HTTPS, with a fallback to HTTP if it is on this machine. A
+ * registry may be on the machine's loopback only if the file lists it, or if it is `localhost` and that is allowed.
  *
  *     mirrors:
  *       docker.io: { endpoint: [https://mirror.example.com] }
@@ -19,7 +19,7 @@ import { parse } from 'yaml';
 import { dockerHub } from '../format/image-name.ts';
 
 export interface RegistryTls {
-  /** Trusted in addition to the machine's CAs. */
+  /** A PEM CA certificate that is trusted in addition to the machine's CAs, or instead of them if `isOnlyCa` is set. */
   readonly ca?: string;
   readonly isOnlyCa?: true;
   readonly cert?: string;
@@ -28,21 +28,30 @@ export interface RegistryTls {
 }
 
 export interface Endpoint {
-  /** The URL before the paths of the distribution API, e.g. `https://registry-1.docker.io/v2`. */
+  /**
+   * The base URL to which the paths of the distribution API are appended, such as `https://registry-1.docker.io/v2`.
+   */
   readonly base: string;
-  /** Host of the upstream registry, which requests pass to the mirror. */
+  /**
+   * If this endpoint is a mirror, the host of the upstream registry, which each request passes to the mirror as `ns`.
+   */
   readonly mirrorOf: string | undefined;
-  /** True for the HTTP fallback of a local registry, used only if its HTTPS endpoint speaks no TLS. */
+  /**
+   * True for the plain HTTP fallback of a local registry, which is used only if the HTTPS endpoint turns out not to
+   * support TLS.
+   */
   readonly isPlain?: true;
 }
 
 export interface RegistrySettings {
-  /** In the order in which they are tried. */
+  /** Returns the endpoints for a registry, mirrors included, in the order in which they are tried. */
   endpointsOf(host: string): readonly Endpoint[];
-  /** `host` may have a port. */
+  /** Returns the TLS settings for a registry. `host` may include a port. */
   tlsOf(host: string): RegistryTls;
   credentialsOf(host: string): AuthConfig | undefined;
-  /** Whether this host may be on the machine's loopback, or anywhere else in the cluster. */
+  /**
+   * Returns true if this host is allowed to resolve to the machine's loopback, or to any other address in the cluster.
+   */
   allowsLoopback(host: string): boolean;
 }
 
@@ -57,8 +66,8 @@ export const allowRegistryRemedy = 'an administrator can allow a registry by nam
 export const loopbackRemedy = 'to allow a registry on this machine, name it in the file of --registries';
 
 /**
- * Reads a `registries.yaml`; without a path, returns the defaults.
- * @throws OperatingError `INVALID_OPTIONS` with all problems in the file
+ * Reads a `registries.yaml`. Without a path, returns the default settings.
+ * @throws OperatingError `INVALID_OPTIONS` if the file is invalid; the message lists all its problems
  */
 export function readRegistrySettings(path?: string, { allowsLocalhost = true } = {}): RegistrySettings {
   if (path === undefined)
@@ -101,7 +110,8 @@ function settingsFrom({ endpoints, tls, credentials, allowsLocalhost }: Mirrors)
       const mirrors = endpoints.get(host) ?? endpoints.get('*') ?? [];
       const isOwn = (url: string): boolean => new URL(url).host === host.toLowerCase().replace(/:443$/, '');
       const named = mirrors.map((url) => ({ base: baseOf(url), mirrorOf: isOwn(url) ? undefined : host }));
-      // If the settings list the registry itself, they alone say how it is reached, e.g. only by HTTP.
+      // If the settings list the registry itself as an endpoint, add no default endpoint. That allows, for example, a
+      // registry that is reached only over HTTP.
       return mirrors.some(isOwn) ? named : [...named, ...ownEndpoints(host)];
     },
     tlsOf: (host) => tls.get(host) ?? {},
@@ -168,7 +178,7 @@ function readTexts<Name extends string>(value: unknown, { path, known, problems 
 
 interface TlsContext {
   readonly path: string;
-  /** The directory of the settings file. Relative paths start there. */
+  /** The directory of the settings file, against which relative paths are resolved. */
   readonly directory: string;
   readonly problems: string[];
 }

@@ -1,9 +1,10 @@
 /**
- * HTTP requests to registries: through the machine's proxy, with its CAs, and with a few retries.
+ * Sends HTTP requests to registries, through the machine's HTTP proxy, with the machine's CAs, and with a few retries.
  *
- * A pod's author chooses the registry, and the registry chooses redirects and token servers. So the machine's loopback
- * is off limits unless a request is allowed there, and a tenant's pull brings a stricter check. The check is made where the name is resolved and dialed: in this
- * process, or in the gateway of a local cluster, whose nodes have no route to registries.
+ * A pod's author chooses the registry, and the registry chooses its redirects and token servers. So a request may not
+ * reach the machine's loopback unless that is explicitly allowed, and a tenant's pull has a stricter address check. The
+ * check runs wherever the name is resolved and dialed: in this process, or in the gateway of a local cluster, whose
+ * nodes have no route to registries.
  */
 import { once } from 'node:events';
 import type { IncomingHttpHeaders } from 'node:http';
@@ -33,11 +34,14 @@ import { machineCas } from './machine-cas.ts';
 import type { RegistryTls } from './settings.ts';
 
 export interface TransportOptions {
-  /** `host` may have a port. */
+  /** Returns the TLS settings for a host. `host` may include a port. */
   tlsOf(host: string): RegistryTls;
-  /** Unix socket of a CONNECT proxy that dials with `dialForPull`. Default: this process dials. */
+  /**
+   * The Unix socket of the gateway's CONNECT proxy, which dials with `dialForPull`. If undefined, this process dials
+   * directly.
+   */
   readonly gatewaySocket: string | undefined;
-  /** Names the proxies and CA files. */
+  /** The environment variables that configure HTTP proxies and CA files. */
   readonly env: Environment;
   readonly clock: Clock;
 }
@@ -46,10 +50,10 @@ export interface Request {
   readonly url: URL;
   readonly method: 'GET' | 'HEAD' | 'POST' | 'PUT';
   readonly headers: Readonly<Record<string, string>>;
-  /** A function opens a stream for each attempt. */
+  /** The request body. If it is a function, it is called to open a new stream for each attempt. */
   readonly body?: string | Uint8Array | (() => Readable);
   readonly allowsLoopback: boolean;
-  /** Replaces the rule of `allowsLoopback`. */
+  /** A check for each dialed address. If set, it is used instead of `allowsLoopback`. */
   readonly check?: TargetCheck | undefined;
   readonly signal: AbortSignal;
 }
@@ -57,29 +61,41 @@ export interface Request {
 export type Response = Dispatcher.ResponseData;
 
 export interface Transport {
-  /** Rejects with the error of the last attempt. */
+  /** Sends a request, retrying transient failures. Rejects with the error of the last attempt. */
   send(request: Request): Promise<Response>;
   close(): Promise<void>;
 }
 
 const connectTimeoutMs = 15_000;
-/** The pauses between the attempts of a request that fails for a reason that may pass. */
+/** The delays between the attempts of a request that fails with a transient error. */
 const retryDelaysMs = [250, 1000, 2000];
 const transientCodes = ['ECONNRESET', 'EPIPE', 'UND_ERR_SOCKET'];
 const transientStatuses = [408, 429, 500, 502, 503, 504];
-/** A host that timed out is not asked again for this long, so that a hundred pods do not each wait for it. */
+/**
+ * After a connection timeout, requests to the same host fail immediately for this long, so that a hundred pods do not
+ * each wait for the timeout.
+ */
 const silentMs = 30_000;
 
-/** The addresses that a connection may go to: all, all but loopback and link-local ones, or those that a check allows. */
+/**
+ * The addresses that a connection may reach: `any` address, `remote` addresses (all except loopback and link-local), or
+ * those that a check allows.
+ */
 type Reach = 'any' | 'remote' | TargetCheck;
 
 const reachHeader = 'flotilla-reach';
 
-/** The gateway has no route into its cluster, so only its own machine must be kept from a tenant. */
+/**
+ * The address check that the gateway applies to a tenant's pull. The gateway has no route into its cluster, so it only
+ * has to block the addresses of its own machine.
+ */
 const gatewayCheck: TargetCheck = async (address) =>
   targetRefusal(address, { holder: (await isOwnAddress(address)) ? 'machine' : 'outside', trust: 'tenant' });
 
-/** Dials for the gateway's CONNECT proxy. */
+/**
+ * Dials a target on behalf of the gateway's CONNECT proxy, restricted to the addresses that the request's
+ * `flotilla-reach` header allows.
+ */
 export function dialForPull(target: DialTarget, { [reachHeader]: reach }: IncomingHttpHeaders): Promise<Socket> {
   return dialWithin(reach === 'any' || reach === 'remote' ? reach : gatewayCheck, target);
 }
@@ -89,7 +105,10 @@ async function dialWithin(reach: Reach, target: DialTarget, options?: DialOption
   return dialResolved(target, await allowedAddresses(target.host, reach), options);
 }
 
-/** An HTTP proxy resolves the name itself, and may be able to reach the cluster. The kubelets behind a gateway resolve no names. */
+/**
+ * Applies the address check to a host that is reached through an HTTP proxy, because the proxy resolves the name itself
+ * and may be able to reach the cluster. The check is skipped behind a gateway, where kubelets cannot resolve names.
+ */
 async function checkProxied(url: URL, reach: Reach, gatewaySocket: string | undefined): Promise<void> {
   if (typeof reach !== 'string' && gatewaySocket === undefined) await checkName(bareHostname(url), reach);
 }
@@ -97,9 +116,14 @@ async function checkProxied(url: URL, reach: Reach, gatewaySocket: string | unde
 export function createTransport(options: TransportOptions): Transport {
   const { env, clock } = options;
   const open = createConnector(options);
-  /** One for each reach, because connections are reused. */
+  /**
+   * One HTTP agent for each address restriction, so that a pooled connection is never reused under a different
+   * restriction.
+   */
   const agents = new Map<Reach, Dispatcher>();
-  /** Origin → its timeout, and until when it counts. */
+  /**
+   * The origins that recently timed out, each with its error and the time until which requests to it fail immediately.
+   */
   const silent = new Map<string, { readonly untilMs: number; readonly error: unknown }>();
 
   const agentFor = async (reach: Reach): Promise<Dispatcher> => {
@@ -128,7 +152,8 @@ export function createTransport(options: TransportOptions): Transport {
     const path = url.pathname + url.search;
     if (!proxy) return (await agentFor(reach)).request({ ...request, origin: url.origin, path });
     await checkProxied(url, reach, options.gatewaySocket);
-    // Proxies allow CONNECT only to port 443, so plain HTTP is forwarded instead.
+    // Send plain HTTP to the proxy as an ordinary forwarded request, because proxies usually allow CONNECT only to port
+    // 443.
     const headers = { ...request.headers, ...proxyHeaders(proxy), host: url.host };
     return (await agentFor('any')).request({ ...request, origin: proxy.origin, path: url.origin + path, headers });
   };
@@ -169,7 +194,7 @@ export function createTransport(options: TransportOptions): Transport {
 
 /** Returns a function that connects to the origin of a URL. */
 function createConnector({ tlsOf, gatewaySocket, env }: TransportOptions) {
-  /** Reading the machine's CAs takes 50 ms, so a context serves all hosts with the same settings. */
+  /** Caches TLS contexts by their settings, because reading the machine's CAs takes 50 ms. */
   const contexts = new Map<string, SecureContext>();
 
   const dial = (url: URL, reach: Reach, signal: AbortSignal): Promise<Socket> => {
@@ -214,13 +239,16 @@ function createConnector({ tlsOf, gatewaySocket, env }: TransportOptions) {
   };
 }
 
-/** Returns the options that abort a request after too many 1xx responses, each of which restarts its timeout. */
+/**
+ * Returns request options that abort the request after too many 1xx responses. Each such response restarts the timeout,
+ * so a server could otherwise stall the request forever.
+ */
 function withInterimLimit(signal: AbortSignal): { readonly signal: AbortSignal; readonly onInfo: () => void } {
   const flooded = new AbortController();
   const count = countInterimResponses();
   const onInfo = (): void => {
     const error = count();
-    // undici must not be aborted from within its parser.
+    // Defer the abort, because undici must not be aborted from within its parser's callback.
     if (error) queueMicrotask(() => flooded.abort(error));
   };
   return { signal: AbortSignal.any([signal, flooded.signal]), onInfo };

@@ -1,4 +1,7 @@
-/** Pull, push and listing of the OCI distribution API. Deletion and referrers are optional in it, and not served. */
+/**
+ * Implements the pull, push and listing endpoints of the OCI distribution API. Deletion and referrers, which the
+ * specification makes optional, are not implemented.
+ */
 import { createReadStream } from 'node:fs';
 import type { IncomingMessage, OutgoingHttpHeaders } from 'node:http';
 import type { Readable } from 'node:stream';
@@ -14,7 +17,10 @@ export interface Answer {
 }
 
 export interface Registry extends RegistryStorage {
-  /** `localhost:PORT`. The registry serves those of the store's images whose names begin with it. */
+  /**
+   * The registry's address, `localhost:PORT`. The registry serves the images in the store whose names begin with this
+   * address.
+   */
   readonly host: string;
 }
 
@@ -41,7 +47,7 @@ const routes: Readonly<Record<string, (call: Call) => Answer | Promise<Answer>>>
     return created(call, 'manifests', await putManifest(call, nameOf(call), await readManifest(call)));
   },
   'GET blobs'({ store, uploads, reference: digest }) {
-    // A client does not upload a blob that it has found here.
+    // Protect the blob from garbage collection, because a pushing client does not upload a blob that it has found here.
     const size = uploads.holdIfPresent(digest);
     if (size === undefined) throw new RegistryError('BLOB_UNKNOWN', `there is no blob ${digest}`);
     return {
@@ -68,7 +74,11 @@ const routes: Readonly<Record<string, (call: Call) => Answer | Promise<Answer>>>
   },
 };
 
-/** @throws RegistryError, NoSpaceError; OperatingError `IMAGE_NAME_INVALID`, `IMAGE_PULL_FAILED` */
+/**
+ * Routes a request to its handler, and returns the response.
+ * @throws RegistryError, NoSpaceError, or OperatingError `IMAGE_NAME_INVALID` or `IMAGE_PULL_FAILED` if the request
+ *   cannot be served
+ */
 export function answerRequest(registry: Registry, request: IncomingMessage): Answer | Promise<Answer> {
   const url = new URL(request.url ?? '/', `http://${registry.host}`);
   const path = url.pathname.replace(/%3A/i, ':');
@@ -106,7 +116,10 @@ function page(url: URL, all: readonly string[], document: (names: readonly strin
   return jsonAnswer(200, document(names), names.length > 0 && names.length < rest.length ? { link } : {});
 }
 
-/** The connection outlives a reader that gives up, so that the client learns why. */
+/**
+ * Returns the request body. The connection is not destroyed if the reader stops early, so that the client still
+ * receives the error response.
+ */
 function bodyOf({ request }: Call): AsyncIterable<Buffer> {
   return request.iterator({ destroyOnReturn: false });
 }

@@ -1,4 +1,7 @@
-/** The registry's manifests are the store's images: a push leaves the same records as a pull. */
+/**
+ * Reads and writes the local registry's manifests. They are the images of the image store: a push creates the same
+ * records as a pull.
+ */
 import { existsSync, readFileSync } from 'node:fs';
 import type { Clock } from '@flotilla/base';
 import { parseImageConfig } from '../format/image-config.ts';
@@ -25,10 +28,14 @@ export interface RegistryStorage {
   readonly clock: Clock;
 }
 
-/** @throws RegistryError */
+/**
+ * Returns the manifest or index that an image name refers to.
+ * @throws RegistryError `MANIFEST_UNKNOWN` if there is no such image
+ */
 export function getManifest(store: ImageStore, name: ImageName) {
   const record = recordOf(store, name);
-  // Of a pulled index, the store has only this platform's manifest.
+  // Prefer the index, but fall back to the manifest: for a pulled multi-platform image, the store has only this
+  // platform's manifest.
   const candidates = record ? [name.version.digest ?? [record.index ?? [], record.manifest]].flat(2) : [];
   const digest = candidates.find((one) => existsSync(store.blobPath(one)));
   if (digest === undefined) throw new RegistryError('MANIFEST_UNKNOWN', `there is no image ${formatImageName(name)}`);
@@ -37,7 +44,11 @@ export function getManifest(store: ImageStore, name: ImageName) {
   return { bytes, digest, mediaType: String(mediaType) };
 }
 
-/** Returns its digest. @throws RegistryError, OperatingError `IMAGE_PULL_FAILED` */
+/**
+ * Stores a pushed manifest or index under the given name, and returns its digest.
+ * @throws RegistryError if the digest does not match or a referenced blob is missing; OperatingError
+ *   `IMAGE_PULL_FAILED` if the document is invalid
+ */
 export async function putManifest(storage: RegistryStorage, name: ImageName, bytes: Uint8Array): Promise<string> {
   const { store, uploads, clock } = storage;
   const digest = sha256Digest(bytes);

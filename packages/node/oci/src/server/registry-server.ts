@@ -1,8 +1,8 @@
 /**
- * A registry on `localhost` whose storage is the image store.
+ * A registry on `localhost` that uses the image store as its storage.
  *
- * Whoever can push chooses the code that pods run. So it serves only this process's user, and root, as which Docker's
- * daemon pushes. The kernel says who owns a connection, so no tool needs a login.
+ * Anyone who can push to it controls the code that pods run. So it serves only this process's user, and root, because
+ * Docker's daemon pushes as root. The kernel reports which user owns a connection, so clients need no login.
  */
 import { once } from 'node:events';
 import { type IncomingMessage, type ServerResponse, createServer } from 'node:http';
@@ -20,7 +20,7 @@ import { createUploads } from './uploads.ts';
 export interface RegistryServerOptions {
   /** The image store's directory. */
   readonly directory: string;
-  /** 0 for any free one. */
+  /** The port to listen on. 0 picks a free port. */
   readonly port: number;
   readonly clock: Clock;
 }
@@ -30,7 +30,10 @@ export interface RegistryServer {
   close(): Promise<void>;
 }
 
-/** @throws Error `EADDRINUSE` */
+/**
+ * Starts the registry on `127.0.0.1` and `::1`.
+ * @throws Error `EADDRINUSE` if the port is in use
+ */
 export async function startRegistryServer({ directory, port, clock }: RegistryServerOptions): Promise<RegistryServer> {
   const store = openImageStore(directory);
   const uploads = createUploads(store, clock);
@@ -42,7 +45,7 @@ export async function startRegistryServer({ directory, port, clock }: RegistrySe
       .finally(() => serving.delete(served));
     serving.add(served);
   };
-  // A layer may take any time to upload.
+  // The request timeout is disabled, because a layer upload may take arbitrarily long.
   const [ipv4, ipv6] = [createServer({ requestTimeout: 0 }, onRequest), createServer({ requestTimeout: 0 }, onRequest)];
   const connections = [ipv4, ipv6].map((server) => limitConnections(server, { name: 'registry' }));
   const close = async (): Promise<void> => {
@@ -54,7 +57,8 @@ export async function startRegistryServer({ directory, port, clock }: RegistrySe
   try {
     await once(ipv4.listen(port, '127.0.0.1'), 'listening');
     const bound = (ipv4.address() as AddressInfo).port;
-    // Otherwise another user could listen there, and be `localhost` to clients that try IPv6 first.
+    // Listen on `::1` too. Otherwise another user could listen there and impersonate `localhost` for clients that try
+    // IPv6 first.
     await once(ipv6.listen(bound, '::1'), 'listening').catch((error: unknown) => {
       if (!['EADDRNOTAVAIL', 'EAFNOSUPPORT'].includes(errorCodeOf(error) ?? '')) throw error;
     });
@@ -85,12 +89,14 @@ async function serve(registry: Registry, request: IncomingMessage, response: Ser
 const owners = new WeakMap<Socket, number | undefined>();
 
 function authorize({ socket, headers }: IncomingMessage): void {
-  // The user's browser has the user's uid. A page's writes have an Origin, and its reads a Sec-Fetch-Site. After DNS
-  // rebinding its Host is foreign.
+  // Reject requests from web pages, because the user's browser runs with the user's uid and would pass the uid check. A
+  // page's writes carry an Origin header and its reads a Sec-Fetch-Site header. After DNS rebinding, its Host header is
+  // not localhost.
   const isFromPage = headers.origin !== undefined || (headers['sec-fetch-site'] ?? 'none') !== 'none';
   if (isFromPage || !isLocalhost(headers.host ?? ''))
     throw new RegistryError('DENIED', 'this registry is served only as localhost, and not to web pages');
-  // A proxy that runs as the user or as root, such as the cluster's ingress, would lend that uid to its callers.
+  // Reject proxied requests. A proxy that runs as the user or as root, such as the cluster's ingress, would let all its
+  // clients pass the uid check.
   if (headers['x-forwarded-for'] !== undefined || headers.forwarded !== undefined)
     throw new RegistryError('DENIED', 'this registry is not served through a proxy: connect to it directly');
   if (!owners.has(socket)) owners.set(socket, peerUid(socket));

@@ -1,4 +1,7 @@
-/** The blobs of pushes in progress. No image names them yet, so they are held against the store's garbage collector. */
+/**
+ * Tracks the blob uploads of pushes in progress. No image references these blobs yet, so they are explicitly protected
+ * from the store's garbage collector.
+ */
 import { type Hash, createHash, randomUUID } from 'node:crypto';
 import { createWriteStream, rmSync, statSync } from 'node:fs';
 import { pipeline } from 'node:stream/promises';
@@ -9,17 +12,25 @@ import { spaceGuard } from '../store/free-space.ts';
 import type { ImageStore } from '../store/image-store.ts';
 import { RegistryError } from './registry-error.ts';
 
-/** All methods throw RegistryError. */
+/** The registry's uploads in progress. All methods report errors by throwing RegistryError. */
 export interface Uploads {
-  /** Returns the id of a new upload. */
+  /** Starts a new upload and returns its ID. */
   begin(): string;
   sizeOf(id: string): number;
-  /** A failed write ends the upload. With `digest`, this is the last chunk, and the blob goes into the store. */
+  /**
+   * Appends a chunk to an upload. A failed write cancels the upload. If `digest` is given, this is the last chunk, and
+   * the blob is verified and moved into the store.
+   */
   append(id: string, chunk: AsyncIterable<Buffer>, digest?: string): Promise<void>;
   cancel(id: string): void;
-  /** Keeps a blob that is about to be written until `release`, or until its push counts as abandoned. */
+  /**
+   * Protects a blob that is about to be written from garbage collection, until `release` is called or the push is
+   * considered abandoned.
+   */
   hold(digest: string): void;
-  /** Holds a blob only if the store has it, and returns its size. */
+  /**
+   * If the store has the blob, protects it from garbage collection and returns its size. Returns undefined otherwise.
+   */
   holdIfPresent(digest: string): number | undefined;
   release(digest: string): void;
   close(): void;
@@ -74,7 +85,8 @@ export function createUploads(store: ImageStore, clock: Clock): Uploads {
 
   function holdIfPresent(digest: string): number | undefined {
     const wasHeld = holds.has(digest);
-    // The hold comes first, or the garbage collector could delete the blob after it was seen.
+    // Take the hold before checking for the blob. Otherwise the garbage collector could delete the blob after the
+    // check.
     hold(digest);
     const size = statSync(store.blobPath(digest), { throwIfNoEntry: false })?.size;
     if (size === undefined && !wasHeld) release(digest);

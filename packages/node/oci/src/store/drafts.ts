@@ -1,7 +1,7 @@
 /**
- * _Drafts_ are temporary files and directories. They lie beside their final path and are renamed when complete. The
- * name identifies the writing process, so that others can wait for it, or resume its work if it has died:
- * `<place>-draft-<pid>-<start time>-<random>`.
+ * Manages _drafts_: temporary files and directories that are created next to their final path and renamed when
+ * complete. A draft's name identifies the writing process, so that other processes can wait for it, or resume its work
+ * if it has died: `<place>-draft-<pid>-<start time>-<random>`.
  */
 import { randomBytes } from 'node:crypto';
 import { readdirSync, renameSync, statSync } from 'node:fs';
@@ -10,7 +10,7 @@ import { basename, dirname, join } from 'node:path';
 import { errorCodeOf, writeFileDurably } from '@flotilla/base';
 import { identifyChild, isRunning, readBootId } from '@flotilla/linux';
 
-/** An abandoned draft is garbage after this time. */
+/** How long an abandoned draft is kept for another process to resume, before it is garbage-collected. */
 const keptMs = 3_600_000;
 export const draftPollMs = 100;
 
@@ -19,14 +19,19 @@ export function draftPath(place: string): string {
   return `${place}-draft-${process.pid}-${startTime}-${randomBytes(4).toString('hex')}`;
 }
 
-/** Renames a complete draft so that it survives a power loss. The files in a directory must have been synced. */
+/**
+ * Renames a complete draft to its final path, with the fsyncs needed to survive a power loss. If the draft is a
+ * directory, the caller must have synced the files in it.
+ */
 export async function commitDraft(draft: string, place: string): Promise<void> {
   await sync(draft);
   renameSync(draft, place);
   await sync(dirname(place));
 }
 
-/** Replaces a small file durably. Its temporary file is a draft, so that a sweep leaves it alone. */
+/**
+ * Replaces a small file durably. The temporary file is named as a draft, so that garbage collection does not remove it.
+ */
 export function writeDurably(place: string, content: string | Uint8Array): Promise<void> {
   return writeFileDurably(place, content, { temporary: draftPath(place) });
 }
@@ -40,7 +45,10 @@ async function sync(path: string): Promise<void> {
   }
 }
 
-/** Takes over an abandoned draft and returns its path; undefined if there is none. */
+/**
+ * Takes over an abandoned draft for the path `place`, and returns the draft's new path. Returns undefined if there is
+ * none.
+ */
 export function takeOverDraft(place: string): string | undefined {
   const own = draftPath(place);
   for (const draft of draftsOf(place).filter((one) => !hasWriter(one))) {
@@ -48,7 +56,7 @@ export function takeOverDraft(place: string): string | undefined {
       renameSync(draft, own);
       return own;
     } catch (error) {
-      // Another process was faster.
+      // ENOENT means that another process has taken over this draft first.
       if (errorCodeOf(error) !== 'ENOENT') throw error;
     }
   }
@@ -61,14 +69,18 @@ export function releaseDraft(place: string, draft: string): void {
 }
 
 /**
- * Whether a draft of this place is being written. A waiting caller checks again every `draftPollMs`, and starts its own
- * draft in the same turn as the last check, so that two callers in one process never both start.
+ * Returns true if a running process is writing a draft for the path `place`. A waiting caller checks again every
+ * `draftPollMs`, and must create its own draft in the same event loop turn as its last check, so that two callers in
+ * one process never both start.
  */
 export function isBeingMade(place: string): boolean {
   return draftsOf(place).some(hasWriter);
 }
 
-/** Whether a draft must be kept: its writer still runs, or another may still take it over. */
+/**
+ * Returns true if the path is a draft that must be kept, because its writer is still running or another process may
+ * still take it over.
+ */
 export function isLivingDraft(path: string): boolean {
   if (!draftPattern.test(path)) return false;
   return hasWriter(path) || Date.now() - (statSync(path, { throwIfNoEntry: false })?.mtimeMs ?? 0) < keptMs;

@@ -1,8 +1,13 @@
-/** A pod's author chooses the image, and the cluster's store may be on the same disk. So no pull fills it. */
+/**
+ * Free space checks that stop an image pull from filling the disk. They are needed because a pod's author chooses the
+ * image, and the cluster's store may be on the same disk.
+ */
 import { statfsSync } from 'node:fs';
 import { OperatingError } from '@flotilla/base';
 
-/** A small file system keeps a twentieth free instead. */
+/**
+ * The bytes and inodes that pulls must leave free. On a small file system the reserve is 5 % of its capacity instead.
+ */
 const reserve = { bytes: 512 << 20, inodes: 10_000 };
 const checkEveryBytes = 64 << 10;
 
@@ -12,18 +17,21 @@ export class NoSpaceError extends OperatingError {
   }
 }
 
-/** @throws NoSpaceError unless the directory's file system has so many bytes beyond its reserve */
+/**
+ * Checks that `bytes` can be written to the directory's file system without using its reserve.
+ * @throws NoSpaceError if there are too few free bytes or inodes
+ */
 export function checkSpace(directory: string, bytes: number): void {
   const { bsize, blocks, bavail, files, ffree } = statfsSync(directory);
   const keptBytes = Math.min(reserve.bytes, (blocks * bsize) / 20);
   const keptInodes = Math.min(reserve.inodes, Math.floor(files / 20));
-  // A file system that does not count blocks or inodes reports 0 of them.
+  // Skip the check if the total is 0, which a file system reports when it does not count blocks or inodes.
   if (blocks > 0 && bavail * bsize - bytes < keptBytes)
     throw new NoSpaceError(directory, `${Math.ceil(keptBytes / 2 ** 20)} MiB`);
   if (ffree < keptInodes) throw new NoSpaceError(directory, `${keptInodes} inodes`);
 }
 
-/** Returns a function to call before each write, which does `checkSpace` now and then. */
+/** Returns a function to call before each write. It runs `checkSpace` after every 64 KiB. */
 export function spaceGuard(directory: string): (bytes: number) => void {
   let unchecked = 0;
   return (bytes) => {
@@ -34,7 +42,7 @@ export function spaceGuard(directory: string): (bytes: number) => void {
   };
 }
 
-/** Returns the free space of the directory's file system, or 1 TiB if that does not count its blocks. */
+/** Returns the free bytes of the directory's file system, or 1 TiB if the file system does not report block counts. */
 export function freeBytes(directory: string): number {
   const { bsize, blocks, bavail } = statfsSync(directory);
   return blocks > 0 ? bavail * bsize : 2 ** 40;

@@ -1,16 +1,17 @@
 /**
- * The images that a machine has, in a directory that all its nodes share:
+ * The image store: a machine's images, in a directory that all nodes on the machine share.
  *
- *     blobs/sha256/<digest>       manifests, configs and compressed layers, as registries have them
- *     names/<hash>.json           what images are called, and which manifest that is
- *     layers/<users>/<chain>/     unpacked layers, which containers see through overlays
- *     holds/<id>.json             what containers and pulls need, whether or not it has a name
+ *     blobs/sha256/<digest>       manifests, configs and compressed layers, as registries serve them
+ *     names/<hash>.json           one record for each image name, which points to a manifest
+ *     layers/<users>/<chain>/     unpacked layers, which containers mount through overlayfs
+ *     holds/<id>.json             holds: the blobs and layers that a container or a pull needs, named or not
  *
- * Blobs, layers and names are synced before they get their paths, and names come last, so a power loss leaves no image
- * half there.
+ * Blobs, layers and names are synced before they are renamed into place, and names are written last, so a power loss
+ * never leaves a partial image.
  *
- * There is no lock. A user of a file first writes a hold, and then checks that the file exists. The garbage collector
- * first moves a file aside, and then checks for a new hold. So each sees the other's action, in any order.
+ * There is no lock. A process that needs a file first writes a hold, and then checks that the file exists. The garbage
+ * collector first moves a file aside, and then checks for a new hold. So in any interleaving, at least one of them sees
+ * the other's action.
  */
 import { randomBytes } from 'node:crypto';
 import { existsSync, mkdirSync, readFileSync, readdirSync, renameSync, rmSync, statSync } from 'node:fs';
@@ -21,31 +22,40 @@ import { isLivingDraft, writeDurably } from './drafts.ts';
 import { chainIds, parseImageConfig, type ImageConfig } from '../format/image-config.ts';
 import { sha256Digest, parseManifest, unusableImageError, type Descriptor, type Manifest } from '../format/manifest.ts';
 
-/** One name of an image. */
+/** The record of one name of an image. */
 export interface ImageRecord {
   /** The canonical reference, e.g. `docker.io/library/nginx:1.29`. */
   readonly name: string;
   /** The digest of the image's config. It identifies the image under all its names. */
   readonly id: string;
-  /** Digest of its manifest. */
+  /** The digest of the image's manifest. */
   readonly manifest: string;
-  /** Digest of the multi-platform index that the name stands for, if any. Only a push stores the index itself. */
+  /**
+   * The digest of the multi-platform index that the name refers to, if any. The index itself is stored only if the
+   * image was pushed here.
+   */
   readonly index?: string | undefined;
-  /** Bytes of the compressed layers and the config. */
+  /** The total size of the compressed layers and the config, in bytes. */
   readonly size: number;
-  /** Milliseconds since the epoch. */
+  /** When the record was created, in milliseconds since the epoch. */
   readonly createdAtMs: number;
-  /** Whether the name came from a registry. Absent in the records of earlier versions: see `isLocalTag`. */
+  /** Whether the name was pulled from a registry. Absent in records written by earlier versions; see `isLocalTag`. */
   readonly isPulled?: boolean | undefined;
 }
 
-/** Content of the file `layerSummary`, which lies beside an unpacked layer's files. */
+/** The content of `summary.json`, which is stored next to an unpacked layer's files. */
 export interface LayerSummary {
   /** Total size of the layer's files. */
   readonly bytes: number;
-  /** Whether the file system accepted the whiteouts, by which an overlay knows what a layer hides. */
+  /**
+   * Whether the layer can be mounted with overlayfs. False if the file system did not allow its whiteouts to be
+   * created.
+   */
   readonly canOverlay: boolean;
-  /** A summary of the files as they were unpacked. Absent in the layers of earlier versions. */
+  /**
+   * The count and total size of the files right after unpacking, used to detect damage. Absent in layers unpacked by
+   * earlier versions.
+   */
   readonly fingerprint?: string;
 }
 
@@ -55,16 +65,19 @@ export interface StoredImage {
   readonly id: string;
   readonly manifest: Manifest;
   readonly config: ImageConfig;
-  /** Names of the unpacked layers, the lowest one first. */
+  /** The chain IDs under which the image's layers are unpacked, starting with the lowest layer. */
   readonly chains: readonly string[];
 }
 
-/** A holder needs blobs or layers: a process, as long as it runs, or a container, as long as its directory is there. */
+/**
+ * The owner of a hold, which protects blobs and layers from garbage collection. A process's hold lasts while the
+ * process runs, and a container's hold while its directory exists.
+ */
 export type Holder = { readonly process: ProcessIdentity } | { readonly directory: string };
 
 interface Hold {
   readonly holder: Holder;
-  /** The image of a container. */
+  /** The ID of the image, if the holder is a container. */
   readonly image?: string;
   readonly blobs: readonly string[];
   readonly layers: readonly string[];
@@ -73,28 +86,34 @@ interface Hold {
 export interface ImageStore {
   readonly directory: string;
   list(): readonly ImageRecord[];
-  /** An image may have any number of names. Taking one from another image sweeps the store if it has too much garbage. */
+  /**
+   * Records a name for an image; an image may have any number of names. If the name belonged to another image before,
+   * garbage collection runs once the store has too much garbage.
+   */
   name(record: ImageRecord): Promise<void>;
   forget(name: string): void;
-  /** The whole image, or undefined when something of it is missing. */
+  /** Reads an image's manifest and config. Returns undefined if either is missing or damaged. */
   read(manifestDigest: string): StoredImage | undefined;
   blobPath(digest: string): string;
-  /** False also for a blob of the wrong size. */
+  /** Returns true if the store has the blob and it has the expected size. */
   hasBlob(blob: Pick<Descriptor, 'digest' | 'size'>): boolean;
   /** Stores a document under its digest, and returns the digest. */
   writeBlob(bytes: Uint8Array): Promise<string>;
   layerPath(users: string, chain: string): string;
-  /** Adds a hold. Returns a function that releases it. */
+  /** Adds a hold, which protects blobs and layers from garbage collection. Returns a function that releases it. */
   hold(hold: Hold): () => void;
-  /** The images of existing containers. */
+  /** Returns the IDs of the images that existing containers use. */
   heldImages(): ReadonlySet<string>;
-  /** Bytes of blobs and unpacked layers. */
+  /** Returns the total size of all blobs and unpacked layers, in bytes. */
   usedBytes(): number;
   /** Garbage-collects everything that no named image and no hold needs. */
   sweep(): Promise<void>;
 }
 
-/** This much of replaced images may stay, as a cache for builds. */
+/**
+ * How many bytes of replaced images may stay in the store before garbage collection runs. Until then they serve as a
+ * cache for builds.
+ */
 const maxGarbageBytes = 2e9;
 
 export function openImageStore(directory: string): ImageStore {
@@ -119,7 +138,10 @@ export function openImageStore(directory: string): ImageStore {
       return [];
     });
 
-  /** A damaged document is removed, so that the next pull brings it again. */
+  /**
+   * Reads a manifest or config and verifies its digest. A damaged document is removed, so that the next pull downloads
+   * it again.
+   */
   const readDocument = (digest: string): Buffer | undefined => {
     const bytes = readIfThere(blobPath(digest));
     if (!bytes || sha256Digest(bytes) === digest) return bytes;
@@ -168,15 +190,18 @@ export function openImageStore(directory: string): ImageStore {
 }
 
 interface Roots extends Pick<ImageStore, 'list' | 'read'> {
-  /** The holds whose holders are alive. */
+  /** Returns the holds whose process is still running or whose container directory still exists. */
   readHolds(): readonly Hold[];
 }
 
-/** Measures the store, and removes the blobs and layers that none of the roots needs. */
+/**
+ * Creates the store's garbage collector, which measures the store and removes the blobs and layers that no named image
+ * and no hold needs.
+ */
 function createCollector(directory: string, { list, read, readHolds }: Roots) {
   const [blobs, layers] = [join(directory, 'blobs/sha256'), join(directory, 'layers')];
 
-  /** Paths below the store's directory. */
+  /** Returns the paths of the blobs and layers that are still needed, relative to the store's directory. */
   const needed = (): ReadonlySet<string> => {
     const images = list().map((record) => ({ record, image: read(record.manifest) }));
     const digests = images.flatMap(({ record, image }) =>
@@ -226,14 +251,17 @@ function createCollector(directory: string, { list, read, readHolds }: Roots) {
 }
 
 /**
- * Whether a name is a tag that was built, loaded, tagged or pushed here, so that a pull can't bring it back.
- * @param records all names of the same image
+ * Returns true if a name is a tag that was built, loaded, tagged or pushed on this machine, and so could not be
+ * restored by a pull.
+ * @param records the records of all names of the same image
  */
 export function isLocalTag(record: ImageRecord, records: readonly ImageRecord[]): boolean {
   const { name, isPulled, createdAtMs } = record;
   if (name.includes('@')) return false;
   if (isPulled !== undefined) return !isPulled;
-  // Older versions did not mark their pulls, but a pull wrote a second name with the digest. So did a push to the local registry.
+  // Records from older versions have no `isPulled`. A pull can be recognized by the second name, with the digest, that
+  // it wrote at the same time. A push to the local registry wrote such a name too, so localhost names still count as
+  // local.
   const digestPrefix = `${name.slice(0, name.lastIndexOf(':'))}@`;
   const hasDigestName = records.some((one) => one.name.startsWith(digestPrefix) && one.createdAtMs === createdAtMs);
   return !hasDigestName || /^(localhost|127\.0\.0\.1):/.test(name);
@@ -243,7 +271,10 @@ export function blobDigestsOf({ config, layers }: Manifest): readonly string[] {
   return [config, ...layers].map(({ digest }: Descriptor) => digest);
 }
 
-/** @throws OperatingError `IMAGE_PULL_FAILED` */
+/**
+ * Combines an image's manifest and config, and computes its layers' chain IDs.
+ * @throws OperatingError `IMAGE_PULL_FAILED` if the two list different numbers of layers
+ */
 export function storedImage(manifest: Manifest, config: ImageConfig): StoredImage {
   if (config.diffIds.length !== manifest.layers.length)
     throw unusableImageError('its config and its manifest list different numbers of layers');
@@ -263,7 +294,7 @@ function moveInto(target: string, source: string): void {
     mkdirSync(join(target, '..'), { recursive: true });
     renameSync(source, target);
   } catch (error) {
-    // Another process removed it, or has just added it again.
+    // These errors mean that another process has already removed the source, or has just recreated the target.
     if (!['ENOENT', 'ENOTEMPTY', 'EEXIST'].includes(errorCodeOf(error) ?? '')) throw error;
   }
 }

@@ -1,4 +1,4 @@
-/** The language of Dockerfiles: lines, flags, here-documents, words and variables. */
+/** Tests the Dockerfile parser and word expansion: lines, flags, here-documents, words and variables. */
 import t from 'tap';
 import { describeFailure } from '@flotilla/linux/test/support/bench';
 import { parseDockerfile, parseJsonForm, withHeredocs } from '../../dist/build/dockerfile/parser.js';
@@ -9,7 +9,7 @@ import { newDirectory } from '../../dist/build/files/tree.js';
 const parse = (text: string) => parseDockerfile(text, 'File');
 const parseBody = (text: string) => parse(`FROM a\n${text}`).stages[0]?.instructions ?? [];
 
-t.test('a Dockerfile is global arguments and stages of instructions', async (t) => {
+t.test('parseDockerfile splits a Dockerfile into global ARGs and stages of instructions', async (t) => {
   const { globals, stages, warnings } = parse(
     '\uFEFFARG A\n\n  from  golang:1  aS  Build.x-1 \n\tcopy --from=a  --link --exclude="x y" --exclude=z . /\nFROM b\nFROM c',
   );
@@ -38,7 +38,7 @@ t.test('a Dockerfile is global arguments and stages of instructions', async (t) 
   });
 });
 
-t.test('the escape character continues a line, across comments and empty lines', async (t) => {
+t.test('a trailing escape character continues a Dockerfile line, even across comments and empty lines', async (t) => {
   const cases = {
     'RUN a \\  \n  # comment\n\n  b\nRUN c # kept': ['File:2 a   b', 'File:6 c # kept'],
     'RUN a\\\\\nRUN b\\\nc\\': ['File:2 a\\\\', 'File:3 bc'],
@@ -51,19 +51,32 @@ t.test('the escape character continues a line, across comments and empty lines',
     );
 });
 
-t.test('directives count only at the top, and only those of the standard frontend', async (t) => {
-  const readEscape = (head: string) => parse(`${head}\nFROM a`).stages[0]?.from.escape;
-  const backticks = ['#escape=`', '  #  ESCAPE  =  `  ', '# syntax=docker/dockerfile:1\n# escape=`\n# check=skip=all'];
-  for (const head of backticks) t.equal(readEscape(head), '`', head);
-  const others = ['# escape=\\', '# comment\n# escape=`', '\n# escape=`', '## escape=`', '# syntax=docker/dockerfile'];
-  for (const head of [...others, '# syntax=docker.io/docker/dockerfile-upstream@sha256:1'])
-    t.equal(readEscape(head), '\\', head);
-  t.strictSame(parse('# escape=`\n# check=skip=a; ERROR = true\nFROM a').warnings, [
-    'File:2: there are no checks that could fail',
-  ]);
-});
+t.test(
+  'parser directives apply only at the top of a Dockerfile, and the standard syntax frontend is accepted',
+  async (t) => {
+    const readEscape = (head: string) => parse(`${head}\nFROM a`).stages[0]?.from.escape;
+    const backticks = [
+      '#escape=`',
+      '  #  ESCAPE  =  `  ',
+      '# syntax=docker/dockerfile:1\n# escape=`\n# check=skip=all',
+    ];
+    for (const head of backticks) t.equal(readEscape(head), '`', head);
+    const others = [
+      '# escape=\\',
+      '# comment\n# escape=`',
+      '\n# escape=`',
+      '## escape=`',
+      '# syntax=docker/dockerfile',
+    ];
+    for (const head of [...others, '# syntax=docker.io/docker/dockerfile-upstream@sha256:1'])
+      t.equal(readEscape(head), '\\', head);
+    t.strictSame(parse('# escape=`\n# check=skip=a; ERROR = true\nFROM a').warnings, [
+      'File:2: error=true has no effect, because this builder runs no checks',
+    ]);
+  },
+);
 
-t.test('a syntax error names its line', async (t) => {
+t.test('parseDockerfile reports a syntax error with its line number', async (t) => {
   const cases = {
     '# only a comment': 'File: there is no FROM instruction',
     'ENV A=1\nFROM a': 'File:1: ENV comes before the first FROM',
@@ -86,34 +99,39 @@ t.test('a syntax error names its line', async (t) => {
     t.equal(await describeFailure(() => parse(text)), `BUILD_FAILED: ${message}`);
 });
 
-t.test('here-documents follow RUN, COPY and ADD, but not inside quotes, arithmetic or JSON', async (t) => {
-  const [instruction, next] = parseBody("RUN cat <<-ONE 12<< 'two.txt'|wc\n\t\ta\tb\n\tONE\n\t# $c\n\ntwo.txt\nUSER a");
-  t.strictSame(instruction?.heredocs, [
-    { marker: '<<-ONE', name: 'ONE', expands: true, raw: '\t\ta\tb\n', content: 'a\tb\n' },
-    { marker: "12<< 'two.txt'", name: 'two.txt', expands: false, raw: '\t# $c\n\n', content: '\t# $c\n\n' },
-  ]);
-  t.equal(instruction && withHeredocs(instruction), "cat <<-ONE 12<< 'two.txt'|wc\n\t\ta\tb\nONE\n\t# $c\n\ntwo.txt");
-  t.equal(next?.location, 'File:8');
-  for (const line of ['onbuild  add <<A /', 'COPY <<A /'])
-    t.equal(parseBody(`${line}\nA`)[0]?.heredocs.length, 1, line);
-  const plain = [
-    'RUN echo "a \\" <<A"',
-    "RUN echo 'a <<A'",
-    'RUN echo $((1 <<A))',
-    'RUN a<<A',
-    'RUN a <<1',
-    'RUN a \\<<A',
-  ];
-  for (const line of [...plain, 'RUN ["a", " <<A"]', 'CMD run <<A'])
-    t.strictSame(parseBody(line)[0]?.heredocs, [], line);
-});
+t.test(
+  'parseDockerfile recognizes here-documents in RUN, COPY and ADD, but not inside quotes, arithmetic or JSON',
+  async (t) => {
+    const [instruction, next] = parseBody(
+      "RUN cat <<-ONE 12<< 'two.txt'|wc\n\t\ta\tb\n\tONE\n\t# $c\n\ntwo.txt\nUSER a",
+    );
+    t.strictSame(instruction?.heredocs, [
+      { marker: '<<-ONE', name: 'ONE', expands: true, raw: '\t\ta\tb\n', content: 'a\tb\n' },
+      { marker: "12<< 'two.txt'", name: 'two.txt', expands: false, raw: '\t# $c\n\n', content: '\t# $c\n\n' },
+    ]);
+    t.equal(instruction && withHeredocs(instruction), "cat <<-ONE 12<< 'two.txt'|wc\n\t\ta\tb\nONE\n\t# $c\n\ntwo.txt");
+    t.equal(next?.location, 'File:8');
+    for (const line of ['onbuild  add <<A /', 'COPY <<A /'])
+      t.equal(parseBody(`${line}\nA`)[0]?.heredocs.length, 1, line);
+    const plain = [
+      'RUN echo "a \\" <<A"',
+      "RUN echo 'a <<A'",
+      'RUN echo $((1 <<A))',
+      'RUN a<<A',
+      'RUN a <<1',
+      'RUN a \\<<A',
+    ];
+    for (const line of [...plain, 'RUN ["a", " <<A"]', 'CMD run <<A'])
+      t.strictSame(parseBody(line)[0]?.heredocs, [], line);
+  },
+);
 
-t.test('only a JSON array of strings is the exec form', async (t) => {
+t.test('parseJsonForm accepts only a JSON array of strings as the exec form', async (t) => {
   t.strictSame([parseJsonForm('["a", "b c"]'), parseJsonForm('[]')], [['a', 'b c'], []]);
   for (const text of ['[ -e a ]', '["a", 1]', '"a"', "['a']"]) t.equal(parseJsonForm(text), undefined, text);
 });
 
-t.test('words are split at whitespace outside quotes and escapes', async (t) => {
+t.test('splitWords splits at whitespace that is neither quoted nor escaped', async (t) => {
   const cases = {
     '  a \t b ': ['a', 'b'],
     'a="b c"d e': ['a="b c"d', 'e'],
@@ -131,7 +149,7 @@ const variables = new Map(
 const expand = (text: string, isHeredoc?: true) =>
   expandWord(text, { variables, escape: '\\', ...(isHeredoc && { isHeredoc }) });
 
-t.test('quotes are removed and variables are substituted as in a shell', async (t) => {
+t.test('expandWord removes quotes and substitutes variables as a shell does', async (t) => {
   const cases = {
     '$A-${A}x$Ax': 'one-onex',
     '$12a $ $-': 'digitsa $ $-',
@@ -151,7 +169,7 @@ t.test('quotes are removed and variables are substituted as in a shell', async (
   t.equal(expand(`${'${N:-'.repeat(99)}x${'}'.repeat(99)}${'""'.repeat(200)}`), 'x');
 });
 
-t.test('a word that cannot be expanded is explained', async (t) => {
+t.test('expandWord throws a specific error for a malformed, too large or too deeply nested word', async (t) => {
   const cases = {
     '"a': 'missing " in "a',
     "'a": "missing ' in 'a",
@@ -167,7 +185,7 @@ t.test('a word that cannot be expanded is explained', async (t) => {
     t.equal(await describeFailure(() => expand(text)), `INSTRUCTION_FAILED: ${message}`);
 });
 
-t.test('--chmod takes an octal mode, or changes one as chmod(1) does', async (t) => {
+t.test('parseModeChange accepts an octal mode for --chmod, or a symbolic mode as in chmod(1)', async (t) => {
   const cases = [
     ['04755', 0o600, 0o4755],
     ['7', 0o644, 0o007],
@@ -185,7 +203,7 @@ t.test('--chmod takes an octal mode, or changes one as chmod(1) does', async (t)
     t.throws(() => parseModeChange(text), { message: `--chmod must be a mode such as 755, not "${text}"` });
 });
 
-t.test('booleans and counts are strict', async (t) => {
+t.test('parseBoolean accepts only true and false, and parseCount only a number of up to ten digits', async (t) => {
   t.strictSame(
     [parseBoolean('x', 'TRUE'), parseBoolean('x', 'false'), parseCount('x', '4294967294')],
     [true, false, 4_294_967_294],

@@ -1,4 +1,4 @@
-/** Trees in memory: wildcards, ignore files, the build context, and archives. */
+/** Tests the builder's in-memory file trees: wildcards, ignore files, the build context and archives. */
 import { execFileSync } from 'node:child_process';
 import { readdirSync, utimesSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -35,7 +35,7 @@ function openFiles(t: Test, files: Files, ignored: readonly string[] = []) {
   return { directory, root: openContext(directory, parseIgnoreRules(ignored)) };
 }
 
-t.test("wildcards are those of Go's filepath.Match, and ** stands for any directories", async (t) => {
+t.test("glob supports the wildcards of Go's filepath.Match, and ** for any number of directories", async (t) => {
   const names = ['a.go', 'ab.go', 'axgo', 'b+.c', 'ü.c', '*.c', 'src/m.go', 'src/deep/n.go'];
   const { root } = openFiles(t, {
     ...Object.fromEntries(names.map((name) => [name, ''])),
@@ -62,7 +62,7 @@ t.test("wildcards are those of Go's filepath.Match, and ** stands for any direct
   t.equal(await describeFailure(() => glob(root, '[z-a]')), 'INSTRUCTION_FAILED: invalid pattern [z-a]');
 });
 
-t.test('in an ignore file, the last line that matches a path or its directory decides', async (t) => {
+t.test('in .dockerignore, the last line that matches a path or one of its parent directories decides', async (t) => {
   const files = ['#a', 'a.md', 'docs/a.md', 'docs/keep/b.txt', 'docs/other/c.txt', 'docs2/d'];
   const cases: readonly (readonly [readonly string[], string])[] = [
     [['#a', '  ', ' /docs/ '], '#a a.md docs2 docs2/d'],
@@ -87,7 +87,7 @@ t.test('in an ignore file, the last line that matches a path or its directory de
   ]);
 });
 
-t.test('symlinks are resolved as if the tree were the root', async (t) => {
+t.test('resolveInTree resolves symlinks as if the tree were the root directory', async (t) => {
   const links = { 'a/absolute': '/b', 'a/relative': '../b/c', up: '../../..', loop: 'loop' };
   const { root } = openFiles(t, {
     'b/c/file': '',
@@ -114,29 +114,33 @@ t.test('symlinks are resolved as if the tree were the root', async (t) => {
   );
 });
 
-t.test("the context's files belong to root, and must not change while they are read", onLinux, async (t) => {
-  const large = 'x'.repeat((1 << 20) + 5);
-  const { directory, root } = openFiles(t, { large, changed: 'old', cut: 'long', tool: { text: '', mode: 0o4750 } });
-  execFileSync('mkfifo', [join(directory, 'pipe')]);
-  utimesSync(join(directory, 'tool'), 1000.9, 1000.9);
-  t.strictSame(listPaths(root), ['changed', 'cut', 'large', 'tool']);
-  t.hasStrict(nodeAt(root, 'tool'), { mode: 0o4750, uid: 0, gid: 0, mtime: 1000 });
-  const descriptors = readdirSync('/proc/self/fd').length;
-  t.strictSame(
-    ['large', 'changed'].map((name) => nodeAt(root, name)?.content?.digest()),
-    [sha256(large), sha256('old')],
-  );
-  writeFiles(directory, { changed: 'new', cut: '' });
-  for (const name of ['changed', 'cut']) {
-    const { content } = nodeAt(root, name) ?? {};
-    await t.rejects(async () => content && text(readContent(content)), {
-      message: `${directory}/${name} has changed during the build`,
-    });
-  }
-  t.equal(readdirSync('/proc/self/fd').length, descriptors);
-});
+t.test(
+  'files in the build context are owned by root, and reading one fails if it has changed during the build',
+  onLinux,
+  async (t) => {
+    const large = 'x'.repeat((1 << 20) + 5);
+    const { directory, root } = openFiles(t, { large, changed: 'old', cut: 'long', tool: { text: '', mode: 0o4750 } });
+    execFileSync('mkfifo', [join(directory, 'pipe')]);
+    utimesSync(join(directory, 'tool'), 1000.9, 1000.9);
+    t.strictSame(listPaths(root), ['changed', 'cut', 'large', 'tool']);
+    t.hasStrict(nodeAt(root, 'tool'), { mode: 0o4750, uid: 0, gid: 0, mtime: 1000 });
+    const descriptors = readdirSync('/proc/self/fd').length;
+    t.strictSame(
+      ['large', 'changed'].map((name) => nodeAt(root, name)?.content?.digest()),
+      [sha256(large), sha256('old')],
+    );
+    writeFiles(directory, { changed: 'new', cut: '' });
+    for (const name of ['changed', 'cut']) {
+      const { content } = nodeAt(root, name) ?? {};
+      await t.rejects(async () => content && text(readContent(content)), {
+        message: `${directory}/${name} has changed during the build`,
+      });
+    }
+    t.equal(readdirSync('/proc/self/fd').length, descriptors);
+  },
+);
 
-t.test('a Dockerfile may be a symlink within the context, or anything outside it', async (t) => {
+t.test('readBuildFile accepts a symlink that stays within the context, and any file outside the context', async (t) => {
   const { directory } = openFiles(t, {
     'in/real': '\uFEFFa\uFEFF',
     'in/link': { link: 'real' },
@@ -161,7 +165,7 @@ async function applyLayers(t: Test, ...layers: readonly (readonly LayerEntry[])[
   return root;
 }
 
-t.test('a layer hides what lies below it, but not its own files', async (t) => {
+t.test("applyListing applies a layer's whiteouts to lower layers, but not to the layer's own files", async (t) => {
   const root = await applyLayers(
     t,
     ['gone/file', 'opaque/old', 'kept/old', 'kept/gone'].map((name) => ({ name })),
@@ -181,34 +185,37 @@ t.test('a layer hides what lies below it, but not its own files', async (t) => {
   });
 });
 
-t.test('owners, attributes, devices and hard links survive the copy from one archive to another', async (t) => {
-  const pax = { 'SCHILY.xattr.user.note': 'kept', comment: 'dropped' };
-  const root = await applyLayers(t, [
-    { name: 'unused', text: 'x'.repeat(600) },
-    { name: 'file', text: 'content', uid: 5, gid: 6, mode: 0o4711, mtime: new Date(7000), pax } as LayerEntry,
-    { name: 'hard', type: 'link', linkname: './file' },
-    { name: 'null', type: 'character-device', devmajor: 1, devminor: 3 },
-    { name: 'soft', type: 'symlink', linkname: '../file' },
-  ]);
-  const placed = [...walkTree(root, (path) => path === 'unused')];
-  const written = await buffer(writeEntries(placed));
-  const { entries } = await listEntries(t, written);
-  const plain = { size: 0, mode: 0o644, uid: 0, gid: 0, mtime: 0 };
-  const ofFile = { mode: 0o4711, uid: 5, gid: 6, mtime: 7, records: [['SCHILY.xattr.user.note', 'kept']] };
-  t.strictSame(
-    entries.map(({ device, ...entry }) =>
-      device === undefined ? entry : { ...entry, device: device.match(/[1-9]/g) },
-    ),
-    [
-      { path: 'null', type: '3', ...plain, device: ['1', '3'] },
-      { path: 'soft', type: '2', ...plain, link: '../file' },
-      { path: 'file', type: '0', size: 7, ...ofFile, digest: sha256('content') },
-      { path: 'hard', type: '1', size: 0, ...ofFile, link: 'file' },
-    ],
-  );
-  t.ok(written.subarray(-1024).equals(Buffer.alloc(1024)), 'the archive has its end marker');
-  const { content } = nodeAt(root, 'hard') ?? {};
-  t.strictSame([content?.digest(), content && (await text(readContent(content)))], [sha256('content'), 'content']);
-  if (typeof content?.source === 'object') writeFileSync(content.source.archive, '');
-  await t.rejects(buffer(writeEntries(placed)), { message: /layer.tar is damaged$/ });
-});
+t.test(
+  'writeEntries preserves owners, extended attributes, devices and hard links when copying between archives',
+  async (t) => {
+    const pax = { 'SCHILY.xattr.user.note': 'kept', comment: 'dropped' };
+    const root = await applyLayers(t, [
+      { name: 'unused', text: 'x'.repeat(600) },
+      { name: 'file', text: 'content', uid: 5, gid: 6, mode: 0o4711, mtime: new Date(7000), pax } as LayerEntry,
+      { name: 'hard', type: 'link', linkname: './file' },
+      { name: 'null', type: 'character-device', devmajor: 1, devminor: 3 },
+      { name: 'soft', type: 'symlink', linkname: '../file' },
+    ]);
+    const placed = [...walkTree(root, (path) => path === 'unused')];
+    const written = await buffer(writeEntries(placed));
+    const { entries } = await listEntries(t, written);
+    const plain = { size: 0, mode: 0o644, uid: 0, gid: 0, mtime: 0 };
+    const ofFile = { mode: 0o4711, uid: 5, gid: 6, mtime: 7, records: [['SCHILY.xattr.user.note', 'kept']] };
+    t.strictSame(
+      entries.map(({ device, ...entry }) =>
+        device === undefined ? entry : { ...entry, device: device.match(/[1-9]/g) },
+      ),
+      [
+        { path: 'null', type: '3', ...plain, device: ['1', '3'] },
+        { path: 'soft', type: '2', ...plain, link: '../file' },
+        { path: 'file', type: '0', size: 7, ...ofFile, digest: sha256('content') },
+        { path: 'hard', type: '1', size: 0, ...ofFile, link: 'file' },
+      ],
+    );
+    t.ok(written.subarray(-1024).equals(Buffer.alloc(1024)), 'the archive has its end marker');
+    const { content } = nodeAt(root, 'hard') ?? {};
+    t.strictSame([content?.digest(), content && (await text(readContent(content)))], [sha256('content'), 'content']);
+    if (typeof content?.source === 'object') writeFileSync(content.source.archive, '');
+    await t.rejects(buffer(writeEntries(placed)), { message: /layer.tar is damaged$/ });
+  },
+);

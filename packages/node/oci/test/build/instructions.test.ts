@@ -1,4 +1,4 @@
-/** These tests check what the instructions other than RUN make of an image, and what a build prints. */
+/** Tests how the Dockerfile instructions other than RUN change an image, and what a build prints. */
 import { execFileSync } from 'node:child_process';
 import { once } from 'node:events';
 import { existsSync, statSync, utimesSync } from 'node:fs';
@@ -26,7 +26,7 @@ const describeFiles = ({ files }: BuildResult, below = '/') =>
     .flatMap(([path, { kind, text }]) => (path.startsWith(below) ? `${path} ${kind} ${text}`.trim() : []))
     .toSorted();
 
-t.test("each instruction sets its field of the config as Docker's does", async (t) => {
+t.test('each Dockerfile instruction sets its field of the image config as Docker does', async (t) => {
   const Dockerfile = `FROM scratch
 MAINTAINER Alice <a@example.com>
 ENV A=1 B="two words" EMPTY=
@@ -76,7 +76,7 @@ X`;
     });
 });
 
-t.test('an instruction that makes no sense is explained', async (t) => {
+t.test('an invalid Dockerfile instruction fails the build with a message that explains the problem', async (t) => {
   const cases = {
     'SHELL bash -c': 'SHELL needs the JSON form, as in SHELL ["/bin/bash", "-c"]',
     'SHELL []': 'SHELL needs the JSON form, as in SHELL ["/bin/bash", "-c"]',
@@ -104,7 +104,7 @@ t.test('an instruction that makes no sense is explained', async (t) => {
     'COPY a/git@b /': '"a/git@b" not found in the build context, or excluded by .dockerignore',
     'COPY a/http://b /': '"a/http://b" not found in the build context, or excluded by .dockerignore',
     'COPY etc /': 'cannot replace the directory /usr with a file',
-    'COPY --from=absent a /': 'absent was removed meanwhile',
+    'COPY --from=absent a /': 'the image absent was removed during the build',
   };
   const context = newContext({ file: '', 'etc/usr': '' });
   for (const [line, reason] of Object.entries(cases))
@@ -114,7 +114,7 @@ t.test('an instruction that makes no sense is explained', async (t) => {
   });
 });
 
-t.test("a stage inherits its base image's config and history, and runs its triggers", async (t) => {
+t.test("a build stage inherits its base image's config and history, and runs its ONBUILD triggers", async (t) => {
   const inherited = {
     Env: ['PATH=/opt', 'BARE'],
     Cmd: ['old'],
@@ -167,7 +167,7 @@ t.test("a stage inherits its base image's config and history, and runs its trigg
   });
 });
 
-t.test('a global argument is visible in FROM, and in a stage only after its own ARG', async (t) => {
+t.test('a global ARG is visible in FROM, and within a stage only after the stage declares it with ARG', async (t) => {
   const Dockerfile = `ARG NAME=scr GIVEN=default UNSET
 ARG BASE=\${NAME}atch
 FROM --platform=$BUILDPLATFORM $BASE
@@ -188,7 +188,7 @@ ENV ENV_ONLY=1`;
   );
 });
 
-t.test('only the stages that the target needs are built, each once, and every step is shown', async (t) => {
+t.test('the builder builds only the stages that the target needs, each once, and prints every step', async (t) => {
   const Dockerfile = `FROM base AS Tools
 COPY file /tool
 FROM absent AS unused
@@ -220,7 +220,7 @@ FROM absent`;
   t.match(untagged.output, /^#1 \[1\/1\] WORKDIR \/a\n/);
 });
 
-t.test('a step shows its times in seconds, and a long title is cut to 200 characters', async (t) => {
+t.test("build progress shows times in seconds, and truncates a step's title to 200 characters", async (t) => {
   const [clock, lines] = [createManualClock(), [] as string[]];
   const begin = createProgress((line) => lines.push(line), clock);
   await clock.advance(5000);
@@ -239,7 +239,7 @@ t.test('a step shows its times in seconds, and a long title is cut to 200 charac
   ]);
 });
 
-t.test('a build is refused for a missing context, Dockerfile or stage, and for another platform', async (t) => {
+t.test('a build fails for a missing context, Dockerfile or target stage, and for another platform', async (t) => {
   const context = newContext({
     'other/File': 'FROM scratch\nCOPY ? /',
     'other/File.dockerignore': 'a',
@@ -285,7 +285,7 @@ async function copy(lines: string, files: Files, below = '/to'): Promise<readonl
   return describeFiles(await build({ ...files, Dockerfile: `FROM base\n${lines}` }), below);
 }
 
-t.test('COPY puts a file at or into its destination, and of a directory only the content', async (t) => {
+t.test('COPY copies a file to or into its destination, and copies only the content of a directory', async (t) => {
   const files = { a: 'A', 'dir/b': { text: 'B', mode: 0o600 }, 'dir/link': { link: 'b' }, 'deep/er/c': 'C' };
   const to = '/to directory 755 0:0';
   const cases = {
@@ -335,7 +335,7 @@ t.test('ADD unpacks a tar archive, and COPY does not', async (t) => {
 
 for (const program of ['xz', 'bzip2']) {
   t.test(
-    `ADD unpacks with ${program}`,
+    `ADD unpacks a tar archive compressed with ${program}`,
     { skip: !existsSync(`/usr/bin/${program}`) && `needs ${program}` },
     async (t) => {
       const archive = execFileSync(program, ['-1'], { input: packed });
@@ -348,7 +348,7 @@ for (const program of ['xz', 'bzip2']) {
 }
 
 t.test(
-  'a download and a here-document have the time of the build, and a download is unpacked only on request',
+  'downloads and here-documents get the build time as their mtime, and ADD unpacks a download only with --unpack',
   async (t) => {
     const server = createServer((_, response) => response.end(packed)).listen(0, '127.0.0.1');
     t.teardown(() => server.close().closeAllConnections());
@@ -367,7 +367,7 @@ t.test(
   },
 );
 
-t.test('an entry of the cache is removed when no build has used it for 30 days', async (t) => {
+t.test('a build cache entry is removed when no build has used it for 30 days', async (t) => {
   const source = newContext({ Dockerfile: 'FROM scratch\nWORKDIR /aging' });
   const before = list('build/steps');
   await build(source);
@@ -384,7 +384,7 @@ t.test('an entry of the cache is removed when no build has used it for 30 days',
   t.equal(statSync(join(directory, 'images/build/steps')).mode & 0o777, 0o700);
 });
 
-t.test('a step is taken from the cache only if its flags and its destination are the same', async (t) => {
+t.test('a build step is taken from the cache only if its flags and its destination are the same', async (t) => {
   const context = newContext({ 'dir/unique': 'unique', 'dir/empty': '' });
   const isCached = async (lines: string) =>
     (
@@ -404,7 +404,7 @@ t.test('a step is taken from the cache only if its flags and its destination are
   t.equal(await isCached('LABEL other=1\nCOPY --link dir/uniqu? /a'), true);
 });
 
-t.test('pruning empties the cache, and removes the layers that no image needs', async (t) => {
+t.test('pruneBuildCache empties the cache, and removes the layers that no image needs', async (t) => {
   const abandoned = 'images/build/scratch-draft-0-0-a';
   writeFiles(directory, {
     [`${abandoned}/file`]: '',

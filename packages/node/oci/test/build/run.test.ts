@@ -1,4 +1,4 @@
-/** RUN up to the sandbox: what a step is given, and how its upper directory becomes a layer. */
+/** Tests RUN with a fake sandbox: what is passed to a step, and how the overlay's upper directory becomes a layer. */
 import { onOwnMachine, sh, standIn } from '@flotilla/linux/test/support/own-machine';
 import { existsSync, readFileSync, readdirSync, statSync } from 'node:fs';
 import { dirname, join } from 'node:path';
@@ -21,7 +21,7 @@ async function run(lines: string, more: Options = {}): Promise<RunStep> {
   return steps.at(-1) as RunStep;
 }
 
-t.test("a step gets the stage's layers, user, directory and variables", options, async (t) => {
+t.test("a RUN step gets the stage's layers, user, working directory and variables", options, async (t) => {
   const onRun = (step: RunStep): void => {
     t.strictSame(
       step.layers.map((layer) => readdirSync(layer).toSorted()),
@@ -50,23 +50,27 @@ t.test("a step gets the stage's layers, user, directory and variables", options,
   t.strictSame([plain.hasNetwork, plain.workingDirectory, plain.user.uid], [false, '/', 0]);
 });
 
-t.test('a here-document is a script, or part of the command', options, async (t) => {
-  t.strictSame((await run('SHELL ["bash", "-ec"]\nRUN <<-A\n\tone\nA')).argv, ['bash', '-ec', 'one\n']);
-  t.strictSame((await run('RUN cat <<A\none\nA')).argv, ['/bin/sh', '-c', 'cat <<A\none\nA']);
-  const { argv, mounts } = await run('RUN <<A\n#!/bin/perl\nA');
-  const script = {
-    type: 'file',
-    target: '/dev/pipes/A',
-    bytes: Buffer.from('#!/bin/perl\n'),
-    mode: 0o755,
-    uid: 0,
-    gid: 0,
-  };
-  t.strictSame([argv, mounts], [['/dev/pipes/A'], [script]]);
-});
+t.test(
+  'a here-document in RUN is run as a script if it stands alone, and is otherwise part of the command',
+  options,
+  async (t) => {
+    t.strictSame((await run('SHELL ["bash", "-ec"]\nRUN <<-A\n\tone\nA')).argv, ['bash', '-ec', 'one\n']);
+    t.strictSame((await run('RUN cat <<A\none\nA')).argv, ['/bin/sh', '-c', 'cat <<A\none\nA']);
+    const { argv, mounts } = await run('RUN <<A\n#!/bin/perl\nA');
+    const script = {
+      type: 'file',
+      target: '/dev/pipes/A',
+      bytes: Buffer.from('#!/bin/perl\n'),
+      mode: 0o755,
+      uid: 0,
+      gid: 0,
+    };
+    t.strictSame([argv, mounts], [['/dev/pipes/A'], [script]]);
+  },
+);
 
 t.test(
-  'a step is cached by its command and its inputs, but not by proxies or the content of secrets',
+  "a RUN step's cache key includes its command and inputs, but not proxy variables or the content of secrets",
   options,
   async (t) => {
     const context = newContext({ file: 'one' });
@@ -87,7 +91,7 @@ t.test(
   },
 );
 
-t.test('secrets and tmpfs are mounted with their options, parents first', options, async (t) => {
+t.test('RUN mounts secrets and tmpfs with their options, parent directories first', options, async (t) => {
   const bytes = Buffer.from('sesame');
   const flags = [
     'type=secret,id=team/key,required=true',
@@ -111,7 +115,7 @@ t.test('secrets and tmpfs are mounted with their options, parents first', option
   t.strictSame(Object.fromEntries(step.environment), { HOME: '/root', PATH, ONLY: 'sesame', BOTH: 'sesame' });
 });
 
-t.test('a bind mount is a copy, which is read-only unless it says otherwise', options, async (t) => {
+t.test('a RUN bind mount is a copy of its source, and is read-only by default', options, async (t) => {
   const seen: unknown[] = [];
   const onRun = ({ mounts }: RunStep): void => {
     for (const mount of mounts)
@@ -132,35 +136,39 @@ t.test('a bind mount is a copy, which is read-only unless it says otherwise', op
   ]);
 });
 
-t.test('a cache mount outlives its build, and is found by its id or its target', options, async (t) => {
-  const mount = async (flag: string, more: Options = {}) => {
-    const [found] = (await run(`RUN --mount=type=cache,${flag} a`, more)).mounts;
-    return found?.type === 'bind' ? found : { source: '', isReadOnly: undefined };
-  };
-  const first = await mount('target=/c');
-  writeFiles(first.source, { kept: '' });
-  t.strictSame(
-    [first.isReadOnly, statSync(first.source).mode & 0o777, statSync(dirname(first.source)).mode & 0o777],
-    [false, 0o755, 0o700],
-  );
-  t.strictSame(await mount('id=/c,target=/d,ro,sharing=private'), {
-    type: 'bind',
-    source: first.source,
-    target: '/d',
-    isReadOnly: true,
-  });
-  const other = await mount('target=/c,mode=700,uid=5,gid=6');
-  t.strictSame(
-    [readdirSync(first.source), readdirSync(other.source), statSync(other.source).mode & 0o777],
-    [['kept'], [], 0o700],
-  );
-  standIn(t, 'install', 'echo "$3 $4" >&2; exit 1');
-  await t.rejects(mount('target=/e,uid=5,gid=6,rw', { users: { ...ownUser, hasOtherUsers: true } }), {
-    message: /failed to create the cache for \/e: --owner=\+5 --group=\+6$/,
-  });
-});
+t.test(
+  'a RUN cache mount persists across builds, and is identified by its id or else its target',
+  options,
+  async (t) => {
+    const mount = async (flag: string, more: Options = {}) => {
+      const [found] = (await run(`RUN --mount=type=cache,${flag} a`, more)).mounts;
+      return found?.type === 'bind' ? found : { source: '', isReadOnly: undefined };
+    };
+    const first = await mount('target=/c');
+    writeFiles(first.source, { kept: '' });
+    t.strictSame(
+      [first.isReadOnly, statSync(first.source).mode & 0o777, statSync(dirname(first.source)).mode & 0o777],
+      [false, 0o755, 0o700],
+    );
+    t.strictSame(await mount('id=/c,target=/d,ro,sharing=private'), {
+      type: 'bind',
+      source: first.source,
+      target: '/d',
+      isReadOnly: true,
+    });
+    const other = await mount('target=/c,mode=700,uid=5,gid=6');
+    t.strictSame(
+      [readdirSync(first.source), readdirSync(other.source), statSync(other.source).mode & 0o777],
+      [['kept'], [], 0o700],
+    );
+    standIn(t, 'install', 'echo "$3 $4" >&2; exit 1');
+    await t.rejects(mount('target=/e,uid=5,gid=6,rw', { users: { ...ownUser, hasOtherUsers: true } }), {
+      message: /failed to create the cache for \/e: --owner=\+5 --group=\+6$/,
+    });
+  },
+);
 
-t.test('a locked cache mount makes other builds wait, and a shared one does not', options, async (t) => {
+t.test('a locked RUN cache mount makes other builds wait, and a shared one does not', options, async (t) => {
   const line = (sharing: string): string => `RUN --mount=type=cache,target=/l,sharing=${sharing} a`;
   let finish: (() => void) | undefined;
   const holder = run(line('locked'), { onRun: () => new Promise<void>((resolve) => (finish = resolve)) });
@@ -177,37 +185,41 @@ t.test('a locked cache mount makes other builds wait, and a shared one does not'
   await patient;
 });
 
-t.test('a step that cannot run, or fails, is explained', options, async (t) => {
-  const cases = {
-    'RUN []': 'RUN needs a command',
-    'RUN false': 'the command did not complete successfully: exit code 3',
-    'RUN --mount=type=tmpfs a': '--mount needs a target other than /',
-    'RUN --mount=target=/.. a': '--mount needs a target other than /',
-    'RUN --mount=type=tmpfs,target=/a,size=1x a': 'size must be a size such as 64m, not "1x"',
-    'RUN --mount=type=tmpfs,target=/a,size=-1 a': 'size must be a size such as 64m, not "-1"',
-    'RUN --mount=type=cache,target=/a,sharing=x a': 'sharing must be shared, private or locked',
-    'RUN --mount=type=cache,target=/a,mode=9 a': 'mode must be a mode such as 755, not "9"',
-    'RUN --mount=target=/a,rw=1 a': 'rw must be true or false, not "1"',
-    'RUN --mount=target=/a,ro=1 a': 'ro must be true or false, not "1"',
-    'RUN --mount=type=secret a': '--mount=type=secret needs an id',
-    'RUN --mount=type=secret,id=s,required a': 'secret s: not found; give it with --secret id=s,src=FILE',
-    'RUN --mount=from=base,source=no,target=/a a': '"no" not found in base',
-  };
-  for (const [line, reason] of Object.entries(cases))
-    t.equal(await explainFailure(run(`WORKDIR /etc\n${line}`, { onRun: () => 3 }), line), reason);
-  const bug = new TypeError('a bug');
-  await t.rejects(run('RUN a', { onRun: () => Promise.reject(bug) }), { name: 'TypeError', message: /^a bug$/ });
-  await t.rejects(run('RUN a', { onRun: () => void readFileSync('/absent') }), {
-    code: 'BUILD_FAILED',
-    message: /RUN a: ENOENT/,
-  });
-  await t.rejects(run('RUN a', { onRun: (_, upper) => writeFiles(upper, { '.wh.etc': '' }) }), {
-    message: /\/.wh.etc: in an image, a name/,
-  });
-  standIn(t, 'tar', 'echo "disk error" >&2; exit 2');
-  await t.rejects(run('RUN a'), { message: /failed to read the changed files: disk error$/ });
-  await t.rejects(run('RUN --mount=src=src,dst=/a a'), { message: /failed to copy src: disk error$/ });
-});
+t.test(
+  'a RUN step that is invalid or fails ends the build with a message that explains the problem',
+  options,
+  async (t) => {
+    const cases = {
+      'RUN []': 'RUN needs a command',
+      'RUN false': 'the command did not complete successfully: exit code 3',
+      'RUN --mount=type=tmpfs a': '--mount needs a target other than /',
+      'RUN --mount=target=/.. a': '--mount needs a target other than /',
+      'RUN --mount=type=tmpfs,target=/a,size=1x a': 'size must be a size such as 64m, not "1x"',
+      'RUN --mount=type=tmpfs,target=/a,size=-1 a': 'size must be a size such as 64m, not "-1"',
+      'RUN --mount=type=cache,target=/a,sharing=x a': 'sharing must be shared, private or locked',
+      'RUN --mount=type=cache,target=/a,mode=9 a': 'mode must be a mode such as 755, not "9"',
+      'RUN --mount=target=/a,rw=1 a': 'rw must be true or false, not "1"',
+      'RUN --mount=target=/a,ro=1 a': 'ro must be true or false, not "1"',
+      'RUN --mount=type=secret a': '--mount=type=secret needs an id',
+      'RUN --mount=type=secret,id=s,required a': 'secret s: not found; give it with --secret id=s,src=FILE',
+      'RUN --mount=from=base,source=no,target=/a a': '"no" not found in base',
+    };
+    for (const [line, reason] of Object.entries(cases))
+      t.equal(await explainFailure(run(`WORKDIR /etc\n${line}`, { onRun: () => 3 }), line), reason);
+    const bug = new TypeError('a bug');
+    await t.rejects(run('RUN a', { onRun: () => Promise.reject(bug) }), { name: 'TypeError', message: /^a bug$/ });
+    await t.rejects(run('RUN a', { onRun: () => void readFileSync('/absent') }), {
+      code: 'BUILD_FAILED',
+      message: /RUN a: ENOENT/,
+    });
+    await t.rejects(run('RUN a', { onRun: (_, upper) => writeFiles(upper, { '.wh.etc': '' }) }), {
+      message: /\/.wh.etc: in an image, a name/,
+    });
+    standIn(t, 'tar', 'echo "disk error" >&2; exit 2');
+    await t.rejects(run('RUN a'), { message: /failed to read the changed files: disk error$/ });
+    await t.rejects(run('RUN --mount=src=src,dst=/a a'), { message: /failed to copy src: disk error$/ });
+  },
+);
 
 async function listChanges(lines: string, script: string, users = ownUser): Promise<readonly string[]> {
   const onRun = (_: RunStep, upper: string) => void sh(`cd '${upper}'; umask 022; ${script}`);
@@ -222,29 +234,33 @@ const setxattr = process.arch === 'arm64' ? 5 : 188;
 const setAttribute = (path: string, name: string, value: string): string =>
   `perl -e 'syscall(${setxattr}, @ARGV, ${value.length}, 0) == 0 or die $!' ${path} ${name} ${value}`;
 
-t.test("the overlay's whiteouts and opaque directories become those of a layer", options, async (t) => {
-  const script = `mkdir old usr new; mknod gone c 0 0; ln gone usr/lib; echo text > old/file; ln old/file old/hard; ln -s ./old/ link
+t.test(
+  "a RUN step's overlayfs whiteouts and opaque directories are converted to layer whiteouts",
+  options,
+  async (t) => {
+    const script = `mkdir old usr new; mknod gone c 0 0; ln gone usr/lib; echo text > old/file; ln old/file old/hard; ln -s ./old/ link
     ${['old', 'new'].map((path) => setAttribute(path, 'user.overlay.opaque', 'y')).join('; ')}; ${setAttribute('new', 'user.note', 'n')}`;
-  t.strictSame(await listChanges('USER web\nRUN a', script), [
-    '.wh.gone 0 0:0',
-    'link 2 101:102 ./old/',
-    'new 5 101:102 SCHILY.xattr.user.note n',
-    'old 5 0:0',
-    'old/.wh..wh..opq 0 0:0',
-    'old/file 0 7:8',
-    'old/hard 1 101:102 old/file',
-    'usr 5 0:0',
-    'usr/.wh.lib 0 0:0',
-  ]);
-  const withOwners = { ...ownUser, hasOtherUsers: true };
-  t.strictSame(
-    await listChanges('USER web\nRUN a', 'touch new', withOwners),
-    ['new 0 0:0'],
-    'with all ids, the owner on disk counts',
-  );
-});
+    t.strictSame(await listChanges('USER web\nRUN a', script), [
+      '.wh.gone 0 0:0',
+      'link 2 101:102 ./old/',
+      'new 5 101:102 SCHILY.xattr.user.note n',
+      'old 5 0:0',
+      'old/.wh..wh..opq 0 0:0',
+      'old/file 0 7:8',
+      'old/hard 1 101:102 old/file',
+      'usr 5 0:0',
+      'usr/.wh.lib 0 0:0',
+    ]);
+    const withOwners = { ...ownUser, hasOtherUsers: true };
+    t.strictSame(
+      await listChanges('USER web\nRUN a', 'touch new', withOwners),
+      ['new 0 0:0'],
+      'with all ids, the owner on disk counts',
+    );
+  },
+);
 
-t.test('what was created only to mount something is not part of the layer', options, async (t) => {
+t.test("files and directories created only as mount points are left out of a RUN step's layer", options, async (t) => {
   const line = 'RUN --mount=type=tmpfs,target=/a/b/c --mount=type=tmpfs,target=/lib/m --mount=type=tmpfs,target=/x/y a';
   const points = 'mkdir -p dev proc sys a/b/c x/y';
   t.strictSame(await listChanges(line, points), []);
@@ -259,7 +275,7 @@ t.test('what was created only to mount something is not part of the layer', opti
   ]);
 });
 
-t.test('a sweep during a build removes nothing that it needs', options, async (t) => {
+t.test('image garbage collection during a build removes no layer that the build needs', options, async (t) => {
   const onRun = async ({ layers }: RunStep): Promise<void> => {
     await library.remove('base');
     t.ok(layers.every((layer) => existsSync(join(layer, '.'))));

@@ -1,4 +1,7 @@
-/** References, manifests, indexes and configs of images, and what a container gets from them. */
+/**
+ * Tests the parsing of image references, manifests, indexes and configs, and the defaults that a container gets from
+ * its image.
+ */
 import t from 'tap';
 import type { ContainerConfig } from '@flotilla/cri';
 import { describeFailure } from '@flotilla/linux/test/support/bench';
@@ -17,7 +20,7 @@ import { encodeJson, mediaTypes, sha256 } from '../support/library.ts';
 const digest = sha256('a');
 const unusable = (why: string): string => `IMAGE_PULL_FAILED: the image can't be used: ${why}`;
 
-t.test("references follow Docker's grammar", async (t) => {
+t.test("parseImageName follows Docker's grammar for image references", async (t) => {
   const tail = [
     'a__b/c---d.e_f/gh__ij-kl:_V1.0-x',
     `a:${'t'.repeat(128)}`,
@@ -58,7 +61,7 @@ t.test("references follow Docker's grammar", async (t) => {
 
 const config = { mediaType: 'application/vnd.docker.container.image.v1+json', digest, size: 0 };
 
-t.test("a manifest's descriptors keep only what is valid", async (t) => {
+t.test('parseManifest drops invalid optional fields from descriptors', async (t) => {
   const urls = ['https://a/b', 'http://a/b', 'file:///http:', 'http://[', 5];
   const layers = [
     { digest, size: 5, urls, annotations: { a: 'b' }, platform: { os: 'linux', architecture: 'arm', variant: 7 } },
@@ -82,7 +85,7 @@ t.test("a manifest's descriptors keep only what is valid", async (t) => {
   t.doesNotThrow(() => parseManifest(encodeJson({ manifests: [config], layers: [] })));
 });
 
-t.test('a manifest that no node could use is refused with the reason', async (t) => {
+t.test('parseManifest rejects a manifest that no node could use, and gives the reason', async (t) => {
   const incomplete = 'a descriptor in its manifest lacks a media type, a sha256 digest or a size';
   const changes = [
     { mediaType: 1 },
@@ -113,7 +116,7 @@ t.test('a manifest that no node could use is refused with the reason', async (t)
   });
 });
 
-t.test('of an index, the highest variant that the machine runs is chosen', async (t) => {
+t.test('choosePlatform picks the highest variant in an index that the machine can run', async (t) => {
   const parsePlatform = (text: string) => {
     const [os = '', architecture = '', variant] = text.split('/');
     return { os, architecture, variant };
@@ -139,7 +142,7 @@ t.test('of an index, the highest variant that the machine runs is chosen', async
 
 const parseConfig = (fields: unknown) => parseImageConfig(encodeJson({ config: fields }));
 
-t.test("an image's config is read leniently, and its durations are rounded up to seconds", async (t) => {
+t.test('parseImageConfig ignores fields of the wrong type, and rounds durations up to whole seconds', async (t) => {
   const empty = {
     entrypoint: [],
     command: [],
@@ -196,33 +199,37 @@ const accounts = {
   group: 'root:x:0:\nstaff:x:50:a,web\r\nwebs:x:51:webmaster\nshort:x:52\n\n',
 };
 
-t.test("a user is resolved with the image's own accounts, and the pod's ids override it", async (t) => {
-  const cases = [
-    ['', undefined, undefined, [0, 0, [], '/admin']],
-    ['web', undefined, undefined, [101, 102, [50], '/srv']],
-    ['101:short', undefined, undefined, [101, 52, [50], '/srv']],
-    ['homeless:7', undefined, undefined, [103, 7, [], '/']],
-    ['2nd', undefined, undefined, [105, 106, [], '/2']],
-    ['999', undefined, undefined, [999, 0, [], '/']],
-    ['absent:absent', 101, undefined, [101, 102, [50], '/srv']],
-    ['web:staff', undefined, 0, [101, 0, [50], '/srv']],
-  ] as const;
-  for (const [image, uid, gid, expected] of cases)
-    t.strictSame(Object.values(resolveUser({ image, uid, gid }, accounts)), expected, image);
-  const resolve = (image: string) => resolveUser({ image, uid: undefined, gid: undefined }, { passwd: '', group: '' });
-  t.strictSame(resolve(''), { uid: 0, gid: 0, groups: [], home: '/root' });
-  const failure = (what: string, file: string) =>
-    `INVALID_CONTAINER: the container runs as ${what}, which the image's /etc/${file} does not have`;
-  t.equal(await describeFailure(() => resolve('web1')), failure('user "web1"', 'passwd'));
-  t.equal(await describeFailure(() => resolve('1:staff')), failure('group "staff"', 'group'));
-  t.throws(() => resolve('4294967295'), { code: 'INVALID_CONTAINER' });
-});
+t.test(
+  "resolveUser uses the image's /etc/passwd and /etc/group, and the pod's IDs override the image's USER",
+  async (t) => {
+    const cases = [
+      ['', undefined, undefined, [0, 0, [], '/admin']],
+      ['web', undefined, undefined, [101, 102, [50], '/srv']],
+      ['101:short', undefined, undefined, [101, 52, [50], '/srv']],
+      ['homeless:7', undefined, undefined, [103, 7, [], '/']],
+      ['2nd', undefined, undefined, [105, 106, [], '/2']],
+      ['999', undefined, undefined, [999, 0, [], '/']],
+      ['absent:absent', 101, undefined, [101, 102, [50], '/srv']],
+      ['web:staff', undefined, 0, [101, 0, [50], '/srv']],
+    ] as const;
+    for (const [image, uid, gid, expected] of cases)
+      t.strictSame(Object.values(resolveUser({ image, uid, gid }, accounts)), expected, image);
+    const resolve = (image: string) =>
+      resolveUser({ image, uid: undefined, gid: undefined }, { passwd: '', group: '' });
+    t.strictSame(resolve(''), { uid: 0, gid: 0, groups: [], home: '/root' });
+    const failure = (what: string, file: string) =>
+      `INVALID_CONTAINER: the container runs as ${what}, which the image's /etc/${file} does not have`;
+    t.equal(await describeFailure(() => resolve('web1')), failure('user "web1"', 'passwd'));
+    t.equal(await describeFailure(() => resolve('1:staff')), failure('group "staff"', 'group'));
+    t.throws(() => resolve('4294967295'), { code: 'INVALID_CONTAINER' });
+  },
+);
 
 const bare = { command: [], args: [], envs: [], working_dir: '' };
 const apply = (container: object, image: object) =>
   applyImage({ ...bare, ...container } as unknown as ContainerConfig, parseConfig(image), accounts);
 
-t.test("a pod's command and arguments replace the image's as in Kubernetes", async (t) => {
+t.test("a pod's command and args replace the image's ENTRYPOINT and CMD as in Kubernetes", async (t) => {
   const cases = [
     [{}, [['entry'], ['cmd']]],
     [{ args: ['arg'] }, [['entry'], ['arg']]],
@@ -239,37 +246,40 @@ t.test("a pod's command and arguments replace the image's as in Kubernetes", asy
   );
 });
 
-t.test("a container gets the image's variables, directory, signal and user, unless its pod has its own", async (t) => {
-  const image = { Cmd: ['a'], Env: ['A=b=c', 'BARE'], WorkingDir: '/w', StopSignal: 'SIGQUIT', User: 'web' };
-  const ids = (uid: number, gid: number, supplemental_groups: number[]) => ({
-    run_as_user: { value: uid },
-    run_as_group: { value: gid },
-    supplemental_groups,
-  });
-  t.strictSame(apply({ envs: [{ key: 'A', value: 'pod' }] }, image), {
-    command: [],
-    args: ['a'],
-    working_dir: '/w',
-    stop_signal: 'SIGQUIT',
-    envs: [
-      ['HOME', '/srv'],
-      ['A', 'b=c'],
-      ['BARE', ''],
-      ['A', 'pod'],
-    ].map(([key, value]) => ({ key, value })),
-    linux: { security_context: ids(101, 102, [50]) },
-  });
-  const linux = { resources: {}, security_context: { privileged: true, ...ids(101, 9, [8, 50]) } };
-  const own = apply({ working_dir: '/own', linux }, { Cmd: ['a'], WorkingDir: '/w' });
-  t.strictSame([own.working_dir, 'stop_signal' in own], ['/own', false]);
-  t.strictSame(own.linux, { resources: {}, security_context: { privileged: true, ...ids(101, 9, [50, 8]) } });
-  t.hasStrict(
-    apply({ linux: { security_context: { run_as_username: 'homeless' } } }, image).linux?.security_context,
-    ids(103, 104, []),
-  );
-});
+t.test(
+  "applyImage uses the image's environment, working directory, stop signal and user unless the pod sets its own",
+  async (t) => {
+    const image = { Cmd: ['a'], Env: ['A=b=c', 'BARE'], WorkingDir: '/w', StopSignal: 'SIGQUIT', User: 'web' };
+    const ids = (uid: number, gid: number, supplemental_groups: number[]) => ({
+      run_as_user: { value: uid },
+      run_as_group: { value: gid },
+      supplemental_groups,
+    });
+    t.strictSame(apply({ envs: [{ key: 'A', value: 'pod' }] }, image), {
+      command: [],
+      args: ['a'],
+      working_dir: '/w',
+      stop_signal: 'SIGQUIT',
+      envs: [
+        ['HOME', '/srv'],
+        ['A', 'b=c'],
+        ['BARE', ''],
+        ['A', 'pod'],
+      ].map(([key, value]) => ({ key, value })),
+      linux: { security_context: ids(101, 102, [50]) },
+    });
+    const linux = { resources: {}, security_context: { privileged: true, ...ids(101, 9, [8, 50]) } };
+    const own = apply({ working_dir: '/own', linux }, { Cmd: ['a'], WorkingDir: '/w' });
+    t.strictSame([own.working_dir, 'stop_signal' in own], ['/own', false]);
+    t.strictSame(own.linux, { resources: {}, security_context: { privileged: true, ...ids(101, 9, [50, 8]) } });
+    t.hasStrict(
+      apply({ linux: { security_context: { run_as_username: 'homeless' } } }, image).linux?.security_context,
+      ids(103, 104, []),
+    );
+  },
+);
 
-t.test('the list of shared images passes over values that are not images', async (t) => {
+t.test('parseSharedImages skips ConfigMap values that are not valid image entries', async (t) => {
   const image = { name: 'docker.io/library/a:1', digest, id: digest, size: 1 };
   const changes = [{}, { name: 1 }, { size: '1' }, { id: `x${digest}` }, { digest: `${digest}x` }, { id: [digest] }];
   const values = ['{', 'null', ...changes.map((change) => JSON.stringify({ ...image, ...change }))];

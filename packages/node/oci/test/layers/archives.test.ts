@@ -1,4 +1,4 @@
-/** Reading tar archives, and translating a layer for overlayfs. */
+/** Tests the reading of tar archives, and the translation of an image layer for overlayfs. */
 import { join } from 'node:path';
 import { PassThrough, Readable } from 'node:stream';
 import { buffer, text } from 'node:stream/consumers';
@@ -19,7 +19,7 @@ const iterate = (...chunks: readonly Buffer[]) =>
 
 const offsets = { name: 0, mode: 100, uid: 108, size: 124, type: 156, link: 157, magic: 257, prefix: 345 };
 
-/** A ustar header with these fields, and its content. */
+/** Builds one tar member: a ustar header with the given fields, followed by the padded content. */
 function member(fields: Partial<Record<keyof typeof offsets, string>>, content = ''): Buffer {
   const block = Buffer.alloc(512).fill(' ', 148, 156);
   const all = { type: '0', magic: 'ustar\x0000', size: content.length.toString(8), ...fields };
@@ -38,7 +38,7 @@ async function read(...chunks: readonly Buffer[]) {
   return entries;
 }
 
-t.test("long names, prefixes and old types are read as Go's archive/tar reads them", async (t) => {
+t.test("readTar handles long names, prefixes and legacy entry types as Go's archive/tar does", async (t) => {
   const archive = Buffer.concat([
     member({ name: 'b', prefix: 'a' }, 'x'.repeat(512)),
     member({ name: 'gnu', prefix: 'times', magic: 'ustar  ' }, 'text'),
@@ -72,24 +72,30 @@ t.test("long names, prefixes and old types are read as Go's archive/tar reads th
   t.strictSame(await read(Buffer.alloc(512), member({ name: 'after the end' })), []);
 });
 
-t.test('numbers are octal, binary or in PAX records, and an empty record counts only as an attribute', async (t) => {
-  const records = '15 gid=3000000\n7 uid=\n19 SCHILY.xattr.a=\n10 k=a=\nb\n';
-  t.strictSame(
-    await read(member({ type: 'x' }, records), member({ name: 'a', mode: ' 104755 ', uid: '\x80\0\0\0\0\x01\0\x02' })),
-    [
-      {
-        line: '0 /a',
-        mode: 0o4755,
-        uid: 65_538,
-        gid: 3_000_000,
-        mtime: 0,
-        records: { gid: '3000000', 'SCHILY.xattr.a': '', k: 'a=\nb' },
-      },
-    ],
-  );
-});
+t.test(
+  'readTar reads octal, binary and PAX numbers, and ignores an empty PAX record unless it is an extended attribute',
+  async (t) => {
+    const records = '15 gid=3000000\n7 uid=\n19 SCHILY.xattr.a=\n10 k=a=\nb\n';
+    t.strictSame(
+      await read(
+        member({ type: 'x' }, records),
+        member({ name: 'a', mode: ' 104755 ', uid: '\x80\0\0\0\0\x01\0\x02' }),
+      ),
+      [
+        {
+          line: '0 /a',
+          mode: 0o4755,
+          uid: 65_538,
+          gid: 3_000_000,
+          mtime: 0,
+          records: { gid: '3000000', 'SCHILY.xattr.a': '', k: 'a=\nb' },
+        },
+      ],
+    );
+  },
+);
 
-t.test('a damaged or oversized archive is refused', async (t) => {
+t.test('readTar rejects a damaged archive and oversized extended headers', async (t) => {
   const half = member({ type: 'g' }, 'x'.repeat(1 << 19));
   t.equal((await read(half, half, member({}), half, member({}))).length, 2, 'the limit holds for each entry');
   const cases: readonly (readonly [readonly Buffer[], string])[] = [
@@ -108,13 +114,13 @@ t.test('a damaged or oversized archive is refused', async (t) => {
   for (const [chunks, why] of cases) t.equal(await describeFailure(read(...chunks)), unusable(why));
 });
 
-t.test('a header is written with its whole path, and only with the records that describe the file', async (t) => {
+t.test('formatHeader writes the full path, and keeps only the PAX records that describe the file', async (t) => {
   const header = newHeader('0', '', { mode: 0o640, uid: 1, gid: 2, mtime: 3 });
   const kept = { uid: '1', 'SCHILY.xattr.user.a': 'b', 'GNU.sparse.major': '1', 'GNU.sparse.names': 'x' };
   const records = new Map(
     Object.entries({ ...kept, 'GNU.sparse.name': '/etc', uname: 'root', uids: '1', 'x.uid': '1' }),
   );
-  // Around these lengths, a record's length gets one more digit.
+  // These path lengths cover the points at which the length prefix of a PAX record gains a digit.
   for (const length of [1, 2, 3, 89, 90, 91, 92]) {
     const path = 'p'.repeat(length);
     const expected = {
@@ -129,32 +135,35 @@ t.test('a header is written with its whole path, and only with the records that 
   }
 });
 
-t.test("a path stays inside its layer, and follows the layer's symlinks in all but its last part", async (t) => {
-  const chain = Array.from({ length: 41 }, (_, index) => [`l${index}`, `l${index + 1}`] as const);
-  const symlinks = new Map([
-    ['a/absolute', '/b'],
-    ['a/relative', './../../c/d/..'],
-    ['long', './'.repeat(2049)],
-    ...chain,
-  ]);
-  const resolve = (path: string) => resolvePath(path, symlinks, () => undefined);
-  const cases = {
-    '../../a/./x/': 'a/x',
-    'a/absolute/x': 'b/x',
-    'a/relative/x': 'c/x',
-    'a/absolute': 'a/absolute',
-    'l1/x': 'l41/x',
-    './': '',
-  };
-  for (const [path, expected] of Object.entries(cases)) t.equal(resolve(path), expected);
-  for (const path of ['l0/x', 'long/x'])
-    t.equal(await describeFailure(() => resolve(path)), unusable(`its path "${path}" has too many symlinks`));
-  t.equal(resolve('p'.repeat(4096)).length, 4096);
-  t.equal(
-    await describeFailure(() => resolve('p'.repeat(4097))),
-    unusable('a layer has a path of more than 4096 bytes'),
-  );
-});
+t.test(
+  "resolvePath keeps a path inside its layer, and follows the layer's symlinks in all but the last component",
+  async (t) => {
+    const chain = Array.from({ length: 41 }, (_, index) => [`l${index}`, `l${index + 1}`] as const);
+    const symlinks = new Map([
+      ['a/absolute', '/b'],
+      ['a/relative', './../../c/d/..'],
+      ['long', './'.repeat(2049)],
+      ...chain,
+    ]);
+    const resolve = (path: string) => resolvePath(path, symlinks, () => undefined);
+    const cases = {
+      '../../a/./x/': 'a/x',
+      'a/absolute/x': 'b/x',
+      'a/relative/x': 'c/x',
+      'a/absolute': 'a/absolute',
+      'l1/x': 'l41/x',
+      './': '',
+    };
+    for (const [path, expected] of Object.entries(cases)) t.equal(resolve(path), expected);
+    for (const path of ['l0/x', 'long/x'])
+      t.equal(await describeFailure(() => resolve(path)), unusable(`its path "${path}" has too many symlinks`));
+    t.equal(resolve('p'.repeat(4096)).length, 4096);
+    t.equal(
+      await describeFailure(() => resolve('p'.repeat(4097))),
+      unusable('a layer has a path of more than 4096 bytes'),
+    );
+  },
+);
 
 const named = (names: string): LayerEntry[] => names.split(' ').map((name) => ({ name }));
 
@@ -172,44 +181,50 @@ async function translate(t: Test, entries: readonly LayerEntry[], options: Parti
   return { ...layer, files, output, lines: output.map(({ line }) => line) };
 }
 
-t.test('a directory without an entry inherits from the nearest layer that has one', async (t) => {
-  const low = await translate(t, [
-    { name: 'a/', mode: 0o700 },
-    { name: 'a/b/', mode: 0o711, uid: 5 },
-  ]);
-  const high = await translate(t, [{ name: './' }, { name: 'a/', mode: 0o750 }]);
-  t.strictSame(high.lines, ['5 .', '5 a']);
-  const { output } = await translate(t, [{ name: 'a/b/c/file', text: 'text' }], { below: [high, low] });
-  t.strictSame(
-    output.map(({ line, mode, uid }) => `${line} ${mode.toString(8)} ${uid}`),
-    ['0 a/b/c/file text 644 0', '5 a/b/c 755 0', '5 a/b 711 5', '5 a 750 0'],
-  );
-});
-
-t.test('whiteouts become devices, and an opaque or renewed directory hides each old entry', async (t) => {
-  const below = [await translate(t, named('top d/ d/file d/sub/ d/sub/deep d/both/ d/both/old d/again other/file'))];
-  const cases = {
-    '.wh.top d/.wh.file': ['top', 'd/file'],
-    'd/.wh..wh..opq d/both/new d/again': ['d/sub', 'd/file', 'd/both/old'],
-    '.wh.d d/both/': ['d/sub', 'd/file', 'd/both/old', 'd/again'],
-    '.wh..wh..opq d/both': ['d/sub', 'top', 'd/file', 'd/again', 'other'],
-    '.wh.top top': [],
-    'd/.wh.file d': [],
-    '.wh..wh.plnk .wh. .wh.. d/.wh...': [],
-    '.wh...a .wh.a.wh.': ['..a', 'a.wh.'],
-  };
-  for (const [names, expected] of Object.entries(cases)) {
-    const { whiteouts, output } = await translate(t, named(names), { below });
-    const devices = output.flatMap(({ line, mode }) => (line.startsWith('3 ') && mode === 0 ? line.slice(2) : []));
+t.test(
+  "a layer's implicit directory inherits its metadata from the nearest lower layer that has an entry for it",
+  async (t) => {
+    const low = await translate(t, [
+      { name: 'a/', mode: 0o700 },
+      { name: 'a/b/', mode: 0o711, uid: 5 },
+    ]);
+    const high = await translate(t, [{ name: './' }, { name: 'a/', mode: 0o750 }]);
+    t.strictSame(high.lines, ['5 .', '5 a']);
+    const { output } = await translate(t, [{ name: 'a/b/c/file', text: 'text' }], { below: [high, low] });
     t.strictSame(
-      [whiteouts, devices, output.some(({ line }) => line.includes('/.wh.'))],
-      [expected, expected, false],
-      names,
+      output.map(({ line, mode, uid }) => `${line} ${mode.toString(8)} ${uid}`),
+      ['0 a/b/c/file text 644 0', '5 a/b/c 755 0', '5 a/b 711 5', '5 a 750 0'],
     );
-  }
-});
+  },
+);
 
-t.test("devices and their hard links are kept only for the machine's root", async (t) => {
+t.test(
+  'translateLayer converts whiteouts to devices, and hides each lower entry of an opaque or recreated directory',
+  async (t) => {
+    const below = [await translate(t, named('top d/ d/file d/sub/ d/sub/deep d/both/ d/both/old d/again other/file'))];
+    const cases = {
+      '.wh.top d/.wh.file': ['top', 'd/file'],
+      'd/.wh..wh..opq d/both/new d/again': ['d/sub', 'd/file', 'd/both/old'],
+      '.wh.d d/both/': ['d/sub', 'd/file', 'd/both/old', 'd/again'],
+      '.wh..wh..opq d/both': ['d/sub', 'top', 'd/file', 'd/again', 'other'],
+      '.wh.top top': [],
+      'd/.wh.file d': [],
+      '.wh..wh.plnk .wh. .wh.. d/.wh...': [],
+      '.wh...a .wh.a.wh.': ['..a', 'a.wh.'],
+    };
+    for (const [names, expected] of Object.entries(cases)) {
+      const { whiteouts, output } = await translate(t, named(names), { below });
+      const devices = output.flatMap(({ line, mode }) => (line.startsWith('3 ') && mode === 0 ? line.slice(2) : []));
+      t.strictSame(
+        [whiteouts, devices, output.some(({ line }) => line.includes('/.wh.'))],
+        [expected, expected, false],
+        names,
+      );
+    }
+  },
+);
+
+t.test('translateLayer keeps devices and their hard links only if keepsDevices is set', async (t) => {
   const entries: LayerEntry[] = [
     { name: 'char', type: 'character-device' },
     { name: 'disk', type: 'block-device' },
@@ -226,26 +241,30 @@ t.test("devices and their hard links are kept only for the machine's root", asyn
   ]);
 });
 
-t.test('a second pass leaves out the directories and symlinks that the layer itself replaces', async (t) => {
-  const entries: LayerEntry[] = [
-    ...named('d/ d/old d/ d'),
-    { name: 'l', type: 'symlink', linkname: 'x' },
-    ...named('l/through l/ l/new'),
-  ];
-  const { replacements } = await translate(t, entries);
-  t.strictSame(Object.fromEntries(replacements), { d: 3, l: 6 });
-  t.strictSame((await translate(t, entries, { skipped: replacements })).lines, [
-    '0 d',
-    '0 x/through',
-    '5 l',
-    '0 l/new',
-    '5 x',
-  ]);
-});
+t.test(
+  "translateLayer's second pass omits the directories and symlinks that the same layer later replaces",
+  async (t) => {
+    const entries: LayerEntry[] = [
+      ...named('d/ d/old d/ d'),
+      { name: 'l', type: 'symlink', linkname: 'x' },
+      ...named('l/through l/ l/new'),
+    ];
+    const { replacements } = await translate(t, entries);
+    t.strictSame(Object.fromEntries(replacements), { d: 3, l: 6 });
+    t.strictSame((await translate(t, entries, { skipped: replacements })).lines, [
+      '0 d',
+      '0 x/through',
+      '5 l',
+      '0 l/new',
+      '5 x',
+    ]);
+  },
+);
 
-t.test('the directories, symlinks and whiteouts of an image may take 128 MiB', async (t) => {
+t.test("translateLayer limits the index of an image's directories, symlinks and whiteouts to 128 MiB", async (t) => {
   const metadata = { mode: 0, uid: 0, gid: 0, mtime: 0 };
-  // A path counts with 64 bytes more than its length, once for every 16 levels. This one leaves room for 1 KiB.
+  // A path counts as its length plus 64 bytes, multiplied by its depth divided by 16. This path uses all but 1 KiB of
+  // the limit.
   const path = `${'d/'.repeat(16 * 1024 - 1)}`.padEnd((128 << 10) - 65, 'x');
   const below: LayerEntries[] = [{ directories: new Map([[path, metadata]]), files: Readable.from([]) }];
   const many = (count: number, entry: (index: number) => LayerEntry) =>
@@ -269,7 +288,7 @@ t.test('the directories, symlinks and whiteouts of an image may take 128 MiB', a
   t.equal((await many(20, (i) => ({ name: `${i}` }))).lines.length, 20, 'files do not count');
 });
 
-t.test('a list of paths is written in parts, and read back with all its bytes', async (t) => {
+t.test('a PathList is flushed to its file in chunks, and its paths are read back byte for byte', async (t) => {
   const file = join(createDirectory(t, { list: 'old\0' }), 'list');
   const [list, paths] = [createPathList(file), ['\xff\n', 'x'.repeat(70_000), 'last']];
   for (const path of paths) list.add(path);
@@ -281,7 +300,7 @@ t.test('a list of paths is written in parts, and read back with all its bytes', 
   );
 });
 
-t.test('a full stream is fed again when it has drained or closed', async (t) => {
+t.test('writeWithBackpressure waits on a full stream until it drains or closes', async (t) => {
   const stream = new PassThrough({ highWaterMark: 4 });
   await writeWithBackpressure(stream, Buffer.from('a'));
   for (const relieve of [() => stream.read() as unknown, () => stream.destroy()]) {
@@ -294,7 +313,7 @@ t.test('a full stream is fed again when it has drained or closed', async (t) => 
   await writeWithBackpressure(stream, Buffer.from('a'));
 });
 
-t.test('a file of an unpacked image is read as overlayfs would show it, and never from outside', async (t) => {
+t.test('readImageFile reads a file as overlayfs would show it, and never from outside the image', async (t) => {
   const root = createDirectory(t, { outside: 'secret' });
   writeFiles(root, {
     'low/etc/low': 'low',

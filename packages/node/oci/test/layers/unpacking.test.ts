@@ -1,4 +1,4 @@
-/** Unpacking images for a runtime, its ImageService, and the disk's reserve. */
+/** Tests the unpacking of images for a runtime, the CRI ImageService, and the free disk space that pulls must leave. */
 import { onOwnMachine, sh, standIn } from '@flotilla/linux/test/support/own-machine';
 import { existsSync, mkdirSync, readFileSync, readdirSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
@@ -42,7 +42,7 @@ async function openImages(t: Test, image: ImageOptions, users = ownUser) {
   };
 }
 
-t.test('layers are unpacked with their modes, times, attributes and whiteouts', options, async (t) => {
+t.test('image layers are unpacked with their modes, times, extended attributes and whiteouts', options, async (t) => {
   const pax = { 'SCHILY.xattr.user.note': 'kept', 'SCHILY.xattr.user.overlay.opaque': 'y' };
   const low = [
     { name: 'etc/', mode: 0o750, mtime: new Date(5000), pax } as LayerEntry,
@@ -66,7 +66,7 @@ t.test('layers are unpacked with their modes, times, attributes and whiteouts', 
 });
 
 t.test(
-  'an unmapped owner is no failure, a forbidden device rules out overlayfs, and a layer may replace its own directory',
+  'unpacking tolerates an unmapped owner and a directory that its own layer replaces, and a forbidden device disables overlayfs',
   options,
   async (t) => {
     const entries: LayerEntry[] = [
@@ -85,7 +85,7 @@ t.test(
 );
 
 t.test(
-  "a container gets its image's user and volumes, and keeps the image while its directory exists",
+  "a container gets its image's user and volumes, and protects the image from removal while its directory exists",
   options,
   async (t) => {
     const accounts = [
@@ -112,31 +112,35 @@ t.test(
   },
 );
 
-t.test('a damaged layer is unpacked again by the next process, or when a container restarts', options, async (t) => {
-  const { prepare, open, container, list, store } = await openImages(t, { layers: oneFile });
-  const file = join((await prepare())?.layers[0] ?? '', 'file');
-  const { ino } = statSync(file);
-  await prepare(1);
-  t.equal(statSync(file).ino, ino, 'a whole layer stays');
-  writeFileSync(file, '');
-  await prepare(0);
-  t.equal(readFileSync(file, 'utf8'), '', 'a process checks a layer once');
-  await prepare(1);
-  t.equal(readFileSync(file, 'utf8'), 'text');
-  for (const damage of [() => writeFileSync(`${file}-empty`, ''), () => rmSync(join(file, '../../summary.json'))]) {
-    damage();
-    await open().layersOf(name, container);
-  }
-  t.equal(
-    list('layers/own').filter((one) => one.includes('-damaged-')).length,
-    3,
-    'running containers keep the old files',
-  );
-  await store.sweep();
-  t.strictSame(list('layers/own'), [basename(dirname(dirname(file)))]);
-});
+t.test(
+  'a damaged unpacked layer is unpacked again by the next process, or when a container restarts',
+  options,
+  async (t) => {
+    const { prepare, open, container, list, store } = await openImages(t, { layers: oneFile });
+    const file = join((await prepare())?.layers[0] ?? '', 'file');
+    const { ino } = statSync(file);
+    await prepare(1);
+    t.equal(statSync(file).ino, ino, 'a whole layer stays');
+    writeFileSync(file, '');
+    await prepare(0);
+    t.equal(readFileSync(file, 'utf8'), '', 'a process checks a layer once');
+    await prepare(1);
+    t.equal(readFileSync(file, 'utf8'), 'text');
+    for (const damage of [() => writeFileSync(`${file}-empty`, ''), () => rmSync(join(file, '../../summary.json'))]) {
+      damage();
+      await open().layersOf(name, container);
+    }
+    t.equal(
+      list('layers/own').filter((one) => one.includes('-damaged-')).length,
+      3,
+      'running containers keep the old files',
+    );
+    await store.sweep();
+    t.strictSame(list('layers/own'), [basename(dirname(dirname(file)))]);
+  },
+);
 
-t.test('a layer that another process is unpacking is waited for', options, async (t) => {
+t.test('the unpacker waits for a layer that another process is already unpacking', options, async (t) => {
   const { store, image, clock, library } = await openImages(t, { layers: oneFile });
   const path = store.layerPath('own', sha256(image.layers[0] ?? ''));
   const draft = draftPath(path);
@@ -152,7 +156,7 @@ t.test('a layer that another process is unpacking is waited for', options, async
   );
 });
 
-t.test('a layer that cannot be unpacked is explained, and leaves nothing behind', options, async (t) => {
+t.test('a layer that cannot be unpacked fails with the reason, and leaves no files behind', options, async (t) => {
   const explain = async (image: ImageOptions): Promise<string> => {
     const { unpack, list } = await openImages(t, image);
     const failure = await describeFailure(unpack());
@@ -228,7 +232,7 @@ function mountDisk(t: Test, place: string, flags: string): string {
   return place;
 }
 
-t.test('a disk keeps a twentieth of its bytes and inodes free, and at most 512 MiB', options, async (t) => {
+t.test("checkSpace reserves 5 % of a disk's bytes and inodes, but at most 512 MiB", options, async (t) => {
   const full = (place: string, kept: string): string =>
     `IMAGE_PULL_FAILED: no space left for the image: the disk of ${place} must keep ${kept} free`;
   const check = (place: string, bytes: number) => describeFailure(() => checkSpace(place, bytes));
@@ -255,7 +259,7 @@ t.test('a disk keeps a twentieth of its bytes and inodes free, and at most 512 M
   t.equal(await describeFailure(() => guard(1)), full(small, '3 inodes'), 'a writer checks after every 64 KiB');
 });
 
-t.test('a pull that would fill the disk fails, and gives back what it has taken', options, async (t) => {
+t.test('an image pull that would fill the disk fails, and removes what it has downloaded', options, async (t) => {
   const [directory, clock] = [mountDisk(t, '/run/store', 'size=1m'), createManualClock()];
   const library = openImageLibrary({ directory, env: {}, clock });
   t.teardown(() => library.close());

@@ -1,4 +1,4 @@
-/** Pulls and pushes against a registry that the test scripts. */
+/** Tests image pulls and pushes against a fake registry whose responses each test can override. */
 import { once } from 'node:events';
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { type IncomingMessage, type ServerResponse, createServer } from 'node:http';
@@ -25,14 +25,19 @@ import {
   signal,
 } from '../support/library.ts';
 
-/** Returns undefined to leave the request to the registry. */
+/**
+ * Overrides how the fake registry handles a request. Returns undefined to let the registry handle the request normally.
+ */
 type Script = (request: IncomingMessage, response: ServerResponse) => unknown;
 
 const image = await createImage({ layers: [[{ name: 'file', text: 'text' }]] });
 const [layer = Buffer.alloc(0)] = image.layers;
 const isLayer = ({ url = '' }: IncomingMessage): boolean => url.includes(sha256(layer));
 
-/** Serves the image under the tag `1`, and takes pushes. */
+/**
+ * Starts a fake registry that serves the given blobs and accepts pushes. The first blob is also served as the manifest
+ * of the tag `1`.
+ */
 async function startRegistry(t: Test, served: readonly Buffer[] = image.blobs, tls?: object) {
   const blobs = new Map([['1', served[0]], ...served.map((bytes) => [sha256(bytes), bytes] as const)]);
   const registry = { host: '', blobs, requests: [] as IncomingMessage[], script: (() => undefined) as Script };
@@ -74,71 +79,77 @@ async function openBench(t: Test, served?: readonly Buffer[]) {
 const listCalls = (requests: IncomingMessage[]) =>
   requests.splice(0).map(({ method, url }) => `${method} ${url?.replace(/sha256(:|%3A)\w+/, 'D')}`);
 
-t.test('a pull through an index records the tag and the digest, and fetches each blob once', async (t) => {
-  const twice = await createImage({ layers: [layer, layer] });
-  const index = createIndex(twice.manifest);
-  const { library, store, registry, host, name, clock, pull, list } = await openBench(t, [index, ...twice.blobs]);
-  t.equal(await library.resolve(name, { signal }), twice.id);
-  const docker = [
-    'application/vnd.docker.distribution.manifest.list.v2+json',
-    'application/vnd.docker.distribution.manifest.v2+json',
-  ];
-  t.equal(
-    registry.requests[0]?.headers.accept,
-    [mediaTypes.index, docker[0], mediaTypes.manifest, docker[1]].join(', '),
-  );
-  const manifests = ['GET /v2/app/manifests/1', 'GET /v2/app/manifests/D'];
-  t.strictSame([listCalls(registry.requests), list('blobs/sha256')], [manifests, []]);
-  const use = async ({ chains }: { chains: readonly string[] }): Promise<void> => {
-    for (const chain of chains) mkdirSync(store.layerPath('own', chain), { recursive: true });
-    await store.sweep();
-  };
-  t.equal(await pull({ use }), twice.id);
-  t.strictSame(listCalls(registry.requests), [...manifests, 'GET /v2/app/blobs/D', 'GET /v2/app/blobs/D']);
-  const record = {
-    id: twice.id,
-    manifest: twice.digest,
-    index: sha256(index),
-    size: twice.size,
-    createdAtMs: clock.wallMs(),
-    isPulled: true,
-  };
-  const records = store.list().toSorted((a, b) => a.name.length - b.name.length);
-  t.strictSame(
-    records,
-    [name, `${host}/app@${sha256(index)}`].map((one) => ({ ...record, name: one })),
-  );
-  t.strictSame(
-    [list('holds'), list('layers/own').length, library.list().length],
-    [[], 2, 1],
-    'a sweep meanwhile removes nothing',
-  );
-  await library.tag(name, name);
-  await pull();
-  t.strictSame(
-    [listCalls(registry.requests), library.find(name)?.image.isLocal],
-    [manifests, true],
-    'a local tag stays local',
-  );
-});
+t.test(
+  'a pull through an image index records both the tag and the digest, and fetches each blob only once',
+  async (t) => {
+    const twice = await createImage({ layers: [layer, layer] });
+    const index = createIndex(twice.manifest);
+    const { library, store, registry, host, name, clock, pull, list } = await openBench(t, [index, ...twice.blobs]);
+    t.equal(await library.resolve(name, { signal }), twice.id);
+    const docker = [
+      'application/vnd.docker.distribution.manifest.list.v2+json',
+      'application/vnd.docker.distribution.manifest.v2+json',
+    ];
+    t.equal(
+      registry.requests[0]?.headers.accept,
+      [mediaTypes.index, docker[0], mediaTypes.manifest, docker[1]].join(', '),
+    );
+    const manifests = ['GET /v2/app/manifests/1', 'GET /v2/app/manifests/D'];
+    t.strictSame([listCalls(registry.requests), list('blobs/sha256')], [manifests, []]);
+    const use = async ({ chains }: { chains: readonly string[] }): Promise<void> => {
+      for (const chain of chains) mkdirSync(store.layerPath('own', chain), { recursive: true });
+      await store.sweep();
+    };
+    t.equal(await pull({ use }), twice.id);
+    t.strictSame(listCalls(registry.requests), [...manifests, 'GET /v2/app/blobs/D', 'GET /v2/app/blobs/D']);
+    const record = {
+      id: twice.id,
+      manifest: twice.digest,
+      index: sha256(index),
+      size: twice.size,
+      createdAtMs: clock.wallMs(),
+      isPulled: true,
+    };
+    const records = store.list().toSorted((a, b) => a.name.length - b.name.length);
+    t.strictSame(
+      records,
+      [name, `${host}/app@${sha256(index)}`].map((one) => ({ ...record, name: one })),
+    );
+    t.strictSame(
+      [list('holds'), list('layers/own').length, library.list().length],
+      [[], 2, 1],
+      'a sweep meanwhile removes nothing',
+    );
+    await library.tag(name, name);
+    await pull();
+    t.strictSame(
+      [listCalls(registry.requests), library.find(name)?.image.isLocal],
+      [manifests, true],
+      'a local tag stays local',
+    );
+  },
+);
 
-t.test('a manifest must have the digest that was asked for, and indexes may be nested three deep', async (t) => {
-  const nested = [image.manifest];
-  for (let depth = 0; depth < 4; depth++) nested.unshift(createIndex(nested[0] ?? image.manifest));
-  const { library, store, registry, host, pull } = await openBench(t, [...nested, ...image.blobs]);
-  await t.rejects(pull(), { message: 'its indexes are nested too deeply' });
-  t.equal(await library.resolve(`${host}/app@${sha256(nested[1] ?? '')}`, { signal }), image.id);
-  await library.pull(`${host}/app@${image.digest}`, { signal });
-  t.strictSame(
-    store.list().map(({ index }) => index),
-    [undefined],
-  );
-  registry.blobs.set(sha256('other'), image.manifest);
-  const failure = await describeFailure(library.pull(`${host}/app@${sha256('other')}`, { signal }));
-  t.equal(failure, `IMAGE_PULL_FAILED: the registry returned ${image.digest} for ${sha256('other')}`);
-});
+t.test(
+  'a pull rejects a manifest that does not have the requested digest, and indexes nested more than three levels deep',
+  async (t) => {
+    const nested = [image.manifest];
+    for (let depth = 0; depth < 4; depth++) nested.unshift(createIndex(nested[0] ?? image.manifest));
+    const { library, store, registry, host, pull } = await openBench(t, [...nested, ...image.blobs]);
+    await t.rejects(pull(), { message: 'its indexes are nested too deeply' });
+    t.equal(await library.resolve(`${host}/app@${sha256(nested[1] ?? '')}`, { signal }), image.id);
+    await library.pull(`${host}/app@${image.digest}`, { signal });
+    t.strictSame(
+      store.list().map(({ index }) => index),
+      [undefined],
+    );
+    registry.blobs.set(sha256('other'), image.manifest);
+    const failure = await describeFailure(library.pull(`${host}/app@${sha256('other')}`, { signal }));
+    t.equal(failure, `IMAGE_PULL_FAILED: the registry returned ${image.digest} for ${sha256('other')}`);
+  },
+);
 
-t.test("a registry's refusal is explained, and only one that may pass is tried again", async (t) => {
+t.test('a pull explains each error status of a registry, and retries only the transient ones', async (t) => {
   const { registry, host, pull } = await openBench(t);
   const cases: readonly (readonly [number, string, number])[] = [
     [
@@ -172,81 +183,90 @@ t.test("a registry's refusal is explained, and only one that may pass is tried a
   );
 });
 
-t.test('a token is fetched once for each credential, and again when it has expired', async (t) => {
-  const { registry, host, pull } = await openBench(t);
-  let [valid, tokens] = ['first', 0];
-  registry.script = ({ url = '', headers: { authorization } }, response) => {
-    if (url.startsWith('/token')) {
-      tokens++;
-      return authorization === `Basic ${btoa('u:p')}`
-        ? response.end(JSON.stringify({ token: valid }))
-        : response.writeHead(403).end();
-    }
-    if (authorization !== `Bearer ${valid}`)
-      return response
-        .writeHead(401, { 'www-authenticate': [`Other a=b, Bearer realm="http://${host}/token"`, 'Later a=b'] })
-        .end();
-    return url.startsWith('/v2/')
-      ? response.writeHead(307, { location: url.replace('/v2/', '/moved/') }).end()
-      : undefined;
-  };
-  const auth = { username: 'u', password: 'p' };
-  t.strictSame([await pull({ auth }), tokens], [image.id, 1]);
-  await t.rejects(pull(), { message: /pull access denied/ });
-  valid = 'second';
-  t.strictSame([await pull({ auth }), tokens], [image.id, 3]);
-  t.strictSame([await pull({ auth: { registry_token: 'second' } }), tokens], [image.id, 3]);
-  registry.script = (_, response) => response.writeHead(401, { 'www-authenticate': 'Other a=b' }).end();
-  await t.rejects(pull({ auth: { username: 'new' } }), { message: /pull access denied/ });
-  t.equal(registry.requests.at(-1)?.headers.authorization, undefined, 'a password is sent only if it is asked for');
-});
-
-t.test('a mirror is asked first with its own credential, and a rejection outweighs a failure to connect', async (t) => {
-  const [mirror, upstream] = [await startRegistry(t, [image.manifest]), await startRegistry(t)];
-  for (const registry of [mirror, upstream])
-    registry.script = ({ headers }, response) =>
-      headers.authorization ? undefined : response.writeHead(401, { 'www-authenticate': 'Basic realm=x' }).end();
-  const endpoint = [`http://${mirror.host}`];
-  const registries = readSettings(t, {
-    mirrors: { '*': { endpoint } },
-    configs: { [mirror.host]: { auth: { auth: 'mirror' } } },
-  });
-  const { library } = openLibrary(t, { registries });
-  await library.pull(`${upstream.host}/app:1`, { auth: { auth: 'pod' }, signal });
-  const listCredentials = ({ requests }: typeof mirror) =>
-    new Set(requests.flatMap(({ headers }) => headers.authorization ?? []));
-  t.strictSame([mirror, upstream].map(listCredentials), [new Set(['Basic mirror']), new Set(['Basic pod'])]);
-  t.equal(mirror.requests[0]?.url, `/v2/app/manifests/1?ns=${encodeURIComponent(upstream.host)}`);
-  t.equal(
-    await describeFailure(library.pull('localhost:1/app:2', { signal })),
-    'IMAGE_PULL_FAILED: localhost:1/app: not found',
-  );
-  mirror.requests.length = 0;
-  await library.tag(image.id, 'localhost:1/app:1');
-  await t.rejects(library.push('localhost:1/app:1', { auth: undefined, signal, report() {} }), {
-    code: 'REGISTRY_UNAVAILABLE',
-    message: /^the registry https:\/\/localhost:1 can't be reached/,
-  });
-  t.strictSame(mirror.requests, [], 'a mirror gets no push');
-});
-
-t.test('a broken download goes on where it stopped, also if the registry ignores the range', async (t) => {
-  const { registry, clock, pull, library, name, store } = await openBench(t);
-  const ranges: unknown[] = [];
-  registry.script = (request, response) => {
-    if (!isLayer(request)) return undefined;
-    const attempt = ranges.push(request.headers.range);
-    if (attempt > 4) return response.end(layer);
-    response.writeHead(attempt === 1 ? 200 : 206).write(layer.subarray(attempt * 100 - 100, attempt * 100));
-    return until(() => store.usedBytes() === image.config.length + attempt * 100).then(() => response.destroy());
-  };
-  await pull();
-  t.strictSame(ranges, [undefined, ...[100, 200, 300, 400].map((start) => `bytes=${start}-`)]);
-  t.strictSame([clock.delays, library.find(name)?.image.id], [[250, 250, 250, 250], image.id]);
-});
+t.test(
+  'a pull caches the bearer token per credential, and fetches a new token when the registry rejects the cached one',
+  async (t) => {
+    const { registry, host, pull } = await openBench(t);
+    let [valid, tokens] = ['first', 0];
+    registry.script = ({ url = '', headers: { authorization } }, response) => {
+      if (url.startsWith('/token')) {
+        tokens++;
+        return authorization === `Basic ${btoa('u:p')}`
+          ? response.end(JSON.stringify({ token: valid }))
+          : response.writeHead(403).end();
+      }
+      if (authorization !== `Bearer ${valid}`)
+        return response
+          .writeHead(401, { 'www-authenticate': [`Other a=b, Bearer realm="http://${host}/token"`, 'Later a=b'] })
+          .end();
+      return url.startsWith('/v2/')
+        ? response.writeHead(307, { location: url.replace('/v2/', '/moved/') }).end()
+        : undefined;
+    };
+    const auth = { username: 'u', password: 'p' };
+    t.strictSame([await pull({ auth }), tokens], [image.id, 1]);
+    await t.rejects(pull(), { message: /pull access denied/ });
+    valid = 'second';
+    t.strictSame([await pull({ auth }), tokens], [image.id, 3]);
+    t.strictSame([await pull({ auth: { registry_token: 'second' } }), tokens], [image.id, 3]);
+    registry.script = (_, response) => response.writeHead(401, { 'www-authenticate': 'Other a=b' }).end();
+    await t.rejects(pull({ auth: { username: 'new' } }), { message: /pull access denied/ });
+    t.equal(registry.requests.at(-1)?.headers.authorization, undefined, 'a password is sent only if it is asked for');
+  },
+);
 
 t.test(
-  'a layer that is too long, too short or never comes fails the pull, and the next pull resumes',
+  "a pull tries the mirror first with the mirror's credential, and reports a rejection rather than a connection failure",
+  async (t) => {
+    const [mirror, upstream] = [await startRegistry(t, [image.manifest]), await startRegistry(t)];
+    for (const registry of [mirror, upstream])
+      registry.script = ({ headers }, response) =>
+        headers.authorization ? undefined : response.writeHead(401, { 'www-authenticate': 'Basic realm=x' }).end();
+    const endpoint = [`http://${mirror.host}`];
+    const registries = readSettings(t, {
+      mirrors: { '*': { endpoint } },
+      configs: { [mirror.host]: { auth: { auth: 'mirror' } } },
+    });
+    const { library } = openLibrary(t, { registries });
+    await library.pull(`${upstream.host}/app:1`, { auth: { auth: 'pod' }, signal });
+    const listCredentials = ({ requests }: typeof mirror) =>
+      new Set(requests.flatMap(({ headers }) => headers.authorization ?? []));
+    t.strictSame([mirror, upstream].map(listCredentials), [new Set(['Basic mirror']), new Set(['Basic pod'])]);
+    t.equal(mirror.requests[0]?.url, `/v2/app/manifests/1?ns=${encodeURIComponent(upstream.host)}`);
+    t.equal(
+      await describeFailure(library.pull('localhost:1/app:2', { signal })),
+      'IMAGE_PULL_FAILED: localhost:1/app: not found',
+    );
+    mirror.requests.length = 0;
+    await library.tag(image.id, 'localhost:1/app:1');
+    await t.rejects(library.push('localhost:1/app:1', { auth: undefined, signal, report() {} }), {
+      code: 'REGISTRY_UNAVAILABLE',
+      message: /^the registry https:\/\/localhost:1 can't be reached/,
+    });
+    t.strictSame(mirror.requests, [], 'a mirror gets no push');
+  },
+);
+
+t.test(
+  'a broken layer download resumes where it stopped, and still succeeds if the registry ignores the Range header',
+  async (t) => {
+    const { registry, clock, pull, library, name, store } = await openBench(t);
+    const ranges: unknown[] = [];
+    registry.script = (request, response) => {
+      if (!isLayer(request)) return undefined;
+      const attempt = ranges.push(request.headers.range);
+      if (attempt > 4) return response.end(layer);
+      response.writeHead(attempt === 1 ? 200 : 206).write(layer.subarray(attempt * 100 - 100, attempt * 100));
+      return until(() => store.usedBytes() === image.config.length + attempt * 100).then(() => response.destroy());
+    };
+    await pull();
+    t.strictSame(ranges, [undefined, ...[100, 200, 300, 400].map((start) => `bytes=${start}-`)]);
+    t.strictSame([clock.delays, library.find(name)?.image.id], [[250, 250, 250, 250], image.id]);
+  },
+);
+
+t.test(
+  'a pull fails if a layer is too long, truncated or never arrives, and the next pull resumes the download',
   onLinux,
   async (t) => {
     const { registry, clock, pull, store, list } = await openBench(t);
@@ -281,7 +301,7 @@ t.test(
 );
 
 t.test(
-  'three layers are fetched at a time, a second pull waits for them, and one failure ends all',
+  'a pull fetches three layers at a time and cancels them all if one fails, while a second pull of the image waits',
   onLinux,
   async (t) => {
     const many = await createImage({ layers: ['a', 'b', 'c', 'd'].map((name) => [{ name }]) });
@@ -314,7 +334,7 @@ async function push(bench: Awaited<ReturnType<typeof openBench>>, pushed: TestIm
   return { digest, lines };
 }
 
-t.test('a push compresses plain layers, and sends only the blobs that the registry lacks', async (t) => {
+t.test('a push compresses uncompressed layers, and uploads only the blobs that the registry lacks', async (t) => {
   const bench = await openBench(t, [image.config]);
   const { blobs, requests } = bench.registry;
   const { digest, lines } = await push(bench, image);
@@ -351,7 +371,7 @@ t.test('a push compresses plain layers, and sends only the blobs that the regist
   t.equal(requests.at(-1)?.headers['content-type'], 'docker');
 });
 
-t.test('a refused push is explained', async (t) => {
+t.test('a push that the registry rejects fails with an error that gives the reason', async (t) => {
   const bench = await openBench(t, []);
   const denied = 'push access denied: log in with `docker login`, or give a credential with --registries';
   const cases = [
@@ -370,7 +390,7 @@ t.test('a refused push is explained', async (t) => {
 });
 
 t.test(
-  "a shared image comes by its digest from the first server that has it, with the node's certificate",
+  "a shared image is pulled by digest from the first server that has it, using the node's client certificate",
   async (t) => {
     const { ca, server, client } = await testCertificates();
     const start = (blobs: readonly Buffer[]) => startRegistry(t, blobs, { ...server, ca, requestCert: true });
@@ -391,70 +411,76 @@ t.test(
   },
 );
 
-t.test('behind a gateway, each connection says how far it may reach, and the gateway holds it to that', async (t) => {
-  const [registry, directory, reaches] = [await startRegistry(t), createDirectory(t), [] as unknown[]];
-  const gateway = createServer().on('connect', ({ url = '', headers }, socket: Socket) => {
-    reaches.push(`${headers['flotilla-reach'] as string} ${headers.host === url}`);
-    dialForPull({ host: '127.0.0.1', port: Number(url.split(':')[1]) }, headers).then(
-      (upstream) => socket.write('HTTP/1.1 200 OK\r\n\r\n', () => joinSockets(socket, upstream)),
-      (error: Error) => socket.end(`HTTP/1.1 502 Bad Gateway\r\n\r\n${error.message}\n`),
-    );
-  });
-  t.teardown(() => void gateway.close());
-  await once(gateway.listen(join(directory, 'socket')), 'listening');
-  const library = openImageLibrary({
-    directory,
-    registryProxy: join(directory, 'socket'),
-    env: {},
-    clock: createHurriedClock(),
-  });
-  t.teardown(() => library.close());
-  t.equal(await library.pull(`${registry.host}/app:1`, { signal }), image.id);
-  const remote = `${registry.host.replace('127.0.0.1', 'remote.invalid')}/app:1`;
-  const refusal = {
-    message: /link-local address; to allow a registry on this machine, name it in the file of --registries$/,
-  };
-  await t.rejects(library.pull(remote, { signal }), refusal);
-  await t.rejects(library.pull(remote, { signal, check: () => Promise.resolve(undefined) }), refusal);
-  t.strictSame(new Set(reaches), new Set(['any true', 'remote true', 'outside true']));
-});
+t.test(
+  'a pull through a gateway declares which addresses each connection may reach, and the gateway enforces that limit',
+  async (t) => {
+    const [registry, directory, reaches] = [await startRegistry(t), createDirectory(t), [] as unknown[]];
+    const gateway = createServer().on('connect', ({ url = '', headers }, socket: Socket) => {
+      reaches.push(`${headers['flotilla-reach'] as string} ${headers.host === url}`);
+      dialForPull({ host: '127.0.0.1', port: Number(url.split(':')[1]) }, headers).then(
+        (upstream) => socket.write('HTTP/1.1 200 OK\r\n\r\n', () => joinSockets(socket, upstream)),
+        (error: Error) => socket.end(`HTTP/1.1 502 Bad Gateway\r\n\r\n${error.message}\n`),
+      );
+    });
+    t.teardown(() => void gateway.close());
+    await once(gateway.listen(join(directory, 'socket')), 'listening');
+    const library = openImageLibrary({
+      directory,
+      registryProxy: join(directory, 'socket'),
+      env: {},
+      clock: createHurriedClock(),
+    });
+    t.teardown(() => library.close());
+    t.equal(await library.pull(`${registry.host}/app:1`, { signal }), image.id);
+    const remote = `${registry.host.replace('127.0.0.1', 'remote.invalid')}/app:1`;
+    const refusal = {
+      message: /link-local address; to allow a registry on this machine, name it in the file of --registries$/,
+    };
+    await t.rejects(library.pull(remote, { signal }), refusal);
+    await t.rejects(library.pull(remote, { signal, check: () => Promise.resolve(undefined) }), refusal);
+    t.strictSame(new Set(reaches), new Set(['any true', 'remote true', 'outside true']));
+  },
+);
 
-t.test('HTTPS goes through a tunnel of the proxy, and a host that timed out is not asked for 30 s', async (t) => {
-  const { server } = await testCertificates();
-  const registry = await startRegistry(t, image.blobs, server);
-  const proxy = createServer().on('connect', ({ url, headers }, socket: Socket) => {
-    if (url !== 'r.invalid:443' || headers['proxy-authorization'] === undefined)
-      return void socket.end('HTTP/1.1 407 Login\r\n\r\n<html>');
-    socket.write('HTTP/1.1 200 OK\r\n\r\n');
-    joinSockets(socket, connect(Number(registry.host.split(':')[1]), '127.0.0.1'));
-  });
-  t.teardown(() => void proxy.close());
-  await once(proxy.listen(0, '127.0.0.1'), 'listening');
-  const [clock, env] = [
-    createManualClock(),
-    { HTTPS_PROXY: `http://u:p@127.0.0.1:${(proxy.address() as AddressInfo).port}` },
-  ];
-  const transport = createTransport({
-    tlsOf: () => ({ rejectUnauthorized: false, isOnlyCa: true }),
-    gatewaySocket: undefined,
-    env,
-    clock,
-  });
-  t.teardown(() => transport.close());
-  const get = (url: string, check?: () => Promise<never>) =>
-    transport.send({ url: new URL(url), method: 'GET', headers: {}, allowsLoopback: false, check, signal });
-  t.strictSame(await buffer((await get('https://r.invalid/1')).body), image.manifest);
-  t.equal((registry.requests[0]?.socket as { servername?: string } | undefined)?.servername, 'r.invalid');
-  t.equal(await describeFailure(get('https://other.invalid')), 'PROXY_REFUSED: the proxy responded with 407 Login');
+t.test(
+  'the registry transport tunnels HTTPS through the proxy, and does not contact a host for 30 s after a timeout',
+  async (t) => {
+    const { server } = await testCertificates();
+    const registry = await startRegistry(t, image.blobs, server);
+    const proxy = createServer().on('connect', ({ url, headers }, socket: Socket) => {
+      if (url !== 'r.invalid:443' || headers['proxy-authorization'] === undefined)
+        return void socket.end('HTTP/1.1 407 Login\r\n\r\n<html>');
+      socket.write('HTTP/1.1 200 OK\r\n\r\n');
+      joinSockets(socket, connect(Number(registry.host.split(':')[1]), '127.0.0.1'));
+    });
+    t.teardown(() => void proxy.close());
+    await once(proxy.listen(0, '127.0.0.1'), 'listening');
+    const [clock, env] = [
+      createManualClock(),
+      { HTTPS_PROXY: `http://u:p@127.0.0.1:${(proxy.address() as AddressInfo).port}` },
+    ];
+    const transport = createTransport({
+      tlsOf: () => ({ rejectUnauthorized: false, isOnlyCa: true }),
+      gatewaySocket: undefined,
+      env,
+      clock,
+    });
+    t.teardown(() => transport.close());
+    const get = (url: string, check?: () => Promise<never>) =>
+      transport.send({ url: new URL(url), method: 'GET', headers: {}, allowsLoopback: false, check, signal });
+    t.strictSame(await buffer((await get('https://r.invalid/1')).body), image.manifest);
+    t.equal((registry.requests[0]?.socket as { servername?: string } | undefined)?.servername, 'r.invalid');
+    t.equal(await describeFailure(get('https://other.invalid')), 'PROXY_REFUSED: the proxy responded with 407 Login');
 
-  let attempts = 0;
-  const timeOut = () => Promise.reject(Object.assign(new Error(`attempt ${++attempts}`), { code: 'ETIMEDOUT' }));
-  for (const [waitMs, attempt] of [
-    [0, 1],
-    [29_999, 1],
-    [1, 2],
-  ] as const) {
-    await clock.advance(waitMs);
-    await t.rejects(get('http://192.0.2.1', timeOut), { message: `attempt ${attempt}` });
-  }
-});
+    let attempts = 0;
+    const timeOut = () => Promise.reject(Object.assign(new Error(`attempt ${++attempts}`), { code: 'ETIMEDOUT' }));
+    for (const [waitMs, attempt] of [
+      [0, 1],
+      [29_999, 1],
+      [1, 2],
+    ] as const) {
+      await clock.advance(waitMs);
+      await t.rejects(get('http://192.0.2.1', timeOut), { message: `attempt ${attempt}` });
+    }
+  },
+);

@@ -1,4 +1,7 @@
-/** The rules that say how a registry is reached: mirrors, proxies, credentials and challenges. */
+/**
+ * Tests the settings that determine how a registry is contacted: mirrors, proxies, credentials and authentication
+ * challenges.
+ */
 import { join } from 'node:path';
 import t, { type Test } from 'tap';
 import { createDirectory, describeFailure, override } from '@flotilla/linux/test/support/bench';
@@ -25,92 +28,103 @@ function writeSettings(t: Test, settings: unknown): string {
 
 const own = (base: string) => ({ base, mirrorOf: undefined });
 
-t.test('a registry is asked by HTTPS, and one on this machine also by HTTP', async (t) => {
-  const { endpointsOf, allowsLoopback, tlsOf, credentialsOf } = readRegistrySettings(writeSettings(t, ''));
-  t.strictSame(endpointsOf('docker.io'), [own('https://registry-1.docker.io/v2')]);
-  for (const host of ['localhost', 'localhost:5000', '127.10.20.30:1', '[::1]:5000'])
-    t.strictSame(endpointsOf(host), [own(`https://${host}/v2`), { ...own(`http://${host}/v2`), isPlain: true }]);
-  for (const host of ['127.0.0.1.example.com', 'x127.0.0.1', 'localhost.example.com', 'a.localhost'])
-    t.strictSame([endpointsOf(host), allowsLoopback(host)], [[own(`https://${host}/v2`)], false]);
-  t.strictSame(['localhost', '127.0.0.1:5000', '[::1]', '127.0.0.2'].map(allowsLoopback), [true, true, true, false]);
-  t.strictSame([tlsOf('a'), credentialsOf('a')], [{}, undefined]);
-  const allows = (allowsLocalhost: boolean) =>
-    readRegistrySettings(undefined, { allowsLocalhost }).allowsLoopback('localhost');
-  t.strictSame([allows(true), allows(false)], [true, false]);
-});
+t.test(
+  'by default, a registry is contacted over HTTPS, and a registry on a loopback address also over plain HTTP',
+  async (t) => {
+    const { endpointsOf, allowsLoopback, tlsOf, credentialsOf } = readRegistrySettings(writeSettings(t, ''));
+    t.strictSame(endpointsOf('docker.io'), [own('https://registry-1.docker.io/v2')]);
+    for (const host of ['localhost', 'localhost:5000', '127.10.20.30:1', '[::1]:5000'])
+      t.strictSame(endpointsOf(host), [own(`https://${host}/v2`), { ...own(`http://${host}/v2`), isPlain: true }]);
+    for (const host of ['127.0.0.1.example.com', 'x127.0.0.1', 'localhost.example.com', 'a.localhost'])
+      t.strictSame([endpointsOf(host), allowsLoopback(host)], [[own(`https://${host}/v2`)], false]);
+    t.strictSame(['localhost', '127.0.0.1:5000', '[::1]', '127.0.0.2'].map(allowsLoopback), [true, true, true, false]);
+    t.strictSame([tlsOf('a'), credentialsOf('a')], [{}, undefined]);
+    const allows = (allowsLocalhost: boolean) =>
+      readRegistrySettings(undefined, { allowsLocalhost }).allowsLoopback('localhost');
+    t.strictSame([allows(true), allows(false)], [true, false]);
+  },
+);
 
-t.test('mirrors come before the registry, unless the settings list the registry itself', async (t) => {
-  const auth = { username: 'u', password: 'p', auth: 'a', identity_token: 'i' };
-  const settings = readRegistrySettings(
-    writeSettings(t, {
-      mirrors: {
-        'a.io': { endpoint: ['https://m.io:5000', 'http://n.io/cache/v2/'] },
-        'B.io:443': { endpoint: ['https://m.io:5000', 'http://b.io'] },
-        '*': { endpoint: ['https://any.io'] },
-      },
-      configs: {
-        'secure.io': { tls: { ca_file: 'ca', cert_file: 'cert', key_file: 'key', insecure_skip_verify: true } },
-        'plain.io': { tls: {} },
-        'login.io': { auth },
-      },
-    }),
-  );
-  const mirror = (base: string, mirrorOf: string) => ({ base, mirrorOf });
-  t.strictSame(settings.endpointsOf('a.io'), [
-    mirror('https://m.io:5000/v2', 'a.io'),
-    mirror('http://n.io/cache/v2', 'a.io'),
-    own('https://a.io/v2'),
-  ]);
-  t.strictSame(settings.endpointsOf('B.io:443'), [mirror('https://m.io:5000/v2', 'B.io:443'), own('http://b.io/v2')]);
-  t.strictSame(settings.endpointsOf('c.io'), [mirror('https://any.io/v2', 'c.io'), own('https://c.io/v2')]);
-  t.strictSame(['secure.io', 'plain.io'].map(settings.tlsOf), [
-    { ca: 'CA', cert: 'CERT', key: 'KEY', rejectUnauthorized: false },
-    {},
-  ]);
-  t.strictSame(settings.credentialsOf('login.io'), auth);
-  t.strictSame(['m.io:5000', 'plain.io', 'login.io', 'a.io'].map(settings.allowsLoopback), [true, true, true, false]);
-});
-
-t.test('each problem of the settings is a line with its place', async (t) => {
-  const example = 'such as https://mirror.example.com';
-  const cases: readonly (readonly [unknown, readonly string[]])[] = [
-    [[1], ['"document" is neither mirrors nor configs']],
-    [{ mirrors: [], configs: 1 }, ['mirrors must be a map of registries', 'configs must be a map of registries']],
-    [{ mirrors: { a: null } }, [`mirrors.a.endpoint must be a list of URLs ${example}`]],
-    [
-      { mirrors: { a: { rewrite: 1, endpoint: ['ftp://http:1', 'http://[', ['http://a']] } } },
-      [
-        'mirrors.a: unknown field "rewrite"; only endpoint is supported',
-        ...['"ftp://http:1"', '"http://["', '["http://a"]'].map(
-          (url) => `mirrors.a.endpoint: ${url} is not a URL ${example}`,
-        ),
-      ],
-    ],
-    [
-      { configs: { a: 1, b: { auth: 'x' } } },
-      ['configs.a: "config" is neither auth nor tls', 'configs.b.auth must be a map'],
-    ],
-    [
-      { configs: { a: { auth: { password: 1 }, tls: { insecure_skip_verify: 'yes', ca: 'x', key_file: '/absent' } } } },
-      [
-        'configs.a.auth.password must be a string',
-        'configs.a.tls.insecure_skip_verify must be true or false',
-        'configs.a.tls: "ca" is not one of ca_file, cert_file, key_file',
-        "configs.a.tls.key_file: ENOENT: no such file or directory, open '/absent'",
-      ],
-    ],
-  ];
-  for (const [settings, problems] of cases) {
-    const path = writeSettings(t, settings);
-    t.equal(
-      await describeFailure(() => readRegistrySettings(path)),
-      `INVALID_OPTIONS: ${problems.map((one) => `${path}: ${one}`).join('\n')}`,
+t.test(
+  'endpointsOf lists the mirrors first and appends the registry itself, unless the settings already list it',
+  async (t) => {
+    const auth = { username: 'u', password: 'p', auth: 'a', identity_token: 'i' };
+    const settings = readRegistrySettings(
+      writeSettings(t, {
+        mirrors: {
+          'a.io': { endpoint: ['https://m.io:5000', 'http://n.io/cache/v2/'] },
+          'B.io:443': { endpoint: ['https://m.io:5000', 'http://b.io'] },
+          '*': { endpoint: ['https://any.io'] },
+        },
+        configs: {
+          'secure.io': { tls: { ca_file: 'ca', cert_file: 'cert', key_file: 'key', insecure_skip_verify: true } },
+          'plain.io': { tls: {} },
+          'login.io': { auth },
+        },
+      }),
     );
-  }
-  t.throws(() => readRegistrySettings('/absent'), { code: 'INVALID_OPTIONS', message: /^\/absent: ENOENT/ });
-});
+    const mirror = (base: string, mirrorOf: string) => ({ base, mirrorOf });
+    t.strictSame(settings.endpointsOf('a.io'), [
+      mirror('https://m.io:5000/v2', 'a.io'),
+      mirror('http://n.io/cache/v2', 'a.io'),
+      own('https://a.io/v2'),
+    ]);
+    t.strictSame(settings.endpointsOf('B.io:443'), [mirror('https://m.io:5000/v2', 'B.io:443'), own('http://b.io/v2')]);
+    t.strictSame(settings.endpointsOf('c.io'), [mirror('https://any.io/v2', 'c.io'), own('https://c.io/v2')]);
+    t.strictSame(['secure.io', 'plain.io'].map(settings.tlsOf), [
+      { ca: 'CA', cert: 'CERT', key: 'KEY', rejectUnauthorized: false },
+      {},
+    ]);
+    t.strictSame(settings.credentialsOf('login.io'), auth);
+    t.strictSame(['m.io:5000', 'plain.io', 'login.io', 'a.io'].map(settings.allowsLoopback), [true, true, true, false]);
+  },
+);
 
-t.test("the proxy is chosen by Go's rules", async (t) => {
+t.test(
+  'readRegistrySettings reports each problem on a separate line, with the file and the path of the field',
+  async (t) => {
+    const example = 'such as https://mirror.example.com';
+    const cases: readonly (readonly [unknown, readonly string[]])[] = [
+      [[1], ['"document" is neither mirrors nor configs']],
+      [{ mirrors: [], configs: 1 }, ['mirrors must be a map of registries', 'configs must be a map of registries']],
+      [{ mirrors: { a: null } }, [`mirrors.a.endpoint must be a list of URLs ${example}`]],
+      [
+        { mirrors: { a: { rewrite: 1, endpoint: ['ftp://http:1', 'http://[', ['http://a']] } } },
+        [
+          'mirrors.a: unknown field "rewrite"; only endpoint is supported',
+          ...['"ftp://http:1"', '"http://["', '["http://a"]'].map(
+            (url) => `mirrors.a.endpoint: ${url} is not a URL ${example}`,
+          ),
+        ],
+      ],
+      [
+        { configs: { a: 1, b: { auth: 'x' } } },
+        ['configs.a: "config" is neither auth nor tls', 'configs.b.auth must be a map'],
+      ],
+      [
+        {
+          configs: { a: { auth: { password: 1 }, tls: { insecure_skip_verify: 'yes', ca: 'x', key_file: '/absent' } } },
+        },
+        [
+          'configs.a.auth.password must be a string',
+          'configs.a.tls.insecure_skip_verify must be true or false',
+          'configs.a.tls: "ca" is not one of ca_file, cert_file, key_file',
+          "configs.a.tls.key_file: ENOENT: no such file or directory, open '/absent'",
+        ],
+      ],
+    ];
+    for (const [settings, problems] of cases) {
+      const path = writeSettings(t, settings);
+      t.equal(
+        await describeFailure(() => readRegistrySettings(path)),
+        `INVALID_OPTIONS: ${problems.map((one) => `${path}: ${one}`).join('\n')}`,
+      );
+    }
+    t.throws(() => readRegistrySettings('/absent'), { code: 'INVALID_OPTIONS', message: /^\/absent: ENOENT/ });
+  },
+);
+
+t.test('proxyFor interprets HTTP_PROXY, HTTPS_PROXY and NO_PROXY by the same rules as Go', async (t) => {
   const choose = (url: string, env: NodeJS.ProcessEnv) => proxyFor(new URL(url), env)?.href;
   const env = { HTTPS_PROXY: 'https://upper', https_proxy: 'lower', HTTP_PROXY: '', http_proxy: 'plain:3128' };
   t.strictSame(
@@ -141,80 +155,87 @@ t.test("the proxy is chosen by Go's rules", async (t) => {
   t.strictSame(proxyHeaders(new URL('http://proxy')), {});
 });
 
-t.test("Docker's files of credentials are read in both formats", async (t) => {
-  const entries = {
-    'http://a.io/v2': { auth: btoa('user:pass:word') },
-    'b.io/team/': { username: 'name', password: 'word', auth: btoa('x:y') },
-    'registry-1.docker.io': { identitytoken: 'refresh', auth: btoa('no colon') },
-    'index.docker.io.evil/v1/x': { registrytoken: 'bearer', username: 5 },
-    'empty.io': { password: 'only' },
-    'null.io': null,
-  };
-  const expected = new Map([
-    ['a.io', { username: 'user', password: 'pass:word' }],
-    ['b.io/team', { username: 'name', password: 'word' }],
-    ['docker.io', { username: '', password: '', identity_token: 'refresh' }],
-    ['index.docker.io.evil/v1/x', { username: '', password: '', registry_token: 'bearer' }],
-  ]);
-  for (const document of [{ auths: entries }, entries])
-    t.strictSame(parseDockerConfig(JSON.stringify(document)), expected);
-  t.equal(parseDockerConfig('[]'), undefined);
-  const patterns = ['a.io', 'a.*.com', 'a.io.com/team/app', 'a.io.com/team/other', 'b.io.com'];
-  const found = credentialsFor(
-    parseImageName('a.io.com/team/app'),
-    patterns.map((username) => new Map([[username, { username }]])),
-  );
-  t.strictSame(found, [{ username: 'a.io.com/team/app' }, { username: 'a.*.com' }]);
-
-  const home = createDirectory(t, { '.docker/config.json': JSON.stringify({ auths: entries }) });
-  override(t, process.env, 'HOME', home);
-  override(t, process.env, 'DOCKER_CONFIG', undefined);
-  t.strictSame(ownCredentials(), expected);
-  override(t, process.env, 'DOCKER_CONFIG', home);
-  t.strictSame(ownCredentials(), new Map());
-});
-
-t.test('a challenge says where a token is fetched, with a password or a refresh token', async (t) => {
-  const header = 'stray=1, Basic  realm = "a, b", BEARER Realm="https://auth.io/t?a=1",service=reg.io, scope="one two"';
-  t.strictSame(
-    parseChallenges(header).map(({ scheme, parameters }) => [scheme, Object.fromEntries(parameters)]),
-    [
-      ['basic', { realm: 'a, b' }],
-      ['bearer', { realm: 'https://auth.io/t?a=1', service: 'reg.io', scope: 'one two' }],
-    ],
-  );
-  const ask = (text: string, auth?: object) =>
-    parseChallenges(text)
-      .map((one) => tokenRequest(one, { repository: 'app', auth }))
-      .at(-1);
-  t.strictSame(ask(header, { username: 'u', password: 'p' }), {
-    url: 'https://auth.io/t?a=1&service=reg.io&scope=one&scope=two',
-    method: 'GET',
-    headers: { authorization: `Basic ${btoa('u:p')}` },
-  });
-  t.strictSame(ask('Bearer realm="https://auth.io/"'), {
-    url: 'https://auth.io/?scope=repository%3Aapp%3Apull',
-    method: 'GET',
-    headers: {},
-  });
-  t.strictSame(ask(header, { identity_token: 'r' }), {
-    url: 'https://auth.io/t?a=1',
-    method: 'POST',
-    headers: { 'content-type': 'application/x-www-form-urlencoded' },
-    body: 'grant_type=refresh_token&refresh_token=r&client_id=flotilla&service=reg.io&scope=one+two',
-  });
-  t.strictSame([ask('Bearer realm=text'), ask('Bearer service=a')], [undefined, undefined]);
-  t.strictSame(
-    [basicAuthorization({ auth: 'encoded' }), basicAuthorization({})],
-    ['Basic encoded', `Basic ${btoa(':')}`],
-  );
-  t.strictSame(
-    [readBearerToken({ token: 'a', access_token: 'b' }), readBearerToken({ access_token: 'b' })],
-    ['a', 'b'],
-  );
-  for (const answer of [null, { token: '' }, { token: 1 }])
-    t.equal(
-      await describeFailure(() => readBearerToken(answer)),
-      'IMAGE_PULL_FAILED: the token server of the registry returned no token',
+t.test(
+  'Docker credential files are parsed with or without the "auths" wrapper, and their entries are matched to image names',
+  async (t) => {
+    const entries = {
+      'http://a.io/v2': { auth: btoa('user:pass:word') },
+      'b.io/team/': { username: 'name', password: 'word', auth: btoa('x:y') },
+      'registry-1.docker.io': { identitytoken: 'refresh', auth: btoa('no colon') },
+      'index.docker.io.evil/v1/x': { registrytoken: 'bearer', username: 5 },
+      'empty.io': { password: 'only' },
+      'null.io': null,
+    };
+    const expected = new Map([
+      ['a.io', { username: 'user', password: 'pass:word' }],
+      ['b.io/team', { username: 'name', password: 'word' }],
+      ['docker.io', { username: '', password: '', identity_token: 'refresh' }],
+      ['index.docker.io.evil/v1/x', { username: '', password: '', registry_token: 'bearer' }],
+    ]);
+    for (const document of [{ auths: entries }, entries])
+      t.strictSame(parseDockerConfig(JSON.stringify(document)), expected);
+    t.equal(parseDockerConfig('[]'), undefined);
+    const patterns = ['a.io', 'a.*.com', 'a.io.com/team/app', 'a.io.com/team/other', 'b.io.com'];
+    const found = credentialsFor(
+      parseImageName('a.io.com/team/app'),
+      patterns.map((username) => new Map([[username, { username }]])),
     );
-});
+    t.strictSame(found, [{ username: 'a.io.com/team/app' }, { username: 'a.*.com' }]);
+
+    const home = createDirectory(t, { '.docker/config.json': JSON.stringify({ auths: entries }) });
+    override(t, process.env, 'HOME', home);
+    override(t, process.env, 'DOCKER_CONFIG', undefined);
+    t.strictSame(ownCredentials(), expected);
+    override(t, process.env, 'DOCKER_CONFIG', home);
+    t.strictSame(ownCredentials(), new Map());
+  },
+);
+
+t.test(
+  'tokenRequest turns a WWW-Authenticate challenge into a token request that uses a password or a refresh token',
+  async (t) => {
+    const header =
+      'stray=1, Basic  realm = "a, b", BEARER Realm="https://auth.io/t?a=1",service=reg.io, scope="one two"';
+    t.strictSame(
+      parseChallenges(header).map(({ scheme, parameters }) => [scheme, Object.fromEntries(parameters)]),
+      [
+        ['basic', { realm: 'a, b' }],
+        ['bearer', { realm: 'https://auth.io/t?a=1', service: 'reg.io', scope: 'one two' }],
+      ],
+    );
+    const ask = (text: string, auth?: object) =>
+      parseChallenges(text)
+        .map((one) => tokenRequest(one, { repository: 'app', auth }))
+        .at(-1);
+    t.strictSame(ask(header, { username: 'u', password: 'p' }), {
+      url: 'https://auth.io/t?a=1&service=reg.io&scope=one&scope=two',
+      method: 'GET',
+      headers: { authorization: `Basic ${btoa('u:p')}` },
+    });
+    t.strictSame(ask('Bearer realm="https://auth.io/"'), {
+      url: 'https://auth.io/?scope=repository%3Aapp%3Apull',
+      method: 'GET',
+      headers: {},
+    });
+    t.strictSame(ask(header, { identity_token: 'r' }), {
+      url: 'https://auth.io/t?a=1',
+      method: 'POST',
+      headers: { 'content-type': 'application/x-www-form-urlencoded' },
+      body: 'grant_type=refresh_token&refresh_token=r&client_id=flotilla&service=reg.io&scope=one+two',
+    });
+    t.strictSame([ask('Bearer realm=text'), ask('Bearer service=a')], [undefined, undefined]);
+    t.strictSame(
+      [basicAuthorization({ auth: 'encoded' }), basicAuthorization({})],
+      ['Basic encoded', `Basic ${btoa(':')}`],
+    );
+    t.strictSame(
+      [readBearerToken({ token: 'a', access_token: 'b' }), readBearerToken({ access_token: 'b' })],
+      ['a', 'b'],
+    );
+    for (const answer of [null, { token: '' }, { token: 1 }])
+      t.equal(
+        await describeFailure(() => readBearerToken(answer)),
+        'IMAGE_PULL_FAILED: the token server of the registry returned no token',
+      );
+  },
+);

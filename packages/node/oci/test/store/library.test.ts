@@ -1,4 +1,6 @@
-/** The images of a machine: names, archives, drafts and garbage collection. */
+/**
+ * Tests the image library of a machine: image names, archives, partially written files (drafts) and garbage collection.
+ */
 import {
   existsSync,
   mkdirSync,
@@ -39,7 +41,7 @@ const db = await createImage({ layers, config: { User: '1db1' } });
 const blobName = (digest: string): string => `blobs/${digest.replace(':', '/')}`;
 const byDigest = `r.io/web@${web.digest}`;
 
-t.test('an image is listed once with all its names, and found by any of them or by its id', async (t) => {
+t.test('the image library lists an image once with all its names, and finds it by any name or by its ID', async (t) => {
   const { library, store, add, directory, clock } = openLibrary(t);
   for (const name of ['r.io/web:2', byDigest]) await add(name, web);
   await store.name({
@@ -105,28 +107,31 @@ t.test('an image is listed once with all its names, and found by any of them or 
   t.equal(await describeFailure(library.tag('absent', 'a')), 'IMAGE_NOT_FOUND: there is no image absent');
 });
 
-t.test('removing one of several tags keeps the image, and its last tag takes its digests along', async (t) => {
-  const { library, store, add, list } = openLibrary(t);
-  const listNames = () =>
-    store
-      .list()
-      .map(({ name }) => name)
-      .toSorted();
-  for (const name of ['r.io/web:1', 'r.io/web:2', byDigest]) await add(name, web);
-  for (const name of ['r.io/db:1', 'r.io/db:2']) await add(name, db);
-  await library.removeTag('r.io/web:1');
-  t.strictSame(listNames(), ['r.io/db:1', 'r.io/db:2', 'r.io/web:2', byDigest]);
-  await library.removeTag('r.io/web:2');
-  await library.remove('absent');
-  t.strictSame(
-    [listNames(), list('blobs/sha256')],
-    [['r.io/db:1', 'r.io/db:2'], db.blobs.map((one) => sha256(one).slice(7)).toSorted()],
-  );
-  await library.removeTag(db.id);
-  t.strictSame([list('.'), list('names'), list('blobs/sha256')], [['blobs', 'holds', 'layers', 'names'], [], []]);
-});
+t.test(
+  'removeTag keeps an image that has other tags, and removes the digest references together with the last tag',
+  async (t) => {
+    const { library, store, add, list } = openLibrary(t);
+    const listNames = () =>
+      store
+        .list()
+        .map(({ name }) => name)
+        .toSorted();
+    for (const name of ['r.io/web:1', 'r.io/web:2', byDigest]) await add(name, web);
+    for (const name of ['r.io/db:1', 'r.io/db:2']) await add(name, db);
+    await library.removeTag('r.io/web:1');
+    t.strictSame(listNames(), ['r.io/db:1', 'r.io/db:2', 'r.io/web:2', byDigest]);
+    await library.removeTag('r.io/web:2');
+    await library.remove('absent');
+    t.strictSame(
+      [listNames(), list('blobs/sha256')],
+      [['r.io/db:1', 'r.io/db:2'], db.blobs.map((one) => sha256(one).slice(7)).toSorted()],
+    );
+    await library.removeTag(db.id);
+    t.strictSame([list('.'), list('names'), list('blobs/sha256')], [['blobs', 'holds', 'layers', 'names'], [], []]);
+  },
+);
 
-t.test('an image with a damaged or missing part is not present', async (t) => {
+t.test('the image library treats an image with a damaged or missing blob as absent', async (t) => {
   const { library, store, add } = openLibrary(t);
   for (const bytes of web.blobs) {
     await add('r.io/web:1', web);
@@ -141,107 +146,125 @@ t.test('an image with a damaged or missing part is not present', async (t) => {
   });
 });
 
-t.test('the collector keeps what a name, a living holder or a writer needs', onLinux, async (t) => {
-  const { store, add, list, directory } = openLibrary(t);
-  await add('r.io/web:1', web);
-  const chain = sha256(web.layers[0] ?? '').slice(7);
-  const layerFiles = [`a/${chain}`, `b/${chain}`, 'a/held', 'a/garbage'].map(
-    (name) => [`layers/${name}/summary.json`, '{"bytes":1000}'] as const,
-  );
-  const blobs = ['held', 'of-the-dead', 'x-draft-0-0-a'].map((name) => [`blobs/sha256/${name}`, '12345'] as const);
-  createFiles(directory, {
-    ...Object.fromEntries([...layerFiles, ...blobs]),
-    'layers/a/odd/summary.json': '{"bytes":"1"}',
-    'trash-old/file': '',
-    'holds/a.json': '{"holder":{}}',
-  });
-  t.equal(store.usedBytes(), web.size + web.manifest.length + 4015);
-  const own = identifyChild(process.pid);
-  const release = store.hold({ holder: { process: own }, blobs: ['sha256:held'], layers: ['sha256:held'] });
-  store.hold({
-    holder: { process: { ...own, startTime: '1' } },
-    image: 'dead',
-    blobs: ['sha256:of-the-dead'],
-    layers: [],
-  });
-  store.hold({ holder: { directory }, image: web.id, blobs: [], layers: [] });
-  await store.sweep();
-  const listOthers = () => list('blobs/sha256').filter((name) => name.length < 64);
-  t.strictSame(
-    [listOthers(), list('layers/a'), list('layers/b')],
-    [['held', 'x-draft-0-0-a'], [chain, 'held'].toSorted(), [chain]],
-  );
-  t.strictSame(
-    [store.heldImages(), list('holds').length, existsSync(join(directory, 'trash-old'))],
-    [new Set([web.id]), 3, false],
-  );
-  release();
-  release();
-  utimesSync(store.blobPath('x-draft-0-0-a'), 1, 1);
-  await store.sweep();
-  t.strictSame([listOthers(), list('layers/a')], [[], [chain]]);
-});
+t.test(
+  'image garbage collection keeps blobs and layers that a named image, a running process or an active writer needs',
+  onLinux,
+  async (t) => {
+    const { store, add, list, directory } = openLibrary(t);
+    await add('r.io/web:1', web);
+    const chain = sha256(web.layers[0] ?? '').slice(7);
+    const layerFiles = [`a/${chain}`, `b/${chain}`, 'a/held', 'a/garbage'].map(
+      (name) => [`layers/${name}/summary.json`, '{"bytes":1000}'] as const,
+    );
+    const blobs = ['held', 'of-the-dead', 'x-draft-0-0-a'].map((name) => [`blobs/sha256/${name}`, '12345'] as const);
+    createFiles(directory, {
+      ...Object.fromEntries([...layerFiles, ...blobs]),
+      'layers/a/odd/summary.json': '{"bytes":"1"}',
+      'trash-old/file': '',
+      'holds/a.json': '{"holder":{}}',
+    });
+    t.equal(store.usedBytes(), web.size + web.manifest.length + 4015);
+    const own = identifyChild(process.pid);
+    const release = store.hold({ holder: { process: own }, blobs: ['sha256:held'], layers: ['sha256:held'] });
+    store.hold({
+      holder: { process: { ...own, startTime: '1' } },
+      image: 'dead',
+      blobs: ['sha256:of-the-dead'],
+      layers: [],
+    });
+    store.hold({ holder: { directory }, image: web.id, blobs: [], layers: [] });
+    await store.sweep();
+    const listOthers = () => list('blobs/sha256').filter((name) => name.length < 64);
+    t.strictSame(
+      [listOthers(), list('layers/a'), list('layers/b')],
+      [['held', 'x-draft-0-0-a'], [chain, 'held'].toSorted(), [chain]],
+    );
+    t.strictSame(
+      [store.heldImages(), list('holds').length, existsSync(join(directory, 'trash-old'))],
+      [new Set([web.id]), 3, false],
+    );
+    release();
+    release();
+    utimesSync(store.blobPath('x-draft-0-0-a'), 1, 1);
+    await store.sweep();
+    t.strictSame([listOthers(), list('layers/a')], [[], [chain]]);
+  },
+);
 
-t.test('only moving a name to another image collects, and only beyond 2 GB of garbage', async (t) => {
-  const { store, add } = openLibrary(t);
-  const garbage = store.blobPath('garbage');
-  writeFileSync(garbage, '');
-  truncateSync(garbage, 2e9 + 1);
-  await add('r.io/web:1', web);
-  await add('r.io/web:1', web);
-  t.ok(existsSync(garbage));
-  await add('r.io/web:1', db);
-  t.notOk(existsSync(garbage));
-});
+t.test(
+  'adding an image name triggers garbage collection only if the name moves to another image and garbage exceeds 2 GB',
+  async (t) => {
+    const { store, add } = openLibrary(t);
+    const garbage = store.blobPath('garbage');
+    writeFileSync(garbage, '');
+    truncateSync(garbage, 2e9 + 1);
+    await add('r.io/web:1', web);
+    await add('r.io/web:1', web);
+    t.ok(existsSync(garbage));
+    await add('r.io/web:1', db);
+    t.notOk(existsSync(garbage));
+  },
+);
 
-t.test('a draft is taken over only after its writer has released it or died', onLinux, async (t) => {
-  const place = join(
-    createDirectory(t, { 'other-draft-0-0-a': '', [`blob-draft-${process.pid}-1-old`]: 'of a dead writer' }),
-    'blob',
-  );
-  t.equal(isBeingMade(place), false);
-  const draft = takeOverDraft(place) ?? '';
-  t.strictSame(
-    [readFileSync(draft, 'utf8'), isBeingMade(place), takeOverDraft(place)],
-    ['of a dead writer', true, undefined],
-  );
-  utimesSync(draft, 1, 1);
-  t.strictSame([draft, place, `${place}-draft-0-0-gone`].map(isLivingDraft), [true, false, false]);
-  releaseDraft(place, draft);
-  t.equal(isBeingMade(place), false);
-  t.not(takeOverDraft(place), undefined);
-  t.not(draftPath(place), draftPath(place));
-});
+t.test(
+  'takeOverDraft takes over a partially written file only after its writer has released it or died',
+  onLinux,
+  async (t) => {
+    const place = join(
+      createDirectory(t, { 'other-draft-0-0-a': '', [`blob-draft-${process.pid}-1-old`]: 'of a dead writer' }),
+      'blob',
+    );
+    t.equal(isBeingMade(place), false);
+    const draft = takeOverDraft(place) ?? '';
+    t.strictSame(
+      [readFileSync(draft, 'utf8'), isBeingMade(place), takeOverDraft(place)],
+      ['of a dead writer', true, undefined],
+    );
+    utimesSync(draft, 1, 1);
+    t.strictSame([draft, place, `${place}-draft-0-0-gone`].map(isLivingDraft), [true, false, false]);
+    releaseDraft(place, draft);
+    t.equal(isBeingMade(place), false);
+    t.not(takeOverDraft(place), undefined);
+    t.not(draftPath(place), draftPath(place));
+  },
+);
 
-t.test('a tag of an earlier version is local unless a pull has left its digest beside it', async (t) => {
-  const record = (name: string, createdAtMs = 1) => ({ name, createdAtMs, id: '', manifest: '', size: 0 });
-  const cases = [
-    ['r.io:5000/a:1', record('r.io:5000/a@sha256:0'), false],
-    ['r.io/a:1', record('r.io/a@sha256:0', 2), true],
-    ['r.io/a:1', record('r.io/ab@sha256:0'), true],
-    ['localhost:5000/a:1', record('localhost:5000/a@sha256:0'), true],
-    ['127.0.0.1:5000/a:1', record('127.0.0.1:5000/a@sha256:0'), true],
-    ['not-localhost:5000/a:1', record('not-localhost:5000/a@sha256:0'), false],
-  ] as const;
-  for (const [name, other, expected] of cases) t.equal(isLocalTag(record(name), [record(name), other]), expected, name);
-});
+t.test(
+  'isLocalTag treats a tag recorded by an earlier version as local, unless a pull recorded a matching digest with it',
+  async (t) => {
+    const record = (name: string, createdAtMs = 1) => ({ name, createdAtMs, id: '', manifest: '', size: 0 });
+    const cases = [
+      ['r.io:5000/a:1', record('r.io:5000/a@sha256:0'), false],
+      ['r.io/a:1', record('r.io/a@sha256:0', 2), true],
+      ['r.io/a:1', record('r.io/ab@sha256:0'), true],
+      ['localhost:5000/a:1', record('localhost:5000/a@sha256:0'), true],
+      ['127.0.0.1:5000/a:1', record('127.0.0.1:5000/a@sha256:0'), true],
+      ['not-localhost:5000/a:1', record('not-localhost:5000/a@sha256:0'), false],
+    ] as const;
+    for (const [name, other, expected] of cases)
+      t.equal(isLocalTag(record(name), [record(name), other]), expected, name);
+  },
+);
 
-t.test("images are in the user's data directory, or else in the runtime's", async (t) => {
-  if (isRootOfMachine()) t.equal(defaultImageDirectory(), '/var/lib/flotilla/images');
-  const home = createDirectory(t, { file: '' });
-  override(t, process, 'getuid', () => 1000);
-  override(t, process.env, 'HOME', home);
-  override(t, process.env, 'XDG_DATA_HOME', undefined);
-  t.equal(imageDirectoryFor('/runtime'), `${home}/.local/share/flotilla/images`);
-  t.equal(statSync(defaultImageDirectory()).mode & 0o777, 0o700);
-  override(t, process.env, 'XDG_DATA_HOME', join(home, 'file'));
-  t.strictSame(
-    [defaultImageDirectory(), imageDirectoryFor('/runtime')],
-    [`${home}/file/flotilla/images`, '/runtime/images'],
-  );
-});
+t.test(
+  "images are stored in the user's data directory, or in the runtime's directory if the former cannot be created",
+  async (t) => {
+    if (isRootOfMachine()) t.equal(defaultImageDirectory(), '/var/lib/flotilla/images');
+    const home = createDirectory(t, { file: '' });
+    override(t, process, 'getuid', () => 1000);
+    override(t, process.env, 'HOME', home);
+    override(t, process.env, 'XDG_DATA_HOME', undefined);
+    t.equal(imageDirectoryFor('/runtime'), `${home}/.local/share/flotilla/images`);
+    t.equal(statSync(defaultImageDirectory()).mode & 0o777, 0o700);
+    override(t, process.env, 'XDG_DATA_HOME', join(home, 'file'));
+    t.strictSame(
+      [defaultImageDirectory(), imageDirectoryFor('/runtime')],
+      [`${home}/file/flotilla/images`, '/runtime/images'],
+    );
+  },
+);
 
-t.test('a saved archive is both an OCI layout and what docker load reads, and can be loaded again', async (t) => {
+t.test('a saved image archive is both an OCI layout and a docker load archive, and can be loaded again', async (t) => {
   const { library, store, add } = openLibrary(t);
   const saved = [
     ['r.io/web:1', web],
@@ -299,74 +322,80 @@ const layout = (image: TestImage, annotations = {}) => [
   indexEntry(image.manifest, annotations),
 ];
 
-t.test('an archive names its images by annotations or by its manifest.json, or gets a name', async (t) => {
-  const { library } = openLibrary(t);
-  const load = async (entries: readonly LayerEntry[]) =>
-    (await library.load(Readable.from([await packTar(entries)]), 'r.io/given')).join(' ');
-  const refName = (name: unknown) => ({ 'org.opencontainers.image.ref.name': name });
-  t.equal(await load(layout(web, refName('r.io/ref:1'))), 'r.io/ref:1');
-  t.equal(
-    await load(layout(web, { ...refName('r.io/ref:1'), 'io.containerd.image.name': 'r.io/full' })),
-    'r.io/full:latest',
-  );
-  for (const name of ['only-a-tag', { a: 1 }]) t.equal(await load(layout(web, refName(name))), 'r.io/given:latest');
-  const index = createIndex(web.manifest);
-  t.equal(
-    await load([...blobEntries([index, ...web.blobs]), indexEntry(index, refName('r.io/nested:1'))]),
-    'r.io/nested:1',
-  );
-  t.equal(library.find('r.io/nested:1')?.image.id, web.id);
+t.test(
+  'loading an archive takes image names from annotations or manifest.json, and otherwise uses the name given',
+  async (t) => {
+    const { library } = openLibrary(t);
+    const load = async (entries: readonly LayerEntry[]) =>
+      (await library.load(Readable.from([await packTar(entries)]), 'r.io/given')).join(' ');
+    const refName = (name: unknown) => ({ 'org.opencontainers.image.ref.name': name });
+    t.equal(await load(layout(web, refName('r.io/ref:1'))), 'r.io/ref:1');
+    t.equal(
+      await load(layout(web, { ...refName('r.io/ref:1'), 'io.containerd.image.name': 'r.io/full' })),
+      'r.io/full:latest',
+    );
+    for (const name of ['only-a-tag', { a: 1 }]) t.equal(await load(layout(web, refName(name))), 'r.io/given:latest');
+    const index = createIndex(web.manifest);
+    t.equal(
+      await load([...blobEntries([index, ...web.blobs]), indexEntry(index, refName('r.io/nested:1'))]),
+      'r.io/nested:1',
+    );
+    t.equal(library.find('r.io/nested:1')?.image.id, web.id);
 
-  const docker: LayerEntry[] = [
-    { name: 'one/' },
-    { name: 'one/layer.tar', text: db.layers[0] ?? '' },
-    { name: 'two/layer.tar', type: 'symlink', linkname: '../one/layer.tar' },
-    { name: 'config.json', text: db.config },
-    { name: 'two/config.json', type: 'link', linkname: 'config.json' },
-    document('manifest.json', [
-      { Config: 'two/config.json', Layers: ['two/layer.tar'], RepoTags: ['a:1', 5, 'r.io/b:1'] },
-    ]),
-  ];
-  t.equal(await load(docker), 'docker.io/library/a:1 r.io/b:1');
-  const generated = {
-    schemaVersion: 2,
-    mediaType: mediaTypes.manifest,
-    ...(JSON.parse(String(db.manifest)) as object),
-  };
-  t.equal(library.store.list().find(({ name }) => name === 'r.io/b:1')?.manifest, sha256(encodeJson(generated)));
-});
+    const docker: LayerEntry[] = [
+      { name: 'one/' },
+      { name: 'one/layer.tar', text: db.layers[0] ?? '' },
+      { name: 'two/layer.tar', type: 'symlink', linkname: '../one/layer.tar' },
+      { name: 'config.json', text: db.config },
+      { name: 'two/config.json', type: 'link', linkname: 'config.json' },
+      document('manifest.json', [
+        { Config: 'two/config.json', Layers: ['two/layer.tar'], RepoTags: ['a:1', 5, 'r.io/b:1'] },
+      ]),
+    ];
+    t.equal(await load(docker), 'docker.io/library/a:1 r.io/b:1');
+    const generated = {
+      schemaVersion: 2,
+      mediaType: mediaTypes.manifest,
+      ...(JSON.parse(String(db.manifest)) as object),
+    };
+    t.equal(library.store.list().find(({ name }) => name === 'r.io/b:1')?.manifest, sha256(encodeJson(generated)));
+  },
+);
 
-t.test('an incomplete archive is refused with what it lacks, and adds no name', async (t) => {
-  const { library, root, list } = openLibrary(t);
-  const named = { 'io.containerd.image.name': 'a:1' };
-  const cases: readonly (readonly [readonly LayerEntry[], string])[] = [
-    [[{ name: 'other' }], 'it has neither an index.json nor a manifest.json'],
-    [[{ name: 'index.json', text: web.manifest }], 'its index.json is not an image index'],
-    [[indexEntry(web.manifest)], `its manifest ${web.digest} is missing`],
-    [
-      [indexEntry(web.manifest), { name: blobName(web.digest), text: db.manifest }],
-      `its manifest ${web.digest} is missing`,
-    ],
-    [[indexEntry(web.manifest, named), ...blobEntries([web.manifest])], `its blob ${web.id} is missing`],
-    [[document('manifest.json', [null])], 'its manifest.json names no config'],
-    [[{ name: 'manifest.json', text: '[' }], 'its manifest.json is not valid JSON'],
-    [
-      [document('manifest.json', [{ Config: 'c' }]), { name: 'c', type: 'symlink', linkname: 'c' }],
-      'its file "c" is missing',
-    ],
-  ];
-  for (const [entries, why] of cases) {
-    const failure = await describeFailure(library.load(Readable.from([await packTar(entries)])));
-    t.equal(failure, `IMAGE_ARCHIVE_INVALID: the input: the image can't be used: ${why}`);
-  }
-  const file = join(root, 'archive.tar');
-  writeFileSync(file, await packTar(layout(web)));
-  t.equal(await describeFailure(library.load(file)), `IMAGE_NAME_INVALID: ${file} names no image: give it a name`);
-  rmSync(file);
-  mkdirSync(file);
-  await t.rejects(library.load(file), {
-    code: 'IMAGE_ARCHIVE_INVALID',
-    message: `${file} is not an image archive: EISDIR`,
-  });
-  t.strictSame([list('.').length, list('names'), list('holds')], [4, [], []]);
-});
+t.test(
+  'loading an incomplete image archive fails with an error that names the missing part, and adds no image name',
+  async (t) => {
+    const { library, root, list } = openLibrary(t);
+    const named = { 'io.containerd.image.name': 'a:1' };
+    const cases: readonly (readonly [readonly LayerEntry[], string])[] = [
+      [[{ name: 'other' }], 'it has neither an index.json nor a manifest.json'],
+      [[{ name: 'index.json', text: web.manifest }], 'its index.json is not an image index'],
+      [[indexEntry(web.manifest)], `its manifest ${web.digest} is missing`],
+      [
+        [indexEntry(web.manifest), { name: blobName(web.digest), text: db.manifest }],
+        `its manifest ${web.digest} is missing`,
+      ],
+      [[indexEntry(web.manifest, named), ...blobEntries([web.manifest])], `its blob ${web.id} is missing`],
+      [[document('manifest.json', [null])], 'its manifest.json names no config'],
+      [[{ name: 'manifest.json', text: '[' }], 'its manifest.json is not valid JSON'],
+      [
+        [document('manifest.json', [{ Config: 'c' }]), { name: 'c', type: 'symlink', linkname: 'c' }],
+        'its file "c" is missing',
+      ],
+    ];
+    for (const [entries, why] of cases) {
+      const failure = await describeFailure(library.load(Readable.from([await packTar(entries)])));
+      t.equal(failure, `IMAGE_ARCHIVE_INVALID: the input: the image can't be used: ${why}`);
+    }
+    const file = join(root, 'archive.tar');
+    writeFileSync(file, await packTar(layout(web)));
+    t.equal(await describeFailure(library.load(file)), `IMAGE_NAME_INVALID: ${file} names no image: give it a name`);
+    rmSync(file);
+    mkdirSync(file);
+    await t.rejects(library.load(file), {
+      code: 'IMAGE_ARCHIVE_INVALID',
+      message: `${file} is not an image archive: EISDIR`,
+    });
+    t.strictSame([list('.').length, list('names'), list('holds')], [4, [], []]);
+  },
+);

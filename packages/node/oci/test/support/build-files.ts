@@ -1,8 +1,8 @@
-/** The files of build contexts. */
+/** Writes the files of a build context for the tests of the image builder. */
 import { chmodSync, mkdirSync, symlinkSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 
-/** Path → content, or a symlink, or content with a mode. */
+/** Maps each file path to the file's content, to a symlink target, or to content with a file mode. */
 export type Files = Readonly<
   Record<string, string | Buffer | { readonly link: string } | { readonly text: string; readonly mode: number }>
 >;

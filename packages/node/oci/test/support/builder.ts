@@ -1,4 +1,7 @@
-/** A builder whose RUN executes nothing: the test sees each step, and writes its upper directory. */
+/**
+ * An image builder for tests in which RUN executes no command. Instead, the test receives each RUN step and can write
+ * the step's file changes to its overlay upper directory.
+ */
 import { mkdirSync, mkdtempSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Test } from 'tap';
@@ -8,23 +11,23 @@ import { type Files, writeFiles } from './build-files.ts';
 import { type ImageContent, readImage } from './image-bench.ts';
 import { createImage, openLibrary, ownUser } from './library.ts';
 
-// The expected modes of copied files depend on it.
+// The umask is fixed because the file modes that the tests expect for copied files depend on it.
 process.umask(0o022);
 
 export interface BuildResult extends ImageContent {
   readonly id: string;
   readonly names: readonly string[];
   readonly output: string;
-  /** The image's whole config. */
+  /** The complete config document of the built image. */
   readonly document: Readonly<Record<string, unknown>>;
-  /** Paths of the layers' archives. */
+  /** Paths of the tar archives of the image's layers. */
   readonly layers: readonly string[];
 }
 
 interface Options extends Partial<BuildRequest> {
   readonly signal?: AbortSignal;
   readonly onLine?: (line: string) => void;
-  /** Plays the command. Returns its exit code; default: 0. */
+  /** Simulates the command of a RUN step. Returns the exit code; no return value means 0. */
   readonly onRun?: (step: RunStep, upper: string) => Promise<number | void> | number | void;
   readonly users?: typeof ownUser;
 }
@@ -37,7 +40,7 @@ const baseLayer = [
   { name: 'etc/group', text: 'root:x:0:\nweb:x:102:\nstaff:x:50:web\n' },
 ] as const;
 
-/** A store that has the image `base`. The clock stands at 2026-01-01. */
+/** Opens a test builder whose image store contains the image `base`. Its manual clock starts at 2026-01-01. */
 export async function openBuilder(t: Test) {
   const clock = createManualClock();
   const { root: directory, library, add, list } = openLibrary(t, { clock });
@@ -50,7 +53,10 @@ export async function openBuilder(t: Test) {
     return context;
   };
 
-  /** @param source the files of the context, or its directory */
+  /**
+   * Builds an image and returns its content together with the build output.
+   * @param source the files of the build context, or the path of an existing context directory
+   */
   const buildFrom = async (source: Files | string, options: Options = {}): Promise<BuildResult> => {
     const { signal = new AbortController().signal, onLine, onRun, users = ownUser, ...request } = options;
     const context = typeof source === 'string' ? source : newContext(source);
@@ -89,7 +95,9 @@ export async function openBuilder(t: Test) {
   return { ...seen, directory, library, clock, add, list, newContext, build: buildFrom };
 }
 
-/** Resolves to the reason for which a build fails, without the place and the text of its instruction. */
+/**
+ * Waits for a build to fail, and resolves to the error message without the location and text of the failed instruction.
+ */
 export async function explainFailure(building: Promise<unknown>, instruction: string): Promise<string> {
   const message = await building.then(() => 'no failure', String);
   const start = message.indexOf(`: ${instruction}: `);

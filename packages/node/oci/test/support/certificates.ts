@@ -1,24 +1,27 @@
-/** A throw-away CA with a server certificate and two clients, made once a test process. */
-// The certificate library expects it to be there first.
+/**
+ * Creates throwaway certificates for tests: a CA, a server certificate and client certificates. They are generated once
+ * per test process.
+ */
+// This polyfill must be imported before the certificate library, which depends on it.
 import 'reflect-metadata';
 import { webcrypto } from 'node:crypto';
 import * as x509 from '@peculiar/x509';
 
-/** PEM. */
+/** A certificate and its private key, both in PEM format. */
 export interface KeyPair {
   readonly cert: string;
   readonly key: string;
 }
 
 export interface Certificates {
-  /** PEM. */
+  /** The CA certificate, in PEM format. */
   readonly ca: string;
   readonly server: KeyPair;
-  /** The API server's. */
+  /** The client certificate that the API server presents to a kubelet. */
   readonly client: KeyPair;
-  /** A certificate of the same CA, with another name. */
+  /** A certificate from the same CA as `client`, but with a different common name. */
   readonly stranger: KeyPair;
-  /** A certificate of another CA. */
+  /** A certificate with the same common name as `client`, but signed by a different CA. */
   readonly foreign: KeyPair;
 }
 

@@ -1,4 +1,6 @@
-/** Real images and a real registry for tests: Debian's umoci, skopeo and docker-registry. */
+/**
+ * Builds real images and runs a real registry for tests, using the Debian packages umoci, skopeo and docker-registry.
+ */
 import { spawn, spawnSync } from 'node:child_process';
 import { createHash } from 'node:crypto';
 import { once } from 'node:events';
@@ -15,29 +17,32 @@ import type { Test } from 'tap';
 import type { KeyPair } from './certificates.ts';
 
 const missing = ['umoci', 'skopeo', 'docker-registry', 'busybox'].filter((name) => !existsSync(`/usr/bin/${name}`));
-/** For tests on machines without these programs. CI has them. */
+/** Test options that skip a test if one of the image tools is not installed. In CI the test is never skipped. */
 export const withImageTools = {
   skip: missing.length > 0 && process.env['CI'] !== 'true' && `needs ${missing.join(', ')}`,
 };
 
-/** Removed after the test. */
+/** Creates a temporary directory that is removed after the test. */
 export function temporaryDirectory(t: Test): string {
   const directory = mkdtempSync(join(tmpdir(), 'flotilla images-'));
   t.teardown(() => rmSync(directory, { recursive: true, force: true }));
   return directory;
 }
 
-/** An entry of a layer: a directory ends with a slash; text makes a file. */
+/** A tar entry of an image layer. A name that ends with a slash is a directory; `text` is the content of a file. */
 export type LayerEntry = Partial<Header> & { readonly name: string; readonly text?: string | Buffer };
 
 export interface ImageRecipe {
   readonly layers: readonly (readonly LayerEntry[])[];
-  /** Options of `umoci config` without `--config.`, e.g. `['user', 'web']`. */
+  /** Flags for `umoci config`, without the `--config.` prefix, such as `['user', 'web']`. */
   readonly config?: readonly (readonly [name: string, value: string])[];
   readonly architecture?: string;
 }
 
-/** Returns the image as skopeo calls it. */
+/**
+ * Builds an image with umoci, in an OCI layout under `directory`. Returns a skopeo reference to the image,
+ * `oci:LAYOUT:NAME`.
+ */
 export async function buildImage(directory: string, name: string, recipe: ImageRecipe): Promise<string> {
   const layout = join(directory, 'layout');
   if (!existsSync(layout)) await run('umoci', ['init', '--layout', layout]);
@@ -71,13 +76,16 @@ export function packTar(entries: readonly LayerEntry[]): Promise<Buffer> {
 
 export interface RawImage {
   readonly name: string;
-  /** Uncompressed tar archives, or anything else. */
+  /** The bytes of each layer: usually an uncompressed tar archive, but a test may pass invalid data. */
   readonly layers: readonly Buffer[];
-  /** The `config` of the image's config, e.g. `{ User: 'web' }`. */
+  /** The `config` field of the image's config document, such as `{ User: 'web' }`. */
   readonly config?: object;
 }
 
-/** Writes what `docker save` writes, without any program, and also from layers that a builder would reject. */
+/**
+ * Writes an image archive in the format of `docker save`. It needs no external program, and accepts layers that an
+ * image builder would reject.
+ */
 export function writeImageArchive(file: string, images: readonly RawImage[]): Promise<void> {
   const blobs = new Map<string, Buffer>();
   const add = (bytes: Buffer): string => {
@@ -99,7 +107,7 @@ export function writeImageArchive(file: string, images: readonly RawImage[]): Pr
   return writeArchive(file, [...members, { name: 'manifest.json', text: JSON.stringify(manifest) }]);
 }
 
-/** Entries that give an image a shell and its usual programs. */
+/** Returns layer entries that add BusyBox to an image, with symlinks for `sh` and other common commands. */
 export function busyboxEntries(): readonly LayerEntry[] {
   const bytes = spawnSync('cat', ['/usr/bin/busybox'], { maxBuffer: 1 << 26 }).stdout;
   const links = ['sh', 'cat', 'ls', 'id', 'echo', 'sleep', 'stat', 'pwd', 'httpd', 'touch', 'find', 'su', 'mknod'];
@@ -111,21 +119,21 @@ export function busyboxEntries(): readonly LayerEntry[] {
 }
 
 export interface Registry {
-  /** `127.0.0.1:PORT` */
+  /** The address of the registry, as `127.0.0.1:PORT`. */
   readonly host: string;
 }
 
 export interface RegistryOptions {
   readonly tls?: KeyPair;
-  /** Lines of the file of users, as `htpasswd` writes them. */
+  /** The content of an `htpasswd` file. If set, the registry requires basic authentication. */
   readonly users?: string;
-  /** The server that gives tokens for the registry. */
+  /** Enables token authentication: the URL of the token server, and the CA certificate that verifies its tokens. */
   readonly token?: { readonly realm: string; readonly ca: string };
-  /** Directory in which the registry keeps images. Default: in memory. */
+  /** The directory in which the registry stores images. Default: images are stored in memory. */
   readonly directory?: string;
 }
 
-/** Ends with the test. */
+/** Starts a `docker-registry` process on a free port. The process is killed when the test ends. */
 export async function openRegistry(t: Test, { tls, users, token, directory }: RegistryOptions = {}): Promise<Registry> {
   const own = temporaryDirectory(t);
   const keep = (name: string, text: string): string => {
@@ -167,21 +175,21 @@ export async function openRegistry(t: Test, { tls, users, token, directory }: Re
   throw new Error(`the registry did not start: ${said.join('\n')}`);
 }
 
-/** Copies an image to where skopeo's name says. */
+/** Copies an image with `skopeo copy`. `from` and `to` are skopeo references, such as `docker://HOST/NAME`. */
 export function copyImage(from: string, to: string, ...flags: readonly string[]): Promise<void> {
   return run('skopeo', ['copy', '--insecure-policy', '--dest-tls-verify=false', ...flags, from, to]);
 }
 
 export interface PrivateImage {
-  /** Serves `hello` on port 80. */
+  /** The name of the image. A container of this image serves the text `hello` over HTTP on port 80. */
   readonly image: string;
-  /** The Secret `alice`, with which it can be pulled. */
+  /** The image pull Secret `alice`, which contains the credential for the registry. */
   readonly secret: Secret;
 }
 
-/** An image in a registry that wants a password. */
+/** Starts a registry that requires a password, and pushes a web server image to it. */
 export async function openPrivateRegistry(t: Test): Promise<PrivateImage> {
-  // The password is "open sesame".
+  // In this htpasswd entry, the password of alice is "open sesame".
   const users = 'alice:$2b$04$gBZvl0WvSYyXzkYNZOkoKenHNKCeGKASU8F/qJbsUO6acb04AWUEK\n';
   const { host } = await openRegistry(t, { users });
   const recipe = {
@@ -205,11 +213,14 @@ export async function openPrivateRegistry(t: Test): Promise<PrivateImage> {
 
 export interface UnsteadyWay {
   readonly host: string;
-  /** Bytes that came from the other side. */
+  /** Returns the total number of bytes that the TCP proxy has received from the target server. */
   readonly receivedBytes: () => number;
 }
 
-/** Leads to a server, and breaks its first connections after so many bytes. */
+/**
+ * Starts a TCP proxy to the server at `to` that breaks connections on purpose. Each entry of `breaksAfter` breaks one
+ * connection after that many response bytes.
+ */
 export async function openUnsteadyWay(t: Test, to: string, breaksAfter: readonly number[]): Promise<UnsteadyWay> {
   const left = [...breaksAfter];
   const sockets = new Set<Socket>();
@@ -241,9 +252,12 @@ export async function openUnsteadyWay(t: Test, to: string, breaksAfter: readonly
   return { host: `127.0.0.1:${address.port}`, receivedBytes: () => received };
 }
 
-/** Does not block this process, because this process may serve the program's requests. */
+/**
+ * Runs a program and rejects if it fails. The call is asynchronous because the test process may have to serve the
+ * program's requests.
+ */
 async function run(file: string, args: readonly string[]): Promise<void> {
-  // Neither reads what its user has at home, nor leaves something there.
+  // These variables keep the program from reading or writing files in the user's home and runtime directories.
   const env = { ...process.env, HOME: '/nonexistent', XDG_RUNTIME_DIR: '/nonexistent' };
   const child = spawn(file, args, { env, stdio: ['ignore', 'ignore', 'pipe'] });
   const [complaint, [code]] = await Promise.all([text(child.stderr), once(child, 'close') as Promise<[number | null]>]);
@@ -251,9 +265,9 @@ async function run(file: string, args: readonly string[]): Promise<void> {
 }
 
 export interface ImageFile {
-  /** E.g. `file 644 0:0`. */
+  /** The type, mode and owner of the file, such as `file 644 0:0`. */
   readonly kind: string;
-  /** A file's bytes in latin1, or a symlink's target. */
+  /** The content of a file, decoded as latin1, or the target of a symlink. */
   readonly text: string;
 }
 
@@ -262,7 +276,10 @@ export interface ImageContent {
   readonly config: Readonly<Record<string, unknown>>;
 }
 
-/** Flattens the layers of an image, with none of the code under test. */
+/**
+ * Returns the files and the config of an image, with its layers and whiteouts applied in order. It uses none of the
+ * code under test.
+ */
 export async function readImage(manifest: unknown, blobPath: (digest: string) => string): Promise<ImageContent> {
   const { config, layers } = manifest as { config: { digest: string }; layers: { digest: string }[] };
   const files = new Map<string, ImageFile>();

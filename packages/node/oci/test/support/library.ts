@@ -1,4 +1,7 @@
-/** An image library in a temporary directory, and the documents of small images. None of it needs a program. */
+/**
+ * Provides tests with an image library in a temporary directory, and creates the manifests, configs and layers of small
+ * images. No external program is needed.
+ */
 import { createHash } from 'node:crypto';
 import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
@@ -29,15 +32,15 @@ export const describeBlob = (mediaType: string, bytes: Buffer) => ({
   size: bytes.length,
 });
 
-/** The user who runs the test, as the only one of a namespace. */
+/** A fake user namespace that contains only the user who runs the test, and runs commands unchanged. */
 export const ownUser: UserNamespace = { id: 'own', hasOtherUsers: false, checkIds() {}, command: (argv) => argv };
 
 export interface ImageOptions {
-  /** Entries, or the bytes of an archive. Default: none. */
+  /** The layers of the image, each as a list of tar entries or as the bytes of a tar archive. Default: no layers. */
   readonly layers?: readonly (readonly LayerEntry[] | Buffer)[];
-  /** The field `config` of the config. */
+  /** The `config` field of the image's config document, such as `{ User: 'web' }`. */
   readonly config?: object;
-  /** Further fields of the config. */
+  /** Additional top-level fields of the image's config document. */
   readonly document?: object;
   readonly gzip?: true;
 }
@@ -66,13 +69,13 @@ export async function createImage({ layers: given = [], config: runConfig = {}, 
   };
 }
 
-/** An index that has the image for this machine's platform. */
+/** Returns an image index that lists the given manifest under this machine's platform. */
 export function createIndex(manifest: Buffer): Buffer {
   const platform = { os: process.platform, architecture };
   return encodeJson({ schemaVersion: 2, manifests: [{ ...describeBlob(mediaTypes.manifest, manifest), platform }] });
 }
 
-/** A clock whose timers are due at once. It records their delays. */
+/** Creates a clock whose timers fire immediately. The requested delays are recorded in `delays`. */
 export function createHurriedClock(): Clock & { readonly delays: number[] } {
   const [clock, delays] = [createManualClock(), [] as number[]];
   const after: Clock['after'] = (ms, callback) => {
@@ -89,7 +92,10 @@ export function openLibrary(t: Test, options: { readonly clock?: Clock; readonly
   const directory = join(root, 'images');
   const library = openImageLibrary({ directory, registries, env: {}, clock });
   t.teardown(() => library.close());
-  /** Puts an image into the store, as if it had been loaded. @param name a canonical reference */
+  /**
+   * Adds an image to the image store, as if it had been loaded from an archive.
+   * @param name a canonical image reference
+   */
   const add = async (name: string, image: TestImage): Promise<TestImage> => {
     await Promise.all(image.blobs.map((bytes) => library.store.writeBlob(bytes)));
     await library.store.name({

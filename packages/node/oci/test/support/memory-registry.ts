@@ -1,4 +1,4 @@
-/** A registry in this process, for images that no tool would push. */
+/** An in-process registry that serves images which no real tool would push, such as malformed ones. */
 import { createHash } from 'node:crypto';
 import { once } from 'node:events';
 import { createServer } from 'node:http';
@@ -8,9 +8,9 @@ import type { Test } from 'tap';
 
 export interface ServedLayer {
   readonly tar: Buffer;
-  /** Default: the layer is not compressed. */
+  /** Set to serve the layer compressed with gzip. Default: uncompressed. */
   readonly gzip?: true;
-  /** Makes it a foreign layer, which the registry does not have. */
+  /** Download URLs that make this a foreign layer. The registry itself then does not serve the layer. */
   readonly urls?: readonly string[];
   /** The registry holds an uncompressed layer back until this resolves. */
   readonly sendsAfter?: Promise<unknown>;
@@ -18,7 +18,10 @@ export interface ServedLayer {
 
 const digestOf = (bytes: Buffer): string => `sha256:${createHash('sha256').update(bytes).digest('hex')}`;
 
-/** Serves one image under every name, by plain HTTP, until the test ends. Returns `host:port`. */
+/**
+ * Starts a plain HTTP registry that serves the same image under every name until the test ends. Returns its
+ * `host:port`.
+ */
 export async function serveImage(t: Test, layers: readonly ServedLayer[], host = '127.0.0.1'): Promise<string> {
   const blobs = new Map<string, Buffer>();
   const describe = (type: string, bytes: Buffer, urls?: readonly string[]) => {

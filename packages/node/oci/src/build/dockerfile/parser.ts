@@ -6,11 +6,11 @@ import { OperatingError } from '@flotilla/base';
 import { splitWords } from './words.ts';
 
 export interface Instruction {
-  /** E.g. `Dockerfile:12`. */
+  /** The instruction's file and line, such as `Dockerfile:12`. */
   readonly location: string;
-  /** In upper case. */
+  /** The instruction's keyword in upper case, such as `RUN`. */
   readonly keyword: string;
-  /** A flag without a value has `true`. */
+  /** The instruction's `--name=value` flags, in order. A flag without a value has the value `'true'`. */
   readonly flags: readonly (readonly [name: string, value: string])[];
   /** The text after the flags. */
   readonly text: string;
@@ -21,21 +21,21 @@ export interface Instruction {
 }
 
 export interface Heredoc {
-  /** As written, e.g. `<<-"EOF"`. */
+  /** The here-document's opening marker as written in the instruction, such as `<<-"EOF"`. */
   readonly marker: string;
   readonly name: string;
-  /** As written, up to the line that ends it. */
+  /** The here-document's body as written, without the terminating line. */
   readonly raw: string;
-  /** Without the leading tabs that `<<-` removes. */
+  /** The here-document's body, without the leading tabs that `<<-` strips. */
   readonly content: string;
-  /** False if the name is quoted. */
+  /** Whether variables in the body are expanded. False if the marker's name is quoted. */
   readonly expands: boolean;
 }
 
 export interface StageSource {
   readonly from: Instruction;
   readonly base: string;
-  /** In lower case. */
+  /** The stage's name from `FROM … AS NAME`, in lower case. Undefined for an unnamed stage. */
   readonly name: string | undefined;
   readonly instructions: readonly Instruction[];
 }
@@ -47,7 +47,7 @@ export interface Dockerfile {
   readonly warnings: readonly string[];
 }
 
-/** Keyword → its flags. */
+/** Maps each Dockerfile keyword to the flags that it supports. */
 const keywords: ReadonlyMap<string, readonly string[]> = new Map([
   ['ADD', ['checksum', 'chmod', 'chown', 'exclude', 'link', 'unpack']],
   ['COPY', ['chmod', 'chown', 'exclude', 'from', 'link', 'parents']],
@@ -59,12 +59,16 @@ const keywords: ReadonlyMap<string, readonly string[]> = new Map([
     .map((keyword): [string, string[]] => [keyword, []]),
 ]);
 
-/** An error that names its place in the Dockerfile. */
+/** Creates a `BUILD_FAILED` error whose message starts with a location in the Dockerfile. */
 export function failureAt(location: string, message: string, cause?: unknown): OperatingError {
   return new OperatingError('BUILD_FAILED', `${location}: ${message}`, { cause });
 }
 
-/** @param name of the file, for errors @throws OperatingError `BUILD_FAILED` */
+/**
+ * Parses a Dockerfile into its global ARGs and its stages.
+ * @param name the file's name, for error messages
+ * @throws OperatingError `BUILD_FAILED` if the Dockerfile is invalid
+ */
 export function parseDockerfile(text: string, name: string): Dockerfile {
   const globals: Instruction[] = [];
   const stages: (StageSource & { readonly instructions: Instruction[] })[] = [];
@@ -95,7 +99,10 @@ type Locate = (line: number) => string;
 
 const linesOf = (text: string): readonly string[] => text.replace(/^\uFEFF/, '').split(/\r?\n/);
 
-/** @throws OperatingError `BUILD_FAILED` */
+/**
+ * Yields the instructions of a Dockerfile, joining continuation lines and collecting here-documents.
+ * @throws OperatingError `BUILD_FAILED` if an instruction is invalid
+ */
 export function* parseInstructions(
   text: string,
   { locate, escape }: { readonly locate: Locate; readonly escape: string },
@@ -140,7 +147,8 @@ function parseDirectives(text: string, locate: Locate): { readonly escape: strin
     }[name.toLowerCase()];
     if (isSupported !== true) throw failureAt(locate(index + 1), `the directive ${name}=${value} is not supported`);
     if (name.toLowerCase() === 'escape') escape = value;
-    if (/error\s*=\s*true/i.test(value)) warnings.push(`${locate(index + 1)}: there are no checks that could fail`);
+    if (/error\s*=\s*true/i.test(value))
+      warnings.push(`${locate(index + 1)}: error=true has no effect, because this builder runs no checks`);
   }
   return { escape, warnings };
 }
@@ -167,7 +175,10 @@ function parseLine(source: string, { location, escape }: Pick<Line, 'location' |
   return { location, keyword, flags, text, source, escape };
 }
 
-/** Quoted text and arithmetic are matched too, so that a `<<` in them is passed over. */
+/**
+ * Matches here-document markers such as `<<EOF`. It also matches quoted text and shell arithmetic, so that a `<<`
+ * inside them is skipped.
+ */
 const markers = /"(?:\\.|[^"\\])*"|'[^']*'|\\.|\(\([^)]*\)\)|(?<=^|\s)\d*<<(-?)\s*(["']?)([A-Za-z_.][^\s"'<>;|&)]*)\2/g;
 
 function markersOf({ source, text }: Line) {
@@ -177,19 +188,22 @@ function markersOf({ source, text }: Line) {
   );
 }
 
-/** The words of `["a", "b"]`. Undefined for any other text, which is the shell form. */
+/**
+ * Parses the JSON (exec) form of an instruction's arguments, such as `["a", "b"]`. Returns undefined for any other
+ * text, which is the shell form.
+ */
 export function parseJsonForm(text: string): readonly string[] | undefined {
   if (!text.startsWith('[')) return undefined;
   try {
     const value: unknown = JSON.parse(text);
     return Array.isArray(value) && value.every((word) => typeof word === 'string') ? value : undefined;
   } catch {
-    // A shell command may begin with a bracket too.
+    // Text that is not valid JSON is the shell form, because a shell command may also begin with `[`.
     return undefined;
   }
 }
 
-/** Writes some text of an instruction again, with the here-documents that follow it. */
+/** Returns an instruction's argument text followed by its here-documents, as they appear in the Dockerfile. */
 export function withHeredocs({ text, heredocs }: Instruction): string {
   return [text, ...heredocs.map(({ raw, name }) => raw + name)].join('\n');
 }

@@ -1,13 +1,22 @@
-/** Quotes, escapes and variables in the words of a Dockerfile, which are a subset of a shell's. */
+/**
+ * Splits and expands the words of Dockerfile instructions. Their quotes, escapes and variables are a subset of the
+ * shell's.
+ */
 import { setFlagsFromString } from 'node:v8';
 import { OperatingError } from '@flotilla/base';
 
-/** The failure of an instruction. The builder adds its location. */
+/**
+ * Creates the error for a failed Dockerfile instruction. The builder later adds the instruction's location to the
+ * message.
+ */
 export function instructionError(message: string, cause?: unknown): OperatingError {
   return new OperatingError('INSTRUCTION_FAILED', message, { cause });
 }
 
-/** With backtracking, `*a*a*a*a*a*a*b` takes hours, in which not even Ctrl-C is handled. V8 can fall back to linear time. */
+/**
+ * Compiles the regular expression for a wildcard pattern, after enabling V8's fallback to a linear-time engine. With
+ * backtracking alone, `*a*a*a*a*a*a*b` can take hours, during which not even Ctrl-C is handled.
+ */
 export function wildcardRegExp(source: string, flags = ''): RegExp {
   if (!hasLinearFallback) setFlagsFromString('--enable-experimental-regexp-engine-on-excessive-backtracks');
   hasLinearFallback = true;
@@ -37,15 +46,21 @@ export function splitWords(text: string, escape: string): readonly string[] {
 export interface Expansion {
   readonly variables: ReadonlyMap<string, string>;
   readonly escape: string;
-  /** In a here-document, quotes are ordinary characters. Default: false. */
+  /** True when expanding the body of a here-document, in which quotes are ordinary characters. Default: false. */
   readonly isHeredoc?: boolean;
 }
 
-/** As much as Linux allows one variable. `ENV A=$A$A` doubles with each line. */
+/**
+ * The maximum total length that variables may expand to in one word, which is Linux's limit for one environment
+ * variable. Without a limit, repeating `ENV A=$A$A` would double the size with each line.
+ */
 const growthMaxLength = 128 << 10;
 const maxNesting = 100;
 
-/** Removes quotes and escapes, and substitutes variables. @throws OperatingError `INSTRUCTION_FAILED` */
+/**
+ * Expands a Dockerfile word: removes quotes and escapes, and substitutes variables.
+ * @throws OperatingError `INSTRUCTION_FAILED` if the word is malformed or expands too much
+ */
 export function expandWord(text: string, { variables, escape, isHeredoc = false }: Expansion): string {
   let [at, nesting, growth] = [0, 0, 0];
 
@@ -54,7 +69,7 @@ export function expandWord(text: string, { variables, escape, isHeredoc = false 
     return value;
   };
 
-  /** Reads up to one of the characters `ends`, which is not consumed. */
+  /** Reads and expands text up to the first of the characters in `ends`, which is not consumed. */
   const read = (ends: string, isQuoted: boolean): string => {
     if ((nesting += 1) > maxNesting) throw instructionError('the variables are nested too deeply');
     let result = '';

@@ -1,6 +1,6 @@
 /**
- * Converts between tar files and trees. Files are copied from one tar file to another without being unpacked, so their
- * owners stay exact whoever builds.
+ * Converts between tar archives and in-memory file trees. Files are copied from one archive to another without being
+ * unpacked to disk, so their owners are preserved no matter which user runs the build.
  */
 import { createHash } from 'node:crypto';
 import { posix } from 'node:path';
@@ -19,14 +19,14 @@ import {
 import { instructionError } from '../dockerfile/words.ts';
 import { type Content, type FileNode, fromLatin1, newDirectory, nodeAt, putInTree } from './tree.ts';
 
-/** An entry of a tar file, as JSON. */
+/** The metadata of one entry of a tar archive, in a form that can be stored as JSON. */
 export interface ListedEntry extends Omit<FileNode, 'content' | 'children'> {
   readonly path: string;
   readonly size: number;
   readonly digest?: string;
 }
 
-/** Offset and end of `devmajor` and `devminor` in a header. */
+/** The start and end offsets of the `devmajor` and `devminor` fields in a tar header. */
 export const deviceField = [329, 345] as const;
 
 async function* entriesOf(archive: string): AsyncGenerator<TarEntry> {
@@ -38,7 +38,10 @@ async function* entriesOf(archive: string): AsyncGenerator<TarEntry> {
   }
 }
 
-/** Paths are resolved as when a layer is unpacked. */
+/**
+ * Yields the metadata and content digest of each entry of a tar archive. Paths are resolved through symlinks in the
+ * same way as when a layer is unpacked.
+ */
 export async function* listArchive(archive: string): AsyncGenerator<ListedEntry> {
   const symlinks = new Map<string, string>();
   const inside = (path: string): string => resolvePath(path, symlinks, () => undefined);
@@ -69,7 +72,7 @@ export interface Listing {
   readonly entries: readonly ListedEntry[];
 }
 
-/** Applies a layer, or adds the files of another archive, to a tree. */
+/** Adds the entries of a layer or another archive to a file tree, and applies its whiteouts. */
 export function applyListing(root: FileNode, { archive, entries }: Listing): void {
   const isWhiteout = ({ path }: ListedEntry): boolean => posix.basename(path).startsWith(whiteout);
   for (const { path } of entries.filter(isWhiteout)) {
@@ -93,7 +96,10 @@ export function applyListing(root: FileNode, { archive, entries }: Listing): voi
 
 type Placed = readonly [path: string, node: FileNode];
 
-/** Writes a tar file. Each archive that holds some of the content is read once. @param entries parents first */
+/**
+ * Yields a tar archive of the given tree nodes. Each source archive that holds file content is read only once.
+ * @param entries the paths and nodes to write, with parents before their children
+ */
 export async function* writeEntries(entries: Iterable<Placed>): AsyncGenerator<Buffer> {
   const written = new Map<Content, string>();
   async function* write([path, node]: Placed, bytes: Iterable<Buffer> | AsyncIterable<Buffer>): AsyncGenerator<Buffer> {
@@ -106,7 +112,10 @@ export async function* writeEntries(entries: Iterable<Placed>): AsyncGenerator<B
     yield* bytes;
     yield blockPadding(content.size);
   }
-  /** Archive → position → the files with that content. */
+  /**
+   * The entries whose content comes from another archive, grouped by that archive and then by the content's position in
+   * it.
+   */
   const members = new Map<string, Map<number, Placed[]>>();
   for (const entry of entries) {
     const source = entry[1].content?.source;
@@ -136,7 +145,7 @@ function headerOf(path: string, node: FileNode, size: number): Buffer {
   return formatHeader({ ...header, link, size, records: new Map([...header.records, ...records]) });
 }
 
-/** The bytes of a file. */
+/** Yields the bytes of a file in a tree. */
 export async function* readContent({ source }: Content): AsyncGenerator<Buffer> {
   if (typeof source === 'function') {
     yield* source();

@@ -1,4 +1,6 @@
-/** Turns the upper directory of an overlay into a layer: the reverse of `layers/entries.ts`. */
+/**
+ * Converts the upper directory of an overlayfs mount into an image layer. This is the reverse of `layers/entries.ts`.
+ */
 import { once } from 'node:events';
 import { posix } from 'node:path';
 import { markHandled, readTail } from '@flotilla/base';
@@ -19,12 +21,18 @@ import { deviceField } from './archives.ts';
 import { type FileNode, checkName, nodeAt } from './tree.ts';
 
 export interface ChangeOptions {
-  /** The files under the upper directory. */
+  /** The file tree of the overlay's lower layers. */
   readonly lower: FileNode;
-  /** Resolved paths. What was created only to mount something there is left out. */
+  /**
+   * The resolved paths of the step's mount points. Files and directories that were created only as mount points are
+   * left out of the layer.
+   */
   readonly mountPoints: readonly string[];
   readonly users: UserNamespace;
-  /** With one id all files on disk are root's. New ones then get this owner, and the others keep theirs. */
+  /**
+   * The owner for new files if the user namespace maps only one ID, in which case all files on disk belong to root.
+   * Files that exist in the lower layers keep their owner from there.
+   */
   readonly owner: { readonly uid: number; readonly gid: number };
 }
 
@@ -41,7 +49,10 @@ const tarOptions = [
 ];
 const overlayRecords = 'SCHILY.xattr.user.overlay.';
 
-/** Yields nothing if nothing has changed. @throws OperatingError `INSTRUCTION_FAILED` */
+/**
+ * Yields the changes in an overlay's upper directory as a layer (a tar archive), or nothing if no file has changed.
+ * @throws OperatingError `INSTRUCTION_FAILED` if the files cannot be read
+ */
 export async function* readChanges(upper: string, options: ChangeOptions): AsyncGenerator<Buffer> {
   const [file = '', ...args] = options.users.command(['tar', ...tarOptions, `--directory=${upper}`, '.']);
   const child = spawn(file, args, { env: toolEnvironment(), stdio: ['ignore', 'pipe', 'pipe'] });
@@ -61,7 +72,10 @@ export async function* readChanges(upper: string, options: ChangeOptions): Async
 async function* translateChanges(chunks: AsyncIterator<Buffer>, options: ChangeOptions): AsyncGenerator<Buffer> {
   const { lower, mountPoints } = options;
   const whiteouts = new Set<string>();
-  /** New directories on the way to a mount point. They count only if they have other content. */
+  /**
+   * New parent directories of mount points. They are written to the layer only if they turn out to have other content
+   * too.
+   */
   let heldBack: TarHeader[] = [];
   let isEmpty = true;
   for await (const entry of readTar(chunks)) {

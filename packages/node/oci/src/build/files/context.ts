@@ -1,4 +1,4 @@
-/** The build context as a tree. A directory is read when an instruction first looks into it. */
+/** Represents the build context as a file tree. Each directory is read lazily, when an instruction first needs it. */
 import { createHash } from 'node:crypto';
 import {
   closeSync,
@@ -23,7 +23,10 @@ import { type Content, type FileNode, fromLatin1, newDirectory, toLatin1 } from 
 
 const chunkBytes = 1 << 20;
 
-/** All files belong to root. Sockets, devices and FIFOs are left out. */
+/**
+ * Opens a build context directory as a file tree, without the ignored files. All files in the tree are owned by root.
+ * Sockets, devices and FIFOs are left out.
+ */
 export function openContext(directory: string, rules: IgnoreRules): FileNode {
   const root = toLatin1(realpathSync(directory));
   const onHost = (path: string): Buffer => Buffer.from(posix.join(root, path), 'latin1');
@@ -55,14 +58,18 @@ export function openContext(directory: string, rules: IgnoreRules): FileNode {
   return { ...newDirectory(), children: childrenOf('') };
 }
 
-/** Every reading must find the same bytes, or the cache would keep a layer under the key of other content. @param path without symlinks */
+/**
+ * Returns the content of a file on the host. Reading it throws if the bytes differ from an earlier read, because the
+ * cache would otherwise store a layer under the key of different content.
+ * @param path the file's path, which must not contain symlinks
+ */
 export function fileContent(path: Buffer, size: number): Content {
   let known: string | undefined;
   const changed = (): Error => instructionError(`${fromLatin1(path.toString('latin1'))} has changed during the build`);
   function* source(): Generator<Buffer> {
     const file = openSync(path, constants.O_RDONLY | constants.O_NOFOLLOW | constants.O_NONBLOCK);
     try {
-      // A directory on the way may have been replaced by a symlink.
+      // Check which file was really opened, because a parent directory may have been replaced by a symlink.
       if (process.platform === 'linux' && !readlinkSync(`/proc/self/fd/${file}`, 'buffer').equals(path))
         throw changed();
       const hash = createHash('sha256');
@@ -86,8 +93,9 @@ export function fileContent(path: Buffer, size: number): Content {
 }
 
 /**
- * Reads a Dockerfile or an ignore file. Undefined if there is none.
- * @throws OperatingError `BUILD_FAILED` if it lies in the context, but is a special file or a symlink that leads out
+ * Reads a Dockerfile or an ignore file. Returns undefined if it does not exist.
+ * @throws OperatingError `BUILD_FAILED` if the file is in the build context but is not a regular file, or is a symlink
+ *   to outside the context
  */
 export function readBuildFile(path: string, context: string): string | undefined {
   if (!existsSync(path)) return undefined;

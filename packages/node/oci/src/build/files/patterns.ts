@@ -1,4 +1,7 @@
-/** Wildcards in the sources of COPY and in `.dockerignore`: those of Go's `filepath.Match`, and `**` for any directories. */
+/**
+ * Matches the wildcard patterns in COPY sources and in `.dockerignore`. The syntax is that of Go's `filepath.Match`,
+ * plus `**` for any number of directories.
+ */
 import { posix } from 'node:path';
 import { splitEntryPath } from '../../layers/entries.ts';
 import { instructionError, wildcardRegExp } from '../dockerfile/words.ts';
@@ -6,7 +9,10 @@ import { type FileNode, fromLatin1, resolveInTree, toLatin1, walkTree } from './
 
 const wildcards: Readonly<Record<string, string>> = { '**/': '(?:.*/)?', '**': '.*', '*': '[^/]*', '?': '[^/]' };
 
-/** Matches the paths that fit the pattern, and all below them. */
+/**
+ * Compiles a wildcard pattern to a regular expression that matches the paths that fit the pattern, and all paths below
+ * them.
+ */
 function compile(pattern: string): RegExp {
   const source = pattern.replace(/\*\*\/?|[*?]|\[(?:\\.|[^\]\\])+\]|\\?[^]/g, (token) => {
     if (token.length > 2 && token.startsWith('[')) return token;
@@ -23,7 +29,10 @@ export function hasWildcards(pattern: string): boolean {
   return /[*?[]/.test(pattern);
 }
 
-/** The paths that exist and match, sorted. As in BuildKit, they lead through symlinks only before the first wildcard. */
+/**
+ * Returns the sorted paths in a tree that match a pattern. As in BuildKit, symlinks are followed only in the part of
+ * the pattern before the first wildcard.
+ */
 export function glob(root: FileNode, pattern: string): readonly string[] {
   const parts = splitEntryPath(posix.join('/', pattern));
   const first = parts.findIndex(hasWildcards);
@@ -45,11 +54,11 @@ export function glob(root: FileNode, pattern: string): readonly string[] {
 
 export interface IgnoreRules {
   ignores(path: string): boolean;
-  /** Whether an exception (`!`) can match below an ignored directory. */
+  /** Returns true if an exception rule (`!`) could match something below this ignored directory. */
   mayKeepBelow(directory: string): boolean;
 }
 
-/** @param lines as in `.dockerignore`, where the last one that matches decides */
+/** Parses the lines of a `.dockerignore` file. For each path, the last matching line decides. */
 export function parseIgnoreRules(lines: readonly string[]): IgnoreRules {
   const rules = lines
     .filter((line) => !line.startsWith('#') && line.trim() !== '')
@@ -70,6 +79,6 @@ export function parseIgnoreRules(lines: readonly string[]): IgnoreRules {
 
 function leadsBelow(pattern: readonly string[], directory: string): boolean {
   const leading = pattern.slice(0, splitEntryPath(directory).length).join('/');
-  // What follows a `**` may match at any depth.
+  // Cut the pattern off after a `**`, because the rest may match at any depth below the directory.
   return compile(leading.replace(/(?<=\*\*).+/s, '')).test(fromLatin1(directory));
 }

@@ -1,6 +1,6 @@
 /**
- * A file system as a tree in memory: the build context, a stage, or an archive. Every path of a Dockerfile is resolved in
- * such a tree and never by the kernel, so neither `..` nor a symlink can lead out of it.
+ * An in-memory file tree, which represents the build context, a stage or an archive. Every path in a Dockerfile is
+ * resolved in such a tree and never by the kernel, so neither `..` nor a symlink can escape from it.
  *
  * Names and paths are latin1 strings, as in `layers/tar.ts`. Resolved paths have no leading or trailing slash.
  */
@@ -10,24 +10,26 @@ import { type FileMetadata, tarTypes } from '../../layers/tar.ts';
 import { instructionError } from '../dockerfile/words.ts';
 
 export interface FileNode extends FileMetadata {
-  /** One of `tarTypes`, but never a hard link: such files share their `content`. */
+  /**
+   * The file type: one of `tarTypes`, but never a hard link. Hard-linked files share the same `content` object instead.
+   */
   readonly type: string;
   /** The target of a symlink. */
   readonly link?: string | undefined;
   /** PAX records, for extended attributes. */
   readonly records?: readonly (readonly [string, string])[] | undefined;
-  /** The numbers of a device, as in a tar header. */
+  /** The major and minor numbers of a device, as the raw text of those fields in a tar header. */
   readonly device?: string | undefined;
-  /** Only files have it. */
+  /** The file's content. Set only for regular files. */
   readonly content?: Content | undefined;
-  /** Only directories have them. */
+  /** Returns the directory's entries by name. Set only for directories. */
   readonly children?: (() => Map<string, FileNode>) | undefined;
 }
 
 export interface Content {
   readonly size: number;
   digest(): string;
-  /** The entry of a tar file, or a function that reads the bytes. */
+  /** The source of the bytes: an entry of a tar archive, identified by its index, or a function that reads them. */
   readonly source: { readonly archive: string; readonly position: number } | (() => Iterable<Buffer>);
 }
 
@@ -39,7 +41,11 @@ export function newDirectory(metadata: Partial<FileMetadata> = {}): FileNode {
   return { mode: 0o755, uid: 0, gid: 0, mtime: 0, ...metadata, type: tarTypes.directory, children: () => children };
 }
 
-/** @throws OperatingError `INSTRUCTION_FAILED` for a name that would delete other files when its layer is unpacked */
+/**
+ * Checks that a file's name does not start with the whiteout prefix, which would delete other files when the layer is
+ * unpacked.
+ * @throws OperatingError `INSTRUCTION_FAILED` if it does
+ */
 export function checkName(path: string): void {
   if (posix.basename(path).startsWith(whiteout))
     throw instructionError(`/${fromLatin1(path)}: in an image, a name cannot begin with ${whiteout}`);
@@ -47,11 +53,14 @@ export function checkName(path: string): void {
 
 export interface Resolved {
   readonly path: string;
-  /** Undefined if nothing is there. */
+  /** The node at the resolved path, or undefined if the path does not exist. */
   readonly node: FileNode | undefined;
 }
 
-/** Follows all symlinks as if `root` were `/`. @throws OperatingError `INSTRUCTION_FAILED` */
+/**
+ * Resolves a path in a tree, following all symlinks as if `root` were `/`.
+ * @throws OperatingError `INSTRUCTION_FAILED` if there are too many levels of symlinks
+ */
 export function resolveInTree(root: FileNode, path: string): Resolved {
   const pending = splitEntryPath(path).reverse();
   const trail: { readonly name: string; readonly node: FileNode | undefined }[] = [];
@@ -71,12 +80,15 @@ export function resolveInTree(root: FileNode, path: string): Resolved {
   return { path: trail.map(({ name }) => name).join('/'), node: current() };
 }
 
-/** Follows no symlink. */
+/** Returns the node at a path without following symlinks, or undefined if there is none. */
 export function nodeAt(root: FileNode, path: string): FileNode | undefined {
   return splitEntryPath(path).reduce<FileNode | undefined>((node, name) => node?.children?.().get(name), root);
 }
 
-/** Puts a node at a path, in place of whatever is in its way. A directory gets no children but those of the one that it replaces. */
+/**
+ * Puts a node at a path, replacing any existing node and any parent that is not a directory. A directory node is
+ * inserted without its own children, but keeps those of a directory that it replaces.
+ */
 export function putInTree(root: FileNode, path: string, node: FileNode): void {
   const parts = splitEntryPath(path);
   let siblings = root.children?.();
@@ -89,7 +101,10 @@ export function putInTree(root: FileNode, path: string, node: FileNode): void {
   }
 }
 
-/** Everything below a directory, sorted, parents first. @param skips leaves out an entry and all below it */
+/**
+ * Yields every entry below a directory in sorted order, with parents before their children.
+ * @param skips returns true for an entry that is to be omitted with everything below it
+ */
 export function* walkTree(
   directory: FileNode,
   skips: (path: string) => boolean = () => false,
@@ -103,7 +118,7 @@ export function* walkTree(
   }
 }
 
-/** A file's part of a cache key. As in Docker, its mtime does not count. */
+/** Returns the properties of a file that go into a cache key. As in Docker, the modification time is not included. */
 export function fileCacheIdentity({ type, mode, uid, gid, link, records, device, content }: FileNode): unknown {
   return [type, mode, uid, gid, link, records, device, content?.digest()];
 }

@@ -1,4 +1,4 @@
-/** Downloads and archives, which ADD has beyond COPY. */
+/** Implements what ADD can do beyond COPY: downloading URLs and unpacking archives. */
 import { once } from 'node:events';
 import { join, posix } from 'node:path';
 import { markHandled, errorMessageOf } from '@flotilla/base';
@@ -25,13 +25,18 @@ export async function downloadFile(source: string, checksum: string | undefined,
   return { name: posix.basename(url.pathname) || '__unnamed__', node };
 }
 
-/** The formats that Node cannot decompress. */
+/**
+ * The compression formats that Node.js cannot decompress, each with its magic bytes and the program and package that
+ * can.
+ */
 const decompressors = [
   { magic: 'fd377a58', program: 'xz', from: 'xz-utils' },
   { magic: '425a68', program: 'bzip2', from: 'bzip2' },
 ];
 
-/** The tree of a tar archive, compressed or not. Undefined for any other file. */
+/**
+ * Returns the file tree of a tar archive, which may be compressed. Returns undefined if the file is not a tar archive.
+ */
 export async function openArchive(content: Content, { cache }: Build): Promise<FileNode | undefined> {
   let archive = join(cache.newScratch(), 'archive');
   await writeFile(archive, readContent(content));

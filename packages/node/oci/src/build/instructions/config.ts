@@ -1,4 +1,7 @@
-/** The instructions that change only the image's config or the variables. */
+/**
+ * Implements the Dockerfile instructions that change only the image's config or the build variables, and create no
+ * layer.
+ */
 import { durationMs } from '@flotilla/base';
 import { parseSignal } from '@flotilla/linux';
 import { type Instruction, parseInstructions, parseJsonForm, withHeredocs } from '../dockerfile/parser.ts';
@@ -6,7 +9,10 @@ import { instructionError, splitWords } from '../dockerfile/words.ts';
 import { type RunConfig, parseImageEnvironment, splitAssignment } from '../stage/stage.ts';
 import { type Scope, parseCount } from './scope.ts';
 
-/** Keyword → a function that returns the changed fields of the config. */
+/**
+ * Maps each Dockerfile keyword to a function that executes the instruction and returns the config fields that it
+ * changes.
+ */
 export const configInstructions: Readonly<Record<string, (scope: Scope) => RunConfig>> = {
   ARG({ stage, instruction, build, expand }) {
     const args = new Map(stage.args);
@@ -68,7 +74,7 @@ export const configInstructions: Readonly<Record<string, (scope: Scope) => RunCo
   },
 };
 
-/** The unexpanded words of either form. */
+/** Returns an instruction's arguments as unexpanded words, from either the JSON form or the shell form. */
 export function instructionWords({ text, escape }: Instruction): readonly string[] {
   return parseJsonForm(text) ?? splitWords(text, escape);
 }
@@ -81,7 +87,7 @@ export function configuredShell({ Shell = ['/bin/sh', '-c'] }: RunConfig): reado
   return Shell;
 }
 
-/** The names of an ARG instruction, with their defaults. */
+/** Returns the variables that an ARG instruction declares, each with its expanded default value. */
 export function declaredArgs(instruction: Instruction, expand: Scope['expand']) {
   return instructionWords(instruction)
     .map(splitAssignment)
@@ -96,7 +102,7 @@ export function parseTrigger(text: string, location: string): readonly Instructi
   return instructions;
 }
 
-/** `A=1 B=2`, or the older `A some text`. */
+/** Parses the name-value pairs of ENV or LABEL, which are written as `A=1 B=2` or in the legacy form `A some text`. */
 function pairsOf({ instruction, expand }: Scope): readonly (readonly [string, string])[] {
   const { text, keyword, escape } = instruction;
   const [first = '', ...rest] = splitWords(text, escape);
@@ -107,7 +113,10 @@ function pairsOf({ instruction, expand }: Scope): readonly (readonly [string, st
   });
 }
 
-/** As in Docker, a host's address and port may come first, and mean nothing. */
+/**
+ * Parses a port or port range of EXPOSE into `PORT/PROTOCOL` strings. As in Docker, a leading host address and host
+ * port are accepted and ignored.
+ */
 function parsePorts(text: string): readonly string[] {
   const [, first, last = first, protocol = 'tcp'] = /^(?:.*:)?(\d+)(?:-(\d+))?(?:\/(tcp|udp|sctp))?$/i.exec(text) ?? [];
   if (!(Number(first) <= Number(last) && Number(last) < 65_536)) throw instructionError(`invalid port: ${text}`);

@@ -1,4 +1,7 @@
-/** COPY, ADD and WORKDIR. They write their layers from trees (`files/tree.ts`), and need no sandbox. */
+/**
+ * Implements COPY, ADD and WORKDIR. These instructions write their layers from in-memory file trees (`files/tree.ts`),
+ * and need no sandbox.
+ */
 import { posix } from 'node:path';
 import { resolveUser } from '../../format/image-user.ts';
 import { sha256Digest } from '../../format/manifest.ts';
@@ -26,16 +29,19 @@ import { instructionWords } from './config.ts';
 import { type LayerStep, type Scope, parseBoolean, parseModeChange } from './scope.ts';
 
 interface Source {
-  /** Its path below a destination that is a directory. Empty for the content of a directory. */
+  /**
+   * The source's path relative to the destination, if the destination is a directory. Empty if only the content of a
+   * source directory is copied.
+   */
   readonly name: string;
   readonly node: FileNode;
-  /** Whether it is unpacked if it is a tar archive. */
+  /** Whether the source is unpacked if it turns out to be a tar archive. */
   readonly unpacks: boolean;
 }
 
 export async function planCopy(scope: Scope): Promise<LayerStep> {
   const { instruction, stage, flags, expand } = scope;
-  // A marker may have spaces, which the words must not be split at.
+  // Replace each here-document marker with `<<` before splitting into words, because a marker may contain spaces.
   const text = instruction.heredocs.reduce((rest, { marker }) => rest.replace(marker, '<<'), instruction.text);
   const words = instructionWords({ ...instruction, text });
   if (words.length < 2 || words.at(-1) === '<<')
@@ -43,7 +49,7 @@ export async function planCopy(scope: Scope): Promise<LayerStep> {
   const written = expand(words.at(-1) ?? '');
   const destination = posix.resolve('/', stage.config.WorkingDir ?? '', written);
   const [[chown], [modeOf]] = [flags('chown'), flags('chmod').map(parseModeChange)];
-  // `--link` only lets BuildKit reuse more of its cache.
+  // `--link` is validated but otherwise ignored, because it only lets BuildKit reuse more of its cache.
   booleanFlag(scope, 'link');
   const { ignores } = parseIgnoreRules(flags('exclude'));
   const heredocs = [...instruction.heredocs];
@@ -57,7 +63,8 @@ export async function planCopy(scope: Scope): Promise<LayerStep> {
   const unlessSecret = secretGuard(scope);
 
   function* inputs(): Generator<unknown> {
-    // The ids of the secrets count, so that an archive is searched for them.
+    // If an archive may be unpacked, the secret IDs are part of the cache key. Otherwise a cached layer would skip the
+    // search of the archive for those secrets.
     const secretIds = sources.some(({ unpacks }) => unpacks) ? [...scope.build.secrets.keys()] : [];
     yield ['COPY', destination, isDirectory, chown, flags('chmod'), flags('exclude'), secretIds];
     for (const { name, node, unpacks } of sources) {
@@ -95,7 +102,9 @@ export async function planCopy(scope: Scope): Promise<LayerStep> {
   return { inputs: inputs(), make };
 }
 
-/** Creates the directory if it is missing. */
+/**
+ * Plans a WORKDIR instruction: sets the working directory, and creates the directory in a new layer if it is missing.
+ */
 export function planWorkdir(scope: Scope): LayerStep {
   const { stage, instruction, expand } = scope;
   const path = posix.resolve('/', stage.config.WorkingDir ?? '', expand(instruction.text));
@@ -112,7 +121,10 @@ export function planWorkdir(scope: Scope): LayerStep {
   };
 }
 
-/** Returns a function that passes on every file but one with the content of a secret. */
+/**
+ * Returns a function that returns a file node unchanged, but throws if the file's content equals one of the build's
+ * secrets.
+ */
 function secretGuard({ build }: Scope): (path: string, node: FileNode) => FileNode {
   const ids = new Map([...build.secrets].map(([id, bytes]) => [sha256Digest(bytes), id]));
   return (path, node) => {
@@ -161,7 +173,7 @@ async function findSources(pattern: string, scope: Scope): Promise<readonly Sour
   });
 }
 
-/** The files of a stage or an image. Default: the build context. */
+/** Returns the file tree of the stage or image that `from` names, or of the build context if `from` is undefined. */
 export async function sourceTree(from: string | undefined, { build, stageNamed }: Scope): Promise<FileNode> {
   return from === undefined ? build.context : loadStageFiles(await stageNamed(from), build.cache);
 }
@@ -171,7 +183,10 @@ export function notFound(path: string, from: string | undefined): Error {
   return instructionError(`"${path}" not found in ${where}`);
 }
 
-/** Collects a layer's entries. They go into the stage's tree at once, so that later ones are resolved through earlier ones. */
+/**
+ * Starts collecting the entries of a new layer. Each entry is also added to the stage's file tree immediately, so that
+ * later paths are resolved through earlier entries.
+ */
 async function openLayer({ stage, build }: Scope, chown: string | undefined) {
   const root = await loadStageFiles(stage, build.cache);
   const owner = await ownerOf(chown ?? '', root);
@@ -185,8 +200,9 @@ async function openLayer({ stage, build }: Scope, chown: string | undefined) {
   };
 
   /**
-   * Returns the resolved path. The directories on the way are entries too, as in Docker's layers.
-   * @param adapt changes the last one, if it is new
+   * Creates a directory and its missing parents, and returns its resolved path. As in Docker's layers, the parent
+   * directories become entries of the layer too.
+   * @param adapt modifies the final directory, if it is newly created
    */
   const makeDirectory = (given: string, adapt = (node: FileNode) => node): string => {
     const { path: resolved } = resolveInTree(root, given);
@@ -207,7 +223,7 @@ async function openLayer({ stage, build }: Scope, chown: string | undefined) {
     const old = nodeAt(root, path);
     if (old?.children && !node.children)
       throw instructionError(`cannot replace the directory /${fromLatin1(path)} with a file`);
-    // A symlink to a directory stays, such as /lib.
+    // When a directory is copied onto a symlink to a directory, such as /lib, keep the symlink and use its target.
     if (node.children && old && !old.children) makeDirectory(path);
     else add(path, node);
   };
@@ -215,7 +231,10 @@ async function openLayer({ stage, build }: Scope, chown: string | undefined) {
   return { root, owner, makeDirectory, place, write: () => (entries.size > 0 ? writeEntries(entries) : []) };
 }
 
-/** As in BuildKit, a uid without a group is the gid too. */
+/**
+ * Resolves a `--chown` or USER value to a uid and gid. As in BuildKit, a numeric uid without a group is used as the gid
+ * too.
+ */
 async function ownerOf(user: string, root: FileNode): Promise<{ readonly uid: number; readonly gid: number }> {
   const [numbers, uid = '0', gid = uid] = /^(?:(\d+)(?::(\d+))?)?$/.exec(user) ?? [];
   if (numbers !== undefined) return { uid: Number(uid), gid: Number(gid) };

@@ -1,4 +1,4 @@
-/** The mounts of `RUN --mount`. */
+/** Implements the mount types of `RUN --mount`: bind, cache, secret and tmpfs. */
 import { existsSync, mkdirSync } from 'node:fs';
 import { join, posix } from 'node:path';
 import { type EndStep, errorCodeOf, sleep } from '@flotilla/base';
@@ -15,10 +15,10 @@ import { type Build, type Scope, parseBoolean, parseCount, parseMode } from './s
 import type { StepMount } from './step-runner.ts';
 
 export interface PlannedMount {
-  /** The mount's part of the cache key, beside the flag's text. A secret is never part of it. */
+  /** What the mount adds to the step's cache key, besides the text of the flag. A secret's value is never included. */
   readonly input?: string;
   readonly environment?: readonly (readonly [string, string])[];
-  /** A directory that the step must have to itself. */
+  /** A directory that the step must lock for exclusive use while it runs. */
   readonly lock?: string | undefined;
   open(users: UserNamespace): Promise<readonly StepMount[]> | readonly StepMount[];
 }
@@ -42,7 +42,10 @@ const aliases = new Map(
 );
 const lockPollMs = 100;
 
-/** @param text e.g. `type=cache,target=/root/.npm` */
+/**
+ * Parses the value of one `RUN --mount` flag, and plans the mount.
+ * @param text the flag's value, such as `type=cache,target=/root/.npm`
+ */
 export async function planMount(text: string, scope: Scope): Promise<PlannedMount> {
   const fields = text.split(',').map(splitAssignment);
   const options = new Map(fields.map(([key, value = 'true']) => [aliases.get(key) ?? key, value]));
@@ -72,7 +75,10 @@ function permissionsOf(options: Options, defaultMode: string) {
   return { mode: parseMode('mode', options.get('mode') ?? defaultMode), uid: id('uid'), gid: id('gid') };
 }
 
-/** The step gets a copy, which has neither ignored files nor anything outside the source. What it writes there is dropped. */
+/**
+ * Plans a bind mount. The step gets a copy of the source, which contains neither ignored files nor anything outside the
+ * source. Writes to the copy are discarded.
+ */
 async function planBind(options: Options, scope: Scope): Promise<PlannedMount> {
   const [target, isReadOnly] = [targetOf(options, scope), readOnlyOf(options) ?? true];
   const [from, source = '/'] = [options.get('from'), options.get('source')];
@@ -138,7 +144,7 @@ function planTmpfs(options: Options, scope: Scope): PlannedMount {
   return { open: () => [{ type: 'tmpfs', target, size }] };
 }
 
-/** Waits until no other build uses the directory. */
+/** Locks a cache mount's directory, waiting until no other build uses it. Returns a function that releases the lock. */
 export async function lockMount(directory: string, { clock, signal }: Build): Promise<EndStep> {
   for (;;) {
     try {

@@ -1,4 +1,7 @@
-/** RUN: executes a command in the sandbox, on an overlay of the stage's layers, and makes a layer of what it has changed. */
+/**
+ * Implements RUN: executes a command in the sandbox, on an overlay of the stage's layers, and turns the files that it
+ * changed into a layer.
+ */
 import { type EndStep, endAll } from '@flotilla/base';
 import { newUserNamespaceArgs, removeTree } from '@flotilla/linux';
 import { resolveUser } from '../../format/image-user.ts';
@@ -13,7 +16,10 @@ import { type PlannedMount, lockMount, planMount } from './mounts.ts';
 import type { LayerStep, Scope } from './scope.ts';
 import { type StepMount, runnerMountPoints } from './step-runner.ts';
 
-/** As in Docker, these need no ARG, and reach neither the cache nor the image. */
+/**
+ * Returns true for a proxy build argument such as `HTTP_PROXY`. As in Docker, these need no ARG instruction, and appear
+ * neither in cache keys nor in the image.
+ */
 export function isProxyArg(name: string): boolean {
   return /^(?:https?|ftp|all|no)_proxy$/i.test(name);
 }
@@ -37,7 +43,8 @@ export async function planRun(scope: Scope): Promise<LayerStep> {
     inputs: [
       ['RUN', argv, withHeredocs(instruction), [...stageVariables(stage)], user, directory, hasNetwork],
       [flags('mount'), mounts.map(({ input }) => input)],
-      // A layer that was made with one id has other owners.
+      // The user namespace's ID mapping is part of the key, because a layer built with only one mapped ID has different
+      // file owners.
       process.platform === 'linux' && newUserNamespaceArgs(),
     ],
     async *make(log) {
@@ -48,7 +55,10 @@ export async function planRun(scope: Scope): Promise<LayerStep> {
   };
 }
 
-/** A here-document that is the whole command is a script: for the shell, or for the program on its first line. */
+/**
+ * Returns the argv of a RUN instruction. If the command consists only of a here-document, that is run as a script: by
+ * the interpreter in its `#!` line if it has one, and otherwise by the shell.
+ */
 function parseCommand({ instruction, stage }: Scope): {
   readonly argv: readonly string[];
   readonly script?: StepMount;
@@ -62,7 +72,7 @@ function parseCommand({ instruction, stage }: Scope): {
   return { argv: [target], script: { type: 'file', target, bytes, mode: 0o755, uid: 0, gid: 0 } };
 }
 
-/** Returns the layer. */
+/** Runs the command of a RUN instruction in the sandbox, and returns the changed files as a layer. */
 async function execute(
   { argv, mounts: planned, hasNetwork }: Command,
   { stage, build }: Scope,
@@ -87,7 +97,7 @@ async function execute(
   ]);
   const unlocks: EndStep[] = [];
   try {
-    // All builds lock in the same order.
+    // Sort the locks so that all builds acquire them in the same order, which prevents deadlocks.
     const locks = new Set(planned.flatMap(({ lock }) => lock ?? []).sort());
     for (const lock of locks) unlocks.push(await lockMount(lock, build));
     const mounts: StepMount[] = [];

@@ -1,4 +1,4 @@
-/** The scope of an instruction, and parsers for the values of its flags. */
+/** Defines the context in which a Dockerfile instruction executes, and parsers for the values of instruction flags. */
 import type { Clock } from '@flotilla/base';
 import type { Platform } from '../../format/manifest.ts';
 import type { Unpacker } from '../../layers/unpacking.ts';
@@ -9,16 +9,19 @@ import type { BuildCache } from '../stage/cache.ts';
 import type { Stage } from '../stage/stage.ts';
 import type { StepRunner } from './step-runner.ts';
 
-/** The same for all instructions of a build. */
+/** The state and options that all instructions of one build share. */
 export interface Build {
   readonly cache: BuildCache;
   readonly context: FileNode;
   readonly platform: Platform;
   readonly secrets: ReadonlyMap<string, Uint8Array>;
-  /** The arguments that were given for the build. */
+  /** The build arguments that the user passed (`--build-arg`). */
   readonly givenArgs: ReadonlyMap<string, string>;
   readonly network: 'default' | 'none';
-  /** The value for an ARG: the given one, or else its default, or else that of the global ARG. */
+  /**
+   * Returns the value of an ARG: the one that the user passed, or else the ARG's default, or else the value of the
+   * global ARG of that name.
+   */
   argValue(name: string, byDefault: string | undefined): string | undefined;
   /** Opens the sandbox when it is first needed. */
   sandbox(): Promise<{ readonly runner: StepRunner; readonly unpacker: Unpacker }>;
@@ -33,15 +36,18 @@ export interface Scope {
   readonly instruction: Instruction;
   /** Expands a word with the variables as they were before the instruction. */
   expand(word: string): string;
-  /** The expanded values of a flag. */
+  /** Returns the expanded values of all of the instruction's flags with this name. */
   flags(name: string): readonly string[];
-  /** Builds the stage of that name or number, or else finds the image. */
+  /**
+   * Returns the stage with this name or index, building it if necessary. If there is no such stage, the name is looked
+   * up as an image.
+   */
   stageNamed(name: string): Promise<Stage>;
 }
 
 /** The work of an instruction that changes files. It is skipped if the cache has the result. */
 export interface LayerStep {
-  /** All that the result depends on, except the layers below. */
+  /** The inputs of the cache key: everything that the result depends on, except the layers below. */
   readonly inputs: Iterable<unknown>;
   /** Yields the layer, or nothing if no file has changed. */
   make(log: (line: string) => void): AsyncIterable<Buffer>;
@@ -60,7 +66,10 @@ export function parseMode(name: string, text: string): number {
 const symbolicModes = /^[ugoa]*[-+=][rwxXst]*(?:,[ugoa]*[-+=][rwxXst]*)*$/;
 const modeBits = { u: 0o4700, g: 0o2070, o: 0o1007, a: 0o7777, r: 0o444, w: 0o222, x: 0o111, s: 0o6000, t: 0o1000 };
 
-/** An octal mode, or a symbolic one as in chmod(1). Returns a function that gives a file's new mode. */
+/**
+ * Parses a `--chmod` value, which is octal or symbolic as in chmod(1). Returns a function that computes a file's new
+ * mode.
+ */
 export function parseModeChange(text: string): (node: FileNode) => number {
   if (!symbolicModes.test(text)) {
     const mode = parseMode('--chmod', text);

@@ -1,13 +1,13 @@
 /**
- * The build cache, in the directory `build` of the image store:
+ * The build cache, which is stored in the `build` directory of the image store:
  *
- *     steps/<key>.json        the layer that a step made, by the hash of all its inputs
+ *     steps/<key>.json        the layer that a step produced, keyed by the hash of all its inputs
  *     listings/<digest>.json  the entries of a layer
  *     mounts/<hash>/          the directories of `RUN --mount=type=cache`
  *     scratch-draft-…/        the temporary files of one build
  *
- * The layers are blobs of the store. The cache does not hold them: a step whose layer was collected runs again.
- * Each build removes the entries that none has used for 30 days.
+ * The layers themselves are blobs in the image store. The cache does not protect them from garbage collection: a step
+ * whose layer was collected runs again. Each build removes the cache entries that have not been used for 30 days.
  */
 import { createHash, randomUUID } from 'node:crypto';
 import { createWriteStream, mkdirSync, readdirSync, realpathSync, rmSync, statSync, utimesSync } from 'node:fs';
@@ -26,27 +26,33 @@ export interface Layer extends Pick<Descriptor, 'mediaType' | 'digest' | 'size'>
 }
 
 export interface StepResult {
-  /** Absent if the step changed no file. */
+  /** The layer that the step produced. Absent if the step changed no file. */
   readonly layer?: Layer | undefined;
-  /** RFC 3339. */
+  /** The time at which the step ran, in RFC 3339 format. */
   readonly created: string;
 }
 
-/** The cache as one build uses it. What it returns stays in the store until it is closed. */
+/**
+ * One build's handle on the build cache. The layers that it returns are protected from garbage collection until it is
+ * closed.
+ */
 export interface BuildCache {
   find(key: string): StepResult | undefined;
   record(key: string, result: StepResult): Promise<void>;
-  /** Undefined if there are no chunks. */
+  /** Writes a layer to the image store. Returns undefined, and stores nothing, if the input is empty. */
   writeLayer(chunks: AsyncIterable<Buffer>): Promise<Layer | undefined>;
   listingOf(layer: Layer): Promise<Listing>;
   hold(needs: { readonly blobs?: readonly string[]; readonly layers?: readonly string[] }): void;
   mountDirectory(id: unknown): string;
-  /** Creates a directory that is removed with the build. */
+  /** Creates a temporary directory, which is removed when the build ends. */
   newScratch(): string;
   close(): Promise<void>;
 }
 
-/** Part of every key. Raise it when the same inputs give another layer or listing. */
+/**
+ * The cache format version, which is part of every key. Increment it when a code change makes the same inputs produce a
+ * different layer or listing.
+ */
 const formatVersion = 2;
 
 const parts = ['steps', 'listings', 'mounts'];
@@ -93,7 +99,8 @@ export function openBuildCache(store: ImageStore): BuildCache {
       if (size === 0) return undefined;
       hold({ blobs: [digest] });
       await commitDraft(draft, store.blobPath(digest));
-      // Compression would take longer than most steps. It is left to `push`.
+      // The layer is stored uncompressed, because compressing it would take longer than most steps. `push` compresses
+      // it.
       return { mediaType: layerTypes.plain, digest, size, diffId: digest };
     },
     async listingOf({ digest }) {
@@ -115,7 +122,7 @@ export function openBuildCache(store: ImageStore): BuildCache {
   };
 }
 
-/** Writes a new file, unless that would fill the disk. */
+/** Writes a new file, and returns its digest and size. Throws if the file would fill the disk. */
 export async function writeFile(path: string, chunks: AsyncIterable<Buffer>) {
   const [hash, beforeWrite] = [createHash('sha256'), spaceGuard(join(path, '..'))];
   let size = 0;
@@ -131,7 +138,7 @@ export async function writeFile(path: string, chunks: AsyncIterable<Buffer>) {
   return { digest: `sha256:${hash.digest('hex')}`, size };
 }
 
-/** Sets the modification time of an entry, if it exists. Returns its path. */
+/** Marks a cache entry as recently used by updating its modification time, if the entry exists. Returns `path`. */
 function markUsed(path: string): string {
   try {
     utimesSync(path, new Date(), new Date());
@@ -150,7 +157,7 @@ async function removeUnused(directory: string): Promise<void> {
   }
 }
 
-/** Removes what killed builds have left. */
+/** Removes the scratch directories that killed builds have left behind. */
 async function removeAbandoned(directory: string, isKept: (draft: string) => boolean): Promise<void> {
   const drafts = readdirSync(directory).filter((name) => name.startsWith('scratch-'));
   for (const name of drafts) if (!isKept(join(directory, name))) await removeTree(join(directory, name));

@@ -1,4 +1,4 @@
-/** A stage of a build: an image that its instructions change, one after the other. */
+/** Represents a stage of a build: an image that the stage's instructions modify one after the other. */
 import { readFileSync } from 'node:fs';
 // oxlint-disable-next-line flotilla/bounded-read -- the size is checked before the file is read
 import { text } from 'node:stream/consumers';
@@ -20,7 +20,10 @@ import { instructionError } from '../dockerfile/words.ts';
 import { applyListing, readContent } from '../files/archives.ts';
 import { type FileNode, newDirectory, resolveInTree } from '../files/tree.ts';
 
-/** The field `config` of an image's config, with Docker's extensions. Other fields pass through. */
+/**
+ * The `config` field of an image's config document, with Docker's extensions. Fields that are not listed here are
+ * passed through unchanged.
+ */
 export interface RunConfig {
   readonly User?: string;
   readonly Env?: readonly string[];
@@ -41,19 +44,28 @@ export interface Stage {
   config: RunConfig;
   history: readonly unknown[];
   author: string | undefined;
-  /** When its last layer was made, so that a build from the cache gives the same image. */
+  /**
+   * The image's creation time. It is the time at which the last layer was built, so that a fully cached build produces
+   * the same image.
+   */
   created: string | undefined;
   /** The build arguments in scope that have a value. */
   args: ReadonlyMap<string, string>;
-  /** False while CMD is the base image's, which an ENTRYPOINT discards. */
+  /**
+   * True once the stage has its own CMD. Until then, an ENTRYPOINT instruction discards the CMD inherited from the base
+   * image.
+   */
   hasOwnCommand: boolean;
-  /** The files of the first `layerCount` layers. */
+  /** The stage's file tree, which is loaded lazily and currently reflects the first `layerCount` layers. */
   readonly files: { readonly root: FileNode; layerCount: number };
 }
 
 const defaultPath = '/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin';
 
-/** @param base what the stage inherits. Default: nothing, as with `FROM scratch`. */
+/**
+ * Creates a build stage.
+ * @param base the stage or image to inherit from. Default: nothing, as with `FROM scratch`.
+ */
 export function newStage(base: Partial<Stage> = {}): Stage {
   const { layers = [], config = {}, history = [], author, created, args = new Map() } = base;
   const hasPath = parseImageEnvironment(config).has('PATH');
@@ -69,7 +81,10 @@ export function newStage(base: Partial<Stage> = {}): Stage {
   };
 }
 
-/** @throws OperatingError `INSTRUCTION_FAILED` if the image is for another architecture */
+/**
+ * Creates a build stage from an image in the store, for use as a base or as a source of `--from`.
+ * @throws OperatingError `INSTRUCTION_FAILED` if the image is for another architecture
+ */
 export function stageOfImage(store: ImageStore, { manifest, config: parsed }: StoredImage, platform: Platform): Stage {
   const document = parseDocument(readFileSync(store.blobPath(manifest.config.digest)), 'config');
   const { config, history, author, created, architecture } = document;
@@ -84,7 +99,7 @@ export function stageOfImage(store: ImageStore, { manifest, config: parsed }: St
       diffId: parsed.diffIds[index] ?? '',
     };
   });
-  // Go writes null for what is not set.
+  // Drop null fields, which tools written in Go emit for unset values.
   const fields = Object.entries(isRecord(config) ? config : {}).filter(([, value]) => value !== null);
   return newStage({
     layers,
@@ -99,13 +114,16 @@ export function parseImageEnvironment({ Env = [] }: RunConfig): Map<string, stri
   return new Map(Env.map(splitAssignment).map(([name, value = '']) => [name, value]));
 }
 
-/** Splits at the first `=`. */
+/** Splits `NAME=VALUE` at the first `=`. The value is undefined if there is no `=`. */
 export function splitAssignment(text: string): readonly [name: string, value: string | undefined] {
   const equals = text.indexOf('=');
   return equals === -1 ? [text, undefined] : [text.slice(0, equals), text.slice(equals + 1)];
 }
 
-/** As in BuildKit, the later of an ENV and an ARG wins: ENV removes the argument. */
+/**
+ * Returns the variables that a stage's instructions can expand. As in BuildKit, the later of an ENV and an ARG of the
+ * same name wins: arguments override the environment here, and ENV removes the argument.
+ */
 export function stageVariables({ args, config }: Stage): Map<string, string> {
   return new Map([...parseImageEnvironment(config), ...args]);
 }
@@ -126,7 +144,7 @@ export async function readAccounts(root: FileNode): Promise<Accounts> {
   return { passwd: await read('etc/passwd'), group: await read('etc/group') };
 }
 
-/** The documents of the image that a stage is now. */
+/** Returns the manifest and config of the image that the stage currently represents. */
 export function describeStage({ layers, config, history, author, created }: Stage, platform: Platform) {
   const rootfs = { type: 'layers', diff_ids: layers.map(({ diffId }) => diffId) };
   const configBytes = Buffer.from(JSON.stringify({ created, author, ...platform, config, rootfs, history }));
@@ -137,7 +155,8 @@ export function describeStage({ layers, config, history, author, created }: Stag
     layers: layers.map(({ mediaType, digest, size }) => ({ mediaType, digest, size })),
   };
   const manifestBytes = Buffer.from(JSON.stringify(manifest));
-  // The parser refuses what no node could run, such as too many layers.
+  // Parse the manifest again, because the parser rejects an image that no node could run, such as one with too many
+  // layers.
   const parsed = parseManifest(manifestBytes);
   assert('config' in parsed, 'it is no index');
   return { image: storedImage(parsed, parseImageConfig(configBytes)), configBytes, manifestBytes };
