@@ -1,4 +1,7 @@
-/** Removes from Services the `externalIPs` that this node must not serve, and tells their owners. */
+/**
+ * Filters the `externalIPs` of Services: removes the addresses that this node must not serve, and reports each rejected
+ * address so that the Service gets an Event.
+ */
 import {
   type ExternalIpRules,
   type Node,
@@ -15,9 +18,15 @@ import { type ApiClient, createInformer } from '@flotilla/api-client';
 import { type Clock, type Logger, type TaskGroup, parseIpRange, shortIpv6, sleep } from '@flotilla/base';
 
 export interface ExternalIpFilter {
-  /** Resolves when the allow list is known, if one of the Services needs it. After 10 s it resolves anyway, and nothing is allowed. */
+  /**
+   * Waits until the allow list has been loaded, if any of the Services has external IPs that need it. Resolves after 10
+   * s at the latest; no external IP is then served until the list arrives.
+   */
   prepare(services: readonly Service[]): Promise<void>;
-  /** The same Services with only the served addresses. An unchanged result is the same object as in the last call. */
+  /**
+   * Returns the Services with `externalIPs` reduced to the addresses that this node serves. A Service whose result has
+   * not changed is returned as the same object as in the previous call.
+   */
   apply(services: readonly Service[]): readonly Service[];
 }
 
@@ -29,13 +38,16 @@ export interface ExternalIpOptions {
   readonly clusterRanges: readonly string[];
   readonly virtualAddress: string | undefined;
   readonly onRefused: (service: Service, message: string) => void;
-  /** Called when `apply` would give another result. */
+  /** Called when the allow list or the Nodes' addresses change, so that the caller runs `apply` again. */
   readonly onChange: () => void;
   readonly clock: Clock;
   readonly logger: Logger;
 }
 
-/** The other Services must not wait for ever for a list that this node may not read. */
+/**
+ * Maximum wait for the allow list. Without a limit, a node that is not permitted to read the list would never serve any
+ * Service.
+ */
 const syncTimeoutMs = 10_000;
 
 const hasExternalIps = ({ spec }: Service): boolean => (spec.externalIPs ?? []).length > 0;
@@ -55,7 +67,10 @@ export function createExternalIpFilter(group: TaskGroup, options: ExternalIpOpti
   const results = new WeakMap<Service, { readonly filtered: Service; readonly problems: readonly string[] }>();
   let syncing: Promise<unknown> | undefined;
 
-  /** Most clusters have no external IP, and then nothing is watched. */
+  /**
+   * Starts watching the allow list and the Nodes, and resolves when both have synced or the wait times out. It is
+   * called only on demand, because most clusters use no external IPs.
+   */
   const follow = (): Promise<unknown> => {
     lists.onChange({ added: onChange, updated: onChange, deleted: onChange });
     const updated = (old: Node, node: Node): void => {
@@ -93,7 +108,8 @@ export function createExternalIpFilter(group: TaskGroup, options: ExternalIpOpti
       }
       const allowList = needsAllowList ? parseAllowList(lists.list()[0]) : undefined;
       const rules = { allowList, podRanges, clusterIps: collectClusterIps(services), virtualAddress };
-      // Only the node that has an address knows which of its ports are in use. So the others leave that address to it.
+      // An external IP that is another node's address is served only by that node, because only that node knows which
+      // ports are in use on the address.
       const others = allNodes.list().filter(({ metadata }) => metadata.name !== nodeName);
       const elsewhere = new Set(
         others.flatMap(({ status }) => (status?.addresses ?? []).map(({ address }) => shortIpv6(address))),

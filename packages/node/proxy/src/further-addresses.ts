@@ -1,6 +1,7 @@
 /**
- * Follows the addresses that a machine has besides the one of its node, and decides which of them serve LoadBalancers and node ports.
- * It also notes the public ones on the Node, from where the load balancer controller copies them into the status of Services.
+ * Tracks the IP addresses that a machine has in addition to its node address ("further addresses"), and decides which
+ * of them serve LoadBalancer Services and node ports. It also records the public addresses in an annotation on the
+ * Node, from which the load balancer controller copies them into the status of Services.
  */
 import { networkInterfaces } from 'node:os';
 import {
@@ -30,28 +31,37 @@ import {
 } from '@flotilla/base';
 import type { FurtherAddresses } from './table/service-table.ts';
 
-/** The addresses that the administrator has named. */
+/** The addresses that the administrator has configured explicitly. */
 export interface NamedAddresses {
-  /** The addresses at which clients outside reach this machine, for example through NAT. */
+  /** The addresses at which external clients reach this machine, for example through NAT. */
   readonly externalAddresses: readonly string[];
-  /** The cluster's virtual address. It serves LoadBalancers while this machine has it. */
+  /** The cluster's virtual IP address. LoadBalancer Services are served on it while it is assigned to this machine. */
   readonly virtualAddress?: string | undefined;
 }
 
 interface MachineAddresses extends NamedAddresses {
-  /** The node's addresses in the cluster, which always serve. */
+  /**
+   * The node's own addresses in the cluster. Services are always served on these addresses, regardless of the settings.
+   */
   readonly nodePortAddresses: readonly string[];
-  /** The cluster's pod CIDRs. The machine's addresses in them belong to the pod network. */
+  /**
+   * The cluster's pod CIDRs. An address of the machine inside these CIDRs belongs to the pod network, and is not used
+   * for Services.
+   */
   readonly clusterRanges: readonly string[];
 }
 
 interface AddressChoice {
   readonly served: FurtherAddresses;
-  /** The value of `publicAddressesAnnotation`, as a list. */
+  /** The public addresses to record in the Node's `publicAddressesAnnotation`. */
   readonly published: readonly string[];
 }
 
-/** @param present all addresses that the machine has now */
+/**
+ * Decides which of the machine's additional addresses serve LoadBalancers and node ports, and which addresses are
+ * published on the Node.
+ * @param present all addresses that are currently assigned to the machine
+ */
 export function chooseAddresses(
   present: readonly string[],
   settings: Pick<AddressSettings, 'loadBalancers' | 'nodePorts'>,
@@ -74,26 +84,33 @@ export function chooseAddresses(
 
 export interface AddressFollower {
   /**
-   * Resolves when the settings are known, if one of the Services depends on them. A proxy that restarts would otherwise remove its
-   * predecessor's rules for a moment. After 10 s it resolves anyway, and the settings count as `cluster` until they are known.
+   * Waits until the address settings have been loaded, if any of the Services depends on them. Otherwise a restarted
+   * proxy would briefly remove the rules of the previous process. Resolves after 10 s at the latest; the setting
+   * `cluster` is then assumed until the settings arrive.
    */
   prepare(services: readonly Service[]): Promise<void>;
-  /** Returns the same object for as long as the addresses stay the same. */
+  /**
+   * Returns the additional addresses on which Services are served. The result is the same object until the addresses
+   * change.
+   */
   current(): FurtherAddresses;
 }
 
 interface FollowerOptions extends MachineAddresses {
   readonly client: ApiClient;
-  /** Watches this proxy's own Node. The caller starts it. */
+  /** An informer for the Node that this proxy runs on. The caller must start it. */
   readonly ownNode: Informer<Node>;
-  /** Called when `current` returns other addresses. */
+  /** Called when the addresses that `current()` returns have changed. */
   readonly onChange: () => void;
   readonly clock: Clock;
   readonly logger: Logger;
 }
 
 const checkEveryMs = 1_000;
-/** The Services must not wait for ever for settings that this node may not read, as when its servers have not been upgraded. */
+/**
+ * Maximum wait for the address settings. Without a limit, no Service would be served on a node that is not permitted to
+ * read the settings, for example because the control plane has not been upgraded yet.
+ */
 const syncTimeoutMs = 10_000;
 
 export function followFurtherAddresses(group: TaskGroup, options: FollowerOptions): AddressFollower {
@@ -114,7 +131,7 @@ export function followFurtherAddresses(group: TaskGroup, options: FollowerOption
     const next = chooseAddresses(present, settings, options);
     if (deepEqual(next, choice)) return;
     choice = next;
-    logger.info("the machine's further addresses have changed", {
+    logger.info("the machine's additional addresses have changed", {
       loadBalancers: next.served.loadBalancers.join(),
       nodePorts: next.served.nodePorts.join(),
     });
@@ -122,7 +139,7 @@ export function followFurtherAddresses(group: TaskGroup, options: FollowerOption
   };
   const readSettings = (): void => {
     settings = parseAddressSettings(informer.list()[0]);
-    for (const problem of settings.problems) logger.warn('ignoring a setting for addresses', { name, problem });
+    for (const problem of settings.problems) logger.warn('ignoring an invalid address setting', { name, problem });
     update();
   };
   informer.onChange({ added: readSettings, updated: readSettings, deleted: readSettings });
@@ -149,13 +166,16 @@ export function followFurtherAddresses(group: TaskGroup, options: FollowerOption
   };
 }
 
-/** Leaves out the addresses of interfaces that are down. */
+/** Returns the machine's current IPv4 addresses, except those of interfaces that are down. */
 function readPresentAddresses(): readonly string[] {
   const all = Object.values(networkInterfaces()).flatMap((infos = []) => infos);
   return all.flatMap(({ family, address }) => (family === 'IPv4' ? address : []));
 }
 
-/** Runs until the signal is aborted. The annotation outlives the proxy, as its rules do. */
+/**
+ * Keeps the Node's public addresses annotation equal to `published()` until the signal is aborted. Like the nftables
+ * rules, the annotation is not removed when the proxy stops.
+ */
 async function keepAnnotation(
   published: () => readonly string[],
   { client, ownNode, clock, logger }: FollowerOptions,
@@ -171,7 +191,7 @@ async function keepAnnotation(
       .patch({ name: node.metadata.name }, { type: 'application/merge-patch+json', body }, { signal })
       .then(() => undefined, errorMessageOf);
     if (reason !== undefined && reason !== failure && !signal.aborted)
-      logger.warn('failed to note the public addresses on the Node', { reason });
+      logger.warn('failed to record the public addresses on the Node', { reason });
     failure = reason;
   }
 }

@@ -1,6 +1,7 @@
 /**
- * Load balancers ask each node whether it has pods of a service, if only such nodes are to get its traffic. The answers are kube-proxy's: 200 with
- * the number of pods, or 503.
+ * Serves the `healthCheckNodePort` of Services with `externalTrafficPolicy: Local`. External load balancers probe this
+ * port to find the nodes that run pods of the Service. The responses match kube-proxy's: 200 with the number of local
+ * endpoints, or 503 if there are none.
  */
 import { type Server, createServer } from 'node:http';
 import { type EndpointSlice, type Service, type ServicePort, portEndpoints } from '@flotilla/api';
@@ -11,7 +12,7 @@ export interface HealthCheck {
   readonly port: number;
   readonly namespace: string;
   readonly name: string;
-  /** Pods of this node that are ready. */
+  /** The number of ready endpoints of the Service on this node. */
   readonly localEndpoints: number;
 }
 
@@ -24,7 +25,7 @@ export interface HealthCheckInput {
 export function healthChecks({ services, slices, nodeName }: HealthCheckInput): readonly HealthCheck[] {
   return services.flatMap((service) => {
     const { metadata, spec } = service;
-    // A pod has an endpoint of each family.
+    // Only the Service's first IP family is counted, because a dual-stack pod has one endpoint per family.
     const [family = 'IPv4'] = ipFamiliesOf(service);
     const { healthCheckNodePort: port = 0, ports = [] } = spec;
     const { namespace = '', name } = metadata;
@@ -33,7 +34,8 @@ export function healthChecks({ services, slices, nodeName }: HealthCheckInput): 
       const { namespace: place, labels } = slice.metadata;
       return place === namespace && labels?.['kubernetes.io/service-name'] === name;
     });
-    // All ports of a slice have the same endpoints, so the first one that has any is enough.
+    // All ports of an EndpointSlice share the same endpoints, so it is enough to count those of the first Service port
+    // that has any.
     const local = own
       .flatMap((slice) => {
         const endpointsAt = (one: ServicePort) => portEndpoints({ slices: [slice], port: one, family });
@@ -50,7 +52,7 @@ export interface HealthServers {
   close(): Promise<void>;
 }
 
-/** The time until the next try to listen, after another program had the port. */
+/** Delay before a health check server tries to listen again, for example after another program held its port. */
 const retryMs = 1_000;
 
 export function createHealthServers(

@@ -1,4 +1,4 @@
-/** Service load balancing and network policies of a node. */
+/** The public API of the proxy package, which load-balances Services and enforces NetworkPolicies on a node. */
 export { chooseAddresses } from './further-addresses.ts';
 export { readBoundPorts } from './machine-sockets.ts';
 export { createPortClashes } from './port-clashes.ts';

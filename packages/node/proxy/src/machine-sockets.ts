@@ -1,21 +1,29 @@
 /**
- * Reads from /proc where the programs of this network namespace receive connections and datagrams. Unlike a trial `bind`, this never
- * keeps a starting program from its port, and it works for SCTP, for which Node has no sockets.
+ * Reads from /proc the addresses and ports on which the programs of this network namespace listen. Unlike a trial
+ * `bind`, reading /proc cannot take a port away from a program that is just starting. It also works for SCTP, which
+ * Node.js does not support.
  */
 import { closeSync, openSync, readSync } from 'node:fs';
 import { endianness } from 'node:os';
 import { errorCodeOf, ipNumber, ipText } from '@flotilla/base';
 import type { Protocol } from './table/route.ts';
 
-/** Port → the addresses that are bound with it, in canonical form. `0.0.0.0` and `::` are the wildcards. */
+/**
+ * Maps each port to the addresses on which it is bound, in canonical form. `0.0.0.0` and `::` are the wildcard
+ * addresses.
+ */
 export type BoundPorts = ReadonlyMap<number, readonly string[]>;
 
-/** The states in which a socket takes new peers: LISTEN for TCP, and CLOSE for a UDP socket that is not connected. */
+/**
+ * The socket states, as /proc/net prints them, in which a socket accepts new peers: LISTEN for TCP, and CLOSE for an
+ * unconnected UDP socket.
+ */
 const openStates = { TCP: '0A', UDP: '07' } as const;
 
 /**
- * Empty on a system without these files, such as macOS.
- * @param directory Default: `/proc/net`
+ * Returns the ports on which sockets of the given protocol listen. The result is empty on a system without /proc/net,
+ * such as macOS.
+ * @param directory the directory of the kernel's socket tables. Default: `/proc/net`.
  */
 export function readBoundPorts(protocol: Protocol, directory = '/proc/net'): BoundPorts {
   const ports = new Map<number, string[]>();
@@ -33,7 +41,8 @@ export function readBoundPorts(protocol: Protocol, directory = '/proc/net'): Bou
       for (const [, local = '', , state] of readRows(`${directory}/${protocol.toLowerCase()}${suffix}`)) {
         const [address = '', port = ''] = local.split(':');
         if (state === openStates[protocol]) add(Number.parseInt(port, 16), decodeAddress(address));
-        // The kernel lists the listeners first, and a busy machine has very many connections after them.
+        // Stop at the first TCP socket that is not listening: the kernel lists all listeners first, and a busy machine
+        // has a very long list of connections after them.
         else if (protocol === 'TCP') break;
       }
     }
@@ -41,19 +50,28 @@ export function readBoundPorts(protocol: Protocol, directory = '/proc/net'): Bou
   return ports;
 }
 
-/** The kernel prints each 32 bits of an address as a number in the machine's byte order. */
+/**
+ * Converts a hexadecimal address from /proc/net to its text form. The kernel prints each 32-bit word of the address in
+ * the machine's byte order.
+ */
 function decodeAddress(hex: string): string {
   const bytes = Buffer.from(hex, 'hex');
   if (endianness() === 'LE') bytes.swap32();
   return canonical(BigInt(`0x${bytes.toString('hex')}`), bytes.length > 4);
 }
 
-/** An IPv6 socket that is bound to `::ffff:192.0.2.1` receives IPv4. */
+/**
+ * Formats an address in canonical form. An IPv4-mapped address such as `::ffff:192.0.2.1` becomes plain IPv4, because a
+ * socket that is bound to it receives IPv4 traffic.
+ */
 function canonical(address: bigint, isIpv6: boolean): string {
   return isIpv6 && address >> 32n !== 0xffffn ? ipText(address, 'IPv6') : ipText(BigInt.asUintN(32, address), 'IPv4');
 }
 
-/** Yields the columns of each line after the heading. The file is read only as far as the caller iterates. */
+/**
+ * Yields the columns of each line of a /proc table, skipping the header line. The file is read only as far as the
+ * caller iterates.
+ */
 function* readRows(path: string): Generator<readonly string[]> {
   let descriptor: number;
   try {

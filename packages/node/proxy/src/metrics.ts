@@ -1,11 +1,14 @@
-/** The metrics of the proxy, under kube-proxy's names. One sync serves all IP families, and counts for each. */
+/**
+ * Defines the proxy's metrics, which have the same names as kube-proxy's. A single sync covers all IP families, so it
+ * is recorded once for each family.
+ */
 import type { EndpointSlice } from '@flotilla/api';
 import { type Clock, ipFamilyOf } from '@flotilla/base';
 import { type Metrics, exponentialBuckets } from '@flotilla/base/metrics';
 
 export interface ProxyMetrics {
   sliceChanged(old: EndpointSlice | undefined, slice: EndpointSlice): void;
-  /** Call it when a sync begins, and the returned function when it has succeeded. */
+  /** Marks the start of a dataplane sync. Returns a function that the caller must call once the sync has succeeded. */
   beginSync(): () => void;
 }
 
@@ -14,7 +17,10 @@ const triggerTimeAnnotation = 'endpoints.kubernetes.io/last-change-trigger-time'
 const steps = (first: number, last: number, step: number): readonly number[] =>
   Array.from({ length: (last - first) / step + 1 }, (_, i) => first + i * step);
 
-/** @param nodeAddresses they tell the node's IP families */
+/**
+ * Registers the proxy's metrics, and returns the functions that record them.
+ * @param nodeAddresses the node's addresses, which determine the values of the `ip_family` label
+ */
 export function proxyMetrics(metrics: Metrics, nodeAddresses: readonly string[], clock: Clock): ProxyMetrics {
   const labels = ['ip_family'] as const;
   const syncs = metrics.histogram({
@@ -36,7 +42,7 @@ export function proxyMetrics(metrics: Metrics, nodeAddresses: readonly string[],
   });
   const families = new Set(nodeAddresses.flatMap((address) => ipFamilyOf(address) ?? []));
   const startedMs = clock.wallMs();
-  /** The changes that no sync has begun to apply. */
+  /** The EndpointSlice changes that no sync has started to apply yet. */
   let pending: { readonly family: string; readonly triggeredMs: number }[] = [];
   return {
     sliceChanged(old, { metadata, addressType: family }) {

@@ -1,4 +1,4 @@
-/** The proxy's options as flags, with Kubernetes' own names where it has them. */
+/** Defines the command-line flags of the proxy. Where kube-proxy has an equivalent flag, the name is the same. */
 import type { OptionTable } from '@flotilla/base';
 
 export const proxyModes = ['auto', 'nftables', 'userspace'] as const;
@@ -21,7 +21,7 @@ export const proxyOptions = {
   'further-addresses': {
     kind: 'boolean',
     default: false,
-    help: "Also serve at the machine's other addresses, as the ConfigMap kube-system/flotilla-addresses says",
+    help: "Also serve Services on the machine's other addresses, as configured in the ConfigMap kube-system/flotilla-addresses",
   },
   'external-addresses': {
     kind: 'list',
@@ -36,7 +36,7 @@ export const proxyOptions = {
   'reserved-node-ports': {
     kind: 'list',
     default: [],
-    help: "Ports of this machine's addresses that no Service gets even while nothing listens there, such as 6443/TCP",
+    help: 'Ports of this machine that are never used for a Service, even while nothing listens on them, such as 6443/TCP',
   },
   'external-ip-allow-list': {
     kind: 'boolean',

@@ -1,10 +1,11 @@
 /**
- * Keeps Services from the ports of this machine's programs. The kernel's NAT would silently win over sshd, and a socket of ours would keep
- * sshd from restarting.
+ * Prevents Services from taking ports that other programs on this machine use. For example, a DNAT rule would silently
+ * take over the traffic of sshd, and a proxy socket would keep sshd from restarting.
  *
- * A program always wins. If it starts after the Service, the Service gives the port up at the next check. If it stops, the port stays
- * reserved for a while, so that a restart loses nothing. Loopback addresses are not checked here, because only sockets serve them, and
- * the proxies of one machine stand by for each other there.
+ * A program always wins over a Service. If the program starts later, the Service releases the port at the next check.
+ * If the program stops, the port stays reserved for a while, so that the program can restart. Loopback addresses are
+ * not checked, because they are served only by sockets, and there the proxies on one machine act as standbys for each
+ * other.
  */
 import { networkInterfaces } from 'node:os';
 import { type Clock, type Logger, type Timer, ipFamilyOf, errorMessageOf, shortIpv6 } from '@flotilla/base';
@@ -12,39 +13,54 @@ import { type BoundPorts, readBoundPorts } from './machine-sockets.ts';
 import type { Denial } from './table/dataplane.ts';
 import { type Protocol, type Route, routeKey } from './table/route.ts';
 
-/** An address and port at which a Service wants to be served. */
+/** A Service's claim to be served on an address and port. */
 export type PortClaim = Pick<Route, 'protocol' | 'host' | 'port' | 'owner' | 'isAtFurtherAddress'>;
 
 export interface PortClashes {
-  /** Takes all present claims, and returns the keys (`routeKey`) of those that must not be served. */
+  /**
+   * Replaces the tracked claims with `claims`, and returns the route keys of the claims that must not be served because
+   * their port is in use.
+   */
   findClashes(claims: readonly PortClaim[]): ReadonlySet<string>;
   close(): void;
 }
 
 export interface PortClashOptions {
-  /** Ports of the machine's addresses that no Service gets even while nothing listens there, such as `6443/TCP`. */
+  /**
+   * Ports on the machine's addresses that are never used for a Service, even while nothing listens on them, such as
+   * `6443/TCP`.
+   */
   readonly reservedPorts: readonly string[];
-  /** Addresses that count as the machine's even while their link is down. */
+  /** The node's addresses. They count as local addresses even while their interface is down. */
   readonly nodeAddresses: readonly string[];
-  /** True if a served port has a socket of ours. No program can then start to use it, and it is not checked again. */
+  /**
+   * True if the proxy binds a socket for each served port. No other program can then bind such a port, so served ports
+   * are not checked again.
+   */
   readonly servesBySockets: boolean;
   readonly onDenied: (claim: PortClaim, denial: Denial) => void;
-  /** Called when `findClashes` would give another result. */
+  /**
+   * Called when a periodic check finds that a claimed port has become busy or free, so that the caller runs
+   * `findClashes` again.
+   */
   readonly onChange: () => void;
-  /** Default: reads /proc/net. */
+  /** Returns the ports that are bound on this machine. Default: reads /proc/net. */
   readonly readPorts?: (protocol: Protocol) => BoundPorts;
   readonly clock: Clock;
   readonly logger: Logger;
 }
 
 const checkEveryMs = 2_000;
-/** A port stays reserved for this long after its program was last seen. */
+/** How long a port stays reserved after another program was last seen using it, so that the program can restart. */
 const restartGraceMs = 30_000;
-/** Events expire, so a lasting clash is reported again. */
+/** Interval at which a persistent port conflict is reported again, because Events expire. */
 const remindEveryMs = 600_000;
 
 type PortState =
-  /** `isSuspected`: the last check saw a UDP socket, which may have been a short-lived client's. */
+  /**
+   * The port is served. `isSuspected` means that the last check found a UDP socket on the port, which may have belonged
+   * to a short-lived client.
+   */
   | { readonly type: 'served'; readonly isSuspected: boolean }
   | { readonly type: 'denied'; readonly lastSeenMs: number; readonly toldMs: number };
 
@@ -99,7 +115,10 @@ export function createPortClashes(options: PortClashOptions): PortClashes {
   };
 }
 
-/** Returns a function that names the user of a port, if it has one. The machine's state is read once, and only if it is needed. */
+/**
+ * Returns a function that describes who is using the port of a claim, or returns undefined if the port is free. The
+ * machine's sockets and addresses are read lazily and at most once.
+ */
 function takeReading({ reservedPorts, nodeAddresses, readPorts = readBoundPorts }: PortClashOptions) {
   const bound = new Map<Protocol, BoundPorts>();
   let ownAddresses: ReadonlySet<string> | undefined;
@@ -113,12 +132,14 @@ function takeReading({ reservedPorts, nodeAddresses, readPorts = readBoundPorts 
     return ownAddresses.has(host);
   };
   return ({ protocol, host, port, isAtFurtherAddress = false }: PortClaim): string | undefined => {
-    // A floating address may have left since the table was computed, and can return before the next check.
+    // An additional address always counts as local: a floating IP may have moved away since the route table was
+    // computed, and can move back before the next check.
     const isLocal = (): boolean => isAtFurtherAddress || isOwn(host);
     if (reservedPorts.includes(`${port}/${protocol}`) && isLocal()) return 'Flotilla itself';
     if (!bound.has(protocol)) bound.set(protocol, readPorts(protocol));
     const addresses = bound.get(protocol)?.get(port) ?? [];
-    // A socket at `::` usually receives IPv4 too, and /proc does not say whether it does.
+    // A socket bound to `::` counts for IPv4 too, because it usually receives IPv4 traffic and /proc does not show
+    // whether it is IPv6-only.
     const hasWildcard = addresses.includes('::') || (ipFamilyOf(host) === 'IPv4' && addresses.includes('0.0.0.0'));
     return addresses.includes(host) || (hasWildcard && isLocal()) ? 'a program of this node' : undefined;
   };

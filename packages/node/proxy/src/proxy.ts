@@ -1,9 +1,10 @@
 /**
- * The service proxy of one node: watches Services, EndpointSlices and pods with host ports, and keeps the dataplane up to date with them.
- * It also applies the network policies of the node's pods.
+ * Runs the Service proxy of one node. It watches Services, EndpointSlices and pods with host ports, and keeps the
+ * dataplane in sync with them. It also enforces the NetworkPolicies that select the node's pods.
  *
- * Promise: a new connection goes to an endpoint that the API server calls ready. The served ports follow the Services: the proxy never
- * keeps a port of a removed service. Losing the API server changes nothing: the last known table stays in force.
+ * The proxy guarantees that a new connection goes to an endpoint that the API server reports as ready, and that the
+ * ports of a deleted Service are released. If the API server becomes unreachable, the last known route table stays in
+ * effect.
  */
 import { type EndpointSlice, type Service, endpointSlices, nodes, pods, services } from '@flotilla/api';
 import { type Informer, createEventRecorder, createInformer, type ApiClient } from '@flotilla/api-client';
@@ -39,57 +40,84 @@ import { userspaceDataplane } from './userspace/dataplane.ts';
 
 export interface ProxyOptions {
   readonly nodeName: string;
-  /** The proxy does not close it. */
+  /** The client for the API server. The caller owns it: the proxy does not close it. */
   readonly client: ApiClient;
-  /** Default: `userspace`. */
+  /** The dataplane that serves Services. Default: `userspace`. */
   readonly mode?: ProxyMode;
   /** The addresses on which node ports and host ports are served. Default: 127.0.0.1. */
   readonly nodePortAddresses?: readonly string[];
   /** The cluster's pod CIDRs. */
   readonly clusterRanges?: readonly string[];
   /**
-   * Makes this a host-side proxy outside the cluster network: it reaches pods through this access, and serves only load
-   * balancers, node ports and host ports. It reports in each Service's conditions where it serves it.
+   * Access to the cluster network, for a proxy that runs outside it on the host. Such a host-side proxy reaches pods
+   * through this access, and serves only load balancers, node ports and host ports. It reports the addresses on which
+   * it serves a Service in that Service's status conditions.
    */
   readonly clusterNetwork?: NetworkAccess;
-  /** Whether load balancers and node ports are left to a host-side proxy. Default: false. */
+  /**
+   * True if this proxy does not serve load balancers and node ports, because a proxy on the host does. Default: false.
+   */
   readonly clusterOnly?: boolean;
-  /** The nodes whose pods' host ports are served. Default: `nodeName`. */
+  /** The proxy serves the host ports of the pods on these nodes. Default: only `nodeName`. */
   readonly hostPortNodes?: readonly string[];
-  /** Whether `nodePortAddresses` serve the built-in load balancers. Default: false. */
+  /** True if LoadBalancer Services of the built-in load balancer are served on `nodePortAddresses`. Default: false. */
   readonly nodeLoadBalancers?: boolean;
-  /** Makes the machine's other addresses serve as the ConfigMap `addressSettings` says. Default: they serve nothing. */
+  /**
+   * If set, Services are also served on the machine's other addresses, as configured in the ConfigMap
+   * `addressSettings`. Default: those addresses are not used.
+   */
   readonly furtherAddresses?: NamedAddresses | undefined;
-  /** Ports of the machine's addresses that no Service gets even while nothing listens there, such as `6443/TCP`. Default: none. */
+  /**
+   * Ports on the machine's addresses that are never used for a Service, even while nothing listens on them, such as
+   * `6443/TCP`. Default: none.
+   */
   readonly reservedPorts?: readonly string[];
   /** Whether `externalIPs` are served only if the ConfigMap `externalIpAllowList` allows them. Default: false. */
   readonly needsExternalIpAllowList?: boolean;
-  /** Nodes whose endpoints are avoided. Default: none. */
+  /**
+   * Reports the nodes that have stopped answering probes. The proxy avoids endpoints on those nodes. Default: no node
+   * is avoided.
+   */
   readonly suspects?: Suspects | undefined;
-  /** The address of this machine's DNS server. It ends with the proxy, so `close` sends `kube-dns` back to its listed endpoints. */
+  /**
+   * The address of this machine's DNS server, which then receives all traffic for the `kube-dns` Service. That server
+   * stops together with the proxy, so `close` restores the Service's regular endpoints.
+   */
   readonly localDns?: string | undefined;
-  /** Called with the reason while the proxy's nftables rules can't be written or repaired, and with undefined afterwards. */
+  /**
+   * Called with the reason when the proxy's nftables rules cannot be written or repaired, and with undefined once the
+   * problem is resolved.
+   */
   readonly onRulesProblem?: ((problem: string | undefined) => void) | undefined;
-  /** Called once, after the first attempt to bring the kernel's rules in line with the NetworkPolicies. */
+  /** Called once, after the first attempt to sync the nftables rules with the NetworkPolicies. */
   readonly onPoliciesLoaded?: (() => void) | undefined;
-  /** Takes the proxy's metrics. Default: none are recorded. */
+  /** The registry in which the proxy records its metrics. Default: no metrics are recorded. */
   readonly metrics?: Metrics | undefined;
   readonly logger: Logger;
   readonly clock?: Clock;
 }
 
 export interface Proxy extends Running {
-  /** Resolves once the first Service table is applied: every port has a listener, here or in another proxy. */
+  /**
+   * Resolves once the first route table has been applied, so that every port is served by this proxy or by another
+   * proxy on the machine.
+   */
   readonly synced: Promise<void>;
-  /** The served routes, as `TCP 127.30.0.1:80`; `listening` is false while another proxy on the machine holds the port. */
+  /**
+   * Lists the served routes by keys such as `TCP 127.30.0.1:80`. `listening` is false while another proxy on the
+   * machine holds the port.
+   */
   routes: Dataplane['routes'];
 }
 
-/** The time until the next try after a dataplane could not be changed. */
+/** Delay before a failed dataplane update is retried. */
 const retryMs = 1_000;
 const zoneLabel = 'topology.kubernetes.io/zone';
 
-/** @throws OperatingError `NFTABLES_UNAVAILABLE` if the mode needs nftables and it is unavailable */
+/**
+ * Starts the Service proxy and the NetworkPolicy enforcement of a node.
+ * @throws OperatingError `NFTABLES_UNAVAILABLE` if the mode is `nftables` and nftables cannot be used
+ */
 // oxlint-disable-next-line max-lines-per-function -- it connects the proxy's parts to one sync loop
 export async function startProxy(options: ProxyOptions): Promise<Proxy> {
   const { client, nodeName, mode = 'userspace', nodePortAddresses = ['127.0.0.1'], clusterNetwork, logger } = options;
@@ -207,7 +235,7 @@ export async function startProxy(options: ProxyOptions): Promise<Proxy> {
     if (group.signal.aborted) return;
     await apply();
   };
-  /** A burst of changes causes only one rebuild of the table. */
+  /** Schedules a rebuild of the route table. A burst of changes causes only one rebuild. */
   const schedule = (): void => {
     if (scheduled || !all.every((informer) => informer.hasSynced())) return;
     scheduled = true;
@@ -240,7 +268,9 @@ export async function startProxy(options: ProxyOptions): Promise<Proxy> {
   };
 }
 
-/** Functions that leave out the routes and health checks whose ports another program of the machine uses. */
+/**
+ * Creates filters that remove the routes and health checks whose ports are in use by another program on the machine.
+ */
 function createClashFilters(
   machinePorts: Omit<Parameters<typeof createPortClashes>[0], 'servesBySockets'>,
   {
@@ -251,7 +281,10 @@ function createClashFilters(
 ) {
   const routeClashes = createPortClashes({ ...machinePorts, servesBySockets });
   const healthClashes = createPortClashes({ ...machinePorts, servesBySockets: true });
-  /** A host-side proxy learns of a clash when its socket fails to bind, and reports it in the Service's status. */
+  /**
+   * Returns the route table without the external routes whose ports are in use. A host-side proxy skips this check: it
+   * detects a conflict when its socket fails to bind, and reports that in the Service's status.
+   */
   const withoutClashes = (table: RouteTable): RouteTable => {
     const taken = routeClashes.findClashes(
       isOutside ? [] : [...table.values()].filter(({ kind }) => kind === 'external'),
@@ -273,8 +306,9 @@ function createClashFilters(
 }
 
 /**
- * Each machine has a DNS server of its own, so that name resolution depends on no other machine.
- * Makes `address` the only endpoint of the Service `kube-dns`, unless its endpoints are pods: somebody has then installed another server.
+ * Makes `address` the only endpoint of the `kube-dns` Service. Each machine runs a local DNS server, so that name
+ * resolution does not depend on any other machine. If the Service's endpoints are pods, they are left unchanged,
+ * because the user has installed a different DNS server.
  */
 function withLocalDns(slices: readonly EndpointSlice[], address: string): readonly EndpointSlice[] {
   return slices.map((slice) => {

@@ -1,6 +1,7 @@
 /**
- * Reports in a Service's conditions where the host-side proxy serves it, and which addresses it can't serve. A URL is listed
- * only once this proxy listens there, so it does not lead to another program.
+ * Writes status conditions on each Service that list the URLs at which the host-side proxy serves it, and the addresses
+ * that the proxy cannot serve. A URL is listed only after this proxy has bound its port, so it never leads to another
+ * program.
  */
 import { type Service, type ServicePort, deepEqual, hasNodePorts, services, timestamp } from '@flotilla/api';
 import { type ApiClient, type Informer, createWorkQueue, keyOf, runWorkers } from '@flotilla/api-client';
@@ -9,11 +10,11 @@ import type { Clock, DialTarget, Logger, TaskGroup } from '@flotilla/base';
 import type { Denial } from './table/dataplane.ts';
 import { type Protocol, type Route, type RouteTable, placeText, routeKey } from './table/route.ts';
 
-/** The port that was bound for a route, or why none was. */
+/** The result of opening a route's listener: the port that was bound, or the reason why binding failed. */
 type Outcome = number | Denial;
 
 interface ServedStatus {
-  /** Takes each table before the dataplane does. */
+  /** Records a new route table. Call this before the table is passed to the dataplane. */
   follow(table: RouteTable): void;
   note(route: Route, outcome: Outcome): void;
 }
@@ -26,7 +27,10 @@ interface ServedStatusOptions {
   readonly logger: Logger;
 }
 
-/** One address of one port. It has neither field while the attempt to listen is under way. */
+/**
+ * The state of the listener for one address and port of a Service. Both fields are unset while the bind is still in
+ * progress.
+ */
 interface Listener {
   readonly url?: string;
   readonly denial?: Denial;
@@ -50,7 +54,10 @@ export function keepServedStatus(group: TaskGroup, options: ServedStatusOptions)
     return outcome ? { denial: { ...outcome, message: `${placeText(place)}: ${outcome.message}` } } : {};
   };
 
-  /** A node port counts only where no load balancer serves the port. */
+  /**
+   * Returns the state of each listener of a Service. A node port is included only if no load balancer address serves
+   * the same Service port.
+   */
   const listenersOf = (service: Service): readonly Listener[] => {
     const { spec, status } = service;
     const entries = status?.loadBalancer?.ingress ?? [];

@@ -1,4 +1,4 @@
-/** The Events that tell the owner of a Service or host port why the proxy does not serve it as asked. */
+/** Records the Events that explain why the proxy cannot serve a Service or a pod's host port as specified. */
 import type { Pod, Service } from '@flotilla/api';
 import type { EventRecorder } from '@flotilla/api-client';
 import type { Logger } from '@flotilla/base';
@@ -9,9 +9,9 @@ import { type Route, placeText } from './table/route.ts';
 interface ServiceEventsOptions {
   readonly events: EventRecorder;
   readonly logger: Logger;
-  /** True for a host-side proxy. */
+  /** True if the proxy runs on the host, outside the cluster network. */
   readonly isOutside: boolean;
-  /** Gets the port at which a route is served, or the reason why it is not. */
+  /** Called with the port on which a route is served, or with the reason why the route is not served. */
   readonly noteServed: (route: Route, outcome: number | Denial) => void;
 }
 
@@ -30,7 +30,8 @@ export function createServiceEvents({ events, logger, isOutside, noteServed }: S
       events.record(subjectOf(owner), { type: 'Normal', reason: 'ServedAtOtherPort', message });
     },
     taken(route) {
-      // The proxies of nodes that share a machine stand by for each other.
+      // Only a host-side proxy reports a busy port. For a node's proxy it is normal, because the proxies of nodes that
+      // share a machine act as standbys for each other.
       if (!isOutside) return;
       const port = route.substitutePort === undefined ? 'the port' : `the port (without root: ${route.substitutePort})`;
       const message = `another program or cluster of this machine uses ${port}; stop it, or choose another port`;
@@ -59,7 +60,10 @@ export function createServiceEvents({ events, logger, isOutside, noteServed }: S
   return { notices, warnOwner, onClash, onSubset, onExternalIpRefused };
 }
 
-/** The object with its `kind` and `apiVersion`, which objects in lists may lack. */
+/**
+ * Returns the object with `kind` and `apiVersion` filled in, as an Event needs them. Objects from a list response may
+ * lack these fields.
+ */
 function subjectOf(owner: Service | Pod): Service | Pod {
   return { ...owner, apiVersion: 'v1', kind: 'containers' in owner.spec ? 'Pod' : 'Service' };
 }

@@ -1,3 +1,7 @@
+/**
+ * Tests how the proxy chooses which of a machine's additional addresses serve Services, and which addresses it
+ * publishes on the Node.
+ */
 import { judgeExternalIps, parseAddressSettings } from '@flotilla/api';
 import { chooseAddresses } from '@flotilla/proxy';
 import t from 'tap';
@@ -12,29 +16,44 @@ function choose(data: Record<string, string> | undefined, named: object = {}) {
 }
 
 t.test(
-  'the settings choose the further addresses that serve, and the public ones among them are published',
+  'chooseAddresses selects the additional addresses that the settings allow, and publishes the public ones',
   async (t) => {
     const all = [virtual, floating, open];
     const cases = [
       ['a cluster without settings publishes nothing', undefined, {}, [[], [], []]],
-      ['neither does one with a malformed value', { loadBalancers: 'All' }, {}, [[], [], []]],
-      ['a new cluster serves LoadBalancers everywhere', { loadBalancers: 'all' }, {}, [all, [], [open]]],
-      ['node ports have a setting of their own', { nodePorts: 'all' }, {}, [[], all, []]],
-      ['an address that does not serve is not published', { loadBalancers: '10.0.0.64/27' }, {}, [[floating], [], []]],
-      ['the virtual address serves whatever the settings say', {}, { virtualAddress: virtual }, [[virtual], [], []]],
+      ['a malformed setting publishes nothing', { loadBalancers: 'All' }, {}, [[], [], []]],
+      ['a new cluster serves LoadBalancers on all addresses', { loadBalancers: 'all' }, {}, [all, [], [open]]],
+      ['node ports have a separate setting', { nodePorts: 'all' }, {}, [[], all, []]],
       [
-        'a public virtual address belongs to no node',
+        'an address that serves no LoadBalancers is not published',
+        { loadBalancers: '10.0.0.64/27' },
+        {},
+        [[floating], [], []],
+      ],
+      [
+        'the virtual address serves LoadBalancers regardless of the settings',
+        {},
+        { virtualAddress: virtual },
+        [[virtual], [], []],
+      ],
+      [
+        'a public virtual address is not published on the Node',
         { loadBalancers: 'all' },
         { virtualAddress: open },
         [all, [], []],
       ],
       [
-        'an address behind NAT is only published',
+        'an external NAT address is published but not served',
         { loadBalancers: 'all' },
         { externalAddresses: [nat] },
         [all, [], [nat, open]],
       ],
-      ["an external address that is the machine's serves", {}, { externalAddresses: [open] }, [[open], [], [open]]],
+      [
+        'an external address that is assigned to the machine is served',
+        {},
+        { externalAddresses: [open] },
+        [[open], [], [open]],
+      ],
       [
         'a public cluster address is published',
         { loadBalancers: '192.0.2.0/24' },
@@ -46,13 +65,16 @@ t.test(
   },
 );
 
-t.test('the virtual address is no external IP, even without an allow list', async (t) => {
-  const service = {
-    apiVersion: 'v1',
-    kind: 'Service',
-    metadata: { name: 'web' },
-    spec: { externalIPs: [virtual, floating] },
-  } as const;
-  const rules = { allowList: undefined, podRanges: [], clusterIps: new Set<string>(), virtualAddress: virtual };
-  t.strictSame(judgeExternalIps(service, rules).served, [floating]);
-});
+t.test(
+  "judgeExternalIps rejects the cluster's virtual address as an external IP, even without an allow list",
+  async (t) => {
+    const service = {
+      apiVersion: 'v1',
+      kind: 'Service',
+      metadata: { name: 'web' },
+      spec: { externalIPs: [virtual, floating] },
+    } as const;
+    const rules = { allowList: undefined, podRanges: [], clusterIps: new Set<string>(), virtualAddress: virtual };
+    t.strictSame(judgeExternalIps(service, rules).served, [floating]);
+  },
+);

@@ -1,3 +1,7 @@
+/**
+ * Tests how the proxy detects that a Service's port is in use by another program on the machine, and how it reads the
+ * bound ports from /proc/net.
+ */
 import type { Service } from '@flotilla/api';
 import { createManualClock, silentLogger } from '@flotilla/base';
 import { type Protocol, createPortClashes, readBoundPorts } from '@flotilla/proxy';
@@ -6,7 +10,10 @@ import t from 'tap';
 const owner: Service = { apiVersion: 'v1', kind: 'Service', metadata: { name: 'web', uid: 'web' }, spec: {} };
 const [own, foreign] = ['203.0.113.1', '203.0.113.2'];
 
-/** A machine whose programs are bound to the addresses in `bound`, all at port 22. */
+/**
+ * Creates a port conflict detector for a fake machine. Each address added to `bound` simulates a program that listens
+ * there on port 22.
+ */
 function openMachine({ servesBySockets = false } = {}) {
   const [clock, bound, messages] = [createManualClock(), new Set<string>(), [] as string[]];
   const clashes = createPortClashes({
@@ -28,50 +35,62 @@ function openMachine({ servesBySockets = false } = {}) {
   return { clock, bound, messages, isServed };
 }
 
-t.test('a port clashes with a socket at the same address, or with a wildcard if the address is local', async (t) => {
-  const cases = [
-    [own, own, false],
-    ['0.0.0.0', own, false],
-    ['::', own, false],
-    ['127.0.0.1', own, true],
-    [foreign, own, true],
-    ['0.0.0.0', foreign, true],
-  ] as const;
-  for (const [socket, host, expected] of cases) {
+t.test(
+  'a Service port conflicts with a socket on the same address, or with a wildcard socket if the address is local',
+  async (t) => {
+    const cases = [
+      [own, own, false],
+      ['0.0.0.0', own, false],
+      ['::', own, false],
+      ['127.0.0.1', own, true],
+      [foreign, own, true],
+      ['0.0.0.0', foreign, true],
+    ] as const;
+    for (const [socket, host, expected] of cases) {
+      const { bound, isServed } = openMachine();
+      bound.add(socket);
+      t.equal(isServed({ host }), expected, `a socket at ${socket} and a Service at ${host}`);
+    }
+  },
+);
+
+t.test(
+  'the proxy does not serve a Service on a port reserved for Flotilla, even while nothing listens on that port',
+  async (t) => {
+    const { messages, isServed } = openMachine();
+    t.same([isServed({ port: 6443 }), isServed({ port: 6443, host: foreign })], [false, true]);
+    t.same(messages, ['Flotilla itself uses the port; choose another one']);
+  },
+);
+
+t.test(
+  'port conflicts are detected on a floating address even while the address is not assigned to the machine',
+  async (t) => {
     const { bound, isServed } = openMachine();
-    bound.add(socket);
-    t.equal(isServed({ host }), expected, `a socket at ${socket} and a Service at ${host}`);
-  }
-});
+    bound.add('0.0.0.0');
+    const served = [22, 6443, 80].map((port) => isServed({ port, host: foreign, isAtFurtherAddress: true }));
+    t.same(served, [false, false, true]);
+  },
+);
 
-t.test("Flotilla's ports are not served even while nothing listens there", async (t) => {
-  const { messages, isServed } = openMachine();
-  t.same([isServed({ port: 6443 }), isServed({ port: 6443, host: foreign })], [false, true]);
-  t.same(messages, ['Flotilla itself uses the port; choose another one']);
-});
+t.test(
+  'a Service releases its port to a program that starts later, and the port stays reserved while the program restarts',
+  async (t) => {
+    const { clock, bound, messages, isServed } = openMachine();
+    t.ok(isServed());
+    bound.add(own);
+    await clock.advance(2_000);
+    t.notOk(isServed());
+    bound.clear();
+    await clock.advance(28_000);
+    t.notOk(isServed(), 'the port stays reserved');
+    await clock.advance(2_000);
+    t.ok(isServed());
+    t.equal(messages.length, 1);
+  },
+);
 
-t.test("a floating address has the machine's ports also in a moment in which it is away", async (t) => {
-  const { bound, isServed } = openMachine();
-  bound.add('0.0.0.0');
-  const served = [22, 6443, 80].map((port) => isServed({ port, host: foreign, isAtFurtherAddress: true }));
-  t.same(served, [false, false, true]);
-});
-
-t.test('a program gets its port when it starts later, and keeps it through a restart', async (t) => {
-  const { clock, bound, messages, isServed } = openMachine();
-  t.ok(isServed());
-  bound.add(own);
-  await clock.advance(2_000);
-  t.notOk(isServed());
-  bound.clear();
-  await clock.advance(28_000);
-  t.notOk(isServed(), 'the port stays reserved');
-  await clock.advance(2_000);
-  t.ok(isServed());
-  t.equal(messages.length, 1);
-});
-
-t.test('a short-lived UDP socket takes no port from a Service', async (t) => {
+t.test('a UDP socket takes a port from a Service only after two consecutive checks have seen it', async (t) => {
   const { clock, bound, isServed } = openMachine();
   t.ok(isServed({ protocol: 'UDP' }));
   bound.add('0.0.0.0');
@@ -81,7 +100,7 @@ t.test('a short-lived UDP socket takes no port from a Service', async (t) => {
   t.notOk(isServed({ protocol: 'UDP' }));
 });
 
-t.test("the proxy's own socket is not taken for a program", async (t) => {
+t.test("port conflict detection does not mistake the proxy's own socket for another program", async (t) => {
   const { clock, bound, isServed } = openMachine({ servesBySockets: true });
   t.ok(isServed());
   bound.add(own);
@@ -89,7 +108,7 @@ t.test("the proxy's own socket is not taken for a program", async (t) => {
   t.ok(isServed());
 });
 
-t.test('listeners are read for TCP, UDP and SCTP, and connections are left out', async (t) => {
+t.test('readBoundPorts returns the listening TCP, UDP and SCTP sockets, and skips connected sockets', async (t) => {
   const table = (...lines: readonly string[]): string => `heading\n${lines.map((line) => `  ${line}\n`).join('')}`;
   const directory = t.testdir({
     tcp: table('0: 010200C0:0016 00000000:0000 0A 0', '1: 010200C0:0017 020200C0:9000 01 0'),

@@ -1,3 +1,4 @@
+/** Tests the Service proxy in userspace mode, with real sockets on loopback addresses and an in-memory API server. */
 import { spawn } from 'node:child_process';
 import { createHash, randomBytes } from 'node:crypto';
 import { createSocket } from 'node:dgram';
@@ -20,7 +21,7 @@ async function servedBy(address: string): Promise<string> {
   return until(() => ask(address).catch(() => undefined));
 }
 
-t.test('a service is answered by its ready endpoints in turn', async (t) => {
+t.test('the proxy distributes connections round-robin over the ready endpoints of a Service', async (t) => {
   const bench = await openProxy(t);
   await startEndpoint(t, first);
   await startEndpoint(t, second);
@@ -35,7 +36,7 @@ t.test('a service is answered by its ready endpoints in turn', async (t) => {
   t.not(answers[0], answers[1]);
 });
 
-t.test('routes follow services and endpoints', async (t) => {
+t.test("the proxy updates its routes when a Service's endpoints change or the Service is deleted", async (t) => {
   const bench = await openProxy(t);
   await startEndpoint(t, first);
   await startEndpoint(t, second);
@@ -61,7 +62,7 @@ t.test('routes follow services and endpoints', async (t) => {
   t.same(bench.proxy.routes(), []);
 });
 
-t.test('an endpoint that does not answer is passed over', async (t) => {
+t.test('the proxy skips an endpoint that refuses connections and tries the next one', async (t) => {
   const bench = await openProxy(t);
   await startEndpoint(t, second);
   await bench.createService('web', { clusterIP });
@@ -70,56 +71,59 @@ t.test('an endpoint that does not answer is passed over', async (t) => {
   for (let i = 0; i < 4; i++) t.equal(await ask(clusterIP), second);
 });
 
+t.test('the proxy skips an endpoint that is itself a Service address, so that connections cannot loop', async (t) => {
+  const bench = await openProxy(t);
+  const otherIP = testAddress(3);
+  await startEndpoint(t, first);
+  await startEndpoint(t, second);
+  await bench.createService('other', { clusterIP: otherIP });
+  await bench.setEndpoints('other', testPort, { [first]: ready });
+  await servedBy(otherIP);
+  await bench.createService('web', { clusterIP });
+  await bench.setEndpoints('web', testPort, { [clusterIP]: ready, [otherIP]: ready, [second]: ready });
+  await servedBy(clusterIP);
+  for (let i = 0; i < 3; i++) t.equal(await ask(clusterIP), second);
+});
+
 t.test(
-  'an endpoint that is the address of a service is passed over, so that no connection goes in a circle',
+  'the proxy refuses to connect to a loopback endpoint of a Service whose cluster IP is not a loopback address',
   async (t) => {
-    const bench = await openProxy(t);
-    const otherIP = testAddress(3);
+    const node = testAddress(4);
+    const bench = await openProxy(t, { nodePortAddresses: [node] });
     await startEndpoint(t, first);
-    await startEndpoint(t, second);
-    await bench.createService('other', { clusterIP: otherIP });
-    await bench.setEndpoints('other', testPort, { [first]: ready });
-    await servedBy(otherIP);
-    await bench.createService('web', { clusterIP });
-    await bench.setEndpoints('web', testPort, { [clusterIP]: ready, [otherIP]: ready, [second]: ready });
-    await servedBy(clusterIP);
-    for (let i = 0; i < 3; i++) t.equal(await ask(clusterIP), second);
+    await bench.setEndpoints('web', testPort, { [first]: ready });
+    const ports = [{ port: 80, nodePort: testPort, protocol: 'TCP' }];
+    await bench.createService('web', { type: 'NodePort', clusterIP: '192.0.2.7', ports });
+    await until(() => bench.proxy.routes().some(({ route, listening }) => route.includes(node) && listening));
+    await t.rejects(ask(node), /ECONNRESET|closed/);
   },
 );
 
-t.test('an endpoint on the loopback is not reached where services have other addresses', async (t) => {
-  const node = testAddress(4);
-  const bench = await openProxy(t, { nodePortAddresses: [node] });
-  await startEndpoint(t, first);
-  await bench.setEndpoints('web', testPort, { [first]: ready });
-  const ports = [{ port: 80, nodePort: testPort, protocol: 'TCP' }];
-  await bench.createService('web', { type: 'NodePort', clusterIP: '192.0.2.7', ports });
-  await until(() => bench.proxy.routes().some(({ route, listening }) => route.includes(node) && listening));
-  await t.rejects(ask(node), /ECONNRESET|closed/);
-});
-
-t.test('bytes arrive whole in both directions, also after one side has ended', async (t) => {
-  const bench = await openProxy(t);
-  await startEndpoint(t, first);
-  await bench.createService('web', { clusterIP });
-  await bench.setEndpoints('web', testPort, { [first]: ready });
-  await servedBy(clusterIP);
-  const { socket } = await call(clusterIP);
-  const payload = randomBytes(16 << 20);
-  const received = createHash('sha256');
-  let size = 0;
-  socket.on('data', (chunk: Buffer) => {
-    received.update(chunk);
-    size += chunk.length;
-  });
-  socket.end(payload);
-  await once(socket, 'end');
-  t.equal(size, payload.length, 'the echo of what was sent before the end');
-  t.equal(received.digest('hex'), createHash('sha256').update(payload).digest('hex'));
-});
+t.test(
+  'the proxy forwards all data in both directions, even after the client has half-closed the connection',
+  async (t) => {
+    const bench = await openProxy(t);
+    await startEndpoint(t, first);
+    await bench.createService('web', { clusterIP });
+    await bench.setEndpoints('web', testPort, { [first]: ready });
+    await servedBy(clusterIP);
+    const { socket } = await call(clusterIP);
+    const payload = randomBytes(16 << 20);
+    const received = createHash('sha256');
+    let size = 0;
+    socket.on('data', (chunk: Buffer) => {
+      received.update(chunk);
+      size += chunk.length;
+    });
+    socket.end(payload);
+    await once(socket, 'end');
+    t.equal(size, payload.length, 'the echo of what was sent before the end');
+    t.equal(received.digest('hex'), createHash('sha256').update(payload).digest('hex'));
+  },
+);
 
 t.test(
-  'an endpoint that ends keeps its connections, gets new ones as the last resort, and loses all when it is given up',
+  'a terminating endpoint keeps its connections, gets new ones only as a last resort, and loses all once it stops serving',
   async (t) => {
     const bench = await openProxy(t);
     await startEndpoint(t, first);
@@ -142,7 +146,7 @@ t.test(
   },
 );
 
-t.test('an endpoint that goes away ends the connection of its client', async (t) => {
+t.test("the proxy closes a client's connection when the endpoint closes its socket", async (t) => {
   const bench = await openProxy(t);
   const server = await startEndpoint(t, first);
   server.on('connection', (socket) => socket.once('data', () => socket.destroy()));
@@ -151,13 +155,14 @@ t.test('an endpoint that goes away ends the connection of its client', async (t)
   await servedBy(clusterIP);
   const { socket } = await call(clusterIP);
   const ended = closed(socket);
-  // A side that only ended may still listen: it takes writes to find out that nobody is there.
+  // The proxy cannot distinguish a closed endpoint from a half-closed one until a write fails, so the client keeps
+  // writing.
   const knocking = setInterval(() => socket.write('anybody there?'), 10);
   await ended;
   clearInterval(knocking);
 });
 
-t.test('session affinity keeps a client on its endpoint', async (t) => {
+t.test('with session affinity, the proxy keeps a client on one endpoint until that endpoint is removed', async (t) => {
   const bench = await openProxy(t);
   await startEndpoint(t, first);
   await startEndpoint(t, second);
@@ -170,7 +175,7 @@ t.test('session affinity keeps a client on its endpoint', async (t) => {
   await until(async () => (await ask(clusterIP)) === other);
 });
 
-t.test('a node port is served on the loopback address', async (t) => {
+t.test('the proxy serves a node port on 127.0.0.1 by default', async (t) => {
   const bench = await openProxy(t);
   const nodePort = 30_000 + (process.pid % 2_000);
   await startEndpoint(t, first);
@@ -183,7 +188,7 @@ t.test('a node port is served on the loopback address', async (t) => {
   t.equal(await until(() => ask('127.0.0.1', nodePort).catch(() => undefined)), first);
 });
 
-t.test('a port for health checks that another program had is served once it is free', async (t) => {
+t.test('the proxy serves a healthCheckNodePort once the program that was using the port releases it', async (t) => {
   const node = testAddress(2);
   const bench = await openProxy(t, { nodePortAddresses: [node] });
   const other = await startEndpoint(t, node);
@@ -206,7 +211,7 @@ t.test('a port for health checks that another program had is served once it is f
   t.match(await text(socket), /^HTTP\/1.1 503 /u);
 });
 
-t.test('datagrams find an endpoint and the way back', async (t) => {
+t.test('the proxy forwards UDP datagrams to an endpoint and returns the replies to the client', async (t) => {
   const bench = await openProxy(t);
   const endpoint = createSocket('udp4', (message, from) =>
     endpoint.send(`echo ${message.toString()}`, from.port, from.address),
@@ -234,7 +239,7 @@ t.test('datagrams find an endpoint and the way back', async (t) => {
   t.equal(answer, 'echo hello');
 });
 
-t.test('a socket for datagrams is closed when there is no way to its endpoint', async (t) => {
+t.test('the proxy closes an upstream UDP socket that cannot be connected to its endpoint', async (t) => {
   const closings: Promise<unknown>[] = [];
   const openDatagrams: NetworkAccess['openDatagrams'] = async (type) => {
     const socket = await ownNetwork.openDatagrams(type);
@@ -243,7 +248,7 @@ t.test('a socket for datagrams is closed when there is no way to its endpoint', 
   };
   const node = testAddress(4);
   const bench = await openProxy(t, { nodePortAddresses: [node], clusterNetwork: { ...ownNetwork, openDatagrams } });
-  // The kernel refuses to connect to an address for broadcasts.
+  // The endpoint is a broadcast address, because the kernel refuses to connect a socket to one.
   await bench.setEndpoints('dns', testPort, { '127.255.255.255': ready }, 'UDP');
   const ports = [{ port: 53, nodePort: testPort, protocol: 'UDP' }];
   await bench.createService('dns', { type: 'NodePort', clusterIP, ports });
@@ -256,7 +261,7 @@ t.test('a socket for datagrams is closed when there is no way to its endpoint', 
   await t.resolves(Promise.all(closings));
 });
 
-t.test('a client of UDP leaves an endpoint that is no longer ready', async (t) => {
+t.test('the proxy moves a UDP client away from an endpoint that is no longer ready', async (t) => {
   const bench = await openProxy(t);
   for (const address of [first, second]) {
     const endpoint = createSocket('udp4', (_, from) => endpoint.send(address, from.port, from.address));
@@ -278,71 +283,82 @@ t.test('a client of UDP leaves an endpoint that is no longer ready', async (t) =
   t.ok(await answeredBy(second));
 });
 
-t.test('of several proxies one serves a port, and another takes over when it is killed', async (t) => {
-  const bench = await openProxy(t);
-  await startEndpoint(t, first);
-  const owner = spawn(
-    process.execPath,
-    [fileURLToPath(new URL('./support/proxy-process.js', import.meta.url)), clusterIP, first],
-    {
-      stdio: ['ignore', 'pipe', 'inherit'],
-    },
-  );
-  t.teardown(() => owner.kill('SIGKILL'));
-  await once(owner.stdout, 'data');
-  await bench.createService('web', { clusterIP });
-  await bench.setEndpoints('web', testPort, { [first]: ready });
-  await until(() => bench.proxy.routes().length === 1);
-  t.equal(await ask(clusterIP), first);
-  t.same(bench.proxy.routes(), [{ route: `TCP ${clusterIP}:${testPort}`, listening: false }]);
-  owner.kill('SIGKILL');
-  t.equal(await servedBy(clusterIP), first);
-  t.same(bench.proxy.routes(), [{ route: `TCP ${clusterIP}:${testPort}`, listening: true }]);
-});
+t.test(
+  'only one of several proxies on a machine serves a port, and another takes over when that proxy is killed',
+  async (t) => {
+    const bench = await openProxy(t);
+    await startEndpoint(t, first);
+    const owner = spawn(
+      process.execPath,
+      [fileURLToPath(new URL('./support/proxy-process.js', import.meta.url)), clusterIP, first],
+      {
+        stdio: ['ignore', 'pipe', 'inherit'],
+      },
+    );
+    t.teardown(() => owner.kill('SIGKILL'));
+    await once(owner.stdout, 'data');
+    await bench.createService('web', { clusterIP });
+    await bench.setEndpoints('web', testPort, { [first]: ready });
+    await until(() => bench.proxy.routes().length === 1);
+    t.equal(await ask(clusterIP), first);
+    t.same(bench.proxy.routes(), [{ route: `TCP ${clusterIP}:${testPort}`, listening: false }]);
+    owner.kill('SIGKILL');
+    t.equal(await servedBy(clusterIP), first);
+    t.same(bench.proxy.routes(), [{ route: `TCP ${clusterIP}:${testPort}`, listening: true }]);
+  },
+);
 
 const standsBy = { skip: process.platform !== 'linux' && 'only Linux has abstract names' };
-t.test('who stands by for a port waits for its holder to end, and does not ask meanwhile', standsBy, async (t) => {
-  const delaysMs: number[] = [];
-  // On the real clock, the first short timer could fire before the holder's guard has answered.
-  const stopped = createManualClock();
-  const clock: Clock = {
-    ...stopped,
-    after(delayMs, callback, options) {
-      delaysMs.push(delayMs);
-      return stopped.after(delayMs, callback, options);
-    },
-  };
-  const portName = `test/${process.pid}`;
-  let free = true;
-  const bind = (): Promise<void> => {
-    const error = free ? undefined : Object.assign(new Error('in use'), { code: 'EADDRINUSE' });
-    free = false;
-    return error ? Promise.reject(error) : Promise.resolve();
-  };
-  const denied = t.fail.bind(t, 'denied');
-  const holder = holdPort({ clock, portName, bind, denied });
-  await holder.bound;
-  const standby = holdPort({ clock, portName, bind, denied });
-  t.teardown(() => standby.close());
-  await until(() => delaysMs.length > 1);
-  t.ok((delaysMs.at(-1) ?? 0) >= 10_000, `it tries again after ${delaysMs.join(' and ')} ms`);
-  free = true;
-  await holder.close();
-  await standby.bound;
-  t.equal(delaysMs.length, 2, 'no timer woke it');
-});
+t.test(
+  'a standby in holdPort waits without frequent polling, and binds the port as soon as the holder releases it',
+  standsBy,
+  async (t) => {
+    const delaysMs: number[] = [];
+    // A manual clock is used because, on the real clock, the first short retry timer could fire before the holder's guard
+    // socket has answered.
+    const stopped = createManualClock();
+    const clock: Clock = {
+      ...stopped,
+      after(delayMs, callback, options) {
+        delaysMs.push(delayMs);
+        return stopped.after(delayMs, callback, options);
+      },
+    };
+    const portName = `test/${process.pid}`;
+    let free = true;
+    const bind = (): Promise<void> => {
+      const error = free ? undefined : Object.assign(new Error('in use'), { code: 'EADDRINUSE' });
+      free = false;
+      return error ? Promise.reject(error) : Promise.resolve();
+    };
+    const denied = t.fail.bind(t, 'denied');
+    const holder = holdPort({ clock, portName, bind, denied });
+    await holder.bound;
+    const standby = holdPort({ clock, portName, bind, denied });
+    t.teardown(() => standby.close());
+    await until(() => delaysMs.length > 1);
+    t.ok((delaysMs.at(-1) ?? 0) >= 10_000, `it tries again after ${delaysMs.join(' and ')} ms`);
+    free = true;
+    await holder.close();
+    await standby.bound;
+    t.equal(delaysMs.length, 2, 'no timer woke it');
+  },
+);
 
-t.test('a cluster IP that is no address of the machine gets an event', async (t) => {
-  const bench = await openProxy(t);
-  await bench.createService('far', { clusterIP: '198.51.100.7' });
-  const told = await until(async () => {
-    const { items } = await bench.client.resource(events).list({ namespace: 'default' });
-    return items.find(({ reason }) => reason === 'AddressNotAvailable');
-  });
-  t.match(told, { type: 'Warning', involvedObject: { kind: 'Service', name: 'far' }, message: /127\.0\.0\.0\/8/ });
-});
+t.test(
+  'the proxy records a Warning Event for a Service whose cluster IP is not an address of the machine',
+  async (t) => {
+    const bench = await openProxy(t);
+    await bench.createService('far', { clusterIP: '198.51.100.7' });
+    const told = await until(async () => {
+      const { items } = await bench.client.resource(events).list({ namespace: 'default' });
+      return items.find(({ reason }) => reason === 'AddressNotAvailable');
+    });
+    t.match(told, { type: 'Warning', involvedObject: { kind: 'Service', name: 'far' }, message: /127\.0\.0\.0\/8/ });
+  },
+);
 
-t.test('a headless service has nothing to listen on', async (t) => {
+t.test('the proxy creates no route for a headless Service', async (t) => {
   const bench = await openProxy(t);
   await bench.createService('headless', { clusterIP: 'None' });
   await bench.createService('web', { clusterIP });
@@ -353,7 +369,7 @@ t.test('a headless service has nothing to listen on', async (t) => {
   );
 });
 
-t.test('close lets go of every port and connection', async (t) => {
+t.test('closing the proxy releases all its ports and closes all its connections', async (t) => {
   const bench = await openProxy(t);
   await startEndpoint(t, first);
   await bench.createService('web', { clusterIP });
@@ -371,7 +387,7 @@ t.test('close lets go of every port and connection', async (t) => {
   t.equal(await servedBy(clusterIP), first);
 });
 
-t.test('host ports are served only for the pods of the given nodes', async (t) => {
+t.test('the proxy serves host ports only for pods on the nodes in hostPortNodes', async (t) => {
   const options = { nodePortAddresses: [testAddress(4)], clusterNetwork: ownNetwork, hostPortNodes: ['a', 'b'] };
   const { client, proxy } = await openProxy(t, options);
   for (const [i, nodeName] of ['other', 'a', 'b'].entries()) {

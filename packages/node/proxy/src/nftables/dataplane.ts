@@ -1,4 +1,7 @@
-/** The dataplane in the kernel: connections go to their endpoints without passing any process, and the rules outlive this one. */
+/**
+ * Implements the nftables dataplane. The kernel forwards connections to their endpoints without involving any process,
+ * and the rules stay in effect after the proxy exits.
+ */
 import { type IpFamily, type Logger, ipFamilyOf, errorMessageOf } from '@flotilla/base';
 import type { TableKeeper } from '@flotilla/linux';
 import type { Dataplane, RouteNotices } from '../table/dataplane.ts';
@@ -8,19 +11,24 @@ import { createNftTable, nftProblem } from './nft-table.ts';
 import { serviceRuleset, serviceTableOptions } from './service-ruleset.ts';
 import { forgetStaleFlows } from './udp-flows.ts';
 
-/** @returns why nftables cannot be used in this process's network */
+/**
+ * Checks whether nftables can be used in this process's network namespace.
+ * @returns the reason why it cannot be used, or undefined if it can
+ */
 export function nftablesProblem(): Promise<string | undefined> {
   return nftProblem(serviceTableOptions('IPv4'));
 }
 
-/** The families whose services the kernel can serve: some have no IPv6. */
+/**
+ * Returns the IP families for which the kernel accepts the Service table. Some kernels lack IPv6 support in nftables.
+ */
 export async function usableFamilies(): Promise<readonly IpFamily[]> {
   return (await nftProblem(serviceTableOptions('IPv6'))) === undefined ? ['IPv4', 'IPv6'] : ['IPv4'];
 }
 
 export interface NftablesOptions {
   readonly families: readonly IpFamily[];
-  /** Ranges of pods. */
+  /** The cluster's pod CIDRs. */
   readonly clusterRanges: readonly string[];
   readonly keeper: TableKeeper;
   readonly notices: RouteNotices;
@@ -28,7 +36,8 @@ export interface NftablesOptions {
 }
 
 export function nftablesDataplane({ families, clusterRanges, keeper, notices, logger }: NftablesOptions): Dataplane {
-  // A UDP client that began while the rules were missing would never reach an endpoint.
+  // After the table has been repaired, stale conntrack entries are deleted. Otherwise a UDP client that started sending
+  // while the rules were missing would never reach an endpoint.
   const afterRepair = (): Promise<unknown> => forgetStaleFlows({ before: new Map(), after: served });
   const tables = families.map((family) => ({
     family,
@@ -65,7 +74,7 @@ export function nftablesDataplane({ families, clusterRanges, keeper, notices, lo
       }
     },
     routes: () => [...served].map(([route, { host }]) => ({ route, listening: families.includes(ipFamilyOf(host)) })),
-    // The rules stay: connections go on without a proxy.
+    // Closing leaves the nftables rules in place, so that Services keep working while no proxy runs.
     close: () => Promise.resolve(),
   };
 }

@@ -1,23 +1,26 @@
 /**
- * Two rules keep new TCP connections from being lost at an endpoint that has died. They stand in a table of their own,
- * so that services work also where the kernel lacks what these rules need.
+ * Defines two nftables rules that keep new TCP connections from failing at an endpoint that has died. The rules are in
+ * a separate table, so that Services still work on a kernel that lacks the features these rules need.
  *
- * A killed server refuses connections until its slice has changed. The kernel forgets a connection that is refused, and
- * cannot send its first packet elsewhere. So the first refusal is dropped: the client sends that packet again after a
- * second, and an endpoint is chosen again. The second refusal reaches the client. Both refusals acknowledge the same
- * sequence number.
+ * A killed pod refuses connections until it is removed from its EndpointSlice. The kernel deletes the conntrack entry
+ * of a refused connection, but cannot send the SYN to another endpoint. So one rule drops the first RST: the client
+ * retransmits its SYN after a second, and an endpoint is chosen again. A second RST does reach the client. It is
+ * recognized because both RSTs acknowledge the same sequence number.
  *
- * The kernel remembers a connection that its server has reset, by default for 10 s. A new connection from the same port
- * would follow the old one to its endpoint, which may be gone. So the kernel is told to forget such a connection after
- * a second. The same holds for a connection that got no answer, so a SYN that is repeated after a machine's death finds
- * another endpoint.
+ * By default, conntrack keeps the entry of a connection that the server has reset for 10 s. A new connection from the
+ * same source port would match that entry and go to the same endpoint, which may no longer exist. So the other rule
+ * shortens this timeout to one second. It does the same for an unanswered SYN, so that a SYN that is retransmitted
+ * after a machine has died can go to another endpoint.
  */
 import type { IpFamily } from '@flotilla/base';
 import type { TableKeeper } from '@flotilla/linux';
 import { type NftTable, createNftTable } from './nft-table.ts';
 import { familySyntax } from './ruleset.ts';
 
-/** The bit in the mark of a connection that could have gone to another endpoint. */
+/**
+ * The conntrack mark bit that is set on a connection whose route has more than one endpoint, so that a retry can reach
+ * a different one.
+ */
 export const hasChoiceMark = 0x8000;
 
 export function createDeadEndpointTable(family: IpFamily, keeper: TableKeeper): NftTable {

@@ -1,45 +1,55 @@
 /**
- * One table of nftables. If another program changes it, its keeper has it replaced. The table outlives its process, and the next process
- * replaces it too. A replacement is one transaction unless the table is too large for that.
+ * Manages one nftables table. If another program changes the table, the `TableKeeper` triggers a full rewrite. The
+ * table stays in the kernel when the process exits, and the next process replaces it. A replacement is a single
+ * transaction unless the table is too large for one.
  */
 import { OperatingError, errorMessageOf } from '@flotilla/base';
 import { type TableKeeper, runNft, tableRemoval, tableReplacement } from '@flotilla/linux';
 import { type Command, type Part, TableContent } from './ruleset.ts';
 
 export interface NftTable {
-  /** Resolves when the table has these parts and no others. Of the calls that come during a write, only the last one is written. */
+  /**
+   * Updates the table to contain exactly these parts, and resolves when they have been written. If several calls arrive
+   * during a write, only the last one is written.
+   */
   apply(parts: readonly Part[]): Promise<void>;
-  /** Deletes the table that an earlier process may have left. For the time before the first `apply`. */
+  /** Deletes the table if an earlier process has left it in the kernel. Call this only before the first `apply`. */
   removeLeftOver(): Promise<void>;
 }
 
 export interface NftTableOptions {
-  /** Family and name, e.g. `ip services`. */
+  /** The family and name of the nftables table, such as `ip services`. */
   readonly table: string;
-  /** The constant part of the table, in the syntax of nft. */
+  /** The chains, sets and maps that the table always has, in `nft` syntax. */
   readonly skeleton: string;
 }
 
 export interface TableUpkeep {
   readonly keeper: TableKeeper;
-  /** True for a table that some kernels can't have. It is repaired only if its first write succeeds. Default: false. */
+  /**
+   * True for a table that some kernels do not support. Such a table is repaired only if its first write succeeds.
+   * Default: false.
+   */
   readonly isOptional?: boolean;
-  /** Called after each repair, to undo what the damage has caused. */
+  /** Called after each repair of the table, to clean up the effects of the missing or changed rules. */
   readonly afterRepair?: () => Promise<unknown>;
 }
 
-/** The kernel's answer to a transaction that is too large for an ordinary user. */
+/** The error text that `nft` prints when a transaction exceeds the kernel's size limit for an unprivileged user. */
 const tooLarge = 'Message too long';
 
 export function createNftTable({ table, skeleton }: NftTableOptions, upkeep: TableUpkeep): NftTable {
   const { keeper, isOptional = false, afterRepair } = upkeep;
-  /** Undefined while the state of the table is not known. The next write then replaces the whole table. */
+  /**
+   * The content that the table has in the kernel, or undefined if that is unknown. In that case the next write replaces
+   * the whole table.
+   */
   let present: TableContent | undefined;
   let wanted: readonly Part[] | 'absent' = 'absent';
   let isDue = false;
   let isDamaged = false;
   let writing: Promise<void> | undefined;
-  /** The most elements in one transaction, as far as is known. */
+  /** The limit on elements per transaction. It is lowered each time the kernel rejects a transaction as too large. */
   let elementsMax = Infinity;
 
   const write = async (): Promise<void> => {
@@ -85,7 +95,10 @@ export function createNftTable({ table, skeleton }: NftTableOptions, upkeep: Tab
   return { apply: request, removeLeftOver: () => request('absent') };
 }
 
-/** Tests whether this process may write such a table in its network, and removes the test table. @returns why it can't */
+/**
+ * Checks with `nft --check` whether this process can create the table in its network namespace. Nothing is changed.
+ * @returns the reason why the table cannot be created, or undefined if it can
+ */
 export async function nftProblem({ table, skeleton }: NftTableOptions): Promise<string | undefined> {
   try {
     await runNft(tableReplacement(table, skeleton), ['--check']);

@@ -1,16 +1,22 @@
 /**
- * The state of one table of nftables as plain data, and the commands that lead from one state to the next. What has not changed is not
- * touched.
+ * Models the content of an nftables table as plain data, and computes the `nft` commands that turn one content into the
+ * next. Sets, chains and elements that have not changed produce no commands.
  */
 import type { IpFamily } from '@flotilla/base';
 
-/** The words of nftables that differ between the IP families. A table belongs to one family: so services and policies have two tables each. */
+/**
+ * The nftables keywords that differ between IPv4 and IPv6. Each table belongs to one IP family, so Services and
+ * NetworkPolicies have two tables each.
+ */
 export interface FamilySyntax {
-  /** The family of a table, and the header whose fields a rule reads. */
+  /** The keyword `ip` or `ip6`. It names both the family of a table and the packet header that a rule matches. */
   readonly ip: string;
-  /** The type of its addresses in sets. */
+  /** The nftables data type of an address in a set or map. */
   readonly address: string;
-  /** The field that says which protocol follows. Kernels do not accept `meta l4proto` in sets of ranges. */
+  /**
+   * The IP header field that holds the transport protocol. `meta l4proto` is not used, because kernels do not accept it
+   * in interval sets.
+   */
   readonly protocol: string;
 }
 
@@ -20,46 +26,50 @@ export const familySyntax: Readonly<Record<IpFamily, FamilySyntax>> = {
 };
 
 /**
- * A part of a table, such as all that one route needs. A part that has not changed is the same object as before. Parts may share a set, a
- * chain or an element, if they agree on its content.
+ * A group of sets, chains and elements in a table, such as everything that one route needs. Parts are compared by
+ * identity, so an unchanged part must be the same object as before. Several parts may contain the same set, chain or
+ * element if they define it identically.
  */
 export interface Part {
-  /** Sets beside those of the skeleton, with what stands in braces after their names. */
+  /** The sets that this part adds to the table's skeleton: set name → definition (the text between the braces). */
   readonly sets: ReadonlyMap<string, string>;
   readonly chains: ReadonlyMap<string, readonly string[]>;
-  /** The collection is a set or a map. The value is empty in a set. */
+  /** The elements that this part adds. `collection` is the name of a set or map. For a set, `value` is empty. */
   readonly elements: readonly (readonly [collection: string, key: string, value: string])[];
 }
 
 interface Ruleset extends Omit<Part, 'elements'> {
-  /** Collection → key → value. */
+  /** The elements of each set or map: name of the set or map → key → value. */
   readonly elements: ReadonlyMap<string, ReadonlyMap<string, string>>;
 }
 
-/** A command, and how many elements it has. */
+/** An `nft` command and the number of elements in it, which is used to limit the size of a transaction. */
 export interface Command {
   readonly text: string;
   readonly elements: number;
 }
 
-/** The kernel takes no larger message from an ordinary user. */
+/**
+ * Maximum number of set or map elements in one `nft` command, because the kernel limits the message size for an
+ * unprivileged user.
+ */
 const elementsPerCommand = 500;
 
-/** The content of a table, which is empty at first. */
+/** Tracks the content of one nftables table, starting from empty, and computes the commands for each change. */
 export class TableContent {
   readonly #table: string;
   #parts: ReadonlySet<Part> = new Set();
-  /** The number of parts that need each set, chain and element. */
+  /** Reference counts: the number of parts that contain each set, chain and element. */
   readonly #uses = new Map<string, number>();
 
-  /** @param table family and name, e.g. `ip services` */
+  /** @param table the family and name of the nftables table, such as `ip services` */
   constructor(table: string) {
     this.#table = table;
   }
 
   /**
-   * Replaces the parts, and returns the commands that make the same change in the table. It inspects only added and
-   * removed parts.
+   * Replaces the tracked parts, and returns the `nft` commands that make the same change in the kernel. Only the parts
+   * that were added or removed are inspected.
    */
   replace(parts: readonly Part[]): readonly Command[] {
     const [old, next] = [this.#parts, new Set(parts)];
@@ -79,7 +89,10 @@ export class TableContent {
   }
 }
 
-/** @param takes is asked once for each set, chain and element of each part */
+/**
+ * Merges the sets, chains and elements of the parts into one ruleset.
+ * @param takes called once for each set, chain and element of each part; returns true to include it
+ */
 function rulesetOf(parts: readonly Part[], takes: (name: string) => boolean): Ruleset {
   const sets = new Map<string, string>();
   const chains = new Map<string, readonly string[]>();
@@ -103,7 +116,8 @@ function commandsBetween(table: string, before: Ruleset, after: Ruleset): readon
   const collections = new Set([...before.elements.keys(), ...after.elements.keys()]);
   const goneChains = missing(before.chains, after.chains);
   const goneSets = new Set(missing(before.sets, after.sets));
-  // A deleted set takes its elements with it. Deleting ranges one by one takes nft quadratic time.
+  // Sets that are about to be deleted are skipped, because deleting a set also deletes its elements. Deleting ranges
+  // one by one would take `nft` quadratic time.
   const elements = [...collections]
     .filter((name) => !goneSets.has(name))
     .map((name) => ({

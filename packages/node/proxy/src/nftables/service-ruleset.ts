@@ -1,14 +1,16 @@
 /**
- * Routes in nftables. For a packet of a new connection, one map names a chain by the number of endpoints. That chain draws one of them, and
- * finds its address in a second map. So a packet costs the same with 10,000 services as with ten, and a service is a few elements of maps,
- * but no rules:
+ * Translates the route table into nftables rules. For the first packet of a connection, the `services` map selects a
+ * chain according to the Service's number of endpoints. That chain picks a random endpoint number and looks up its
+ * address in the `endpoints` map. So the cost per packet is the same for 10,000 Services as for ten, and a Service adds
+ * only a few map elements and no rules:
  *
  *     services    10.96.0.7 . tcp . 80          → goto choose-2-from-32768
  *     endpoints   10.96.0.7 . tcp . 80 . 32768  → 10.244.0.3 . 8080
  *                 10.96.0.7 . tcp . 80 . 32769  → 10.244.1.5 . 8080
  *
- * The drawn number is the mark of the connection, and its high bits tell later rules about the route. Services with session affinity have chains of their own, because each endpoint remembers its clients.
- * Routes for all ports have the same maps without protocol and port, named `any-…`.
+ * The endpoint number is stored as the conntrack mark, and its high bits pass properties of the route to later rules. A
+ * Service with session affinity gets dedicated chains, because each endpoint needs a set of its clients. Routes that
+ * cover all ports of an address use similar maps, named `any-…`, whose keys have no protocol and port.
  */
 import { createHash } from 'node:crypto';
 import { type IpFamily, ipFamilyOf, memoizedWeakly } from '@flotilla/base';
@@ -19,18 +21,25 @@ import { hasChoiceMark } from './dead-endpoints.ts';
 import type { NftTableOptions } from './nft-table.ts';
 import { type FamilySyntax, type Part, familySyntax } from './ruleset.ts';
 
-/** The first number of endpoints for clients in the cluster, for a route where other clients have different endpoints. */
+/**
+ * The first endpoint number (conntrack mark) for in-cluster clients, on a route where external clients use different
+ * endpoints.
+ */
 const insideNumbers = 0x2000;
 /**
- * The same for connections whose source becomes the address of this node, so that the answers come back through this node. The node's
- * own pods keep their address: their answers come back anyway, and a NetworkPolicy must not take them for the node.
+ * The first endpoint number (conntrack mark) for connections that are masqueraded to this node's address, so that
+ * replies return through this node. Connections from the node's own pods are not masqueraded: their replies return
+ * through the node anyway, and a NetworkPolicy must not mistake them for traffic from the node.
  */
 const hiddenNumbers = 0x4000;
 
-/** The first rule of every chain that translates: the machine's firewall must see a connection from outside before that. */
+/**
+ * The first rule of every DNAT chain. It postpones DNAT for an external connection until the machine's firewall has
+ * checked the original destination.
+ */
 const holdForFirewall = `ct mark & ${firewallMarks.unchecked} != 0 ct mark set ${firewallMarks.held} accept`;
 
-/** The table for the services of one IP family, without its services. */
+/** Returns the name and the fixed chains, sets and maps of the Service table for one IP family. */
 export function serviceTableOptions(family: IpFamily): NftTableOptions {
   const syntax = familySyntax[family];
   return { table: `${syntax.ip} flotilla-services`, skeleton: skeleton(syntax) };
@@ -97,18 +106,27 @@ chain on-the-way {
 }`;
 }
 
-/** Routes that have not changed are the same objects as before. */
+/**
+ * Caches the nftables part of each route. The cache works by identity, because an unchanged route is the same object as
+ * before.
+ */
 const known = new WeakMap<Route, { readonly part: Part; readonly isAffine: boolean }>();
 
-/** Each endpoint of a route with session affinity has a set, and every run of `nft` slows down with the square of the number of sets. */
+/**
+ * Maximum number of session affinity sets per namespace. Each endpoint of a route with session affinity needs one set,
+ * and the run time of `nft` grows with the square of the number of sets.
+ */
 const affinitySetsPerNamespace = 2_000;
 
 export interface ServiceRulesetOptions {
-  /** Routes to addresses of the other family are left out. */
+  /** The IP family of the table. Routes whose address belongs to the other family are skipped. */
   readonly family: IpFamily;
-  /** Ranges of pods, whose connections come from inside. */
+  /** The cluster's pod CIDRs. Connections from these ranges count as in-cluster traffic. */
   readonly clusterRanges: readonly string[];
-  /** Called when a route begins to be served without its session affinity. */
+  /**
+   * Called when a route starts being served without session affinity, because its namespace has exceeded the limit on
+   * affinity sets.
+   */
   readonly onAffinityDropped?: (route: Route, why: string) => void;
 }
 
@@ -134,7 +152,7 @@ export function serviceRuleset(table: RouteTable, options: ServiceRulesetOptions
       if (isDropped)
         onAffinityDropped?.(
           route,
-          `the ports of one namespace may have ${affinitySetsPerNamespace} endpoints with session affinity in all`,
+          `the Service ports of one namespace may have at most ${affinitySetsPerNamespace} endpoints with session affinity in total`,
         );
     }
     parts.push(entry.part);
@@ -143,7 +161,10 @@ export function serviceRuleset(table: RouteTable, options: ServiceRulesetOptions
   return parts;
 }
 
-/** The chain that drops clients outside of the ranges. All ports of a Service share it: rules grow with ports plus ranges, not their product. */
+/**
+ * Returns, for each IP family, the chain that drops clients outside the given source ranges. All ports of a Service
+ * share the chain, so the table grows with the sum of ports and ranges instead of their product.
+ */
 const sourceCheckOf = memoizedWeakly((cidrs: readonly string[]) => {
   const checkFor = (family: IpFamily): { readonly chain: string; readonly part: Part } => {
     const { ip, address } = familySyntax[family];
@@ -162,7 +183,10 @@ const sourceCheckOf = memoizedWeakly((cidrs: readonly string[]) => {
   return { IPv4: checkFor('IPv4'), IPv6: checkFor('IPv6') };
 });
 
-/** Only a pod on this node can reach itself through a Service. */
+/**
+ * Returns the set elements that masquerade hairpin traffic, where a pod reaches itself through a Service. Endpoints on
+ * other nodes are skipped, because their hairpin traffic does not pass through this node.
+ */
 function hairpinsOf(endpoints: readonly Endpoint[]): Part['elements'] {
   return endpoints.flatMap(({ address, isElsewhere }) =>
     isElsewhere === true ? [] : [['themselves', `${address} . ${address}`, ''] as const],
@@ -193,7 +217,7 @@ function anyPortPartOf({ host, endpoints }: Route): Part {
 
 interface Affinity {
   readonly timeoutMs: number;
-  /** The mark of the connections. */
+  /** The conntrack mark to set on the route's connections. */
   readonly mark: number;
 }
 
@@ -219,8 +243,8 @@ function partOf(route: Route): Part {
     return `goto ${name}`;
   };
   const remember = (among: readonly Endpoint[], { timeoutMs, mark }: Affinity): string => {
-    // A name cannot contain colons. It differs for clients inside and outside, and does not change when a second
-    // endpoint is added.
+    // An nftables name cannot contain colons. The mark is part of the name so that in-cluster and external clients get
+    // separate chains. `hasChoiceMark` is masked out so that the name does not change when a second endpoint is added.
     const name = `affine-${key.replaceAll(' . ', '-')}-${mark & ~hasChoiceMark}`.replaceAll(':', '_');
     const places = among.map(({ address, port: number }) => ({
       id: `${name}-${address.replaceAll(':', '_')}-${number}`,
@@ -228,7 +252,8 @@ function partOf(route: Route): Part {
       number,
     }));
     for (const { id, address, number } of places) {
-      // The kernel limits such a set to 65,535 clients by itself. If the size is named, the kernel takes 2 MB for each set at once.
+      // The set is declared without a size, because with an explicit size the kernel immediately allocates 2 MB per
+      // set. By default the kernel limits such a set to 65,535 clients.
       sets.set(`seen-${id}`, `type ${addressType}; flags dynamic,timeout;`);
       chains.set(`to-${id}`, [
         `update @seen-${id} { ${ip} saddr timeout ${Math.ceil(timeoutMs / 1000)}s }`,

@@ -1,8 +1,8 @@
 /**
- * A UDP flow has no explicit end. The kernel keeps sending a client to its first destination for as long as the client
- * sends from the same port: also when the endpoint is gone, and also when the client began before the service had
- * rules. So the proxy compares the kernel's flows with the routes, and makes the kernel forget those that lead
- * elsewhere, by the program `conntrack`.
+ * Deletes stale UDP conntrack entries. A UDP flow has no explicit end: as long as a client sends from the same port,
+ * the kernel keeps forwarding it to the first destination. That holds even if the endpoint has been removed, or if the
+ * client started before the Service had rules. So the proxy compares the conntrack entries with the routes, and runs
+ * `conntrack` to delete those that do not lead to a current endpoint.
  */
 import { type IpFamily, ipFamilyOf } from '@flotilla/base';
 import { runProgram } from '@flotilla/base/child-process';
@@ -11,18 +11,25 @@ import { type Endpoint, type Route, type RouteTable, endpointKey, routeKey } fro
 
 type RouteChange = Readonly<Record<'before' | 'after', RouteTable>>;
 
-/** All flows to one address and port that one endpoint answers. */
+/** Identifies all UDP flows that go to one Service address and port and are forwarded to one endpoint. */
 interface Flows extends Pick<Route, 'host' | 'port'> {
   readonly endpoint: Endpoint;
 }
 
-/** A line names the addresses and ports of the question first, and then those of the answer. */
+/**
+ * Matches a line of `conntrack --dump`, which lists the addresses and ports of the original direction and then those of
+ * the reply. Captures the original destination and the reply source.
+ */
 const flowPattern = /dst=(\S+) sport=\d+ dport=(\d+) .*?src=(\S+) dst=\S+ sport=(\d+)/gu;
 
 const endpointsOf = (route: Route | undefined): readonly string[] =>
   [...(route?.endpoints ?? []), ...(route?.insideEndpoints ?? [])].map(endpointKey);
 
-/** @returns the routes that have lost an endpoint whose clients could not be moved, because `conntrack` does not work here */
+/**
+ * Deletes the UDP conntrack entries that a change of the route table has made stale.
+ * @returns the routes that lost an endpoint, if the entries could not be listed because `conntrack` does not work on
+ *   this node; otherwise an empty list
+ */
 export async function forgetStaleFlows({ before, after }: RouteChange): Promise<readonly Route[]> {
   const added = [...after].filter(([key, route]) => carriesUdp(route) && !isServed(before.get(key)) && isServed(route));
   const reduced = [...before].filter(([key, route]) => carriesUdp(route) && hasLost(route, after.get(key)));
@@ -68,7 +75,10 @@ async function listFlows(family: IpFamily): Promise<readonly Flows[] | undefined
   return [...found.values()];
 }
 
-/** The program also fails when the flows have ended meanwhile, so its result says nothing. */
+/**
+ * Deletes the conntrack entries of the given flows. The exit code is ignored, because `conntrack` also fails if the
+ * entries have already expired.
+ */
 async function forget({ host, port, endpoint }: Flows): Promise<void> {
   const question = ['--orig-dst', host, '--orig-port-dst', String(port)];
   await conntrack([
@@ -81,7 +91,7 @@ async function forget({ host, port, endpoint }: Flows): Promise<void> {
   ]);
 }
 
-/** @returns the output of the program; undefined when the program has failed */
+/** Runs `conntrack` on UDP entries. Returns its standard output, or undefined if it fails. */
 function conntrack([verb = '', ...filter]: readonly string[]): Promise<string | undefined> {
   return runProgram(['conntrack', verb, '--proto', 'udp', ...filter], { env: toolEnvironment() }).then(
     ({ code, stdout }) => (code === 0 ? stdout : undefined),

@@ -22,37 +22,48 @@ export interface PolicyInput extends PodIndexInput {
 
 export interface CompiledPolicy {
   readonly policy: NetworkPolicy;
-  /** The pods of this node that the policy selects. */
+  /** The pods on this node that the policy's `podSelector` selects. */
   readonly subjects: Selection;
-  /** Undefined if the policy does not fit within `namespaceSizeMax`. It then isolates its pods, and allows nothing. */
+  /**
+   * The rules that accept the traffic which the policy allows. Undefined if the policy does not fit within
+   * `namespaceSizeMax`; the policy then isolates its pods and allows nothing.
+   */
   readonly allowance: Allowance | undefined;
 }
 
 export interface Allowance {
-  /** At most one rule for each direction. */
+  /**
+   * The nftables rules for ingress and for egress. Each direction has at most one rule, which jumps to a chain if more
+   * are needed.
+   */
   readonly rules: Readonly<Record<Direction, readonly Rule[]>>;
-  /** The chains and sets to which the rules refer, by key. */
+  /** The chains and sets that `rules` refers to, indexed by a key that identifies their content. */
   readonly parts: ReadonlyMap<string, Part>;
 }
 
 export interface CompiledPolicies {
   readonly input: PolicyInput;
   readonly index: PodIndex;
-  /** Namespace → its policies that select a pod of this node. */
+  /** Maps each namespace to its policies that select at least one pod on this node. */
   readonly byNamespace: ReadonlyMap<string, readonly CompiledPolicy[]>;
-  /** The pods that some rule selects as peers. */
+  /** The pods that at least one ingress or egress rule selects as a peer. */
   readonly peers: Selection;
-  /** The parts of all policies, by key. */
+  /** The nftables chains and sets of all policies, indexed by a key that identifies their content. */
   readonly parts: ReadonlyMap<string, Part>;
 }
 
 /**
- * The most rules and set elements for the policies of one namespace. The addresses and ports of the largest object that can be stored
- * fit; thousands of selectors that each match thousands of different pods do not.
+ * Maximum number of nftables rules and set elements for the NetworkPolicies of one namespace. It is enough for the
+ * addresses and ports of the largest object that the API server can store, but not for thousands of selectors that each
+ * match thousands of different pods.
  */
 export const namespaceSizeMax = 200_000;
 
-/** @param previous its unchanged parts are reused, so that the table does not have to compare them */
+/**
+ * Compiles the NetworkPolicies that select pods on this node into nftables rules, oldest policy first.
+ * @param previous the result of the previous compilation. Its unchanged parts are reused, so that the table update can
+ *   skip them.
+ */
 export async function compilePolicies(input: PolicyInput, previous?: CompiledPolicies): Promise<CompiledPolicies> {
   const index = indexPods(input);
   const parts = new Map<string, Part>();
@@ -87,21 +98,24 @@ function olderFirst({ metadata: a }: NetworkPolicy, { metadata: b }: NetworkPoli
   return `${a.creationTimestamp} ${a.name}` < `${b.creationTimestamp} ${b.name}` ? -1 : 1;
 }
 
-/** The state of one compilation. */
+/** The state that all policies share during one call of `compilePolicies`. */
 interface Shared {
   readonly input: PolicyInput;
   readonly index: PodIndex;
   readonly previous: CompiledPolicies | undefined;
   readonly parts: Map<string, Part>;
-  /** Namespace and selection → the first selectors that gave it. The namespace's rules with that selection share their set. */
+  /**
+   * Maps a namespace and a set of selected pods to the text of the first selectors that produced that set. Rules of the
+   * namespace that select the same pods then share one nftables set.
+   */
   readonly identities: Map<string, string>;
   peers: Selection;
-  /** Lets other work of the thread run. */
+  /** Yields to the event loop from time to time, so that a long compilation does not block other work. */
   readonly pace: Pacer;
 }
 
 interface NamespaceSize {
-  /** The parts that are counted in `total`. */
+  /** The keys of the chains and sets whose size is already included in `total`. */
   readonly keys: Set<string>;
   total: number;
 }
@@ -157,7 +171,10 @@ interface DirectionCompiler {
   finish(): Iterable<readonly Rule[]>;
 }
 
-/** Rules with the same peers are joined, so that each list of peers is written once. */
+/**
+ * Creates the compiler for the ingress or the egress rules of one policy. It merges rules that have the same peers, so
+ * that each list of peers is written only once.
+ */
 function createDirectionCompiler({ policy, direction, builder, shared }: DirectionInput): DirectionCompiler {
   const { index, identities } = shared;
   const { namespace = '' } = policy.metadata;
@@ -165,7 +182,10 @@ function createDirectionCompiler({ policy, direction, builder, shared }: Directi
   const podLists = new Map<string, AddressList>();
   const namedPorts = new Map<string, readonly Rule[]>();
 
-  /** A port name means what the destination pod declares under that name. */
+  /**
+   * Returns the rules that accept a named port. The name is resolved separately for each destination pod, from that
+   * pod's container ports.
+   */
   const acceptNamed = (portName: string): readonly Rule[] => {
     const known = namedPorts.get(portName);
     if (known) return known;
@@ -192,7 +212,8 @@ function createDirectionCompiler({ policy, direction, builder, shared }: Directi
     }
     if (selection === 0n) return undefined;
     shared.peers |= selection;
-    // A Map hashes a bigint by its lowest bits alone.
+    // The selection is converted to a string key because a Map hashes a bigint by its lowest bits only, which would
+    // cause many collisions.
     const key = `${namespace} ${selection.toString(32)}`;
     const known = podLists.get(key);
     if (known) return known;
@@ -231,7 +252,10 @@ function createDirectionCompiler({ policy, direction, builder, shared }: Directi
   };
 }
 
-/** Equal texts select the same pods, in whichever namespace the policies are. */
+/**
+ * Serializes peer selectors to a string. Two rules with the same string select the same pods, even if their policies
+ * are in different namespaces.
+ */
 function selectorsText(selectors: ParsedRule['selectors'], ownNamespace: string): string {
   return JSON.stringify(
     selectors.map(({ namespaces, pods }) => [

@@ -1,4 +1,7 @@
-/** The part of a NetworkPolicy's meaning that does not depend on pods. It is computed once for each version of the policy. */
+/**
+ * Parses the rules of a NetworkPolicy into address ranges, selectors and ports. The result does not depend on pods, so
+ * it is computed only once for each version of a policy.
+ */
 import {
   type LabelRequirements,
   type NetworkPolicy,
@@ -12,25 +15,31 @@ import { type Range, addressRanges, mergeRanges, subtractRanges } from '../table
 export const directions = ['ingress', 'egress'] as const;
 export type Direction = (typeof directions)[number];
 
-/** A packet matches a rule if one of the rule's peers and one of its ports match. */
+/**
+ * One ingress or egress rule of a NetworkPolicy. A packet matches the rule if it matches at least one peer and at least
+ * one port.
+ */
 export interface ParsedRule {
-  /** The addresses of all `ipBlock` peers; undefined if the rule has no peers, and so allows all. */
+  /**
+   * The address ranges of all `ipBlock` peers. Undefined if the rule has no peers at all, in which case it allows every
+   * address.
+   */
   readonly blocks: readonly Range[] | undefined;
   readonly selectors: readonly PeerSelector[];
-  /** Undefined if the rule allows all ports of all protocols. */
+  /** The ports that the rule allows. Undefined if it allows all ports of all protocols. */
   readonly ports: ParsedPorts | undefined;
 }
 
 interface PeerSelector {
-  /** Undefined for the policy's own namespace. */
+  /** The peer's `namespaceSelector`. Undefined if the peer selects pods in the policy's own namespace. */
   readonly namespaces: LabelRequirements | undefined;
   readonly pods: LabelRequirements;
 }
 
 export interface ParsedPorts {
-  /** Protocol → its port ranges. */
+  /** The ports that are given by number, as a map from protocol to port ranges. */
   readonly numbered: ReadonlyMap<string, readonly Range[]>;
-  /** For example `TCP/http`. */
+  /** The ports that are given by name, each with its protocol, such as `TCP/http`. */
   readonly named: readonly string[];
 }
 

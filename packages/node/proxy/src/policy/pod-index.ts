@@ -1,6 +1,6 @@
 /**
- * The pods that NetworkPolicies can name, indexed by label and by port name. A selection of pods is a bit set, so evaluating a selector
- * takes a few operations for each of its terms, however many pods it matches.
+ * Indexes the pods that NetworkPolicies can select, by label and by port name. A selection of pods is a bit set, so
+ * evaluating a selector takes only a few bitwise operations per term, regardless of how many pods it matches.
  */
 import { type LabelRequirements, type Namespace, type Pod, isFinished, isTerminating } from '@flotilla/api';
 import { type IpFamily, ipFamilyOf, ipNumber } from '@flotilla/base';
@@ -19,7 +19,7 @@ export interface PodAddress {
   readonly address: bigint;
 }
 
-/** Bit `i` stands for the pod with the `i`th lowest address. */
+/** A set of pods, as a bit set. Bit `i` represents the pod at position `i` when all pods are sorted by address. */
 export type Selection = bigint;
 
 export interface PodIndex {
@@ -27,9 +27,9 @@ export interface PodIndex {
   inNamespace(name: string): Selection;
   withLabels(selector: LabelRequirements): Selection;
   withNamespaceLabels(selector: LabelRequirements): Selection;
-  /** The selected pods, in the order of their addresses. */
+  /** Returns the selected pods, sorted by address. */
   list(selection: Selection): readonly PodAddress[];
-  /** The pods that declare a port, given as `TCP/http`. */
+  /** Returns the pods that declare a named port. `name` includes the protocol, such as `TCP/http`. */
   withPort(name: string): Selection;
   portNumber(pod: Pod, name: string): number | undefined;
 }
@@ -64,7 +64,10 @@ export function indexPods(input: PodIndexInput): PodIndex {
 
 type Lookup = (key: string) => Selection;
 
-/** Builds the index on first use, and each key's bit set when that key is first asked for. */
+/**
+ * Returns a function that looks up the pods that have a given key. The index is built on the first lookup, and the bit
+ * set of each key on the first lookup of that key.
+ */
 function createLookup(all: readonly PodAddress[], keysOf: (pod: Pod) => Iterable<string>): Lookup {
   let entries: Map<string, number[] | Selection> | undefined;
   const build = (): Map<string, number[]> => {
@@ -88,24 +91,31 @@ function createLookup(all: readonly PodAddress[], keysOf: (pod: Pod) => Iterable
   };
 }
 
-/** Each label is indexed as `key` and as `key=value`. A key can't contain `=`. */
+/**
+ * Returns the index keys for a set of labels: `key` and `key=value` for each label. The two forms cannot collide,
+ * because a label key cannot contain `=`.
+ */
 function labelKeys(labels: Readonly<Record<string, string>> = {}): readonly string[] {
   return Object.entries(labels).flatMap(([key, value]) => [key, `${key}=${value}`]);
 }
 
-/** The result is negative for a negated term, so that it has the bits of all other pods. */
+/**
+ * Returns the pods that match one selector term. For a negated term the result is a bitwise complement, and therefore a
+ * negative bigint.
+ */
 function matching(lookup: Lookup, { key, operator, values }: LabelRequirements[number]): Selection {
   if (operator === 'exists') return lookup(key);
   if (operator === 'missing') return ~lookup(key);
   const listed = [...values].reduce((selection, value) => selection | lookup(`${key}=${value}`), 0n);
   if (operator === 'notin') return ~listed;
-  // Label selectors have no numeric comparisons.
+  // The remaining operators are numeric comparisons, which label selectors do not support, so they match no pod.
   return operator === 'in' ? listed : 0n;
 }
 
 /**
- * One pod for each address, sorted by address. The status of a terminating pod may still name an address that a new pod has got, so the
- * new pod wins. This node's pods win over all others, because another node can report any address.
+ * Returns the pod that owns each address, sorted by address. If two pods report the same address, a pod on this node
+ * wins, because another node can report any address. Next, a pod that is not terminating wins, because a terminating
+ * pod's status may still show an address that has been reassigned.
  */
 function addressOwners({ pods, nodeName, family }: PodIndexInput): readonly PodAddress[] {
   const rank = (pod: Pod): number => (pod.spec.nodeName === nodeName ? 2 : 0) + (isTerminating(pod) ? 0 : 1);
@@ -119,7 +129,10 @@ function addressOwners({ pods, nodeName, family }: PodIndexInput): readonly PodA
   return [...owners.values()].sort((a, b) => (a.address < b.address ? -1 : 1));
 }
 
-/** The addresses by which policies know a pod. A pod in its node's network counts as that node, and a finished pod has given up its own. */
+/**
+ * Returns the IP addresses that identify a pod in NetworkPolicy rules. A `hostNetwork` pod has none because it counts
+ * as its node, and a finished pod has none because its addresses have been released.
+ */
 export function podAddresses(pod: Pod): readonly string[] {
   const { podIP = '', podIPs = [{ ip: podIP }] } = pod.status ?? {};
   if (pod.spec.hostNetwork === true || isFinished(pod)) return [];
@@ -128,7 +141,10 @@ export function podAddresses(pod: Pod): readonly string[] {
 
 const knownPorts = new WeakMap<Pod, ReadonlyMap<string, number>>();
 
-/** `TCP/http` → port number, for containers and sidecars. The first declaration of a name counts. */
+/**
+ * Returns the named ports of a pod's containers and sidecars, as a map from keys such as `TCP/http` to port numbers. If
+ * a name is declared twice, the first declaration wins.
+ */
 function namedPorts(pod: Pod): ReadonlyMap<string, number> {
   const known = knownPorts.get(pod);
   if (known) return known;

@@ -1,4 +1,6 @@
-/** Enforces the network policies of a node. It looks at the cluster's pods only once there is a policy. */
+/**
+ * Enforces NetworkPolicies on a node. It starts watching the cluster's pods only after the first NetworkPolicy appears.
+ */
 import {
   type EndpointSlice,
   type NetworkPolicy,
@@ -34,12 +36,15 @@ export interface PoliciesOptions {
   readonly nodeName: string;
   readonly client: ApiClient;
   readonly events: EventRecorder;
-  /** The IP families of which this node has rules in the kernel. */
+  /** The IP families for which this node can write nftables rules. */
   readonly families: readonly IpFamily[];
   readonly keeper: TableKeeper;
-  /** Why policies cannot be enforced here; undefined if they can. */
+  /** The reason why this node cannot enforce NetworkPolicies, or undefined if it can. */
   readonly problem: string | undefined;
-  /** Called once, when there turns out to be no policy, or after the first attempt to write the rules for the node's pod ranges. */
+  /**
+   * Called once: when the initial list shows that there is no NetworkPolicy, or else after the first attempt to write
+   * the rules with the node's pod CIDRs known.
+   */
   readonly onLoaded: (() => void) | undefined;
   readonly clock: Clock;
   readonly logger: Logger;
@@ -72,7 +77,10 @@ export function keepPolicies(
     isLoaded = true;
   };
 
-  /** The last policy may have been deleted while no proxy ran. Its rules are then still in force. */
+  /**
+   * Removes the policy tables of an earlier proxy process if no NetworkPolicy exists. If the last policy was deleted
+   * while no proxy was running, its rules would otherwise stay in effect.
+   */
   const liftLeftOvers = async (): Promise<void> => {
     await known.waitForSync(group.signal);
     if (!isFollowing) await Promise.all(tables.map(({ table }) => table.removeLeftOver()));
@@ -82,7 +90,8 @@ export function keepPolicies(
     logger.warn('stale NetworkPolicy rules may still be in effect', { reason: errorMessageOf(error) });
   });
 
-  // It does not wait for a policy: the limits of the egress know a pod by its address too.
+  // The anti-spoofing tables are written even if there is no NetworkPolicy, because the egress limits also identify a
+  // pod by its source address.
   const sourceTables =
     problem === undefined ? families.map((family) => ({ family, table: createSourceTable(family, keeper) })) : [];
   const checkingSources = Promise.all(sourceTables.map(({ table }) => table.apply([]))).catch((error: unknown) => {
@@ -93,7 +102,7 @@ export function keepPolicies(
     if (!isFollowing) reportLoaded();
   });
   const onConntrackMissing = (): void => {
-    const message = `on node ${nodeName} a pod can inherit the connections of a deleted pod whose address it gets: install the conntrack package`;
+    const message = `on node ${nodeName} a pod can inherit the connections of a deleted pod whose address it reuses: install the conntrack package`;
     for (const policy of known.list()) warn(policy, 'ConnectionsNotForgotten', message);
   };
   const vacated = trackVacatedAddresses({ tables: sourceTables, onConntrackMissing, clock, logger });
@@ -104,7 +113,10 @@ export function keepPolicies(
     const input = { policies: known.list(), namespaces: spaces.list(), pods: peers, nodeName };
     return load(input, podCidrs);
   };
-  /** The changes that arrive during one rewrite cause only one more. */
+  /**
+   * Rewrites the rules until they are up to date. All changes that arrive during one rewrite are handled by a single
+   * further rewrite.
+   */
   const settle = async (): Promise<void> => {
     await Promise.all([begun, checkingSources]);
     await Promise.all(others.map((informer) => informer.waitForSync(group.signal)));
@@ -159,7 +171,10 @@ const retryMs = 5_000;
 
 const tooLarge = `the policies of its namespace need more than ${namespaceSizeMax} rules and addresses; use fewer policies or selectors`;
 
-/** Everything about a pod that can change and matters to policies. */
+/**
+ * Returns the fields of a pod that can change and that affect NetworkPolicy rules. Other pod updates trigger no
+ * rewrite.
+ */
 function policyView(pod: Pod): readonly unknown[] {
   return [pod.metadata.uid, pod.metadata.labels, pod.spec.nodeName, isTerminating(pod), podAddresses(pod)];
 }
@@ -172,7 +187,10 @@ function peerAddresses(compiled: readonly CompiledPolicies[]): ReadonlySet<strin
   );
 }
 
-/** Returns a function that records a Warning, once for each reason and version of a policy. */
+/**
+ * Returns a function that records a Warning Event on a NetworkPolicy, at most once per reason and version of the
+ * policy.
+ */
 function warnOncePerPolicy(events: EventRecorder): (policy: NetworkPolicy, reason: string, message: string) => void {
   const recorded = new WeakMap<NetworkPolicy, readonly string[]>();
   return (policy, reason, message) => {
@@ -188,12 +206,13 @@ function warnOncePerPolicy(events: EventRecorder): (policy: NetworkPolicy, reaso
 
 const dnsNamespace = 'kube-system';
 
-/** Selects the slices of the cluster's DNS service. */
+/** Informer options that select the EndpointSlices of the `kube-dns` Service. */
 const dnsSlices = { namespace: dnsNamespace, labelSelector: 'kubernetes.io/service-name=kube-dns' };
 
 /**
- * Most egress policies allow DNS by selecting the `k8s-app: kube-dns` pods of `kube-system`. The DNS servers of
- * `flotilla up` are not pods, so this returns a stand-in pod, without a node, for each of them.
+ * Returns a placeholder pod, without a node, for each DNS server that is not a pod, such as those of `flotilla up`.
+ * Most egress policies allow DNS by selecting the `k8s-app: kube-dns` pods in `kube-system`, and would otherwise block
+ * these servers.
  */
 function dnsServersAsPods(slices: readonly EndpointSlice[]): readonly Pod[] {
   return slices.flatMap(({ endpoints, ports }) => {
@@ -210,7 +229,10 @@ function dnsServersAsPods(slices: readonly EndpointSlice[]): readonly Pod[] {
   });
 }
 
-/** Compiles the policies and loads them into the table of each IP family. */
+/**
+ * Creates the policy table of each IP family, and a `load` function that compiles the policies and writes them to these
+ * tables.
+ */
 function createRuleLoader(
   { nodeName, families, keeper, clock }: Pick<PoliciesOptions, 'nodeName' | 'families' | 'keeper' | 'clock'>,
   { warn, onRetryDue }: { readonly warn: ReturnType<typeof warnOncePerPolicy>; readonly onRetryDue: () => void },
@@ -228,7 +250,10 @@ function createRuleLoader(
     return { family, table, loader: createPolicyLoader({ table, clock, onRefused, onRetryDue }) };
   });
   const compiled = new Map<IpFamily, CompiledPolicies>();
-  /** Returns a function that tells whether the connections of a vacated address must be forgotten. */
+  /**
+   * Compiles and loads the policies. Resolves to a predicate that is true if the conntrack entries of a released pod
+   * address must be deleted.
+   */
   const load = async (
     input: Omit<Parameters<typeof compilePolicies>[0], 'family'>,
     podCidrs: readonly string[],

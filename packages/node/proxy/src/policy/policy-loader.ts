@@ -1,4 +1,7 @@
-/** Writes compiled policies to the kernel. A policy that the kernel refuses isolates its pods and allows nothing; all others are loaded. */
+/**
+ * Writes compiled NetworkPolicies to nftables. If the kernel rejects the rules of one policy, that policy isolates its
+ * pods and allows nothing, and all other policies are still loaded.
+ */
 import type { NetworkPolicy } from '@flotilla/api';
 import { type Clock, errorMessageOf } from '@flotilla/base';
 import type { NftTable } from '../nftables/nft-table.ts';
@@ -7,9 +10,9 @@ import { policyRuleset } from './policy-table.ts';
 
 export interface PolicyLoader {
   /**
-   * Calls must not overlap.
-   * @param podCidrs the node's ranges for its pods
-   * @throws OperatingError `NFT_FAILED` if the table can't be written even without the changed policies
+   * Writes the compiled policies to the table. Calls must not overlap.
+   * @param podCidrs the pod CIDRs of this node
+   * @throws OperatingError `NFT_FAILED` if the table cannot be written even without the changed policies
    */
   load(compiled: CompiledPolicies, podCidrs: readonly string[]): Promise<void>;
 }
@@ -18,16 +21,19 @@ export interface PolicyLoaderOptions {
   readonly table: Pick<NftTable, 'apply'>;
   readonly clock: Clock;
   readonly onRefused: (policy: NetworkPolicy, reason: string) => void;
-  /** Called when a refused policy should be tried again. */
+  /** Called when it is time to retry a policy that the kernel rejected. The caller should then call `load` again. */
   readonly onRetryDue: () => void;
 }
 
-/** The kernel may have been short of memory. A new version of the policy is tried at once. */
+/**
+ * Delay before a policy that the kernel rejected is retried, since the kernel may only have been short of memory. A new
+ * version of the policy is tried immediately.
+ */
 const retryMs = 300_000;
 
 export function createPolicyLoader({ table, clock, onRefused, onRetryDue }: PolicyLoaderOptions): PolicyLoader {
   const refused = new WeakSet<NetworkPolicy>();
-  /** The keys of the parts that the kernel has accepted. */
+  /** The keys of the chains and sets that the kernel accepted in the last load. */
   let accepted: ReadonlySet<string> = new Set();
   let loadedPolicies = new WeakSet<NetworkPolicy>();
 
@@ -48,7 +54,10 @@ export function createPolicyLoader({ table, clock, onRefused, onRetryDue }: Poli
       const all = [...compiled.byNamespace.values()].flat();
       const withheld = new Set(all.filter(({ policy }) => refused.has(policy)));
       const write = () => table.apply(policyRuleset(compiled, podCidrs, (policy) => withheld.has(policy)));
-      /** Finds the refused policies by bisection. */
+      /**
+       * Adds the given policies to the table. If the write fails, bisects the list to find the policies that the kernel
+       * rejects.
+       */
       const admit = async (policies: readonly CompiledPolicy[]): Promise<void> => {
         for (const policy of policies) withheld.delete(policy);
         const reason = await write().then(() => undefined, errorMessageOf);
@@ -60,7 +69,8 @@ export function createPolicyLoader({ table, clock, onRefused, onRetryDue }: Poli
         await admit(policies.slice(half));
       };
       try {
-        // The second attempt replaces the whole table, which helps if somebody else has changed it.
+        // Retry once: after a failed write, the next write replaces the whole table, which recovers from changes made
+        // by another program.
         await write().catch(write);
       } catch {
         const suspects = all.filter((policy) => !withheld.has(policy) && hasChanged(policy));

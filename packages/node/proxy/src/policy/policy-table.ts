@@ -1,8 +1,8 @@
 /**
- * Network policies in nftables. The first packet of a connection passes one base chain for its sender and one for its receiver. Each
- * asks the policies of the pod's namespace, which can only accept, and then drops the packet if the pod is isolated. So a policy whose
- * rules are missing, for whatever reason, allows nothing. Traffic between the node and its own pods does not pass these chains, so probes
- * always work.
+ * Defines the nftables tables that enforce NetworkPolicies. The first packet of a connection passes through one base
+ * chain for egress and one for ingress. Each chain evaluates the policies of the pod's namespace, which can only accept
+ * a packet, and then drops the packet if the pod is isolated. So a policy whose rules are missing for any reason allows
+ * nothing. Traffic between a node and its own pods bypasses these chains, so probes always work.
  */
 import { probeAddressIn } from '@flotilla/api';
 import { type IpFamily, ipText } from '@flotilla/base';
@@ -15,14 +15,18 @@ import { type Direction, directions, isolatesDirection } from './parsed-policy.t
 import type { Selection } from './pod-index.ts';
 import { type Rule, type RuleBuilder, countSteps, createRuleBuilder } from './rule-builder.ts';
 
-/** The field of a packet that has the address of the pod whose policies are asked. */
+/** For each direction, the packet field that holds the address of the pod whose policies apply. */
 const subjectField = { ingress: 'daddr', egress: 'saddr' } as const;
 
 /**
- * The rules know a pod by the address in its status, and its containers may run before the proxy has seen that address. Any policy might
- * select such a pod. So the node's pod ranges are `closed` in each direction for which there is a policy, except for the `open` addresses.
+ * Returns the fixed sets and chains of the policy table.
  *
- * An ordinary user must write a large table in several transactions. The sandbox's links are closed until the last one fills `loaded`.
+ * The rules identify a pod by the address in its status, but its containers may start before the proxy has seen that
+ * address, and any policy might select that pod. So in each direction that has a policy, traffic for the node's pod
+ * CIDRs (`closed-…`) is dropped, except for known pods that are not isolated (`open-…`).
+ *
+ * An unprivileged user must write a large table in several transactions. Traffic on the sandbox runtime's `pod*`
+ * interfaces is dropped until the last transaction fills the set `loaded`.
  */
 function skeleton({ ip, address }: FamilySyntax): string {
   const sections = directions.map((direction) => {
@@ -50,10 +54,13 @@ export function createPolicyTable(family: IpFamily, keeper: TableKeeper): NftTab
 }
 
 /**
- * Policies know a pod by its address, and a pod with a raw socket can send from any address. This table drops such packets on the links of
- * the sandbox runtime, whose names begin with `pod`, and on those of the CNI plugin `ptp`. The table is one of its own, so that policies hold also where the kernel lacks `fib`.
+ * Creates the anti-spoofing table. NetworkPolicies identify a pod by its address, but a pod with a raw socket can forge
+ * any source address. This table drops forged packets on the interfaces of the sandbox runtime (`pod*`) and of the
+ * `ptp` CNI plugin (`veth*`). It is a separate table so that policies are still enforced on a kernel without the `fib`
+ * expression.
  *
- * It also closes the addresses in `vacated`. They are kept here because this table can be written while the policies' table is busy.
+ * The table also blocks the addresses of deleted pods, in the set `vacated`. That set is here because this table can be
+ * updated while a write to the policy table is in progress.
  */
 export function createSourceTable(family: IpFamily, keeper: TableKeeper): NftTable {
   const { ip, address } = familySyntax[family];
@@ -76,9 +83,9 @@ chain passing {
 }
 
 /**
- * The content of the policies' table.
- * @param podCidrs the node's ranges for its pods
- * @param isWithheld true for a policy that shall only isolate its pods
+ * Returns the chains, sets and elements of the policy table.
+ * @param podCidrs the pod CIDRs of this node
+ * @param isWithheld returns true for a policy whose accept rules must be omitted, so that it only isolates its pods
  */
 export function policyRuleset(
   compiled: CompiledPolicies,
@@ -135,9 +142,15 @@ function allSubjects(policies: readonly CompiledPolicy[]): Selection {
   return policies.reduce((selection, { subjects }) => selection | subjects, 0n);
 }
 
-/** If a packet can cost the kernel more rules than this, the namespace's new connections are limited to `stepsPerSecond`. */
+/**
+ * If the kernel may have to evaluate more than this many rules for one packet, the namespace's new connections are
+ * rate-limited according to `stepsPerSecond`.
+ */
 const unlimitedStepsMax = 5_000;
-/** About a third of a core. Without a limit, a flood of packets through a huge policy would starve all traffic of the machine. */
+/**
+ * Maximum rule evaluations per second for a rate-limited namespace, which take about a third of a CPU core. Without a
+ * limit, a packet flood through a huge policy would starve all other traffic on the machine.
+ */
 const stepsPerSecond = 20_000_000;
 
 interface NamespaceContext {
@@ -146,7 +159,10 @@ interface NamespaceContext {
   readonly builder: RuleBuilder;
 }
 
-/** A packet passes only the rules of its own pod's namespace. Policies that select the same pods share the test for those pods. */
+/**
+ * Returns the rules for the policies of one namespace, guarded so that only packets of that namespace's pods evaluate
+ * them. Policies that select the same pods share one address match.
+ */
 function namespaceRules(
   policies: readonly CompiledPolicy[],
   { compiled, direction, builder }: NamespaceContext,

@@ -1,6 +1,7 @@
 /**
- * Builds nftables rules that accept a packet or pass it on, in a size that is the sum of their inputs. "One of these addresses and one of
- * these ports" becomes a chain that returns for the gaps between the addresses, and then accepts the ports:
+ * Builds nftables rules that either accept a packet or let it continue to the next rule. The number of rules grows with
+ * the sum of addresses and ports instead of their product. "One of these addresses and one of these ports" becomes a
+ * chain that returns for the gaps between the addresses, and then accepts the ports:
  *
  *     ip saddr 0.0.0.0-10.0.0.0 return
  *     ip saddr 10.0.0.2-10.0.0.6 return
@@ -8,43 +9,60 @@
  *     tcp dport 80 accept
  *     udp dport 53 accept
  *
- * Only long lists become sets, because every run of `nft` on the machine slows down with the square of the number of sets. Chains are
- * named by a hash of their content, so equal ones are shared, and none is changed while packets pass through it.
+ * Only long lists become nftables sets, because the run time of every `nft` command on the machine grows with the
+ * square of the number of sets. A chain is named by a hash of its content, so identical chains are shared and no chain
+ * is modified while packets pass through it.
  */
 import { createHash } from 'node:crypto';
 import type { IpFamily } from '@flotilla/base';
 import { type Part, familySyntax } from '../nftables/ruleset.ts';
 import { type Range, addressText, allAddresses, mergeRanges, portText, subtractRanges } from '../table/ranges.ts';
 
-/** One line of a chain. */
+/** One nftables rule, which is one line of a chain. */
 export interface Rule {
   readonly text: string;
-  /** The most rules that the kernel evaluates for a packet because of this one, including those of the chains that it jumps to. */
+  /**
+   * The maximum number of rules that the kernel evaluates when a packet reaches this rule, including the rules of the
+   * chains that it jumps to.
+   */
   readonly steps: number;
 }
 
 export const acceptAll: Rule = { text: 'accept', steps: 1 };
 
-/** A list of addresses, prepared for matching. */
+/** A list of IP addresses, in the form that nftables rules need to match them. */
 export interface AddressList {
-  /** Equal for equal lists. */
+  /** A string that identifies the list: two lists with the same addresses have the same key. */
   readonly key: string;
-  /** Ranges as nftables writes them, or the name of one set. */
+  /** Expressions that match the listed addresses: address ranges in nftables syntax, or a reference to one set. */
   readonly matches: readonly string[];
-  /** The same for all other addresses. */
+  /** Returns expressions that match every address that is not in the list. */
   misses(): readonly string[];
 }
 
 export interface RuleBuilder {
   rangeList(ranges: readonly Range[]): AddressList;
-  /** @param identity stays the same when pods come and go, so that a long list is updated instead of replaced. Unique for its content. */
+  /**
+   * Returns an address list for the given pod addresses.
+   * @param identity a name for the list that stays the same as pods are added and removed, so that the set of a long
+   *   list is updated instead of replaced. Lists with different content must have different identities.
+   */
   podList(addresses: readonly bigint[], identity: string): AddressList;
   acceptPorts(protocol: string, ports: readonly Range[]): readonly Rule[];
-  /** Accepts a port of its own at each destination. @param identity as for `podList` */
+  /**
+   * Returns rules that accept traffic to the given pairs of destination address and port.
+   * @param identity a stable name for the list, as in `podList`
+   */
   acceptDestinations(protocol: string, destinations: readonly Destination[], identity: string): readonly Rule[];
-  /** Applies `rules` only to packets whose source or destination is in the list. */
+  /**
+   * Wraps `rules` so that they apply only to packets whose source (`saddr`) or destination (`daddr`) address is in the
+   * list.
+   */
   restrict(field: 'saddr' | 'daddr', list: AddressList, rules: readonly Rule[]): readonly Rule[];
-  /** The same rules as at most one, which is cheap to repeat. */
+  /**
+   * Moves several rules into a chain and returns a single jump to that chain, which is cheap to repeat. Zero rules or
+   * one rule are returned unchanged.
+   */
   group(rules: readonly Rule[]): readonly Rule[];
 }
 
@@ -53,12 +71,17 @@ interface Destination {
   readonly port: number;
 }
 
-/** Takes a chain or a set that the built rules need. `make` may be skipped if a part with this key is known. */
+/**
+ * A callback that receives each chain or set that the built rules refer to. It need not call `make` if it already has a
+ * part with the same key.
+ */
 export type PartSink = (key: string, make: () => Part) => void;
 
-/** Longer lists become sets. */
+/** Maximum number of addresses or ports that are written as individual rules. A longer list becomes an nftables set. */
 const inlineMax = 64;
-/** Up to this many combinations of an address and a rule are written out, which saves a chain. */
+/**
+ * Maximum number of address and rule combinations that are written as individual rules, which avoids an extra chain.
+ */
 const combinationsMax = 4;
 
 export function createRuleBuilder(family: IpFamily, need: PartSink): RuleBuilder {
@@ -66,7 +89,7 @@ export function createRuleBuilder(family: IpFamily, need: PartSink): RuleBuilder
   const single = (address: bigint): Range => ({ first: address, last: address });
   const accepting = (match: string): Rule => ({ text: `${match} accept`, steps: 1 });
 
-  /** @returns a reference to the set */
+  /** Declares an nftables set with the given elements, and returns the `@name` by which a rule refers to it. */
   const declareSet = (definition: string, elements: readonly string[], identity?: string): string => {
     const content = digest(`${definition} ${elements.join()}`);
     const name = `set-${identity === undefined ? content : digest(identity)}`;
@@ -114,7 +137,8 @@ export function createRuleBuilder(family: IpFamily, need: PartSink): RuleBuilder
     restrict(field, list, rules) {
       const { matches } = list;
       if (matches.length === 0 || rules.length === 0) return [];
-      // The kernel validates a chain once for each jump to it, so a jump is never repeated.
+      // `countSteps` includes the rules behind a jump, which keeps a jump from being repeated for each address. That
+      // matters because the kernel validates a chain once per jump to it.
       const isSmall = matches.length * countSteps(rules) <= combinationsMax;
       if ((matches.length === 1 && rules.length === 1) || isSmall) {
         return matches.flatMap((match) =>
@@ -132,7 +156,10 @@ export function countSteps(rules: readonly Rule[]): number {
   return rules.reduce((sum, { steps }) => sum + steps, 0);
 }
 
-/** It has 128 bits, so that no tenant can give a chain the name of another tenant's. */
+/**
+ * Returns a hash for the name of a chain or set. It is 128 bits long so that a tenant cannot craft a collision with
+ * another tenant's chain.
+ */
 function digest(text: string): string {
   return createHash('sha256').update(text).digest('hex').slice(0, 32);
 }

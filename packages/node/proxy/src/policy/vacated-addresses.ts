@@ -1,10 +1,11 @@
 /**
- * Keeps a pod from inheriting the rights of the pod that had its address before.
+ * Prevents a new pod from inheriting the network access of a deleted pod whose IP address it reuses.
  *
- * - The policies' rules treat the address as the old pod until they are rewritten, which a huge policy can delay by seconds. If a rewrite
- *   is slow, the address is closed meanwhile.
- * - Policies do not apply to connections that the kernel already tracks. A tenant could open one to its own pod, delete that pod, and keep
- *   sending until an isolated pod gets the address. So the address's conntrack entries are deleted.
+ * - Until the NetworkPolicy rules are rewritten, they treat the address as the old pod, and a huge policy can delay the
+ *   rewrite by seconds. If a rewrite is slow, the address is blocked until the rewrite finishes.
+ * - Policies do not apply to connections that conntrack already tracks. A tenant could open a connection to its own
+ *   pod, delete that pod, and keep sending until an isolated pod is assigned the address. So the conntrack entries of
+ *   the address are deleted.
  */
 import { type Clock, type IpFamily, type Logger, type Timer, ipFamilyOf, errorMessageOf } from '@flotilla/base';
 import { runProgram } from '@flotilla/base/child-process';
@@ -12,11 +13,13 @@ import { toolEnvironment } from '@flotilla/linux';
 import type { NftTable } from '../nftables/nft-table.ts';
 
 export interface VacatedAddresses {
-  /** Called when a pod has given up an address. */
+  /** Records that a pod has released its IP address. */
   add(address: string, origin: { readonly wasOnNode: boolean }): void;
   /**
-   * Runs a rewrite of the rules, which must read the pods after this call.
-   * @param rewrite resolves with a test for whether the kernel's connections of a vacated address matter to this node's policies
+   * Runs a rewrite of the policy rules. Afterwards it unblocks the addresses that were released before the call, and
+   * deletes their conntrack entries where needed.
+   * @param rewrite must read the current pods when it is called. Resolves to a predicate that is true if the conntrack
+   *   entries of a released address affect this node's policies.
    */
   during(rewrite: () => Promise<(vacated: Vacated) => boolean>): Promise<void>;
 }
@@ -27,7 +30,7 @@ export interface Vacated {
 }
 
 export interface VacatedOptions {
-  /** Tables with the set `vacated`. */
+  /** The nftables table of each IP family that contains the set `vacated`, whose addresses are blocked. */
   readonly tables: readonly { readonly family: IpFamily; readonly table: Pick<NftTable, 'apply'> }[];
   /** Called if the program `conntrack` can't be started. */
   readonly onConntrackMissing: () => void;
@@ -35,11 +38,14 @@ export interface VacatedOptions {
   readonly logger: Logger;
 }
 
-/** No container of a new pod starts this soon after the old pod has ended. */
+/**
+ * Delay before a released address is blocked if the rules have not been rewritten yet. No container of a new pod starts
+ * this soon after the old pod has ended.
+ */
 const closeAfterMs = 200;
 
 export function trackVacatedAddresses({ tables, onConntrackMissing, clock, logger }: VacatedOptions): VacatedAddresses {
-  /** The addresses that the rules in the kernel may still take for their old pods. */
+  /** The released addresses that the rules in the kernel may still attribute to their previous pods. */
   const outdated = new Set<Vacated>();
   let timer: Timer | undefined;
   let isClosing = false;
@@ -52,12 +58,13 @@ export function trackVacatedAddresses({ tables, onConntrackMissing, clock, logge
       const addresses = [...outdated].map(({ address }) => address).filter((address) => ipFamilyOf(address) === family);
       const elements = addresses.map((address) => ['vacated', address, ''] as const);
       table.apply([{ sets: new Map(), chains: new Map(), elements }]).catch((error: unknown) => {
-        logger.warn('failed to close the addresses of deleted pods', { reason: errorMessageOf(error) });
+        logger.warn('failed to block the addresses of deleted pods', { reason: errorMessageOf(error) });
       });
     }
   };
   const forgetConnections = async (address: string): Promise<void> => {
-    // A connection through a Service has its pod's address only in the reply. The program also fails if it finds no entry.
+    // Both directions are matched, because a connection through a Service has the pod's address only as its reply
+    // source. The exit code is ignored, because `conntrack` also fails if it finds no entry.
     for (const side of ['--orig-src', '--reply-src']) {
       await runProgram(['conntrack', '--delete', side, address], { env: toolEnvironment() }).catch(onConntrackMissing);
     }

@@ -1,32 +1,38 @@
-/** A dataplane: it applies a table of routes to the network. */
+/** Defines the interface of a dataplane, which is the component that makes traffic follow a table of routes. */
 import type { Route, RouteTable } from './route.ts';
 
 export interface Denial {
-  /** One CamelCase word for an event. */
+  /** The `reason` of the Event, as one CamelCase word. */
   readonly reason: string;
   readonly message: string;
 }
 
 export interface Dataplane {
-  /** Resolves when the table is in force. If several tables arrive while one is being applied, only the last of them is applied. */
+  /**
+   * Applies a route table, and resolves when it is in effect. If several tables arrive while one is being applied, only
+   * the last of them is applied.
+   */
   apply(table: RouteTable): Promise<void>;
-  /** The served routes; `listening` is false while another proxy of the machine has the port. */
+  /** Lists the served routes. `listening` is false while another proxy on the machine holds the port. */
   routes(): readonly { readonly route: string; readonly listening: boolean }[];
   close(): Promise<void>;
 }
 
-/** Reports problems of routes, for events that users see. */
+/** Callbacks through which a dataplane reports the state of its routes. The proxy turns these reports into Events. */
 export interface RouteNotices {
   denied(route: Route, denial: Denial): void;
-  /** Called when a socket listens for the route: at its port, or at the substitute. */
+  /** Called when a socket has started listening for the route. `port` is the route's port or its substitute port. */
   bound(route: Route, port: number): void;
-  /** Called when another socket has the route's port. It may be that of another proxy of the cluster. */
+  /**
+   * Called when the route's port is already bound by another socket, which may belong to another proxy of the cluster.
+   */
   taken(route: Route): void;
 }
 
 /**
- * Gives the routes at localhost to a dataplane with sockets. The kernel's NAT would not forward from there to a pod, would take the port
- * from a program of the machine, and would serve a neighbor that sends its packets for 127.0.0.1 to this machine.
+ * Combines two dataplanes: `sockets` serves the routes on localhost, and `kernel` serves all others. DNAT is unsuitable
+ * for localhost: it would not forward from there to a pod, it would take the port from a local program, and it would
+ * serve a neighboring host that sends packets for 127.0.0.1 to this machine.
  */
 export function withLocalhostIn(sockets: Dataplane, kernel: Dataplane): Dataplane {
   return {

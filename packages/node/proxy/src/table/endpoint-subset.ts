@@ -1,28 +1,37 @@
 /**
- * Each port of a Service needs a rule for each endpoint, and a Service may have 20,000 ports. Where that product is too large, a node
- * uses only some of the endpoints. Every port is still served, and different nodes choose different endpoints. External IPs multiply
- * the rules once more, and are bounded likewise.
+ * Limits the number of rules for a Service with very many ports. Each port needs a rule for each endpoint, and a
+ * Service may have 20,000 ports. If ports times endpoints is too large, a node uses only a subset of the endpoints.
+ * Every port is still served, and different nodes choose different subsets. External IPs multiply the rules again, so
+ * their number is limited in the same way.
  */
 import { createHash } from 'node:crypto';
 import type { Endpoint, EndpointSlice, Service } from '@flotilla/api';
 
-/** The most pairs of a port and an endpoint, or of a port and an external IP, for one Service. */
+/** Maximum number of (port, endpoint) pairs, and of (port, external IP) pairs, for one Service. */
 const pairsMax = 20_000;
-/** A Service with at most this many ports, counted once for each of its addresses, always uses all of its endpoints. */
+/**
+ * A Service always uses all its endpoints if its number of ports times its number of addresses is at most this value.
+ */
 const fewPorts = 16;
 
 export interface SubsetOptions {
   readonly nodeName: string | undefined;
-  /** Names of nodes and addresses of endpoints that don't answer. */
+  /** The names of nodes and the addresses of endpoints that do not answer probes. Their endpoints are ranked lower. */
   readonly suspects: ReadonlySet<string> | undefined;
 }
 
-/** Returns the first external IPs, at least one; or all if the Service does not have too many for its ports. */
+/**
+ * Returns the external IPs of a Service that are served. That is all of them, unless ports times external IPs exceeds
+ * `pairsMax`; then only the first few are served, and always at least one.
+ */
 export function servedExternalIps({ spec: { ports = [], externalIPs = [] } }: Service): readonly string[] {
   return externalIPs.slice(0, Math.max(1, pairsMax / ports.length));
 }
 
-/** Returns the slices with fewer endpoints, but at least one in each; or the very same list if all endpoints can be used. */
+/**
+ * Returns the EndpointSlices reduced to the endpoints that this node uses, with at least one endpoint per slice.
+ * Returns the same array if no reduction is needed.
+ */
 export function subsetSlices(
   service: Service,
   slices: readonly EndpointSlice[],
@@ -36,7 +45,10 @@ export function subsetSlices(
   return slices.map((slice) => ({ ...slice, endpoints: bestFirst(slice.endpoints, options).slice(0, kept(slice)) }));
 }
 
-/** Endpoints that work come first, and among them those on this node, which `trafficPolicy: Local` needs. */
+/**
+ * Sorts endpoints by preference: healthy endpoints first, and among those the ones on this node, which a `Local`
+ * traffic policy needs.
+ */
 function bestFirst(endpoints: readonly Endpoint[], { nodeName: here, suspects }: SubsetOptions): readonly Endpoint[] {
   const rankOf = ({ addresses: [address = ''], conditions = {}, nodeName = '' }: Endpoint): string => {
     const isReady = conditions.ready !== false;

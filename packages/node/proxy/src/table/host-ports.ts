@@ -1,13 +1,14 @@
-/** The ports of their nodes that pods ask for (`hostPort`). */
+/** Computes the routes for the `hostPort`s of pods. */
 import { type Pod, isFinished, isReady, isTerminating } from '@flotilla/api';
 import { ipFamilyOf } from '@flotilla/base';
 import { type Endpoint, type Protocol, type Route, endpointKey, routeKey } from './route.ts';
 import { chooseSubstitutePort } from './substitute-port.ts';
 
 /**
- * Pods of different nodes may hold the same port, and the machine around the nodes has one address for all of them. Its route leads to the
- * pods that are ready, or to all of them if none is.
- * @param addresses those of the node, for ports that name none.
+ * Returns one route for each address and host port of the pods. In a local cluster, pods on different nodes may use the
+ * same host port, while the machine has only one address for all nodes. The route then leads to the ready pods, or to
+ * all of them if none is ready.
+ * @param addresses the node's addresses, which are used for ports without a `hostIP`
  */
 export function hostPortRoutes(pods: readonly Pod[], addresses: readonly string[]): readonly Route[] {
   const all = joined(routesOf(pods, addresses));
@@ -16,8 +17,9 @@ export function hostPortRoutes(pods: readonly Pod[], addresses: readonly string[
 }
 
 /**
- * The routes of a proxy outside the cluster's network to pods in the network of their node, for the ports that they ask for at 127.0.0.1.
- * A Service could not publish those ports: the node's own proxy would hold them, and the pod could not listen.
+ * Returns the routes by which a host-side proxy reaches `hostNetwork` pods, for their ports with `hostIP: 127.0.0.1`. A
+ * Service could not publish such a port, because the node's own proxy would bind it and the pod could then not listen
+ * on it.
  */
 export function nodeNetworkRoutes(pods: readonly Pod[]): readonly Route[] {
   const asking = pods.flatMap((pod) => {
@@ -38,7 +40,7 @@ function isServing(pod: Pod): boolean {
   return !isTerminating(pod) && isReady(pod);
 }
 
-/** One route for each address and port. */
+/** Merges routes that have the same protocol, address and port into one route with all their endpoints. */
 function joined(routes: readonly Route[]): ReadonlyMap<string, Route> {
   const byKey = new Map<string, Route>();
   for (const route of routes) {
@@ -52,7 +54,7 @@ function joined(routes: readonly Route[]): ReadonlyMap<string, Route> {
 function routesOf(pods: readonly Pod[], addresses: readonly string[]): readonly Route[] {
   return pods.flatMap((pod) => {
     const { podIP = '', podIPs = [{ ip: podIP }] } = pod.status ?? {};
-    // Pods in the network of their node have its ports anyway.
+    // A `hostNetwork` pod needs no route, because it binds the node's ports directly.
     if (podIP === '' || pod.spec.hostNetwork === true || isFinished(pod)) return [];
     const ports = [...(pod.spec.initContainers ?? []), ...pod.spec.containers].flatMap(({ ports: own = [] }) => own);
     return ports.flatMap(({ hostPort = 0, hostIP = '', containerPort, protocol = 'TCP' }) => {
@@ -69,8 +71,10 @@ function routesOf(pods: readonly Pod[], addresses: readonly string[]): readonly 
 }
 
 /**
- * The addresses that `hostIP` means, which may stand for all of the node, or all of one family. The API server takes any text there. So
- * only the node's own addresses count: a pod must not catch the traffic of others, nor write into the rules of nftables.
+ * Returns the addresses on which a host port with the given `hostIP` is served. An empty value means all of the node's
+ * addresses, and a wildcard means all of one IP family. The API server accepts any string as `hostIP`, so only the
+ * node's own addresses and localhost are honored. Otherwise a pod could intercept other traffic or inject text into the
+ * nftables rules.
  */
 function hostsOf(hostIP: string, addresses: readonly string[]): readonly string[] {
   if (hostIP === '') return addresses;

@@ -1,4 +1,7 @@
-/** Inclusive ranges of numbers, such as addresses and ports. They are `bigint`s because of IPv6. */
+/**
+ * Provides operations on inclusive ranges of numbers, such as IP addresses and ports. The bounds are `bigint`s because
+ * IPv6 addresses have 128 bits.
+ */
 import { type IpFamily, ipText, parseIpRange } from '@flotilla/base';
 
 export interface Range {
@@ -11,7 +14,7 @@ export const allAddresses: Readonly<Record<IpFamily, Range>> = {
   IPv6: { first: 0n, last: (1n << 128n) - 1n },
 };
 
-/** The same numbers as ranges that neither overlap nor touch, in order. */
+/** Merges overlapping and adjacent ranges, and returns the result in ascending order. */
 export function mergeRanges(ranges: readonly Range[]): readonly Range[] {
   const result: Range[] = [];
   for (const { first, last } of [...ranges].sort((a, b) => (a.first < b.first ? -1 : 1))) {
@@ -23,7 +26,7 @@ export function mergeRanges(ranges: readonly Range[]): readonly Range[] {
   return result;
 }
 
-/** The numbers of `whole` that lie in none of the others. */
+/** Returns the parts of the range `whole` that none of the ranges in `others` covers. */
 export function subtractRanges(whole: Range, others: readonly Range[]): readonly Range[] {
   const left: Range[] = [];
   let from = whole.first;
@@ -35,7 +38,9 @@ export function subtractRanges(whole: Range, others: readonly Range[]): readonly
   return from <= whole.last ? [...left, { first: from, last: whole.last }] : left;
 }
 
-/** Empty for a CIDR of the other family. */
+/**
+ * Converts a CIDR to a list with one range. The list is empty if the CIDR is invalid or belongs to the other IP family.
+ */
 export function addressRanges(cidr: string, family: IpFamily): readonly Range[] {
   const range = parseIpRange(cidr.trim());
   return range?.family === family ? [{ first: range.first, last: range.last }] : [];
@@ -45,7 +50,7 @@ export function rangesInclude(ranges: readonly Range[], number: bigint): boolean
   return ranges.some(({ first, last }) => first <= number && number <= last);
 }
 
-/** As nftables writes it. */
+/** Formats an address range in nftables syntax: a single address, or `first-last`. */
 export function addressText({ first, last }: Range, family: IpFamily): string {
   return first === last ? ipText(first, family) : `${ipText(first, family)}-${ipText(last, family)}`;
 }

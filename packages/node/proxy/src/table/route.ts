@@ -1,13 +1,13 @@
-/** A route: an address and port, and the endpoints to which the dataplane sends its connections. */
+/** Defines a route, which maps an address and port to the endpoints that the dataplane forwards its connections to. */
 import type { Pod, Service } from '@flotilla/api';
 
-/** `ANY` stands for all traffic to an address. The route and its endpoints then have port 0. */
+/** The protocol of a route. `ANY` means all traffic to an address; the route and its endpoints then have port 0. */
 export type Protocol = 'TCP' | 'UDP' | 'SCTP' | 'ANY';
 
 export interface Endpoint {
   readonly address: string;
   readonly port: number;
-  /** Whether the endpoint is known to be on another node than the clients of the route. */
+  /** True if the endpoint is known to run on a different node than this proxy. */
   readonly isElsewhere?: boolean;
 }
 
@@ -15,40 +15,61 @@ export interface Route {
   readonly protocol: Protocol;
   readonly host: string;
   readonly port: number;
-  /** The involved object of events about the route: a Service, or a pod with host ports. */
+  /**
+   * The Service, or the pod with host ports, that the route belongs to. Events about the route are recorded on this
+   * object.
+   */
   readonly owner: Service | Pod;
-  /** The kind of the route's address: a cluster IP, an address for clients outside of the cluster, or a node's address for one pod. */
+  /**
+   * The kind of address: `cluster` is a cluster IP, `external` is an address for clients outside the cluster, and
+   * `host` is a pod's host port.
+   */
   readonly kind: 'cluster' | 'external' | 'host';
-  /** Whether the owner specified the address itself, as an external IP. It yields to all else that has the port. */
+  /**
+   * True if the address comes from the Service's `externalIPs`. In a port conflict, such a route loses to routes whose
+   * address the cluster assigned.
+   */
   readonly isSelfChosen?: boolean;
-  /** Whether it is a load balancer at the node's own address. It yields to node ports and host ports. */
+  /**
+   * True if the route is a load balancer on the node's own address. In a port conflict, it loses to node ports and host
+   * ports.
+   */
   readonly isOnNode?: boolean;
-  /** Whether its address is one of the machine's further addresses. It yields even to an external IP, which an administrator has allowed. */
+  /**
+   * True if the address is one of the machine's additional addresses, not a node address. In a port conflict, such a
+   * route loses even to an external IP, because an administrator has allowed that IP.
+   */
   readonly isAtFurtherAddress?: boolean;
   /** The endpoints for new connections. */
   readonly endpoints: readonly Endpoint[];
-  /** The endpoints for new connections from in-cluster clients, if those may use more endpoints than external ones. */
+  /**
+   * The endpoints for new connections from in-cluster clients. Set only if in-cluster clients may use more endpoints
+   * than external clients (`externalTrafficPolicy: Local`).
+   */
   readonly insideEndpoints?: readonly Endpoint[];
-  /** Whether traffic is dropped instead of refused when there is no local endpoint, because another node may serve it. */
+  /**
+   * True if traffic is dropped instead of rejected while this node has no local endpoint, because another node may
+   * serve the traffic.
+   */
   readonly isSilent?: boolean;
-  /** Keys of the endpoints whose connections may stay open. */
+  /** The keys (`address:port`) of the endpoints whose existing connections may stay open. */
   readonly alive: ReadonlySet<string>;
-  /** The address ranges of allowed clients; undefined: all. */
+  /** The CIDRs of the clients that may connect. Undefined means that all clients may connect. */
   readonly sourceRanges?: readonly string[] | undefined;
-  /** The port that is served instead if this user may not use `port`. */
+  /** The port to listen on instead if this process is not permitted to bind the privileged `port`. */
   readonly substitutePort?: number;
   /** Session affinity timeout, in milliseconds; undefined without session affinity. */
   readonly affinityMs: number | undefined;
 }
 
-/** `TCP 10.96.0.7:80` → route. */
+/** All routes of a proxy, indexed by keys such as `TCP 10.96.0.7:80`. */
 export type RouteTable = ReadonlyMap<string, Route>;
 
 export function routeKey({ protocol, host, port }: Pick<Route, 'protocol' | 'host' | 'port'>): string {
   return `${protocol} ${placeText({ host, port })}`;
 }
 
-/** `10.96.0.7:80`, or `[fd00:10:96::7]:80`. */
+/** Formats a host and port as `10.96.0.7:80` or `[fd00:10:96::7]:80`. */
 export function placeText({ host, port }: Pick<Route, 'host' | 'port'>): string {
   return host.includes(':') ? `[${host}]:${port}` : `${host}:${port}`;
 }

@@ -1,10 +1,11 @@
 /**
- * Computes the table of routes from Services and EndpointSlices: a pure function, so that the cause of a wrong route can be found in
- * its table.
+ * Computes the route table from Services and EndpointSlices. The computation is a pure function, so a wrong route can
+ * be diagnosed by inspecting the table.
  *
- * New connections go to ready endpoints; if there are none, to terminating endpoints that still serve. An existing connection stays
- * open while its endpoint ends gracefully (`serving`), and is cut when the endpoint is gone or the control plane gave it up
- * (`terminating` and not `serving`): a pod that moved away from a dead node must not answer any more, even if its process still runs.
+ * New connections go to ready endpoints or, if there are none, to terminating endpoints that are still `serving`. An
+ * existing connection stays open while its endpoint shuts down gracefully (`serving`). It is closed when the endpoint
+ * is removed, or is `terminating` and not `serving`: a pod that was evicted from a dead node must stop answering, even
+ * if its process still runs.
  */
 import { isIP } from 'node:net';
 import {
@@ -24,7 +25,10 @@ import { hostPortRoutes, nodeNetworkRoutes } from './host-ports.ts';
 import { type Endpoint, type Protocol, type Route, type RouteTable, endpointKey, routeKey } from './route.ts';
 import { chooseSubstitutePort } from './substitute-port.ts';
 
-/** The addresses of the machine that serve in addition to `nodePortAddresses`. Host ports are not served there. */
+/**
+ * The machine's addresses on which load balancers and node ports are served in addition to `nodePortAddresses`. Host
+ * ports are not served on them.
+ */
 export interface FurtherAddresses {
   readonly loadBalancers: readonly string[];
   readonly nodePorts: readonly string[];
@@ -37,19 +41,34 @@ export interface ServiceTableInput {
   readonly pods?: readonly Pod[];
   /** The addresses on which node ports and host ports are served. */
   readonly nodePortAddresses: readonly string[];
-  /** Default: none. */
+  /** The machine's additional addresses on which load balancers and node ports are served. Default: none. */
   readonly furtherAddresses?: FurtherAddresses | undefined;
-  /** The node whose clients these routes are for; undefined for clients outside of the cluster. */
+  /**
+   * The node that this proxy runs on, used for traffic policies and topology hints. Undefined for a proxy that serves
+   * clients outside the cluster.
+   */
   readonly node?: NodePlace | undefined;
-  /** Whether Services are also served at their cluster IPs; a proxy outside the cluster network omits those. Default: true. */
+  /**
+   * True if Services are served on their cluster IPs. A proxy outside the cluster network sets this to false. Default:
+   * true.
+   */
   readonly clusterAddresses?: boolean;
-  /** Whether load balancers and node ports are left out. Default: false. */
+  /** True to omit the routes for load balancers and node ports. Default: false. */
   readonly clusterOnly?: boolean | undefined;
-  /** Whether the node's addresses serve the ports that the built-in load balancers have in their status. Default: false. */
+  /**
+   * True if the ports listed in the status of a built-in load balancer are served on the node's addresses. Default:
+   * false.
+   */
   readonly nodeLoadBalancers?: boolean;
-  /** Names and addresses of nodes that do not answer. Their endpoints are used only if a Service has no others. */
+  /**
+   * The names and addresses of nodes that do not answer probes. Their endpoints are used only if a Service has no other
+   * endpoints.
+   */
   readonly suspects?: ReadonlySet<string> | undefined;
-  /** Called for each external IP and each load balancer on the node whose port belongs to another route. */
+  /**
+   * Called when the route of an external IP, or of a load balancer on this node, loses its address and port to another
+   * route.
+   */
   readonly onClash?: (loser: Route, winner: Route) => void;
   /** Called for a Service with so many ports that only some of its endpoints or external IPs are used. */
   readonly onSubset?: (service: Service) => void;
@@ -57,7 +76,10 @@ export interface ServiceTableInput {
 
 const serviceNameLabel = 'kubernetes.io/service-name';
 
-/** If two Services claim the same address and port, the one they were allocated to wins, or else the older one. */
+/**
+ * Computes the route table. If two Services claim the same address and port, the Service to which that address and port
+ * were allocated wins, or else the older Service.
+ */
 export function serviceTable(input: ServiceTableInput): RouteTable {
   const { services, slices, pods = [], nodePortAddresses } = input;
   const slicesOf = new Map<string, EndpointSlice[]>();
@@ -94,7 +116,8 @@ function isYielding({ isOnNode, isSelfChosen, isAtFurtherAddress }: Route): bool
 }
 
 /**
- * The keys are cached, because building and hashing one for each of thousands of objects would take most of the time.
+ * Caches the `namespace/name` key of the Service for each Service and EndpointSlice. Building and hashing thousands of
+ * keys would otherwise dominate the time to compute the table.
  */
 const serviceKeys = new WeakMap<Service | EndpointSlice, string>();
 
@@ -104,17 +127,20 @@ function serviceKeyOf(object: Service | EndpointSlice, name: string): string {
   return key;
 }
 
-/** The last routes of a service, and the other inputs from which they were computed. */
+/** A cache entry: the routes last computed for a Service, and the inputs that they were computed from. */
 interface Remembered {
   readonly slices: readonly EndpointSlice[];
   readonly nodePortAddresses: readonly string[];
   readonly furtherAddresses: FurtherAddresses | undefined;
   readonly node: string;
-  /** With their keys. */
+  /** The Service's routes, each paired with its route key. */
   readonly routes: readonly (readonly [string, Route])[];
 }
 
-/** Service → its last routes: only a few of thousands of services change at a time. A cache replaces a changed object by a new one. */
+/**
+ * Caches the routes of each Service, because only a few of thousands of Services change at a time. The cache works by
+ * identity, because an informer replaces a changed Service with a new object.
+ */
 const remembered = new WeakMap<Service, Remembered>();
 
 function serviceRoutes(
@@ -123,7 +149,8 @@ function serviceRoutes(
   { slices, node }: Pick<Remembered, 'slices' | 'node'>,
 ): Remembered['routes'] {
   const { nodePortAddresses } = input;
-  // A change of the machine's addresses must not rebuild the routes of thousands of ClusterIP Services.
+  // ClusterIP Services ignore `furtherAddresses`, so that a change of the machine's addresses does not invalidate
+  // thousands of cached routes.
   const furtherAddresses = service.spec.type === 'ClusterIP' ? undefined : input.furtherAddresses;
   const known = remembered.get(service);
   const isSame =
@@ -140,7 +167,8 @@ function serviceRoutes(
     .flatMap((port) =>
       ipFamiliesOf(service).flatMap((family) => routesOf(input, { service, port, slices: used, externalIPs, family })),
     )
-    // The kernel knows an address by its bits, and refuses a whole change that names one address twice.
+    // IPv6 addresses are normalized so that two spellings of one address become one route. The kernel rejects a whole
+    // transaction that contains the same address twice.
     .map((route) => (route.host.includes(':') ? { ...route, host: shortIpv6(route.host) } : route))
     .map((route) => [routeKey(route), route] as const);
   remembered.set(service, { slices, nodePortAddresses, furtherAddresses, node, routes });
@@ -152,7 +180,7 @@ interface PortInput {
   readonly port: ServicePort;
   readonly slices: readonly EndpointSlice[];
   readonly externalIPs: readonly string[];
-  /** That of the endpoints. */
+  /** The IP family of the endpoints to route to. */
   readonly family: IpFamily;
 }
 
@@ -188,7 +216,10 @@ function routesOf(
     kind: 'external' as const,
     ...externalEndpoints(all, { isLocal: spec.externalTrafficPolicy === 'Local', node, suspects }),
   };
-  /** A proxy outside of the cluster's network passes connections on by itself, also to endpoints of the other family. */
+  /**
+   * Returns true if `host` is routed to the endpoints of `family`. Normally the IP families must match, but a proxy
+   * outside the cluster network relays connections in userspace and can use endpoints of the other family.
+   */
   const isServed = (host: string): boolean => {
     const families = ipFamiliesOf(service);
     const own = ipFamilyOf(host);
@@ -219,9 +250,10 @@ function routesOf(
   }
   for (const entry of status?.loadBalancer?.ingress ?? []) {
     const { ip, ipMode } = entry;
-    // A load balancer in mode Proxy reaches the service by its node ports.
+    // A load balancer with `ipMode: Proxy` needs no route, because it reaches the Service through its node ports.
     if (ip === undefined || ipMode === 'Proxy' || !isServed(ip)) continue;
-    // Load balancers that share an address list the ports that they were given.
+    // When several LoadBalancer Services share an address, the status of each lists the ports assigned to it. Other
+    // ports are skipped.
     if (entry.ports?.length && !listedPorts(entry).has(`${port.port}/${common.protocol}`)) continue;
     const substitutePort = chooseSubstitutePort(service, port);
     routes.push({
@@ -246,13 +278,20 @@ function routesOf(
   return routes;
 }
 
-/** `publishNotReadyAddresses` keeps a lone unhealthy replica reachable. It must not send requests to one that starts or stops beside others. */
+/**
+ * Returns the endpoints that are ready, serving and not terminating, or all endpoints if there is no such endpoint.
+ * `publishNotReadyAddresses` should keep a single unhealthy replica reachable, but must not send requests to a starting
+ * or stopping replica while healthy ones exist.
+ */
 function healthiest(all: readonly PortEndpoint[]): readonly PortEndpoint[] {
   const healthy = all.filter(({ isReady, isServing, isTerminating }) => isReady && isServing && !isTerminating);
   return healthy.length > 0 ? healthy : all;
 }
 
-/** A node serves the port even while the status omits its address: the control plane may be wrong about the node. */
+/**
+ * Returns true if the built-in load balancer has assigned this port to the Service. The node serves the port even if
+ * the status does not list the node's address, because the control plane may wrongly consider the node unavailable.
+ */
 function hasNodeLoadBalancer({ spec, status }: Service, { port, protocol = 'TCP' }: ServicePort): boolean {
   const [first] = status?.loadBalancer?.ingress ?? [];
   if (spec.loadBalancerClass !== undefined || first?.ipMode !== 'Proxy') return false;
@@ -276,7 +315,10 @@ function endpointsOf(all: readonly PortEndpoint[], policy: Policy): readonly End
   });
 }
 
-/** Clients in the cluster may use endpoints on any node, even if outside clients may use only this node's pods. */
+/**
+ * Chooses the endpoints of an external route. With `externalTrafficPolicy: Local`, external clients use only this
+ * node's pods, but in-cluster clients may still use endpoints on any node.
+ */
 function externalEndpoints(
   all: readonly PortEndpoint[],
   policy: Policy,
@@ -293,7 +335,10 @@ function aliveOf(all: readonly PortEndpoint[]): ReadonlySet<string> {
   );
 }
 
-/** Headless services have the address `None`, and a service without one has nothing to listen on. */
+/**
+ * Returns the cluster IPs of a Service. The list is empty for a headless Service (`None`) and for a Service without a
+ * cluster IP.
+ */
 function addressesOf({ spec: { clusterIP = '', clusterIPs = [clusterIP] } }: Service): readonly string[] {
   return clusterIPs.filter((address) => isIP(address) !== 0);
 }
@@ -302,7 +347,7 @@ export function ipFamiliesOf({ spec: { ipFamilies = ['IPv4'] } }: Service): read
   return ipFamilies as readonly IpFamily[];
 }
 
-/** A text that sorts stronger claims first. */
+/** Returns a sort key that decides between routes with the same address and port. The route with the lower key wins. */
 function claimOf({ owner: { metadata }, isAtFurtherAddress, isSelfChosen, isOnNode }: Route): string {
   const rank = [isAtFurtherAddress, isSelfChosen, isOnNode].map((yields) => (yields === true ? 1 : 0)).join('');
   return `${rank} ${metadata.creationTimestamp ?? ''} ${metadata.uid ?? ''}`;
@@ -314,9 +359,9 @@ interface NodePlace {
 }
 
 interface EndpointPolicy {
-  /** Whether only endpoints on the client's node may be used. */
+  /** True if the traffic policy is `Local`, so that only endpoints on this node may be used. */
   readonly isLocal: boolean;
-  /** Undefined outside of the cluster, where no node is near. */
+  /** The node that this proxy runs on. Undefined for a proxy outside the cluster, which prefers no node or zone. */
   readonly node: NodePlace | undefined;
   readonly suspects: ReadonlySet<string> | undefined;
 }
@@ -329,7 +374,10 @@ function usableEndpoints(all: readonly PortEndpoint[], { isLocal, node }: Endpoi
   return isLocal || !node ? ready : nearest(ready, node);
 }
 
-/** Hints count only when all endpoints have them, and some are for this node: else traffic would be lost. */
+/**
+ * Filters ready endpoints by their topology hints, first for this node and then for its zone. Hints are used only if
+ * every endpoint has them and at least one hint matches, because traffic would otherwise be lost.
+ */
 function nearest(ready: readonly PortEndpoint[], { name, zone }: NodePlace): readonly PortEndpoint[] {
   const ofNode = ready.filter(({ forNodes }) => forNodes?.includes(name));
   if (ofNode.length > 0 && ready.every(({ forNodes }) => forNodes)) return ofNode;

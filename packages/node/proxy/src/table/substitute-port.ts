@@ -1,5 +1,6 @@
 /**
- * An ordinary user may not listen on privileged ports (below 1024). Such a load balancer port is served 8000 higher.
+ * Chooses a substitute for a privileged load balancer port (below 1024), which an unprivileged user cannot bind. The
+ * substitute is the port plus 8000.
  */
 import { createServer } from 'node:net';
 import type { Service, ServicePort } from '@flotilla/api';
@@ -8,7 +9,10 @@ import { errorCodeOf, memoizedWeakly } from '@flotilla/base';
 const firstFreePort = 1024;
 const offset = 8000;
 
-/** Undefined if the port needs no substitute, or if the Service itself also uses the higher port. */
+/**
+ * Returns the substitute for a privileged Service port. Returns undefined if the port is not privileged, or if the
+ * Service already uses the substitute port.
+ */
 export function chooseSubstitutePort(
   { spec }: Pick<Service, 'spec'>,
   { port, protocol = 'TCP' }: ServicePort,
@@ -21,8 +25,8 @@ const portsOf = memoizedWeakly(
 );
 
 /**
- * True if this process may not bind the port. It has to try, because sysctls and capabilities matter as well as the
- * user.
+ * Resolves to true if this process is not permitted to bind the port. It tries to bind the port, because the answer
+ * depends on sysctls and capabilities as well as on the user.
  */
 export function isPortRefused(port: number): Promise<boolean> {
   if (port >= firstFreePort) return Promise.resolve(false);

@@ -1,4 +1,7 @@
-/** The dataplane for every user and system: a forwarder in this process for each route. */
+/**
+ * Implements the userspace dataplane, which needs no privileges and works on every operating system. Each route is
+ * served by a TCP or UDP forwarder in this process.
+ */
 import { type Clock, type Logger, type NetworkAccess, errorMessageOf, ownNetwork } from '@flotilla/base';
 import type { Dataplane, RouteNotices } from '../table/dataplane.ts';
 import { type Route, routeKey } from '../table/route.ts';
@@ -8,9 +11,9 @@ import { createUdpForwarder } from './udp-forwarder.ts';
 
 export interface UserspaceOptions {
   readonly notices: RouteNotices;
-  /** The way to endpoints. */
+  /** The network through which the forwarders connect to endpoints. */
   readonly network: NetworkAccess;
-  /** Ranges of pods. */
+  /** The cluster's pod CIDRs. */
   readonly clusterRanges: readonly string[];
   readonly clock: Clock;
   readonly logger: Logger;
@@ -26,7 +29,10 @@ export function userspaceDataplane({ notices, ...options }: UserspaceOptions): D
       options.network === ownNetwork && forwarders.get(routeKey({ protocol, host, port }))?.listening === true,
   };
   const closings = new Set<Promise<void>>();
-  /** The routes that were already reported as using a protocol for which Node has no sockets. */
+  /**
+   * The keys of the SCTP and all-ports routes that have already been reported as unsupported, so that each is reported
+   * only once.
+   */
   const refused = new Set<string>();
 
   const retire = (key: string, forwarder: Forwarder): void => {

@@ -1,20 +1,25 @@
 /**
- * Which endpoint a new client gets: the endpoints in turn, or with session affinity the one it had before. A choice is an order: the
- * next one is tried when the first does not answer.
+ * Chooses the endpoint for a new client: round-robin or, with session affinity, the endpoint that the client used
+ * before. The result is an ordered list, so that the caller can try the next endpoint if the first does not answer.
  */
 import { type Clock, isInRanges } from '@flotilla/base';
 import { type Endpoint, type Route, endpointKey } from '../table/route.ts';
 
 interface EndpointChoice {
-  /** Replaces the endpoints. A client keeps its endpoint if that is still in the list. */
+  /**
+   * Replaces the list of endpoints. With session affinity, a client stays on its endpoint if that endpoint is still in
+   * the list.
+   */
   update(endpoints: readonly Endpoint[], options: { readonly affinityMs: number | undefined }): void;
-  /** All endpoints in the order to try them for this client. */
+  /** Returns all endpoints, in the order in which they should be tried for this client. */
   order(client: string): readonly Endpoint[];
-  /** The client was served by this endpoint. */
+  /** Records that the client was connected to this endpoint, for session affinity. */
   chose(client: string, endpoint: Endpoint): void;
 }
 
-/** Clients that are remembered; the longest unseen are forgotten first. */
+/**
+ * Maximum number of clients that are remembered for session affinity. The least recently seen client is evicted first.
+ */
 const maxClients = 10_000;
 
 function createEndpointChoice(clock: Clock): EndpointChoice {
@@ -56,13 +61,17 @@ export interface RouteChoice extends Pick<EndpointChoice, 'order' | 'chose'> {
   update(route: Route): void;
 }
 
-/** Clients in the cluster may have more endpoints than others: then each side has a choice of its own. */
+/**
+ * Creates the endpoint selection for one route. If the route has separate endpoints for in-cluster clients, then
+ * in-cluster and external clients are balanced separately.
+ */
 export function createRouteChoice(clock: Clock, clusterRanges: readonly string[]): RouteChoice {
   const [outside, inside] = [createEndpointChoice(clock), createEndpointChoice(clock)];
   let route: Route | undefined;
   const choiceOf = (client: string): EndpointChoice => {
     if (!route?.insideEndpoints) return outside;
-    // A connection from the node itself has the destination address as its source.
+    // A connection from the node itself counts as in-cluster. It is recognized by its source address, which equals the
+    // route's address.
     return client === route.host || isInRanges(client, clusterRanges) ? inside : outside;
   };
   return {

@@ -1,4 +1,7 @@
-/** A forwarder serves one route: TCP or UDP. */
+/**
+ * Defines the interface of a forwarder, which serves one TCP or UDP route in userspace, and the functions that both
+ * kinds of forwarder share.
+ */
 import {
   type Clock,
   type Logger,
@@ -12,28 +15,34 @@ import type { RouteNotices } from '../table/dataplane.ts';
 import type { Endpoint, Protocol, Route } from '../table/route.ts';
 
 export interface Forwarder {
-  /** Replaces the endpoints; address and port stay the same. Connections of endpoints that are no longer alive are cut. */
+  /**
+   * Updates the route's endpoints; its address and port do not change. Connections to endpoints that are no longer in
+   * `route.alive` are closed.
+   */
   update(route: Route): void;
-  /** True while this proxy, and no other of the machine, has the port. */
+  /** True while this proxy has bound the port. False while, for example, another proxy on the machine holds it. */
   readonly listening: boolean;
-  /** Resolves when this proxy has the port. */
+  /** Resolves when this proxy has bound the port. */
   readonly bound: Promise<void>;
-  /** Cuts all connections. Idempotent. */
+  /** Stops listening and closes all connections. It is safe to call more than once. */
   close(): Promise<void>;
 }
 
 export interface ForwarderContext extends RouteNotices {
   readonly clock: Clock;
   readonly logger: Logger;
-  /** The network in which endpoints are reached. */
+  /** The network through which the forwarder connects to endpoints. */
   readonly network: NetworkAccess;
-  /** Ranges of pods, whose connections come from inside of the cluster. */
+  /** The cluster's pod CIDRs. Connections from these ranges count as in-cluster traffic. */
   readonly clusterRanges: readonly string[];
-  /** Whether this proxy itself listens at the endpoint. One connection could then go in a circle until no socket is left. */
+  /**
+   * Returns true if this proxy itself listens on the endpoint's address and port. Forwarding to such an endpoint could
+   * loop until the process runs out of sockets.
+   */
   leadsBack(protocol: Protocol, endpoint: Endpoint): boolean;
 }
 
-/** Listens at the route's port or, where this user may not have that one, at its substitute. */
+/** Listens on the route's port, or on its substitute port if this user is not permitted to bind the original one. */
 export async function listenOrMove(
   route: Route,
   listen: (port: number) => Promise<void>,
@@ -51,16 +60,17 @@ export async function listenOrMove(
 }
 
 /**
- * Whether the proxy may connect to the endpoint. The writer of a slice must not reach the programs of the proxy's
- * machine, or the metadata service of a cloud. Where services have loopback addresses, pods have such addresses too.
- * The address of a host port comes from a kubelet, and is trusted.
+ * Returns true if the proxy may connect to the endpoint. The author of an EndpointSlice must not be able to reach
+ * programs on the proxy's machine or a cloud's metadata service. Loopback endpoints are allowed in two cases: if the
+ * Service has a loopback cluster IP, because pods then have loopback addresses too, and for a host port, whose address
+ * comes from a kubelet and is trusted.
  */
 export function mayReach({ protocol, owner }: Route, endpoint: Endpoint, { leadsBack }: ForwarderContext): boolean {
   const onLoopback = 'containers' in owner.spec || isLoopbackAddress(owner.spec.clusterIP ?? '');
   return !isForbiddenTarget(endpoint.address, { onLoopback }) && !leadsBack(protocol, endpoint);
 }
 
-/** Whether the route allows this client. */
+/** Returns true if the client's address is within the route's source ranges, or if the route has no source ranges. */
 export function isAdmitted({ sourceRanges }: Route, client: string): boolean {
   return sourceRanges === undefined || isInRanges(client, sourceRanges);
 }

@@ -1,11 +1,11 @@
 /**
- * Lets standby proxies learn without polling that the holder of a port is gone. The holder also listens on a Unix
- * socket with the port's name; a proxy that stands by keeps a connection to it, which the kernel ends however the
- * holder ends.
+ * Lets standby proxies detect, without polling, that the proxy that holds a port has released it. The holder also
+ * listens on a Unix socket that is named after the port, called the guard. Each standby proxy keeps a connection to the
+ * guard, and the kernel closes that connection however the holder exits.
  *
- * The name is an abstract one: it is no file, and belongs to a network namespace, as the port does. Only Linux has such
- * names. Elsewhere, and where the port belongs to another program, nobody answers. Old versions of Node treat all such
- * names as the same, so a guard says which port it is for.
+ * The guard is an abstract socket: it has no file and, like the port, belongs to a network namespace. Only Linux has
+ * abstract sockets. On other systems, and if the port belongs to another program, there is no guard to connect to. Old
+ * versions of Node.js treat all abstract names as the same name, so a guard sends its port's name to each client.
  */
 import { connect, createServer } from 'node:net';
 import { limitConnections } from '@flotilla/base';
@@ -16,7 +16,10 @@ export interface PortGuard {
   close(): void;
 }
 
-/** Opens the guard. All standby proxies notice when it is closed, or when this process ends. */
+/**
+ * Opens the guard socket for a port that this proxy holds. The standby proxies that connect to it are disconnected when
+ * it is closed or when this process exits.
+ */
 export function guardPort(portName: string): PortGuard {
   const server = createServer((standby) => {
     standby.on('error', () => standby.destroy());
@@ -24,7 +27,7 @@ export function guardPort(portName: string): PortGuard {
     standby.write(portName);
   });
   const standbys = limitConnections(server, { name: 'port guard' });
-  // Without the guard, the other proxies fall back to polling.
+  // A failure to open the guard socket is ignored, because the standby proxies then fall back to polling the port.
   server.on('error', () => server.close());
   server.listen(pathOf(portName));
   return {
@@ -36,12 +39,17 @@ export function guardPort(portName: string): PortGuard {
 }
 
 export interface GuardEvents {
-  /** A guard has answered: `gone` will be called. */
+  /**
+   * Called when the port's guard socket has answered. From then on, `gone` is called when the holder releases the port.
+   */
   guarded(): void;
   gone(): void;
 }
 
-/** Watches over the guard of a port, if it has one. */
+/**
+ * Connects to the guard socket of a port that another proxy holds, and reports when the guard closes. If the port has
+ * no guard, neither callback is called.
+ */
 export function watchGuard(portName: string, { guarded, gone }: GuardEvents): PortGuard {
   const socket = connect(pathOf(portName));
   let answer = '';

@@ -1,6 +1,6 @@
 /**
- * Holds one address and port of the machine. Exactly one proxy of a machine can have it: the others stand by, and take over as soon as
- * the holder's process is gone.
+ * Binds one address and port of the machine, and retries until it succeeds. Only one proxy on a machine can bind the
+ * port. The other proxies wait as standbys, and one of them takes over as soon as the holder's process exits.
  */
 import { errorCodeOf, errorMessageOf, type Clock, type Timer } from '@flotilla/base';
 import type { Denial } from '../table/dataplane.ts';
@@ -8,13 +8,13 @@ import { type PortGuard, guardPort, watchGuard } from './port-guard.ts';
 
 export interface PortHolderOptions {
   readonly clock: Clock;
-  /** The protocol, address and port, as one string. */
+  /** A string that identifies the protocol, address and port, such as `tcp/127.0.0.1:80`. */
   readonly portName: string;
-  /** Starts listening; rejects with Node's own errors. */
+  /** Starts listening on the port. Rejects with Node's socket errors, such as `EADDRINUSE`. */
   bind(): Promise<void>;
-  /** Called when the port is unavailable for a reason that waiting will not fix. */
+  /** Called when binding fails for a reason other than the port being in use, such as a missing permission. */
   denied(denial: Denial): void;
-  /** Called once, when the port is first found in use. */
+  /** Called the first time that binding fails because the port is in use. */
   taken?(): void;
 }
 
@@ -25,18 +25,24 @@ export interface PortHolder {
   close(): Promise<void>;
 }
 
-/** The retry interval for a port whose holder has no guard. */
+/** Interval between attempts to bind a busy port whose holder has no guard socket that would signal its release. */
 const standbyMs = 100;
 /**
- * The retry interval for a port whose holder has a guard. It is needed because another user may have taken the guard's
- * name.
+ * Interval between attempts to bind a busy port whose holder has a guard socket. Polling is still needed because
+ * another user may have opened a socket with the guard's name.
  */
 const guardedRetryMs = 10_000;
-/** A port that is denied may be allowed later: soon if the route for its address is on the way, else by an operator. */
+/**
+ * The first and the maximum delay before retrying a bind that failed for a reason other than a busy port. The cause may
+ * disappear quickly if the IP route for the address is just being added, or later when an operator fixes it.
+ */
 const deniedRetryMs = { first: 250, max: 10_000 } as const;
 
 export function holdPort({ clock, portName, bind, denied, taken }: PortHolderOptions): PortHolder {
-  /** Our own guard while we hold the port; otherwise our watch on the holder's guard. */
+  /**
+   * While this proxy holds the port, its guard socket. While it is a standby, its connection to the holder's guard
+   * socket.
+   */
   let guard: PortGuard | undefined;
   let timer: Timer | undefined;
   let closed = false;

@@ -1,6 +1,7 @@
 /**
- * Forwards the TCP connections of one route. Bytes are piped with back-pressure, and half-closed connections stay half-closed. An
- * endpoint that cannot be connected to is passed over for the next; without any the client gets a reset, as from a closed port.
+ * Forwards the TCP connections of one route. Data is piped with backpressure, and half-closed connections are
+ * preserved. If a connection to an endpoint fails, the next endpoint is tried. If none is left, the client gets a
+ * reset, as it would from a closed port.
  */
 import { createServer, type Server, type Socket } from 'node:net';
 import { errorCodeOf, joinSockets, limitConnections } from '@flotilla/base';
@@ -9,13 +10,15 @@ import { createRouteChoice } from './endpoint-choice.ts';
 import { isAdmitted, listenOrMove, mayReach, type Forwarder, type ForwarderContext } from './forwarder.ts';
 import { holdPort } from './port-holder.ts';
 
-/** An endpoint that does not answer at all costs a client this long. */
+/** Timeout for connecting to one endpoint, after which the next endpoint is tried. */
 const connectTimeoutMs = 2_000;
 
 export function createTcpForwarder(initial: Route, context: ForwarderContext): Forwarder {
   const { clock, logger } = context;
   const choice = createRouteChoice(clock, context.clusterRanges);
-  /** Client → the endpoint it is connected to, once it is. */
+  /**
+   * Maps each client socket to the key of its endpoint, or to undefined while the endpoint connection is being set up.
+   */
   const clients = new Map<Socket, string | undefined>();
   let route = initial;
 
@@ -35,22 +38,23 @@ export function createTcpForwarder(initial: Route, context: ForwarderContext): F
   });
   limitConnections(server, { name: `TCP ${placeText(initial)}`, isProxy: true, logger });
   server.on('error', (error) => {
-    // Before the server listens, the port holder handles its errors. An accept that failed (no file descriptors left)
-    // concerns that connection; the next one may succeed.
+    // Errors before the server listens are handled by the port holder. A later error is a failed accept, for example
+    // when file descriptors run out. It affects only one connection, so it is only logged.
     if (server.listening) logger.warn('TCP listener error', { port: route.port, err: error });
   });
 
   const serve = async (client: Socket): Promise<void> => {
     const address = client.remoteAddress ?? '';
     if (!isAdmitted(route, address)) return void client.resetAndDestroy();
-    // Until it is piped, a client that goes away tells so by an error only.
+    // Until the client socket is piped to an endpoint, a disconnect shows up only as an error event, so the socket is
+    // destroyed here.
     client.on('error', () => client.destroy());
     for (const endpoint of choice.order(address)) {
       if (!mayReach(route, endpoint, context)) continue;
       const upstream = await connectTo(endpoint, client, context);
       if (client.destroyed) return void upstream?.destroy();
       if (!upstream) continue;
-      // The endpoint may have gone while it was connected to.
+      // The endpoint may have been removed from the route while the connection was being established.
       if (!route.alive.has(endpointKey(endpoint))) {
         upstream.destroy();
         continue;
@@ -72,7 +76,7 @@ export function createTcpForwarder(initial: Route, context: ForwarderContext): F
   const shutDown = async (): Promise<void> => {
     await holder.close();
     for (const client of clients.keys()) client.destroy();
-    // A server that never got its port has nothing to close.
+    // A server that never bound its port does not need to be closed.
     if (server.listening) await new Promise<void>((resolve) => server.close(() => resolve()));
   };
   let closing: Promise<void> | undefined;
@@ -103,7 +107,10 @@ function listen(server: Server, { host, port }: Pick<Route, 'host' | 'port'>): P
   });
 }
 
-/** A connection, or undefined when the endpoint does not take one (or the client left). */
+/**
+ * Connects to an endpoint. Resolves to undefined if the connection fails or times out, or if the client disconnects in
+ * the meantime.
+ */
 async function connectTo(
   endpoint: Endpoint,
   client: Socket,
@@ -115,7 +122,7 @@ async function connectTo(
   client.once('close', giveUp);
   try {
     const upstream = await network.dial({ host: endpoint.address, port: endpoint.port }, { signal: over.signal });
-    // A later error only closes this socket; `join` passes the break on to the client, if there still is one.
+    // A later error only destroys this socket. `joinSockets` then closes the client's connection, if it is still open.
     upstream.on('error', () => upstream.destroy());
     return upstream;
   } catch (error) {

@@ -1,6 +1,7 @@
 /**
- * Forwards the datagrams of one route. A client (address and port) keeps its endpoint while it talks; each has a socket of its own
- * towards the endpoint, so that answers find the way back, and loses it after a minute of silence.
+ * Forwards the UDP datagrams of one route. Each client (source address and port) stays on one endpoint while it keeps
+ * sending. It gets a dedicated socket to that endpoint, so that replies can be routed back to it. The socket is closed
+ * after the client has been idle for a minute.
  */
 import { once } from 'node:events';
 import { createSocket, type RemoteInfo, type Socket } from 'node:dgram';
@@ -37,7 +38,8 @@ export function createUdpForwarder(initial: Route, context: ForwarderContext): F
   const update = (next: Route): void => {
     route = next;
     choice.update(next);
-    // A UDP flow has no explicit end. So clients are moved off an endpoint that is alive but gets no new clients.
+    // End the sessions of every endpoint that no longer accepts new clients, even if it is still alive. A UDP flow has
+    // no explicit end, so those clients would otherwise never move.
     const usable = new Set([...next.endpoints, ...(next.insideEndpoints ?? [])].map(endpointKey));
     for (const [client, { key }] of sessions) if (!usable.has(key)) end(client);
   };
@@ -49,8 +51,8 @@ export function createUdpForwarder(initial: Route, context: ForwarderContext): F
     choice.chose(address, endpoint);
     const upstream = network.openDatagrams(endpoint.address.includes(':') ? 'udp6' : 'udp4').then(async (socket) => {
       socket.on('message', (message) => listener?.send(message, port, address));
-      // The endpoint refused a datagram, because it has no socket there. The client's next datagram chooses an endpoint
-      // again.
+      // An error means that nothing listens on the endpoint's port. The session is ended so that the client's next
+      // datagram chooses an endpoint again.
       socket.on('error', () => end(client));
       socket.connect(endpoint.port, endpoint.address);
       await once(socket, 'connect').catch((error: unknown) => endAfter(error, [() => void socket.close()]));
@@ -69,7 +71,8 @@ export function createUdpForwarder(initial: Route, context: ForwarderContext): F
   };
 
   const forward = (message: Buffer, from: RemoteInfo): void => {
-    // A raw socket can send from port 0. Node throws when it is told to answer there.
+    // Datagrams from source port 0, which a raw socket can send, are dropped because Node.js would throw when replying
+    // to them.
     if (from.port === 0) return;
     const client = `${from.address}:${from.port}`;
     const session = sessions.get(client) ?? open(client, from);
@@ -120,5 +123,5 @@ export function createUdpForwarder(initial: Route, context: ForwarderContext): F
   };
 }
 
-/** Without a socket there is nothing to send by, and nothing to close. */
+/** Ignores the failure to open a session's upstream socket: there is then no socket to send on or to close. */
 function nothingOpen(): void {}

@@ -1,10 +1,13 @@
-/** NetworkPolicies and pods whose naive rules would grow with the product of two or more lists. */
+/**
+ * Generates large NetworkPolicies and pods for tests. A naive compiler would turn them into a number of rules that
+ * grows with the product of two or more lists.
+ */
 import type { NetworkPolicy, Pod } from '@flotilla/api';
 import type { PolicyInput } from '@flotilla/proxy';
 
 export const many = <T>(count: number, make: (i: number) => T): T[] => Array.from({ length: count }, (_, i) => make(i));
 
-/** No two of these addresses are neighbors, so they can't be joined to ranges. */
+/** Returns the `i`th test address. No two of these addresses are adjacent, so they cannot be merged into ranges. */
 const address = (first: number, i: number): string => `${first}.${i >> 15}.${(i >> 7) & 255}.${(i & 127) * 2 + 1}`;
 const block = (i: number) => ({ ipBlock: { cidr: `${address(11, i)}/32` } });
 const port = (i: number) => ({ protocol: ['TCP', 'UDP', 'SCTP'][i >> 15] ?? 'TCP', port: (2 * i + 1) % 65_536 });
@@ -32,7 +35,10 @@ export function numberedPod(i: number, { nodeName = 'own', namespace = 'tenant' 
 
 type Rules = NonNullable<NetworkPolicy['spec']['ingress']>;
 
-/** Each shape has about `n` items in each of its lists. */
+/**
+ * Generators of NetworkPolicy rules, by name. Each generates about `n` items in each of its lists, such as peers and
+ * ports.
+ */
 export const policyShapes: Readonly<Record<string, (n: number) => Rules>> = {
   'addresses and ports': (n) => [{ from: many(n, block), ports: many(n, port) }],
   'exceptions and port ranges': (n) => [
@@ -61,7 +67,10 @@ export const policyShapes: Readonly<Record<string, (n: number) => Rules>> = {
     many(n, (i) => ({ from: [allBut(i), block(i)], ports: [port(i)] })),
 };
 
-/** The rules apply in both directions, to all pods of the namespace. */
+/**
+ * Returns compiler input with `podCount` pods and one policy that applies the rules to all those pods, for both ingress
+ * and egress.
+ */
 export function inputWith(rules: Rules, podCount: number): PolicyInput {
   const egress = rules.map(({ from, ports }) => ({ to: from, ports }));
   const spec = { podSelector: {}, policyTypes: ['Ingress', 'Egress'], ingress: rules, egress };

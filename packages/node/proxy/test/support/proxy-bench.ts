@@ -1,4 +1,7 @@
-/** A proxy on the in-memory API server, real servers as endpoints, and clients. */
+/**
+ * Test fixtures for the proxy: a proxy that is connected to the in-memory API server, real TCP servers as endpoints,
+ * and TCP clients.
+ */
 import { createServer, connect, type Server, type Socket } from 'node:net';
 import { endpointSlices, services, type EndpointSlice, type Service, type ServiceSpec } from '@flotilla/api';
 import { createMemoryServer, type ApiClient } from '@flotilla/api-client';
@@ -6,7 +9,10 @@ import { type Clock, silentLogger, systemClock } from '@flotilla/base';
 import { startProxy, type Proxy, type ProxyOptions } from '@flotilla/proxy';
 import type { Test } from 'tap';
 
-/** Each process of the test run has addresses of its own. */
+/**
+ * Returns a loopback address that ends in `last`. It is derived from the process ID, so that parallel test processes
+ * use different addresses.
+ */
 export function testAddress(last: number): string {
   return `127.${100 + (process.pid % 100)}.${200 + ((process.pid >>> 7) % 50)}.${last}`;
 }
@@ -22,7 +28,7 @@ export interface ProxyBench {
   readonly client: ApiClient;
   proxy: Proxy;
   createService(name: string, spec: Partial<ServiceSpec>): Promise<Service>;
-  /** Sets the endpoints of a service: address → conditions. */
+  /** Creates or replaces the EndpointSlice of a Service. `endpoints` maps each address to its conditions. */
   setEndpoints(
     name: string,
     port: number,
@@ -31,7 +37,7 @@ export interface ProxyBench {
   ): Promise<void>;
 }
 
-/** Gives a connection to an endpoint a minute instead of the proxy's 2 s, which a busy machine can exceed. */
+/** A clock that extends the proxy's 2 s connect timeout to one minute, because a busy machine can exceed 2 s. */
 const patientClock: Clock = {
   ...systemClock,
   after: (delayMs, callback, options) => systemClock.after(delayMs === 2_000 ? 60_000 : delayMs, callback, options),
@@ -70,7 +76,7 @@ export async function openProxy(
   return bench;
 }
 
-/** A server that says its name to each client and then what the client says. */
+/** Starts a TCP server that sends its own address to each client, and then echoes the client's data. */
 export async function startEndpoint(t: Test, address: string, port = testPort): Promise<Server> {
   const server = createServer({ allowHalfOpen: true }, (socket) => {
     socket.on('error', () => socket.destroy());
@@ -84,25 +90,28 @@ export async function startEndpoint(t: Test, address: string, port = testPort): 
 
 export interface TestClient {
   readonly socket: Socket;
-  /** The name of the endpoint that answered. */
+  /** The address of the endpoint that answered. */
   readonly endpoint: string;
 }
 
-/** Connects and waits for the endpoint's name; rejects when the connection is refused or reset. */
+/**
+ * Connects to a Service address and waits until the endpoint has sent its own address. Rejects if the connection is
+ * refused or reset.
+ */
 export function call(address: string, port = testPort): Promise<TestClient> {
   return new Promise((resolve, reject) => {
     const socket = connect({ host: address, port });
     socket.once('error', reject);
     socket.once('close', () => reject(new Error('closed')));
     socket.once('data', (data) => {
-      // Whoever reads nothing would not see the end either.
+      // Keep reading from the socket, because a paused socket would never report that the connection has ended.
       socket.resume();
       resolve({ socket, endpoint: data.toString().trimEnd() });
     });
   });
 }
 
-/** Returns the endpoint that answers, and closes the connection. */
+/** Connects to a Service address, returns the address of the endpoint that answered, and closes the connection. */
 export async function ask(address: string, port = testPort): Promise<string> {
   const { socket, endpoint } = await call(address, port);
   socket.destroy();

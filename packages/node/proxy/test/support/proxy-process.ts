@@ -1,4 +1,7 @@
-/** A proxy in a process of its own, for tests that kill it: serves one cluster IP and says when it has the port. */
+/**
+ * A program that runs a proxy in a separate process, for tests that kill the proxy. It serves one cluster IP, and
+ * prints `serving` once it has bound the port.
+ */
 import { endpointSlices, services } from '@flotilla/api';
 import { createMemoryServer } from '@flotilla/api-client';
 import { silentLogger } from '@flotilla/base';
