@@ -1,10 +1,13 @@
-/** Runs the programs that change the ownership of volume files to the containers' users. */
+/** Runs the commands that change the ownership of volume files to the users that containers run as. */
 import { OperatingError } from '@flotilla/base';
 import { runProgram } from '@flotilla/base/child-process';
 import type { FileOwners } from '@flotilla/cri';
 import { type UserNamespace, toolEnvironment } from '@flotilla/linux';
 
-/** @param users the containers' user namespace. Default: the kubelet's own. */
+/**
+ * Returns a runner for commands that change file ownership.
+ * @param users the containers' user namespace, in which the commands run. Default: the kubelet's user namespace.
+ */
 export function fileOwners(users?: UserNamespace): FileOwners {
   return {
     async run(argv, id) {

@@ -1,4 +1,6 @@
-/** Container runtimes: sandbox, process and containerd. */
+/**
+ * The public API of the runtime package, which contains the three container runtimes: sandbox, process and containerd.
+ */
 export {
   checkContainerd,
   endContainerdPods,

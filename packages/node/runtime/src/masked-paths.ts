@@ -1,4 +1,4 @@
-/** Kubernetes' default masked and read-only paths in /proc and /sys. */
+/** Lists the paths in /proc and /sys that Kubernetes masks or makes read-only in a container by default. */
 
 export const maskedPaths = [
   '/proc/asound',

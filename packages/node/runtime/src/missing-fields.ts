@@ -1,6 +1,6 @@
 /**
- * Pod fields that a runtime does not fully support, named by their structs in the Kubernetes API. `docs/pods.md` lists
- * the same fields, and a test compares the two.
+ * Lists the Pod fields that each runtime does not fully support, as `Struct.field` of the Kubernetes API.
+ * `docs/pods.md` lists the same fields, and a test checks that the two lists agree.
  */
 
 const rejectedEverywhere: readonly string[] = [
@@ -16,15 +16,15 @@ const rejectedWithoutContainerd: readonly string[] = [
   'SeccompProfile.localhostProfile',
 ];
 
-/** A pod that sets one of these is rejected: none of its containers is started. */
+/** The fields that each runtime rejects. If a pod sets one of these fields, none of its containers is started. */
 export const findRejectedFields = {
   containerd: rejectedEverywhere,
   sandbox: rejectedWithoutContainerd,
-  // Containers are host processes, so their users and sysctls would be the machine's.
+  // The process runtime runs containers as host processes, so they cannot have separate users or sysctls.
   process: [...rejectedWithoutContainerd, 'PodSpec.hostUsers', 'PodSecurityContext.sysctls'],
 } as const;
 
-/** Kubernetes ignores these too, on Linux without SELinux. */
+/** The fields that every runtime ignores. Kubernetes also ignores them on Linux without SELinux. */
 const ignoredEverywhere: readonly string[] = [
   'PodSecurityContext.seLinuxOptions',
   'PodSecurityContext.seLinuxChangePolicy',
@@ -39,16 +39,22 @@ const ignoredWithoutContainerd: readonly string[] = [
   'SecurityContext.appArmorProfile',
 ];
 
-/** Fields that the sandbox also rejects on a kernel without seccomp. */
+/** Additional fields that the sandbox runtime rejects if the kernel does not support seccomp. */
 export const seccompFields: readonly string[] = ['PodSecurityContext.seccompProfile', 'SecurityContext.seccompProfile'];
 
-/** Fields that the sandbox also rejects for an ordinary user, who can't mount anything on the machine. */
+/**
+ * Additional fields that the sandbox runtime rejects when it runs as an unprivileged user, who cannot create mounts on
+ * the host.
+ */
 export const rootFields: readonly string[] = ['VolumeMount.mountPropagation'];
 
-/** Fields that a runtime also ignores when it has only one uid. */
+/** Additional fields that a runtime ignores when only one user ID is available to it. */
 export const groupFields: readonly string[] = ['PodSecurityContext.fsGroup', 'PodSecurityContext.supplementalGroups'];
 
-/** A pod that sets one of these runs, with a warning event. Most charts set some of them and work without them. */
+/**
+ * The fields that each runtime ignores. A pod that sets one of these fields still runs, and gets a Warning Event. Most
+ * Helm charts set some of them and work without them.
+ */
 export const findIgnoredFields = {
   containerd: ignoredEverywhere,
   sandbox: ignoredWithoutContainerd,

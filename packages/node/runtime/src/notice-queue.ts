@@ -1,13 +1,19 @@
-/** Notices that a runtime reports when something happens, in addition to those that it finds by polling. */
+/**
+ * A queue for the notices that a runtime reports at the moment something happens, as opposed to the notices that it
+ * finds by polling. The kubelet records notices as Events.
+ */
 import { createAsyncQueue, type AsyncQueue } from '@flotilla/base';
 import type { RuntimeNotice } from '@flotilla/cri';
 
-/** Queue capacity. A healthy kubelet never reaches it. */
+/** Maximum number of notices that are buffered for one reader. A healthy kubelet never reaches this limit. */
 const queueCapacity = 1000;
 
 export interface NoticeQueue {
   tell(notice: RuntimeNotice): void;
-  /** Yields the notices reported from now on, merged with `found`. Ends when the signal is aborted. */
+  /**
+   * Yields the notices that are reported from now on, merged with the polled notices from `found`. Ends when the signal
+   * is aborted.
+   */
   read(signal: AbortSignal, found?: AsyncIterable<RuntimeNotice>): AsyncIterable<RuntimeNotice>;
 }
 

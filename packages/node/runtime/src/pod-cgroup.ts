@@ -1,36 +1,49 @@
 /**
- * A pod's cgroup, the parent of its containers'. It limits the pod's processes, and also its memory: what a container
- * leaves in a memory-backed volume or in the pod's IPC namespace stays charged to the pod after it has exited. If the
- * containers share the pod's limits (`spec.resources`), it has exactly those.
+ * Computes the limits of a pod's cgroup, which is the parent of its containers' cgroups. It limits the pod's number of
+ * processes, and also its memory, because data that a container leaves in a memory-backed volume or in the pod's IPC
+ * namespace stays charged to the pod after the container exits. If the pod has pod-level limits (`spec.resources`), the
+ * cgroup gets exactly those limits.
  */
 import type { Clock } from '@flotilla/base';
 import { type Metrics, defaultBuckets } from '@flotilla/base/metrics';
 import { type PodSandboxConfig, sharedLimitsAnnotation } from '@flotilla/cri';
 import { type Cgroup, childCgroup, childCgroupNames, readCgroupFile, writeCgroupFile } from '@flotilla/linux';
 
-/** The maximum number of processes and threads of a pod, unless the node sets another. */
+/** The default maximum number of processes and threads in a pod. A node can configure a different limit. */
 export const defaultPodMaxPids = 4096;
 /** The kernel's minimum CFS quota, in microseconds. */
 export const minCpuQuota = 1000;
 export const maxCpuShares = 262_144;
 export const maxCpuWeight = 10_000;
 
-/** Room for the sandbox's own processes, so that a container meets its own limit before the pod's. */
+/**
+ * Memory that is added to the pod's limit for the sandbox's helper processes, so that a container reaches its own limit
+ * before the pod reaches the pod limit.
+ */
 const overheadBytes = 16 << 20;
 const memoryFiles = ['memory.max', 'memory.limit_in_bytes'];
-/** Both take a quota for the default period, which is Kubernetes' too. */
+/**
+ * The CPU quota files of cgroup v2 and v1. Both accept a quota for the kernel's default period, which is also the
+ * period that Kubernetes uses.
+ */
 const quotaFiles = ['cpu.max', 'cpu.cfs_quota_us'];
-/** No limit is `max` on v2, and a number near 2^63 on v1. */
+/**
+ * Returns true if a parsed cgroup value is a real limit. "Unlimited" is `max` on cgroup v2 and a number near 2^63 on
+ * v1, and neither parses to a safe integer.
+ */
 const isLimit = Number.isSafeInteger;
 
-/** Control files of both cgroup versions, with their values. */
+/** A list of cgroup control files and the values to write to them. It may contain files of both cgroup versions. */
 export type Limits = readonly (readonly [file: string, value: number | 'max'])[];
 
 export function writeLimits(pod: Cgroup, limits: Limits): void {
   for (const [file, value] of limits) writeCgroupFile(pod, file, value);
 }
 
-/** @param maxPids `Infinity` for no limit */
+/**
+ * Returns the initial process, memory and CPU limits of a pod's cgroup.
+ * @param maxPids the maximum number of processes and threads, or `Infinity` for no limit
+ */
 export function podLimits(config: PodSandboxConfig, maxPids: number): Limits {
   const { memory_limit_in_bytes: limitBytes = 0, cpu_quota: quota = 0 } = config.linux?.resources ?? {};
   const bytes = (limitBytes || Infinity) + (sharesLimits(config) ? 0 : overheadBytes);
@@ -45,14 +58,15 @@ function sharesLimits({ annotations }: Sandbox): boolean {
   return annotations[sharedLimitsAnnotation] === 'true';
 }
 
-/** The resources that a pod's cgroup with these controllers can limit. */
+/** Returns which of `cpu` and `memory` can be limited for a pod, given the available cgroup controllers. */
 export function limitableResources(controllers: readonly string[]): readonly string[] {
   return ['cpu', 'memory'].filter((name) => controllers.includes(name));
 }
 
 /**
- * The pod's limits after a container has started or was resized. The pod gets the CPU weight of all its containers, because
- * weights count only among siblings, and enough memory for their limits unless they share the pod's.
+ * Returns the pod's cgroup settings after one of its containers has started or been resized. The pod's CPU weight is
+ * the sum of its containers' weights, because weights apply only among sibling cgroups. Its memory limit is raised to
+ * cover the containers' limits, unless the pod has pod-level limits.
  */
 export function fittedLimits(pod: Cgroup, sandbox?: Sandbox): Limits {
   const containers = childCgroupNames(pod).map((name) => childCgroup(pod, name));
@@ -71,10 +85,13 @@ export function fittedLimits(pod: Cgroup, sandbox?: Sandbox): Limits {
   return [...weights, ...memory];
 }
 
-/** Runs an operation on a pod's cgroup. */
+/** Runs an operation on a pod's cgroup, and records its duration in a metric. */
 export type CgroupTimer = (operation: 'create' | 'update' | 'destroy', run: () => unknown) => Promise<void>;
 
-/** The metric is the kubelet's, because in Kubernetes the kubelet manages the pods' cgroups. */
+/**
+ * Returns a function that times operations on pod cgroups. The metric has the prefix `kubelet_`, because in Kubernetes
+ * the kubelet manages pod cgroups.
+ */
 export function cgroupTimer(metrics: Metrics | undefined, clock: Clock): CgroupTimer {
   const durations = metrics?.histogram({
     name: 'kubelet_cgroup_manager_duration_seconds',

@@ -1,4 +1,7 @@
-/** Images that once led other runtimes to files of the machine or to more rights, in the sandbox of root. */
+/**
+ * Tests the sandbox runtime, run as root, with the kinds of malicious images that have let other runtimes access host
+ * files or gain privileges.
+ */
 import { lstatSync, mkdirSync, readFileSync, readdirSync, statSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import t from 'tap';
@@ -18,7 +21,7 @@ import { openSandboxBench, whereAllowed } from './support/sandbox-bench.ts';
 
 const skip = whereAllowed.skip || withImageTools.skip || (!isRoot && 'needs root');
 
-await t.test('hostile images', { skip }, async (t) => {
+await t.test('the sandbox runtime withstands malicious images', { skip }, async (t) => {
   const bench = await openSandboxBench();
   t.teardown(() => bench.close());
   const { containers } = bench.node;
@@ -27,7 +30,7 @@ await t.test('hostile images', { skip }, async (t) => {
   const base = await packTar(busyboxEntries());
   let count = 0;
 
-  /** Loads an image with one layer above BusyBox, and returns its name. */
+  /** Loads an image that consists of BusyBox plus one layer with the given entries, and returns the image's name. */
   async function load(entries: readonly LayerEntry[], config: object = {}): Promise<string> {
     const [name, archive] = [`image-${count++}:1`, join(bench.directory, 'image.tar')];
     await writeImageArchive(archive, [{ name, layers: [base, await packTar(entries)], config }]);
@@ -58,33 +61,36 @@ await t.test('hostile images', { skip }, async (t) => {
   const untouched = describeOutside();
   const link = (name: string, linkname: string): LayerEntry => ({ name, type: 'symlink', linkname });
 
-  await t.test('a layer changes no content, mode or owner on the machine through its links', async (t) => {
-    const open = { mode: 0o777, uid: 7 };
-    const layers: Readonly<Record<string, readonly LayerEntry[]>> = {
-      'a hard link to a symlink': [link('a', precious), { name: 'b', type: 'link', linkname: 'a', ...open }],
-      'a hard link to the machine': [{ name: 'b', type: 'link', linkname: precious, ...open }],
-      'a hard link through a symlink': [
-        link('a', outside),
-        { name: 'b', type: 'link', linkname: 'a/precious', ...open },
-      ],
-      'a file over a symlink': [link('a', precious), { name: 'a', text: 'changed', ...open }],
-      'a directory over a symlink': [link('a', outside), { name: 'a/', ...open }],
-      'a directory that becomes a symlink': [
-        { name: 'a/', ...open },
-        { name: 'a/x' },
-        link('a', outside),
-        { name: 'a/precious', text: 'changed' },
-      ],
-    };
-    for (const [name, entries] of Object.entries(layers)) {
-      const outcome = await run(await load(entries), 'echo ran').catch(String);
-      t.match(String(outcome), /^ran$|a layer can't be unpacked/, name);
-      t.same(describeOutside(), untouched, name);
-    }
-  });
+  await t.test(
+    'symlinks and hard links in an image layer cannot change the content, mode or owner of a host file',
+    async (t) => {
+      const open = { mode: 0o777, uid: 7 };
+      const layers: Readonly<Record<string, readonly LayerEntry[]>> = {
+        'a hard link to a symlink': [link('a', precious), { name: 'b', type: 'link', linkname: 'a', ...open }],
+        'a hard link to the machine': [{ name: 'b', type: 'link', linkname: precious, ...open }],
+        'a hard link through a symlink': [
+          link('a', outside),
+          { name: 'b', type: 'link', linkname: 'a/precious', ...open },
+        ],
+        'a file over a symlink': [link('a', precious), { name: 'a', text: 'changed', ...open }],
+        'a directory over a symlink': [link('a', outside), { name: 'a/', ...open }],
+        'a directory that becomes a symlink': [
+          { name: 'a/', ...open },
+          { name: 'a/x' },
+          link('a', outside),
+          { name: 'a/precious', text: 'changed' },
+        ],
+      };
+      for (const [name, entries] of Object.entries(layers)) {
+        const outcome = await run(await load(entries), 'echo ran').catch(String);
+        t.match(String(outcome), /^ran$|a layer can't be unpacked/, name);
+        t.same(describeOutside(), untouched, name);
+      }
+    },
+  );
 
   await t.test(
-    'an image whose /dev or /sys is a symlink does not start, and creates nothing on the machine',
+    'an image whose /dev or /sys is a symlink fails to start, and creates no file on the host',
     async (t) => {
       for (const name of ['dev', 'sys'])
         await t.rejects(run(await load([link(name, outside)]), 'true'), /must not be a symlink/);
@@ -92,7 +98,7 @@ await t.test('hostile images', { skip }, async (t) => {
     },
   );
 
-  await t.test("an image's VOLUME shows no file of the machine, and does not cover /proc", async (t) => {
+  await t.test("an image's VOLUME cannot expose host files or hide /proc", async (t) => {
     const paths = [`/${'../'.repeat(20)}${outside}`, '/link', '/proc'];
     const entries = [link('link', outside), { name: 'proc/self/status', text: 'forged' }];
     const image = await load(entries, { Volumes: Object.fromEntries(paths.map((path) => [path, {}])) });
@@ -100,24 +106,27 @@ await t.test('hostile images', { skip }, async (t) => {
     t.same(describeOutside(), untouched);
   });
 
-  await t.test('a uid of more than 32 bits does not become root', async (t) => {
+  await t.test('an image user or group ID that overflows 32 bits is rejected instead of becoming root', async (t) => {
     for (const User of ['4294967296', '4294967295', '1000:4294967296'])
       await t.rejects(run(await load([], { User }), 'id'), /is not a valid user or group id/, User);
   });
 
-  await t.test("every start has the image's user, whose primary group is a supplementary group too", async (t) => {
-    const image = await load([], { User: '101:102' });
-    for (const start of ['first', 'second']) t.same(await run(image, 'id'), ['uid=101 gid=102 groups=102'], start);
-  });
+  await t.test(
+    "every container of an image runs as the image's user, with the primary group also as a supplementary group",
+    async (t) => {
+      const image = await load([], { User: '101:102' });
+      for (const start of ['first', 'second']) t.same(await run(image, 'id'), ['uid=101 gid=102 groups=102'], start);
+    },
+  );
 
-  await t.test('containers whose images have the same layers share no variables', async (t) => {
+  await t.test('environment variables do not leak between containers whose images have the same layers', async (t) => {
     const [first, second] = [await load([], { Env: ['OWN=first'] }), await load([], { Env: ['OWN=second'] })];
     t.same(await run(first, 'echo $OWN $GIVEN', { envs: [{ key: 'GIVEN', value: 'secret' }] }), ['first secret']);
     t.same(await run(first, 'echo $OWN $GIVEN'), ['first']);
     t.same(await run(second, 'echo $OWN $GIVEN'), ['second']);
   });
 
-  await t.test("the machine's other users reach no setuid program of an image or a container", async (t) => {
+  await t.test('other users of the host cannot reach setuid programs from an image or a container', async (t) => {
     const image = await load([{ name: 'setuid-brought', mode: 0o4755 }]);
     await run(image, 'touch /setuid-made && busybox chmod 4755 /setuid-made');
     const paths = readdirSync(bench.directory, { recursive: true, withFileTypes: true })

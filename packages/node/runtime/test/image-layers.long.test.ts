@@ -1,4 +1,7 @@
-/** Unpacked layers: the same files as containerd's, durable, and repaired when they are damaged. */
+/**
+ * Tests the unpacking of image layers in the sandbox runtime: it produces the same files as containerd, survives a
+ * power loss, and repairs damaged layers.
+ */
 import { execFileSync } from 'node:child_process';
 import {
   copyFileSync,
@@ -49,29 +52,41 @@ async function openPod({ containers }: NodeRuntime, logDirectory: string) {
 const load = (directory: string, archive: string) =>
   openImageLibrary({ directory: join(directory, 'images'), clock: systemClock }).load(archive);
 
-await t.test('odd images start, and have the same files as on containerd', asRoot, async (t) => {
-  const [containerd, sandbox] = [await startContainerd(), await openSandboxBench()];
-  const reference = await containerd.open();
-  t.teardown(async () => {
-    await sandbox.close();
-    await reference.close();
-    await containerd.close();
-  });
-  const directory = temporaryDirectory(t);
-  const [images, archive] = [await oddImages(directory), join(directory, 'images.tar')];
-  await writeImageArchive(archive, images);
-  await load(sandbox.directory, archive);
-  execFileSync('ctr', ['-a', containerd.endpoint.slice('unix://'.length), '-n', 'k8s.io', 'images', 'import', archive]);
-  const fromLoopback = async () => reference.images?.pullImage({ image: { image: '127.0.0.2:9/app:1' } });
-  await t.rejects(fromLoopback, /127.0.0.2 is a loopback or link-local address/, 'containerd does not dial loopback');
-  const [theirs, ours] = [await openPod(reference, directory), await openPod(sandbox.node, sandbox.logDirectory)];
-  for (const { name, script } of images) {
-    await until(async () => (await reference.images?.imageStatus({ image: { image: name } }))?.image);
-    const expected = await theirs(name, script);
-    t.equal(expected.at(-1), 'end', `${name} runs on containerd`);
-    t.same(await ours(name, script).catch(String), expected, name);
-  }
-});
+await t.test(
+  'unusual images start in the sandbox runtime, and have the same files as on containerd',
+  asRoot,
+  async (t) => {
+    const [containerd, sandbox] = [await startContainerd(), await openSandboxBench()];
+    const reference = await containerd.open();
+    t.teardown(async () => {
+      await sandbox.close();
+      await reference.close();
+      await containerd.close();
+    });
+    const directory = temporaryDirectory(t);
+    const [images, archive] = [await oddImages(directory), join(directory, 'images.tar')];
+    await writeImageArchive(archive, images);
+    await load(sandbox.directory, archive);
+    execFileSync('ctr', [
+      '-a',
+      containerd.endpoint.slice('unix://'.length),
+      '-n',
+      'k8s.io',
+      'images',
+      'import',
+      archive,
+    ]);
+    const fromLoopback = async () => reference.images?.pullImage({ image: { image: '127.0.0.2:9/app:1' } });
+    await t.rejects(fromLoopback, /127.0.0.2 is a loopback or link-local address/, 'containerd does not dial loopback');
+    const [theirs, ours] = [await openPod(reference, directory), await openPod(sandbox.node, sandbox.logDirectory)];
+    for (const { name, script } of images) {
+      await until(async () => (await reference.images?.imageStatus({ image: { image: name } }))?.image);
+      const expected = await theirs(name, script);
+      t.equal(expected.at(-1), 'end', `${name} runs on containerd`);
+      t.same(await ours(name, script).catch(String), expected, name);
+    }
+  },
+);
 
 async function smallArchive(directory: string): Promise<string> {
   const archive = join(directory, 'small.tar');
@@ -80,14 +95,14 @@ async function smallArchive(directory: string): Promise<string> {
   return archive;
 }
 
-/** The files of a store whose path ends so. */
+/** Returns the paths of the files in the image store below `directory` that match the pattern `ending`. */
 function filesOf(directory: string, ending: RegExp): readonly string[] {
   const paths = readdirSync(join(directory, 'images'), { recursive: true, encoding: 'utf8' });
   return paths.filter((path) => ending.test(path)).map((path) => join(directory, 'images', path));
 }
 
 await t.test(
-  'a damaged layer is unpacked again, and a damaged blob makes its image absent',
+  'a damaged unpacked layer is unpacked again, and an image with a damaged blob is treated as absent',
   { skip: whereAllowed.skip },
   async (t) => {
     const sandbox = await openSandboxBench();
@@ -112,24 +127,33 @@ await t.test(
   },
 );
 
-await t.test("a hostile image does not exhaust the kubelet's memory", { skip: whereAllowed.skip }, async (t) => {
-  const sandbox = await openSandboxBench();
-  t.teardown(() => sandbox.close());
-  const archive = join(sandbox.directory, 'images.tar');
-  const deep = Array.from({ length: 50 }, (_, top) => ({ name: `${top}/${'a/'.repeat(2000)}file` }));
-  const accounts = ['passwd', 'group'].map((name) => ({ name: `etc/${name}`, text: ':\n'.repeat(8_000_000) }));
-  await writeImageArchive(archive, [
-    { name: 'deep:1', layers: [await packTar(deep)] },
-    { name: 'accounts:1', layers: [await packTar(busyboxEntries()), await packTar(accounts)] },
-  ]);
-  await load(sandbox.directory, archive);
-  const run = await openPod(sandbox.node, sandbox.logDirectory);
-  await t.rejects(run('deep:1', 'true'), { message: /too many directories and symlinks, or their paths are too long/ });
-  t.same(await run('accounts:1', 'true'), ['end']);
-  t.ok(process.resourceUsage().maxRSS < 1 << 20, 'less than 1 GiB');
-});
+await t.test(
+  "an image with very deep paths or a huge /etc/passwd does not exhaust the kubelet's memory",
+  { skip: whereAllowed.skip },
+  async (t) => {
+    const sandbox = await openSandboxBench();
+    t.teardown(() => sandbox.close());
+    const archive = join(sandbox.directory, 'images.tar');
+    const deep = Array.from({ length: 50 }, (_, top) => ({ name: `${top}/${'a/'.repeat(2000)}file` }));
+    const accounts = ['passwd', 'group'].map((name) => ({ name: `etc/${name}`, text: ':\n'.repeat(8_000_000) }));
+    await writeImageArchive(archive, [
+      { name: 'deep:1', layers: [await packTar(deep)] },
+      { name: 'accounts:1', layers: [await packTar(busyboxEntries()), await packTar(accounts)] },
+    ]);
+    await load(sandbox.directory, archive);
+    const run = await openPod(sandbox.node, sandbox.logDirectory);
+    await t.rejects(run('deep:1', 'true'), {
+      message: /too many directories and symlinks, or their paths are too long/,
+    });
+    t.same(await run('accounts:1', 'true'), ['end']);
+    t.ok(process.resourceUsage().maxRSS < 1 << 20, 'less than 1 GiB');
+  },
+);
 
-/** A layer of empty files, a thousand in a directory. `packTar` would take minutes for a million. */
+/**
+ * Builds a layer with `count` empty files, a thousand per directory. It writes the tar headers directly, because
+ * `packTar` would take minutes for a million files.
+ */
 async function manyFiles(count: number): Promise<Buffer> {
   const header = (await packTar([{ name: 'many/000/000' }])).subarray(0, 512);
   const checksum = Number.parseInt(header.toString('latin1', 148, 154), 8);
@@ -143,29 +167,33 @@ async function manyFiles(count: number): Promise<Buffer> {
   return layer;
 }
 
-await t.test('an image may have any number of files', { skip: whereAllowed.skip }, async (t) => {
-  const count = sized({ small: 2000, full: 1_000_000 });
-  const sandbox = await openSandboxBench();
-  t.teardown(() => sandbox.close());
-  const tars = [
-    await packTar(busyboxEntries()),
-    await manyFiles(count),
-    await packTar([{ name: 'many/001/.wh..wh..opq' }]),
-  ];
-  const image = `${await serveImage(
-    t,
-    tars.map((tar) => ({ tar, gzip: true })),
-  )}/many:1`;
-  await sandbox.node.images?.pullImage({ image: { image } });
-  const run = await openPod(sandbox.node, sandbox.logDirectory);
-  t.same(await run(image, `ls /many/001; ls /many | busybox wc -l; ls /many/000/999`), [
-    String(count / 1000),
-    '/many/000/999',
-    'end',
-  ]);
-});
+await t.test(
+  'the sandbox runtime pulls and runs an image with a very large number of files',
+  { skip: whereAllowed.skip },
+  async (t) => {
+    const count = sized({ small: 2000, full: 1_000_000 });
+    const sandbox = await openSandboxBench();
+    t.teardown(() => sandbox.close());
+    const tars = [
+      await packTar(busyboxEntries()),
+      await manyFiles(count),
+      await packTar([{ name: 'many/001/.wh..wh..opq' }]),
+    ];
+    const image = `${await serveImage(
+      t,
+      tars.map((tar) => ({ tar, gzip: true })),
+    )}/many:1`;
+    await sandbox.node.images?.pullImage({ image: { image } });
+    const run = await openPod(sandbox.node, sandbox.logDirectory);
+    t.same(await run(image, `ls /many/001; ls /many | busybox wc -l; ls /many/000/999`), [
+      String(count / 1000),
+      '/many/000/999',
+      'end',
+    ]);
+  },
+);
 
-await t.test('no pull fills the disk, and one that would leaves nothing behind', asRoot, async (t) => {
+await t.test('an image pull that would fill the disk fails, and frees the space that it used', asRoot, async (t) => {
   const directory = mkdtempSync(join(tmpdir(), 'flotilla-full-'));
   const disk = join(directory, 'images');
   mkdirSync(disk);
@@ -194,7 +222,10 @@ await t.test('no pull fills the disk, and one that would leaves nothing behind',
   }
 });
 
-/** EXT4_IOC_SHUTDOWN. With 1 the journal is committed and no data is flushed, which leaves unsynced files empty. */
+/**
+ * A Perl script that simulates a power loss on an ext4 file system with the EXT4_IOC_SHUTDOWN ioctl. With flag 1, the
+ * journal is committed but no data is flushed, which leaves unsynced files empty.
+ */
 const cutPower =
   'open my $disk, "<", $ARGV[0] or die; ioctl($disk, 0x8004587D, my $how = pack("L", $ARGV[1])) or die $!';
 
@@ -208,7 +239,8 @@ for (const how of ['1', '2']) {
       const [file, disk] = [join(directory, 'ext4'), join(directory, 'disk')];
       mkdirSync(disk);
       execFileSync('mkfs.ext4', ['-q', file, '32M'], { stdio: 'ignore' });
-      // The mounts of other tests' namespaces would keep the file system alive, so the crashed disk is read from a copy.
+      // The crashed disk is later mounted from a copy, because the mount namespaces of other tests would keep the
+      // original file system alive.
       const mount = (source: string): void => void execFileSync('mount', ['-o', 'loop', source, disk]);
       const unmount = (): void => void execFileSync('umount', ['--lazy', disk]);
       mount(file);

@@ -1,4 +1,7 @@
-/** The limits of pods and containers, on plain directories that stand for cgroups, and the small parts that all runtimes share. */
+/**
+ * Tests the cgroup limits of pods and containers, using plain directories in place of cgroups. Also tests small modules
+ * that all runtimes share.
+ */
 import { spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
 import { existsSync, rmSync } from 'node:fs';
@@ -25,7 +28,7 @@ import {
 
 const mebibyte = 1 << 20;
 
-t.test("a pod has a limit on processes, and its containers' memory plus 16 MiB", async (t) => {
+t.test("podLimits sets a process limit, and a memory limit that is 16 MiB above the containers' total", async (t) => {
   for (const more of [{}, { linux: {} }, { linux: { resources: { memory_limit_in_bytes: 0 } } }])
     t.strictSame(podLimits(podConfig(more), 100), [['pids.max', 100]]);
   t.strictSame(podLimits(podConfig({ linux: { resources: { memory_limit_in_bytes: 48 * mebibyte } } }), Infinity), [
@@ -35,28 +38,31 @@ t.test("a pod has a limit on processes, and its containers' memory plus 16 MiB",
   ]);
 });
 
-t.test('a pod gets the weight of all its containers, and its memory limit only grows', async (t) => {
-  const cases = [
-    [{}, []],
-    [{ 'a/cpu.weight': '10', 'b/cpu.weight': '29' }, [['cpu.weight', 39]]],
-    [{ 'a/cpu.weight': '9000', 'b/cpu.weight': '9000' }, [['cpu.weight', 10_000]]],
-    [{ 'a/cpu.shares': '262144', 'b/cpu.shares': '2' }, [['cpu.shares', 262_144]]],
-    [
-      { 'memory.max': '16777245', 'a/memory.max': '10', 'b/memory.max': '20', 'c/memory.max': 'max' },
-      [['memory.max', 16_777_246]],
-    ],
-    [{ 'memory.max': '16777246', 'a/memory.max': '30' }, []],
-    [{ 'memory.max': 'max', 'a/memory.max': '30' }, []],
-    [
-      { 'memory.limit_in_bytes': '1', 'a/memory.limit_in_bytes': '9223372036854771712' },
-      [['memory.limit_in_bytes', 16_777_216]],
-    ],
-  ] as const;
-  for (const [files, expected] of cases)
-    t.strictSame(fittedLimits(plainCgroup(directoryWith(t, files))), expected, JSON.stringify(files));
-});
+t.test(
+  "fittedLimits gives a pod the sum of its containers' CPU weights, and never lowers its memory limit",
+  async (t) => {
+    const cases = [
+      [{}, []],
+      [{ 'a/cpu.weight': '10', 'b/cpu.weight': '29' }, [['cpu.weight', 39]]],
+      [{ 'a/cpu.weight': '9000', 'b/cpu.weight': '9000' }, [['cpu.weight', 10_000]]],
+      [{ 'a/cpu.shares': '262144', 'b/cpu.shares': '2' }, [['cpu.shares', 262_144]]],
+      [
+        { 'memory.max': '16777245', 'a/memory.max': '10', 'b/memory.max': '20', 'c/memory.max': 'max' },
+        [['memory.max', 16_777_246]],
+      ],
+      [{ 'memory.max': '16777246', 'a/memory.max': '30' }, []],
+      [{ 'memory.max': 'max', 'a/memory.max': '30' }, []],
+      [
+        { 'memory.limit_in_bytes': '1', 'a/memory.limit_in_bytes': '9223372036854771712' },
+        [['memory.limit_in_bytes', 16_777_216]],
+      ],
+    ] as const;
+    for (const [files, expected] of cases)
+      t.strictSame(fittedLimits(plainCgroup(directoryWith(t, files))), expected, JSON.stringify(files));
+  },
+);
 
-t.test("a container's resources become the control files of either version", async (t) => {
+t.test("a container's resources are written to the control files of both cgroup v1 and v2", async (t) => {
   const v1 = [
     'memory.limit_in_bytes',
     'memory.memsw.limit_in_bytes',
@@ -90,15 +96,18 @@ t.test("a container's resources become the control files of either version", asy
   t.strictSame([readFiles(pod), existsSync(join(pod, 'c2'))], [{ 'cpu.weight': '39' }, true]);
 });
 
-t.test("a container's limit on processes has room for those that wait for it, and outlasts a resize", async (t) => {
-  const pod = directoryWith(t, emptyFiles('c1/pids.max'));
-  const cgroup = containerCgroup(plainCgroup(pod), 'c1');
-  cgroup.limit({}, 9);
-  cgroup.limit({});
-  t.strictSame(readFiles(join(pod, 'c1')), { 'pids.max': '11' });
-});
+t.test(
+  "a container's pids.max allows for two helper processes, and is kept when the container is resized",
+  async (t) => {
+    const pod = directoryWith(t, emptyFiles('c1/pids.max'));
+    const cgroup = containerCgroup(plainCgroup(pod), 'c1');
+    cgroup.limit({}, 9);
+    cgroup.limit({});
+    t.strictSame(readFiles(join(pod, 'c1')), { 'pids.max': '11' });
+  },
+);
 
-t.test("a program runs only once it has joined the container's cgroup", async (t) => {
+t.test("a container's program runs only after it has joined the container's cgroup", async (t) => {
   const pod = directoryWith(t, { 'c1/': '' });
   const run = (id: string): string => {
     const program = { file: 'echo', args: ['--', 'two  blanks'], launch: { cwd: '/', env: {} } };
@@ -109,7 +118,7 @@ t.test("a program runs only once it has joined the container's cgroup", async (t
   t.strictSame(readFiles(join(pod, 'c1')), { tasks: '0\n', 'cgroup.procs': '0\n' });
 });
 
-t.test('an OOM kill is read from the counters of either version', async (t) => {
+t.test('wasOomKilled reads the OOM kill counter of both cgroup v1 and v2', async (t) => {
   const cases = [
     [{}, false],
     [{ 'c1/memory.events': 'oom 3\noom_kill 0\ngroup_oom_kill 1\n' }, false],
@@ -120,21 +129,21 @@ t.test('an OOM kill is read from the counters of either version', async (t) => {
     t.equal(containerCgroup(plainCgroup(directoryWith(t, files)), 'c1').wasOomKilled(), expected);
 });
 
-t.test('the processes that are left in a cgroup are killed before it is removed', async (t) => {
+t.test("the remaining processes in a container's cgroup are killed before the cgroup is removed", async (t) => {
   const left = spawn('sleep', ['3600']);
   const [v1, v2] = [
     directoryWith(t, { 'c1/cgroup.procs': String(left.pid) }),
     directoryWith(t, emptyFiles('c1/cgroup.kill')),
   ];
   const cgroup = containerCgroup([...plainCgroup(v1, 1), ...plainCgroup(v2, 2)], 'c1');
-  // Unlike a cgroup, a plain directory can't be removed with its files.
+  // The first removal fails because, unlike a real cgroup, a plain directory cannot be removed while it contains files.
   t.throws(() => cgroup.remove(), { code: 'ENOTEMPTY' });
   t.strictSame([await once(left, 'exit'), readFiles(join(v2, 'c1'))], [[null, 'SIGKILL'], { 'cgroup.kill': '1' }]);
   for (const file of [join(v1, 'c1/cgroup.procs'), join(v2, 'c1/cgroup.kill')]) rmSync(file);
   t.strictSame([cgroup.remove(), existsSync(join(v1, 'c1'))], [true, false]);
 });
 
-t.test("an operation on a cgroup is timed in seconds, under the kubelet's name for it", async (t) => {
+t.test('cgroupTimer records the duration of an operation in kubelet_cgroup_manager_duration_seconds', async (t) => {
   const [metrics, clock] = [new Metrics(), createManualClock()];
   await clock.advance(1000);
   await cgroupTimer(metrics, clock)('create', () => clock.advance(250));
@@ -142,7 +151,7 @@ t.test("an operation on a cgroup is timed in seconds, under the kubelet's name f
 });
 
 t.test(
-  "a program that changes owners runs in the containers' user namespace, and its failure is a failed mount",
+  "fileOwners runs a command in the containers' user namespace, and reports a failure as MOUNT_FAILED",
   async (t) => {
     const directory = directoryWith(t);
     writeFiles(directory, { wrapper: 'echo "$* $LC_ALL" > "${0%/*}/ran"' });
@@ -161,42 +170,48 @@ t.test(
   },
 );
 
-t.test('a reader of notices gets those that are told and those that are found, until either source ends', async (t) => {
-  const notice = (reason: string) => ({ reason }) as RuntimeNotice;
-  const [queue, stop] = [createNoticeQueue(), new AbortController()];
-  const [ending, failing] = [createAsyncQueue<RuntimeNotice>(1), createAsyncQueue<RuntimeNotice>(1)];
-  queue.tell(notice('Early'));
-  const [plain, merged, broken] = [
-    collect(queue.read(stop.signal)),
-    collect(queue.read(stop.signal, ending)),
-    collect(queue.read(stop.signal, failing)),
-  ];
-  queue.tell(notice('Told'));
-  ending.push(notice('Found'));
-  ending.end();
-  failing.fail(new Error('no /proc'));
-  await Promise.all([t.rejects(broken.ended, { message: 'no /proc' }), merged.ended]);
-  stop.abort();
-  await plain.ended;
-  t.strictSame([plain.items, merged.items], [[notice('Told')], [notice('Told'), notice('Found')]]);
-});
+t.test(
+  'the notice queue merges reported and polled notices, until the reader aborts or the polled source ends',
+  async (t) => {
+    const notice = (reason: string) => ({ reason }) as RuntimeNotice;
+    const [queue, stop] = [createNoticeQueue(), new AbortController()];
+    const [ending, failing] = [createAsyncQueue<RuntimeNotice>(1), createAsyncQueue<RuntimeNotice>(1)];
+    queue.tell(notice('Early'));
+    const [plain, merged, broken] = [
+      collect(queue.read(stop.signal)),
+      collect(queue.read(stop.signal, ending)),
+      collect(queue.read(stop.signal, failing)),
+    ];
+    queue.tell(notice('Told'));
+    ending.push(notice('Found'));
+    ending.end();
+    failing.fail(new Error('no /proc'));
+    await Promise.all([t.rejects(broken.ended, { message: 'no /proc' }), merged.ended]);
+    stop.abort();
+    await plain.ended;
+    t.strictSame([plain.items, merged.items], [[notice('Told')], [notice('Told'), notice('Found')]]);
+  },
+);
 
-t.test('a field that a runtime lacks is named by its struct, and is either ignored or rejected', async (t) => {
-  for (const name of ['containerd', 'sandbox', 'process'] as const) {
-    const fields = [...findIgnoredFields[name], ...findRejectedFields[name]];
-    t.strictSame(
-      fields.filter((field) => !/^[A-Z]\w+\.[a-z]\w+$/.test(field)),
-      [],
-      name,
-    );
-    t.equal(new Set(fields).size, fields.length);
-    t.ok(
-      findRejectedFields[name].includes('PodSpec.resourceClaims') &&
-        findIgnoredFields[name].includes('SecurityContext.seLinuxOptions'),
-    );
-    t.equal(findIgnoredFields[name].includes('SecurityContext.privileged'), name === 'process');
-    t.equal(findRejectedFields[name].includes('PodSecurityContext.sysctls'), name === 'process');
-    for (const field of ['PodSecurityContext.fsGroup', 'SecurityContext.seccompProfile', 'VolumeMount.readOnly'])
-      t.equal(findIgnoredFields[name].includes(field), name === 'process');
-  }
-});
+t.test(
+  'each Pod field that a runtime does not support is listed once, as Struct.field, either as ignored or as rejected',
+  async (t) => {
+    for (const name of ['containerd', 'sandbox', 'process'] as const) {
+      const fields = [...findIgnoredFields[name], ...findRejectedFields[name]];
+      t.strictSame(
+        fields.filter((field) => !/^[A-Z]\w+\.[a-z]\w+$/.test(field)),
+        [],
+        name,
+      );
+      t.equal(new Set(fields).size, fields.length);
+      t.ok(
+        findRejectedFields[name].includes('PodSpec.resourceClaims') &&
+          findIgnoredFields[name].includes('SecurityContext.seLinuxOptions'),
+      );
+      t.equal(findIgnoredFields[name].includes('SecurityContext.privileged'), name === 'process');
+      t.equal(findRejectedFields[name].includes('PodSecurityContext.sysctls'), name === 'process');
+      for (const field of ['PodSecurityContext.fsGroup', 'SecurityContext.seccompProfile', 'VolumeMount.readOnly'])
+        t.equal(findIgnoredFields[name].includes(field), name === 'process');
+    }
+  },
+);

@@ -1,4 +1,7 @@
-/** Containers in cgroups, on each version of cgroups that this user may write to. Limits need its controllers. */
+/**
+ * Tests the cgroups of sandbox containers, on each cgroup version that the current user may write to. The test of
+ * resource limits also needs the cpu, memory and pids controllers.
+ */
 import { execFileSync, spawn } from 'node:child_process';
 import { randomUUID } from 'node:crypto';
 import { once } from 'node:events';
@@ -35,13 +38,16 @@ const read = (cgroup: Cgroup, file: string): string => readCgroupFile(cgroup, fi
 const delegated = delegatedCgroup();
 const withCgroups = { skip: whereAllowed.skip || (delegated.length === 0 && 'this user has no cgroups') };
 const isV1 = delegated.some(({ version }) => version === 1);
-/** Beside v1 there may be a v2 hierarchy without controllers, which is enough for all but the limits. */
+/**
+ * The cgroup v2 hierarchy on a machine that uses v1. It may have no controllers, which is enough for every test except
+ * that of resource limits.
+ */
 const bareV2 = isV1 ? readProcessCgroup('self').filter((one) => one.version === 2 && mayManageCgroup(one)) : [];
 
 function ownParent(test: Test, top: Cgroup): Cgroup {
   const parent = childCgroup(top, `test-${randomUUID()}`);
   createParentCgroup(parent);
-  // A process that was killed stays in its cgroup until the kernel has ended it.
+  // The removal is retried, because a killed process stays in its cgroup until the kernel has finished terminating it.
   test.teardown(() => until(() => removeCgroup(parent)));
   return parent;
 }
@@ -61,7 +67,7 @@ for (const top of bareV2.length > 0 ? [delegated, bareV2] : [delegated]) {
   const version = `v${top[0]?.version ?? 2}`;
 
   await t.test(
-    `${version}: a container and its commands share a cgroup, which ends with the container`,
+    `cgroup ${version}: a container and its execs share one cgroup, which is removed when the container exits`,
     withCgroups,
     async (test) => {
       const bench = await openSandboxBench({ cgroupParent: ownParent(test, top) });
@@ -86,7 +92,7 @@ for (const top of bareV2.length > 0 ? [delegated, bareV2] : [delegated]) {
   );
 
   await t.test(
-    `${version}: no cgroup is left when the owner of the namespaces is killed`,
+    `cgroup ${version}: no cgroup is left behind when the process that owns the cluster namespaces is killed`,
     withCgroups,
     async (test) => {
       const parent = ownParent(test, top);
@@ -101,26 +107,31 @@ for (const top of bareV2.length > 0 ? [delegated, bareV2] : [delegated]) {
       const orphans = listDescendants(owner.pid ?? 0).flatMap((pid) => identifyProcess(pid) ?? []);
       owner.kill('SIGKILL');
       await until(() => childCgroupNames(parent).length === 0);
-      // A container's waiter may still be writing the exit code into the directory.
+      // Wait for all processes to exit before the directory is removed, because a container's waiter may still be
+      // writing the exit code into it.
       await until(() => !orphans.some(isRunning));
     },
   );
 
-  await t.test(`${version}: opening namespaces removes abandoned cgroups, and no others`, withCgroups, async (test) => {
-    const cgroupParent = ownParent(test, top);
-    const living = await openClusterNamespaces({ cgroupParent });
-    const ended = await openClusterNamespaces({ cgroupParent });
-    await ended.close();
-    for (const name of ['', 'pod', 'pod/container']) createCgroup(childCgroup(ended.cgroup, name));
-    createCgroup(childCgroup(living.cgroup, 'pod'));
-    await (await openClusterNamespaces({ cgroupParent })).close();
-    test.same(
-      childCgroupNames(cgroupParent).map((name) => childCgroup(cgroupParent, name)),
-      [living.cgroup],
-    );
-    test.ok(childCgroupNames(living.cgroup).includes('pod'));
-    await living.close();
-  });
+  await t.test(
+    `cgroup ${version}: openClusterNamespaces removes abandoned cluster cgroups, and keeps those of running clusters`,
+    withCgroups,
+    async (test) => {
+      const cgroupParent = ownParent(test, top);
+      const living = await openClusterNamespaces({ cgroupParent });
+      const ended = await openClusterNamespaces({ cgroupParent });
+      await ended.close();
+      for (const name of ['', 'pod', 'pod/container']) createCgroup(childCgroup(ended.cgroup, name));
+      createCgroup(childCgroup(living.cgroup, 'pod'));
+      await (await openClusterNamespaces({ cgroupParent })).close();
+      test.same(
+        childCgroupNames(cgroupParent).map((name) => childCgroup(cgroupParent, name)),
+        [living.cgroup],
+      );
+      test.ok(childCgroupNames(living.cgroup).includes('pod'));
+      await living.close();
+    },
+  );
 }
 
 const withControllers = {
@@ -131,7 +142,7 @@ const withControllers = {
 };
 
 await t.test(
-  'the kernel keeps the limits of a container, and new ones after a resize',
+  "a sandbox container's cgroup enforces its CPU and memory limits, including new limits after a resize",
   withControllers,
   async (test) => {
     const bench = await openSandboxBench();
@@ -168,7 +179,10 @@ await t.test(
   },
 );
 
-/** Again as a user who starts in a cgroup that was delegated to that user, as under `systemd-run --user --scope`. */
+/**
+ * When run as root, repeat this file as an unprivileged user who starts in a delegated cgroup, as under
+ * `systemd-run --user --scope`.
+ */
 if (isRoot && withCgroups.skip === false) {
   const given = ownParent(t, [...delegated, ...bareV2]);
   const scope = childCgroup(given, 'scope');

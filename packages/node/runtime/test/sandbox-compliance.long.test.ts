@@ -1,3 +1,7 @@
+/**
+ * Runs the shared runtime compliance suite against the sandbox runtime. When run as root, it also runs the suite as an
+ * unprivileged user.
+ */
 import { fullSizeOnlyUnless } from '@flotilla/base/test/support/test-run';
 import t from 'tap';
 import { runtimeCompliance } from '@flotilla/cri/test/support/compliance';
@@ -11,7 +15,7 @@ const greeter = (port: number): string =>
 const runsAgain = isRoot && whereAllowed.skip === false;
 
 await openInheritableFiles(t);
-// At the small size root runs only the ordinary user's pass.
+// At the small test size, the pass as root is skipped, and only the pass as an unprivileged user runs.
 const skip = whereAllowed.skip || fullSizeOnlyUnless(!runsAgain).skip;
 await t.test(isRoot ? 'as root' : 'as this user', { skip }, async (t) => {
   runtimeCompliance({

@@ -1,4 +1,7 @@
-/** Mounts that the machine makes while a container runs. The file starts itself again in a mount namespace, which stands for the machine. */
+/**
+ * Tests that mounts which the host creates while a container runs propagate into its volumes. The file re-executes
+ * itself in a new mount namespace, which plays the host.
+ */
 import { execFileSync } from 'node:child_process';
 import { mkdirSync, mkdtempSync, rmdirSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -39,7 +42,7 @@ async function check(test: Test): Promise<void> {
   test.match((await notices.next()).value, { reason: 'MountNotShared', message: '/usr/share' });
 }
 
-const name = 'a later mount of the machine is seen in the volumes that ask for it, and in no others';
+const name = 'a new host mount appears in volumes with HostToContainer propagation, and in no other volumes';
 const skip = whereAllowed.skip || (process.getuid?.() !== 0 && 'needs root');
 if (skip !== false || process.argv[2] === 'inside') await t.test(name, { skip }, check);
 else

@@ -1,4 +1,7 @@
-/** A thousand container starts leak nothing: neither in namespaces that live on, nor on the host once they are killed. */
+/**
+ * Tests that a thousand container starts leak nothing, neither in the cluster's namespaces while they exist, nor on the
+ * host after the namespaces are killed.
+ */
 import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import { existsSync, readFileSync, readdirSync, readlinkSync } from 'node:fs';
 import { join } from 'node:path';
@@ -11,9 +14,12 @@ import { openSandboxBench, whereAllowed, type SandboxBench } from './support/san
 import { temporaryDirectory } from '@flotilla/oci/test/support/image-bench';
 
 const [lives, podsPerLife, startsAPod] = [sized({ small: 3, full: 25 }), 4, 10];
-/** The namespaces are kept alive by a shell and its `cat`. */
+/** The number of processes in otherwise empty cluster namespaces: the init shell and its `cat`. */
 const ownProcesses = 2;
-/** Each container leaves an orphan in a session of its own. Every other container ends by itself. */
+/**
+ * The two container commands, which are used alternately. Both leave an orphan process in a separate session; the first
+ * exits by itself and the second keeps running.
+ */
 const programs = ['setsid sleep 3600 & exit 1', 'setsid sleep 3600 & exec sleep 3600'] as const;
 
 async function startContainer({ node }: SandboxBench, pod: string, program: string): Promise<string> {
@@ -43,7 +49,7 @@ function contentsOf({ namespaces, directory }: SandboxBench) {
   const firstWords = (file: string) => readFileSync(join(holder, file), 'utf8').match(/^ *\S+/gm);
   return {
     processes: pidsIn(join(holder, 'root/proc')).length,
-    // Mounts of the machine come and go meanwhile; those of pods lie below /run.
+    // Only the pods' mounts below /run are compared, because other mounts of the machine may change during the test.
     mounts: readFileSync(join(holder, 'mounts'), 'utf8').match(/ \/run\/(netns|pids)\/\S+/g),
     links: firstWords('net/dev'),
     routes: firstWords('net/route'),
@@ -52,13 +58,16 @@ function contentsOf({ namespaces, directory }: SandboxBench) {
   };
 }
 
-/** The marker of a container is in the environment of all its processes. */
+/**
+ * Returns true if any process of the container is running on the host. Every such process has the container's ID in its
+ * environment.
+ */
 function runsOnMachine(containerId: string): boolean {
   return pidsIn('/proc').some((pid) => {
     try {
       return readFileSync(`/proc/${pid}/environ`, 'latin1').includes(containerId);
     } catch {
-      // The process has ended, or is another user's.
+      // The process has exited, or belongs to another user.
       return false;
     }
   });
@@ -73,20 +82,20 @@ function openFiles(directory: string): readonly string[] {
 }
 
 await t.test(
-  `${lives * podsPerLife * startsAPod} restarts and ${lives} kills of the namespaces leave nothing`,
+  `${lives * podsPerLife * startsAPod} container restarts and ${lives} kills of the cluster namespaces leak no resources`,
   whereAllowed,
   async (test) => {
     const directory = temporaryDirectory(test);
     for (let life = 0; life < lives; life++) {
       const bench = await openSandboxBench({ directory });
       const { node, namespaces } = bench;
-      // As a kubelet does, with the pod of the namespaces that were killed.
+      // Remove the pod that is left from the namespaces killed in the previous round, as a kubelet would.
       for (const { id } of (await node.containers.listPodSandbox({})).items) {
         await node.containers.removePodSandbox({ pod_sandbox_id: id });
       }
       const before = contentsOf(bench);
       await Promise.all(Array.from({ length: podsPerLife }, (_, index) => restartOften(bench, `pod-${index}`)));
-      // The kernel ends a killed process a moment after the signal.
+      // Wait for the process count to drop, because a killed process disappears only shortly after the signal.
       await until(() => contentsOf(bench).processes === ownProcesses);
       test.strictSame(contentsOf(bench), { ...before, processes: ownProcesses, records: [] });
 
@@ -103,7 +112,7 @@ await t.test(
 );
 
 await t.test(
-  'a container that has exited before a stalled runtime looks at it has still started',
+  "startContainer succeeds even if the container exits while the runtime's event loop is stalled",
   whereAllowed,
   async (test) => {
     const bench = await openSandboxBench({ directory: temporaryDirectory(test) });

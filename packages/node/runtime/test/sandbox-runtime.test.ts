@@ -1,3 +1,7 @@
+/**
+ * Tests the sandbox runtime with containers that run the host's programs: networking, volumes, isolation from the host,
+ * and cleanup after crashes.
+ */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import {
@@ -38,7 +42,7 @@ async function startPod(bench: SandboxBench, name: string, config: ContainerConf
   return { id, sandboxId, address: status.network.ip, logPath: join(bench.logDirectory, name, config.log_path) };
 }
 
-/** The output of a container, once it has ended. */
+/** Runs a shell script in a new pod, waits for it to exit, and returns its output lines. */
 async function outputOf(bench: SandboxBench, script: string, more: Partial<ContainerConfig> = {}): Promise<string[]> {
   const { id, logPath } = await startPod(bench, 'pod', containerConfig(['/bin/sh', '-c', script], more));
   await until(async () => {
@@ -55,7 +59,7 @@ async function openFor(test: Test): Promise<SandboxBench> {
 }
 
 await t.test(
-  'two pods listen on port 80 at once, and each reaches the other and itself',
+  'two sandbox pods can both listen on port 80, and each can connect to the other and to itself',
   whereAllowed,
   async (test) => {
     const bench = await openFor(test);
@@ -78,7 +82,7 @@ await t.test(
 );
 
 await t.test(
-  'a volume is at its path, wherever that is, and read-only if the pod says so',
+  'the sandbox runtime mounts a volume at any path, and read-only if the pod requests that',
   whereAllowed,
   async (test) => {
     const bench = await openFor(test);
@@ -101,33 +105,37 @@ await t.test(
   },
 );
 
-await t.test('a link in the place of a subPath, or on the way to it, fails the start', whereAllowed, async (test) => {
-  const bench = await openFor(test);
-  const place = (name: string): string => join(bench.directory, name);
-  for (const name of ['volume/part', 'secret']) {
-    mkdirSync(place(name), { recursive: true });
-    writeFileSync(place(`${name}/word`), `${name}\n`);
-  }
-  symlinkSync(place('secret'), place('volume/link'));
-  symlinkSync(place('secret/word'), place('volume/word'));
-  const mountOf = (name: string) => ({
-    container_path: `/${name}`,
-    host_path: place(`volume/${name}`),
-    readonly: name === 'part/word',
-    is_sub_path: true,
-  });
-  const script = 'cat /part/word; echo new > /part/other; echo new 2>/dev/null > /part/word || echo refused';
-  const mounts = ['part', 'part/word'].map(mountOf);
-  test.same(await outputOf(bench, script, { mounts }), ['volume/part', 'refused']);
-  test.same(readdirSync(place('volume/part')), ['other', 'word']);
-  for (const name of ['link', 'link/word', 'word']) {
-    const config = containerConfig(['true'], { mounts: [mountOf(name)] });
-    await test.rejects(startPod(bench, 'pod', config), { message: /it was replaced by a symlink/ }, name);
-  }
-});
+await t.test(
+  'a sandbox container fails to start if its subPath, or a parent directory of the subPath, is a symlink',
+  whereAllowed,
+  async (test) => {
+    const bench = await openFor(test);
+    const place = (name: string): string => join(bench.directory, name);
+    for (const name of ['volume/part', 'secret']) {
+      mkdirSync(place(name), { recursive: true });
+      writeFileSync(place(`${name}/word`), `${name}\n`);
+    }
+    symlinkSync(place('secret'), place('volume/link'));
+    symlinkSync(place('secret/word'), place('volume/word'));
+    const mountOf = (name: string) => ({
+      container_path: `/${name}`,
+      host_path: place(`volume/${name}`),
+      readonly: name === 'part/word',
+      is_sub_path: true,
+    });
+    const script = 'cat /part/word; echo new > /part/other; echo new 2>/dev/null > /part/word || echo refused';
+    const mounts = ['part', 'part/word'].map(mountOf);
+    test.same(await outputOf(bench, script, { mounts }), ['volume/part', 'refused']);
+    test.same(readdirSync(place('volume/part')), ['other', 'word']);
+    for (const name of ['link', 'link/word', 'word']) {
+      const config = containerConfig(['true'], { mounts: [mountOf(name)] });
+      await test.rejects(startPod(bench, 'pod', config), { message: /it was replaced by a symlink/ }, name);
+    }
+  },
+);
 
 await t.test(
-  'orphans leave no zombies, in a pod that shares its processes and in the cluster namespaces',
+  "orphaned processes are reaped, both in a pod with a shared PID namespace and in the cluster's PID namespace",
   whereAllowed,
   async (test) => {
     const bench = await openFor(test);
@@ -148,13 +156,14 @@ await t.test(
 );
 
 await t.test(
-  'a link that comes and goes on the way to a mount point makes no file on the machine',
+  'a symlink race on the path to a mount point cannot make the sandbox runtime create files on the host',
   whereAllowed,
   async (test) => {
     const bench = await openFor(test);
     const place = (name: string): string => join(bench.directory, name);
     for (const name of ['outer', 'inner', 'outside']) mkdirSync(place(name));
-    // The container may have made a directory in the link's place: that is moved away as the link is.
+    // The attacker script creates and removes the symlink in a loop. If the container has created a directory in its
+    // place, the script renames that directory out of the way.
     const swap = `const [way, target] = process.argv.slice(1);
     console.log('swapping');
     for (let n = 0; ; n++) {
@@ -170,7 +179,7 @@ await t.test(
         readonly: false,
       })),
     ];
-    // A start may fail or succeed, as the race goes.
+    // Each start may fail or succeed, depending on who wins the race.
     await Promise.allSettled(
       ['a', 'b', 'c', 'd'].map((name) => startPod(bench, name, containerConfig(['true'], { mounts }))),
     );
@@ -181,7 +190,7 @@ await t.test(
 );
 
 await t.test(
-  'an adopted container ends with its own exit code, also while no kubelet runs',
+  "a restarted sandbox runtime reports a container's real exit code, even if it exited while no kubelet was running",
   whereAllowed,
   async (test) => {
     const bench = await openFor(test);
@@ -211,11 +220,11 @@ await t.test(
 );
 
 await t.test(
-  'a container finds neither the state of its node nor a key, a home or a log of the machine',
+  "a sandbox container cannot see its node's state or the host's keys, home directories and logs",
   whereAllowed,
   async (test) => {
     const bench = await openFor(test);
-    // `flotilla up` keeps such a key beside the runtime's directory.
+    // `flotilla up` stores a CA key like this one next to the runtime's directory.
     writeFileSync(join(bench.directory, 'ca.key'), 'flotilla-test-secret');
     const volume = join(bench.directory, 'volume');
     mkdirSync(volume);
@@ -235,7 +244,7 @@ await t.test(
 );
 
 await t.test(
-  'a container has the rights that containerd gives by default, and gets no others',
+  "a sandbox container has exactly containerd's default capabilities, and cannot mount file systems",
   whereAllowed,
   async (test) => {
     const bench = await openFor(test);
@@ -249,73 +258,90 @@ await t.test(
   },
 );
 
-await t.test('the masks in /proc and /sys hold, also if a volume replaces /dev/null', whereAllowed, async (test) => {
-  const bench = await openFor(test);
-  const volume = join(bench.directory, 'dev');
-  mkdirSync(volume);
-  symlinkSync('/proc/sys/kernel/core_pattern', join(volume, 'null'));
-  const [files, directories] = [
-    ['/proc/interrupts', '/proc/kcore', '/proc/keys', '/proc/timer_list'],
-    ['/proc/acpi', '/sys/firmware', '/sys/devices/virtual/powercap'],
-  ].map((paths) => paths.filter((path) => existsSync(path))) as [string[], string[]];
-  const script = `stat -c %t:%T ${files.join(' ')}; for path in ${directories.join(' ')}; do ls -A $path; done`;
-  const mounts = [{ container_path: '/dev', host_path: volume, readonly: false }];
-  test.same(
-    await outputOf(bench, script, { mounts }),
-    files.map(() => '1:3'),
-  );
-  test.ok(
-    maskedPaths.includes('/sys/devices/virtual/powercap'),
-    'the power meters are masked on machines that have them',
-  );
-});
-
-await t.test('the program that prepares a container is read-only behind /proc/self/exe', whereAllowed, async (test) => {
-  const bench = await openFor(test);
-  const { id } = await startPod(bench, 'pod', containerConfig(['sleep', '1d']));
-  // This runs the machine's Perl again. The mode is the one that the file has already.
-  const command = [
-    '/proc/self/exe',
-    '-e',
-    'print chmod((stat "/proc/self/exe")[2], "/proc/self/exe") ? "changed" : $!, "\\n"',
-  ];
-  const { stdout } = await bench.node.containers.execSync({ container_id: id, cmd: command, timeout: 0 });
-  test.equal(Buffer.from(stdout).toString(), 'Read-only file system\n', 'in a command');
-  test.same(
-    await outputOf(bench, '', { command, log_path: 'main/1.log' }),
-    ['Read-only file system'],
-    'in a container',
-  );
-});
-
-await t.test('Node reads the memory limit of its container, also after a resize', whereAllowed, async (test) => {
-  const bench = await openFor(test);
-  const { containers } = bench.node;
-  const linux = { resources: { memory_limit_in_bytes: 256 << 20 } };
-  const { id } = await startPod(bench, 'pod', containerConfig(['sleep', '1d'], { linux }));
-  const cmd = ['node', '-p', 'process.constrainedMemory() >> 20'];
-  const seen = async () =>
-    Buffer.from((await containers.execSync({ container_id: id, cmd, timeout: 0 })).stdout).toString();
-  test.equal(await seen(), '256\n');
-  await containers.updateContainerResources({ container_id: id, linux: { memory_limit_in_bytes: 512 << 20 } });
-  test.equal(await seen(), '512\n');
-});
-
-await t.test('files of a pod never run with the rights that prepare its containers', whereAllowed, async (test) => {
-  const bench = await openFor(test);
-  const volume = join(bench.directory, 'tools');
-  mkdirSync(volume);
-  for (const name of ['umount', 'mount', 'setpriv', 'chroot']) {
-    writeFileSync(join(volume, name), '#!/bin/sh\necho planted\nexit 1\n', { mode: 0o755 });
-  }
-  const mounts = [{ container_path: '/usr/local/sbin', host_path: volume, readonly: true }];
-  const { id } = await startPod(bench, 'pod', containerConfig(['sleep', '1d'], { mounts }));
-  const { stdout } = await bench.node.containers.execSync({ container_id: id, cmd: ['echo', 'own'], timeout: 0 });
-  test.equal(Buffer.from(stdout).toString(), 'own\n');
-});
+await t.test(
+  'masked paths in /proc and /sys stay masked even if a volume replaces /dev/null',
+  whereAllowed,
+  async (test) => {
+    const bench = await openFor(test);
+    const volume = join(bench.directory, 'dev');
+    mkdirSync(volume);
+    symlinkSync('/proc/sys/kernel/core_pattern', join(volume, 'null'));
+    const [files, directories] = [
+      ['/proc/interrupts', '/proc/kcore', '/proc/keys', '/proc/timer_list'],
+      ['/proc/acpi', '/sys/firmware', '/sys/devices/virtual/powercap'],
+    ].map((paths) => paths.filter((path) => existsSync(path))) as [string[], string[]];
+    const script = `stat -c %t:%T ${files.join(' ')}; for path in ${directories.join(' ')}; do ls -A $path; done`;
+    const mounts = [{ container_path: '/dev', host_path: volume, readonly: false }];
+    test.same(
+      await outputOf(bench, script, { mounts }),
+      files.map(() => '1:3'),
+    );
+    test.ok(
+      maskedPaths.includes('/sys/devices/virtual/powercap'),
+      'the power meters are masked on machines that have them',
+    );
+  },
+);
 
 await t.test(
-  'variables of a pod do not act on the programs that prepare its containers',
+  "a container cannot modify the host's Perl, which sets up containers, through /proc/self/exe",
+  whereAllowed,
+  async (test) => {
+    const bench = await openFor(test);
+    const { id } = await startPod(bench, 'pod', containerConfig(['sleep', '1d']));
+    // `/proc/self/exe` is the host's Perl. The script sets the mode that the file already has, so it does no harm if it
+    // succeeds.
+    const command = [
+      '/proc/self/exe',
+      '-e',
+      'print chmod((stat "/proc/self/exe")[2], "/proc/self/exe") ? "changed" : $!, "\\n"',
+    ];
+    const { stdout } = await bench.node.containers.execSync({ container_id: id, cmd: command, timeout: 0 });
+    test.equal(Buffer.from(stdout).toString(), 'Read-only file system\n', 'in a command');
+    test.same(
+      await outputOf(bench, '', { command, log_path: 'main/1.log' }),
+      ['Read-only file system'],
+      'in a container',
+    );
+  },
+);
+
+await t.test(
+  "Node.js in a sandbox container sees the container's memory limit, also after a resize",
+  whereAllowed,
+  async (test) => {
+    const bench = await openFor(test);
+    const { containers } = bench.node;
+    const linux = { resources: { memory_limit_in_bytes: 256 << 20 } };
+    const { id } = await startPod(bench, 'pod', containerConfig(['sleep', '1d'], { linux }));
+    const cmd = ['node', '-p', 'process.constrainedMemory() >> 20'];
+    const seen = async () =>
+      Buffer.from((await containers.execSync({ container_id: id, cmd, timeout: 0 })).stdout).toString();
+    test.equal(await seen(), '256\n');
+    await containers.updateContainerResources({ container_id: id, linux: { memory_limit_in_bytes: 512 << 20 } });
+    test.equal(await seen(), '512\n');
+  },
+);
+
+await t.test(
+  "programs in a pod's volume are never executed by the privileged container setup",
+  whereAllowed,
+  async (test) => {
+    const bench = await openFor(test);
+    const volume = join(bench.directory, 'tools');
+    mkdirSync(volume);
+    for (const name of ['umount', 'mount', 'setpriv', 'chroot']) {
+      writeFileSync(join(volume, name), '#!/bin/sh\necho planted\nexit 1\n', { mode: 0o755 });
+    }
+    const mounts = [{ container_path: '/usr/local/sbin', host_path: volume, readonly: true }];
+    const { id } = await startPod(bench, 'pod', containerConfig(['sleep', '1d'], { mounts }));
+    const { stdout } = await bench.node.containers.execSync({ container_id: id, cmd: ['echo', 'own'], timeout: 0 });
+    test.equal(Buffer.from(stdout).toString(), 'own\n');
+  },
+);
+
+await t.test(
+  "a pod's environment variables do not affect the programs that set up its containers",
   whereAllowed,
   async (test) => {
     const bench = await openFor(test);
@@ -335,21 +361,29 @@ await t.test(
   },
 );
 
-await t.test("an init process writes nothing of its own to the container's terminal", whereAllowed, async (test) => {
-  const bench = await openFor(test);
-  test.same(await outputOf(bench, 'true', { tty: true, has_init: true }), []);
-});
+await t.test(
+  "the init process of a container with has_init writes nothing to the container's terminal",
+  whereAllowed,
+  async (test) => {
+    const bench = await openFor(test);
+    test.same(await outputOf(bench, 'true', { tty: true, has_init: true }), []);
+  },
+);
 
-await t.test('the name of a capability is never run as a command', whereAllowed, async (test) => {
-  const bench = await openFor(test);
-  const capabilities = { add_capabilities: [], drop_capabilities: ['$(echo kill)'] };
-  await test.rejects(
-    outputOf(bench, 'true', { linux: { security_context: { capabilities } } }),
-    /not the name of a capability/,
-  );
-});
+await t.test(
+  'the sandbox runtime rejects a capability name that contains shell syntax instead of executing it',
+  whereAllowed,
+  async (test) => {
+    const bench = await openFor(test);
+    const capabilities = { add_capabilities: [], drop_capabilities: ['$(echo kill)'] };
+    await test.rejects(
+      outputOf(bench, 'true', { linux: { security_context: { capabilities } } }),
+      /not the name of a capability/,
+    );
+  },
+);
 
-/** Undefined for a process that has ended. */
+/** Returns the identifier of a process's network namespace, or undefined if the process has exited. */
 function networkOf(pid: number): string | undefined {
   try {
     return readlinkSync(`/proc/${pid}/ns/net`);
@@ -358,101 +392,125 @@ function networkOf(pid: number): string | undefined {
   }
 }
 
-await t.test('nothing of the namespaces is left when their owner is killed', whereAllowed, async (test) => {
-  const directory = mkdtempSync(join(tmpdir(), 'flotilla-owner-'));
-  test.teardown(() => rmSync(directory, { recursive: true }));
-  // Other test files mount and unmount in their own temporary directories meanwhile.
-  const listMounts = () =>
-    machineMounts().filter(({ point }) => isBelow(point, directory) || !isBelow(point, tmpdir()));
-  const mountsBefore = listMounts();
-  const owner = spawn(
-    process.execPath,
-    [fileURLToPath(new URL('support/sandbox-process.js', import.meta.url)), directory],
-    {
-      stdio: ['ignore', 'pipe', 'inherit'],
-    },
-  );
-  await once(owner.stdout, 'data');
-  const inside = listDescendants(owner.pid ?? 0)
-    .map((pid) => ({ pid, network: networkOf(pid) }))
-    .filter(({ network }) => network !== undefined && network !== networkOf(process.pid));
-  test.ok(inside.length >= 5, 'init, two programs of a container, their parent, the socket helper');
-  owner.kill('SIGKILL');
-  await until(() => inside.every(({ pid, network }) => networkOf(pid) !== network));
-  // Mounts and links belong to namespaces, which end with their last process.
-  test.strictSame(listMounts(), mountsBefore);
-});
+await t.test(
+  'no process or mount of the cluster namespaces is left when the process that owns them is killed',
+  whereAllowed,
+  async (test) => {
+    const directory = mkdtempSync(join(tmpdir(), 'flotilla-owner-'));
+    test.teardown(() => rmSync(directory, { recursive: true }));
+    // Mounts in other temporary directories are ignored, because other test files create and remove them concurrently.
+    const listMounts = () =>
+      machineMounts().filter(({ point }) => isBelow(point, directory) || !isBelow(point, tmpdir()));
+    const mountsBefore = listMounts();
+    const owner = spawn(
+      process.execPath,
+      [fileURLToPath(new URL('support/sandbox-process.js', import.meta.url)), directory],
+      {
+        stdio: ['ignore', 'pipe', 'inherit'],
+      },
+    );
+    await once(owner.stdout, 'data');
+    const inside = listDescendants(owner.pid ?? 0)
+      .map((pid) => ({ pid, network: networkOf(pid) }))
+      .filter(({ network }) => network !== undefined && network !== networkOf(process.pid));
+    test.ok(inside.length >= 5, 'init, two programs of a container, their parent, the socket helper');
+    owner.kill('SIGKILL');
+    await until(() => inside.every(({ pid, network }) => networkOf(pid) !== network));
+    // The kernel destroys a namespace, with its mounts and network links, when its last process exits, so the host's
+    // mounts must be unchanged.
+    test.strictSame(listMounts(), mountsBefore);
+  },
+);
 
-/** The pods' namespaces that the cluster namespaces hold. */
+/** Lists the network and PID namespaces of pods that exist in the cluster's /run. */
 function namespacesOf({ namespaces }: SandboxBench): readonly string[] {
   const kept = readdirSync(`/proc/${namespaces.identity.pid}/root/run`, { recursive: true, encoding: 'utf8' });
   return kept.filter((name) => /^(netns|pids)\//.test(name));
 }
 
-await t.test('the next runtime removes a pod that a killed one had half opened', whereAllowed, async (test) => {
-  const bench = await openFor(test);
-  const [records, atKill] = [join(bench.directory, 'runtime/sandboxes'), join(bench.directory, 'at kill')];
-  const linux = { security_context: { namespace_options: { pid: 'POD' } } } as const;
-  const opening = bench.node.containers.runPodSandbox({ config: { ...sandboxConfig(bench), linux } });
-  cpSync(records, atKill, { recursive: true });
-  await opening;
-  await bench.node.close();
-  rmSync(records, { recursive: true });
-  cpSync(atKill, records, { recursive: true });
-  test.not(namespacesOf(bench).length, 0);
-  await bench.reopen();
-  await until(() => namespacesOf(bench).length === 0);
-});
+await t.test(
+  'a restarted sandbox runtime cleans up a pod that the previous runtime was creating when it was killed',
+  whereAllowed,
+  async (test) => {
+    const bench = await openFor(test);
+    const [records, atKill] = [join(bench.directory, 'runtime/sandboxes'), join(bench.directory, 'at kill')];
+    const linux = { security_context: { namespace_options: { pid: 'POD' } } } as const;
+    const opening = bench.node.containers.runPodSandbox({ config: { ...sandboxConfig(bench), linux } });
+    cpSync(records, atKill, { recursive: true });
+    await opening;
+    await bench.node.close();
+    rmSync(records, { recursive: true });
+    cpSync(atKill, records, { recursive: true });
+    test.not(namespacesOf(bench).length, 0);
+    await bench.reopen();
+    await until(() => namespacesOf(bench).length === 0);
+  },
+);
 
-await t.test('the network of a pod that has deleted its link ends with the pod', whereAllowed, async (test) => {
-  const bench = await openFor(test);
-  const { containers } = bench.node;
-  const { pod_sandbox_id: id } = await containers.runPodSandbox({ config: sandboxConfig(bench) });
-  await bench.namespaces.run('nsenter --net="/run/netns/$1" ip link delete eth0', [id]);
-  await containers.removePodSandbox({ pod_sandbox_id: id });
-  test.same(namespacesOf(bench), []);
-});
+await t.test(
+  "a pod's network namespace is removed with the pod, even if the pod has deleted its own network interface",
+  whereAllowed,
+  async (test) => {
+    const bench = await openFor(test);
+    const { containers } = bench.node;
+    const { pod_sandbox_id: id } = await containers.runPodSandbox({ config: sandboxConfig(bench) });
+    await bench.namespaces.run('nsenter --net="/run/netns/$1" ip link delete eth0', [id]);
+    await containers.removePodSandbox({ pod_sandbox_id: id });
+    test.same(namespacesOf(bench), []);
+  },
+);
 
-await t.test('no file is left of a process that is killed during its trial pod', whereAllowed, async (test) => {
-  const directory = mkdtempSync(join(tmpdir(), 'flotilla-owner-'));
-  test.teardown(() => rmSync(directory, { recursive: true }));
-  const trial = new URL('../dist/sandbox/trial.js', import.meta.url).href;
-  const program = `import { watch } from 'node:fs';
+await t.test(
+  'trySandbox leaves no files behind if its process is killed during the trial',
+  whereAllowed,
+  async (test) => {
+    const directory = mkdtempSync(join(tmpdir(), 'flotilla-owner-'));
+    test.teardown(() => rmSync(directory, { recursive: true }));
+    const trial = new URL('../dist/sandbox/trial.js', import.meta.url).href;
+    const program = `import { watch } from 'node:fs';
     import { trySandbox } from '${trial}';
     watch(process.env.TMPDIR, () => process.kill(process.pid, 'SIGKILL'));
     await trySandbox();`;
-  const owner = spawn(process.execPath, ['--input-type=module', '-e', program], {
-    env: { PATH: process.env['PATH'], TMPDIR: directory },
-    stdio: 'inherit',
-  });
-  test.same(await once(owner, 'exit'), [null, 'SIGKILL']);
-  await until(() => readdirSync(directory).length === 0);
-});
+    const owner = spawn(process.execPath, ['--input-type=module', '-e', program], {
+      env: { PATH: process.env['PATH'], TMPDIR: directory },
+      stdio: 'inherit',
+    });
+    test.same(await once(owner, 'exit'), [null, 'SIGKILL']);
+    await until(() => readdirSync(directory).length === 0);
+  },
+);
 
-await t.test('where a sandbox is forbidden, the setting that forbids it is named', (test) => {
-  const settings = new Map([
-    ['kernel/unprivileged_userns_clone', '1'],
-    ['user/max_user_namespaces', '0'],
-  ]);
-  test.match(
-    remedyFor((path) => settings.get(path)),
-    /sysctl -w user\.max_user_namespaces=/,
-  );
-  test.match(
-    remedyFor(() => undefined),
-    /--security-opt seccomp=unconfined/,
-  );
-  test.end();
-});
+await t.test(
+  'remedyFor names the sysctl that forbids user namespaces, or else suggests container security options',
+  (test) => {
+    const settings = new Map([
+      ['kernel/unprivileged_userns_clone', '1'],
+      ['user/max_user_namespaces', '0'],
+    ]);
+    test.match(
+      remedyFor((path) => settings.get(path)),
+      /sysctl -w user\.max_user_namespaces=/,
+    );
+    test.match(
+      remedyFor(() => undefined),
+      /--security-opt seccomp=unconfined/,
+    );
+    test.end();
+  },
+);
 
-await t.test('kept namespaces outlive their owner, and end when their file is gone', whereAllowed, async (test) => {
-  const directory = mkdtempSync(join(tmpdir(), 'flotilla-kept-'));
-  const file = join(directory, 'namespaces.json');
-  const namespaces = await keepNamespaces({ namespaces: await openClusterNamespaces(), layout: 'plain' }, file);
-  await namespaces.close();
-  const found = findKeptNamespaces(file);
-  test.match(found, { layout: 'plain', namespaces: { identity: namespaces.identity } });
-  await test.resolves(namespaces.run('true', []));
-  rmSync(directory, { recursive: true });
-  await until(() => !existsSync(namespaces.network));
-});
+await t.test(
+  'kept cluster namespaces outlive their owner, and are destroyed when their record file is deleted',
+  whereAllowed,
+  async (test) => {
+    const directory = mkdtempSync(join(tmpdir(), 'flotilla-kept-'));
+    const file = join(directory, 'namespaces.json');
+    const namespaces = await keepNamespaces({ namespaces: await openClusterNamespaces(), layout: 'plain' }, file);
+    await namespaces.close();
+    const found = findKeptNamespaces(file);
+    test.match(found, { layout: 'plain', namespaces: { identity: namespaces.identity } });
+    await test.resolves(namespaces.run('true', []));
+    rmSync(directory, { recursive: true });
+    await until(() => !existsSync(namespaces.network));
+  },
+);

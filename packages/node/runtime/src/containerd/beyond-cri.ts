@@ -1,6 +1,7 @@
 /**
- * The settings of `ContainerConfig` that containerd's CRI lacks. Limits, mount flags and networks are written into a container's OCI spec between its
- * creation and its start. A stop signal is sent from here, because containerd before 2.1 knows only the image's.
+ * Applies the settings of `ContainerConfig` that containerd's CRI does not support. Resource limits, mount flags and
+ * network settings are written into a container's OCI spec after it is created and before it starts. A custom stop
+ * signal is sent directly, because containerd before 2.1 supports only the image's stop signal.
  */
 import { constants } from 'node:os';
 import { type Clock, OperatingError, sleep } from '@flotilla/base';
@@ -10,7 +11,7 @@ import { runtime } from '@flotilla/wire/cri';
 import { type CriClient, withRuntimeErrors, isNotFound, unlessGone } from './cri-client.ts';
 import { stopSignalAnnotation } from './to-wire.ts';
 
-/** The parts of an OCI runtime spec that are read or changed. */
+/** The fields of an OCI runtime spec that this file reads or changes. */
 interface OciSpec {
   process: { rlimits?: { type: string; soft: number; hard: number }[] };
   mounts: { destination: string; options?: string[] }[];
@@ -21,12 +22,15 @@ interface OciSpec {
   };
 }
 
-/** RLIM_INFINITY is 2^64 - 1, which JavaScript rounds to this. */
+/** The value that represents RLIM_INFINITY. The real value is 2^64 - 1, which a JavaScript number rounds to 2^64. */
 const unlimited = 2 ** 64;
 const resolverPath = '/etc/resolv.conf';
 const exitPollMs = 100;
 
-/** @throws OperatingError `INVALID_CONTAINER` */
+/**
+ * Writes the settings that CRI cannot express into the OCI spec of a container that has been created but not started.
+ * @throws OperatingError `INVALID_CONTAINER` if the spec cannot be read, edited or written
+ */
 export async function completeSpec({ native }: CriClient, id: string, config: ContainerConfig): Promise<void> {
   const { rlimits = [], max_pids: maxPids, mounts, network } = config;
   if (rlimits.length === 0 && maxPids === undefined && !mounts.some(({ flags }) => flags) && !network) return;
@@ -37,9 +41,9 @@ export async function completeSpec({ native }: CriClient, id: string, config: Co
 }
 
 /**
- * Returns the spec with the config's limits, mount flags and network. All specs are JSON.
- * @param ownerText the spec of the container whose network is shared
- * @throws OperatingError `INVALID_CONTAINER`
+ * Returns the OCI spec `text` with the config's limits, mount flags and network applied. All specs are JSON text.
+ * @param ownerText the OCI spec of the container whose network namespace this container joins
+ * @throws OperatingError `INVALID_CONTAINER` if that container has no network namespace to join
  */
 export function editSpec(text: string, config: ContainerConfig, ownerText?: string): string {
   const { rlimits = [], max_pids: maxPids, mounts, network } = config;
@@ -74,7 +78,10 @@ export function editSpec(text: string, config: ContainerConfig, ownerText?: stri
   return JSON.stringify(spec).replaceAll(/(?<="(?:soft|hard)":)18446744073709552000/g, String(2n ** 64n - 1n));
 }
 
-/** Stops a container with its own stop signal if it has one, and otherwise with its image's. Rejects with an RpcError. */
+/**
+ * Stops a container with the stop signal from its config, or else with the stop signal of its image. A failure rejects
+ * with an RpcError.
+ */
 export async function stopWithSignal(
   { client, clock }: { readonly client: CriClient; readonly clock: Clock },
   { container_id, timeout }: { readonly container_id: string; readonly timeout: number },

@@ -1,9 +1,10 @@
 /**
- * Pulls for namespaces that enforce a Pod Security level. containerd follows every redirect, token realm and layer URL of a
- * registry, and CRI can't restrict that. So the kubelet downloads such an image itself, checks each address that it dials, and
- * imports the image.
+ * Pulls images for namespaces that enforce a Pod Security level. containerd follows every redirect, token realm and
+ * layer URL that a registry returns, and CRI cannot restrict that. So the kubelet downloads such an image itself,
+ * checks each address that it connects to, and imports the image into containerd.
  *
- * A registry that an administrator has configured is left to containerd, whose mirrors and certificates only containerd knows.
+ * Images from a registry that an administrator has configured in containerd are still pulled by containerd, because
+ * only containerd knows that registry's mirrors and certificates.
  */
 import { existsSync, mkdirSync, mkdtempSync, rmSync } from 'node:fs';
 import { rm } from 'node:fs/promises';
@@ -26,12 +27,18 @@ interface CheckedPullOptions extends ImageImportOptions {
   readonly registries: RegistrySettings;
 }
 
-/** Adds `check` to `pullImage`. */
+/**
+ * Wraps an image service so that `pullImage` honors the request's `check`, which restricts the addresses that the pull
+ * may connect to.
+ */
 export function withCheckedPulls(images: ImageService, options: CheckedPullOptions): ImageService {
   const { client, registries, clock } = options;
   const parent = join(options.importDirectory, 'pulls');
   rmSync(parent, { recursive: true, force: true });
-  /** Image name → its latest pull. Pulls of one name take turns, so that the replicas of a Deployment download it once. */
+  /**
+   * Maps each image name to its most recent pull. Pulls of the same name run one after another, so that the replicas of
+   * a Deployment download the image only once.
+   */
   const turns = new Map<string, Promise<unknown>>();
 
   const download = async (name: string, { auth, check }: PullImageRequest, signal: AbortSignal): Promise<string> => {
@@ -79,10 +86,16 @@ export function withCheckedPulls(images: ImageService, options: CheckedPullOptio
   };
 }
 
-/** containerd 2 does not report its registry settings. This is its default directory for them. */
+/**
+ * containerd's default directory for registry settings. It is assumed for containerd 2, which does not report these
+ * settings in its status.
+ */
 const defaultSettings = { configPath: '/etc/containerd/certs.d' };
 
-/** Whether containerd has settings for a registry, by the configuration in its CRI status and by its directories of hosts. */
+/**
+ * Returns whether containerd has settings for this specific registry, wildcard settings for every registry, or none. It
+ * checks the configuration in containerd's CRI status and the per-host directories under `configPath`.
+ */
 function configuredFor(host: string, config: unknown): 'this registry' | 'every registry' | undefined {
   const settings: Readonly<Record<string, unknown>> =
     isRecord(config) && isRecord(config['registry']) ? config['registry'] : defaultSettings;
@@ -91,13 +104,17 @@ function configuredFor(host: string, config: unknown): 'this registry' | 'every 
   const has = (name: string): boolean =>
     [mirrors, configs].some((table) => isRecord(table) && Object.hasOwn(table, name)) ||
     directories.some((directory) => existsSync(join(directory, name)));
-  // A directory may spell `host:5000` as `host_5000_`. Docker Hub's credentials stand under the host of its API.
+  // The settings may be stored under several names: a directory name may spell `host:5000` as `host_5000_`, and Docker
+  // Hub's credentials are listed under its API host.
   const names = [host, host.replace(/:(\d+)$/u, '_$1_'), ...(host === 'docker.io' ? ['registry-1.docker.io'] : [])];
   if (names.some(has)) return 'this registry';
   return ['*', '_default'].some(has) ? 'every registry' : undefined;
 }
 
-/** @throws OperatingError `REGISTRY_UNAVAILABLE` */
+/**
+ * Applies the address check to a registry's host name.
+ * @throws OperatingError `REGISTRY_UNAVAILABLE` if the check rejects the host
+ */
 async function checkRegistry(host: string, check: TargetCheck): Promise<void> {
   await checkName(host.replace(/:\d+$/u, '').replace(/^\[|\]$/gu, ''), check).catch((cause: unknown) => {
     const message = `the registry ${host} is not allowed: ${errorMessageOf(cause)}; ${allowRegistryRemedy}`;

@@ -1,9 +1,10 @@
 /**
- * Derives container events from containerd's container list. The list is re-read after each containerd event, then with
- * backoff because it lags behind the events, and periodically in any case. That also finds changes made while
- * containerd was unreachable.
+ * Derives container events from containerd's container list. The list is re-read after each containerd event, then
+ * again with backoff because the list lags behind the events, and periodically in any case. Relisting also finds
+ * changes that happened while containerd was unreachable.
  *
- * Invariant: a container's transitions (created, started, stopped, deleted) are reported in this order, each once.
+ * Invariant: the transitions of a container (created, started, stopped, deleted) are reported in this order, and each
+ * only once.
  */
 import { type AsyncQueue, type Clock, type Logger, createAsyncQueue, errorMessageOf, sleep } from '@flotilla/base';
 import type {
@@ -18,10 +19,13 @@ import { containerd } from '@flotilla/wire/cri';
 import type { CriClient } from './cri-client.ts';
 
 const restMs = 10;
-/** The relist period when idle. Without containerd's events, this bounds how late a change is noticed. */
+/**
+ * The longest interval between relists while nothing changes. It limits how late a change is noticed if containerd
+ * sends no event for it.
+ */
 const idleRelistMs = 10_000;
 const eventlessRelistMs = 1_000;
-/** Queue capacity. A healthy kubelet never reaches it. */
+/** Maximum number of container events that are buffered for one reader. A healthy kubelet never reaches this limit. */
 const queueCapacity = 10_000;
 
 const subscription = {
@@ -41,7 +45,10 @@ const stepOfState: Readonly<Record<ContainerState, Step>> = {
 interface Known {
   step: Step;
   readonly sandbox: PodSandboxStatus;
-  /** The number of the last relist that had begun when the container became known. */
+  /**
+   * The sequence number of the latest relist that had started when the container was first seen. Only a later relist
+   * can prove that the container was deleted.
+   */
   readonly sinceRelist: number;
 }
 
@@ -78,7 +85,7 @@ export class ContainerWatch {
     return reader;
   }
 
-  /** The ids of the running containers, as far as is known. */
+  /** Returns the IDs of the containers that were running when last observed. */
   running(): string[] {
     return [...this.#known].filter(([, { step }]) => step === 'STARTED').map(([id]) => id);
   }
@@ -87,32 +94,35 @@ export class ContainerWatch {
     return this.#known.get(id)?.sandbox;
   }
 
-  /** Reports a container that the caller has created. */
+  /** Starts tracking a new container and emits its CREATED event, unless the container is already tracked. */
   created(id: string, sandbox: PodSandboxStatus): void {
     if (this.#known.has(id)) return;
     this.#known.set(id, { step: 'CREATED', sandbox, sinceRelist: this.#looks });
     this.#tell(id, 'CREATED', sandbox);
   }
 
-  /** Reports the step that a container has reached, as the caller or a list says. */
+  /**
+   * Records that a container has reached a lifecycle step, and emits an event for each step up to it that has not been
+   * reported yet.
+   */
   reached(id: string, step: Step): void {
     const known = this.#known.get(id);
     if (!known) return;
     const [from, to] = [steps.indexOf(known.step), steps.indexOf(step)];
-    // A container that never ran has no steps between created and deleted.
+    // A container that is deleted without ever having run gets no STARTED or STOPPED event.
     const passed = known.step === 'CREATED' && step === 'DELETED' ? [step] : steps.slice(from + 1, to + 1);
     known.step = steps[Math.max(from, to)] ?? step;
     if (step === 'DELETED') this.#known.delete(id);
     for (const one of passed) this.#tell(id, one, known.sandbox);
   }
 
-  /** Makes `follow` relist. */
+  /** Wakes the `follow` loop so that it relists the containers now. */
   announce(): void {
     this.#hasNews = true;
     this.#wake();
   }
 
-  /** Relists and reports the changes. */
+  /** Lists the sandboxes and containers once, and emits an event for each change. */
   async look(): Promise<void> {
     const { containers: service } = this.#options;
     const look = ++this.#looks;
@@ -137,7 +147,7 @@ export class ContainerWatch {
     }
   }
 
-  /** Relists whenever there may be changes, until the signal is aborted. */
+  /** Relists the containers after each notification and periodically, until the signal is aborted. */
   async follow(signal: AbortSignal): Promise<void> {
     const { clock, logger } = this.#options;
     let pauseMs = restMs;
@@ -148,12 +158,13 @@ export class ContainerWatch {
         await this.look();
         isUnreachable = false;
       } catch (error) {
-        // A pod may vanish between two calls. If containerd is unreachable, that is logged once.
+        // A relist can fail because a pod was removed between two calls, or because containerd is unreachable. Only the
+        // first of consecutive failures is logged.
         if (!isUnreachable && !signal.aborted)
           logger.warn('failed to list containers', { reason: errorMessageOf(error) });
         isUnreachable = true;
       }
-      // One relist covers all changes that happen together.
+      // Pause briefly, so that a burst of changes causes only one relist.
       await sleep(clock, restMs, signal);
       await this.#news(pauseMs, signal);
       const longestMs = this.#isBlind || isUnreachable ? eventlessRelistMs : idleRelistMs;
@@ -161,7 +172,10 @@ export class ContainerWatch {
     }
   }
 
-  /** Wakes `follow` at containerd's events. Other runtimes have no events, so their lists are read more often. */
+  /**
+   * Subscribes to containerd's events and triggers a relist for each relevant one. If the CRI runtime has no event
+   * service, the list is polled more often instead.
+   */
   async listen(signal: AbortSignal): Promise<void> {
     const { client, clock } = this.#options;
     while (!signal.aborted) {
@@ -181,7 +195,7 @@ export class ContainerWatch {
     }
   }
 
-  /** Resolves on the next event, or after the timeout. */
+  /** Resolves when the next change is announced, after `longestMs`, or when the signal is aborted. */
   #news(longestMs: number, signal: AbortSignal): Promise<void> {
     if (this.#hasNews || signal.aborted) return Promise.resolve();
     return new Promise((resolve) => {
@@ -204,7 +218,10 @@ export class ContainerWatch {
   }
 }
 
-/** True for the exit of a container, but not of an exec in it, such as a probe. */
+/**
+ * Returns true if a task exit event is for the container's main process, and false if it is for an exec, such as a
+ * probe.
+ */
 function isExitOfContainer(value: Uint8Array | null | undefined): boolean {
   const { container_id, id } = containerd.services.events.v1.TaskExit.decode(value ?? new Uint8Array());
   return id === container_id;

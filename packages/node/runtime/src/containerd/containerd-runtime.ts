@@ -1,6 +1,7 @@
 /**
- * The containerd runtime, over CRI v1. containerd runs the pods with runc and the host's CNI configuration, and manages
- * images and the network. This folder holds only a client, and log rotation, which Kubernetes leaves to the kubelet.
+ * Implements the containerd runtime on top of CRI v1. containerd runs the pods with runc and the host's CNI
+ * configuration, and manages images and networking. This folder therefore contains only a client, plus log rotation,
+ * which Kubernetes makes the kubelet's job.
  */
 import { type Clock, type Logger, OperatingError, createTaskGroup, dialTcp, errorMessageOf } from '@flotilla/base';
 import type { Metrics } from '@flotilla/base/metrics';
@@ -28,32 +29,44 @@ import { containerFilterToWire } from './to-wire.ts';
 export interface ContainerdRuntimeOptions {
   /** The address of containerd's socket, e.g. `unix:///run/containerd/containerd.sock`. */
   readonly endpoint: string;
-  /** The IP of `hostNetwork` pods. */
+  /** The node's IP address, which is reported as the IP of `hostNetwork` pods. */
   readonly nodeAddress: string;
   /**
-   * The pod CIDR, or one for each family separated by a comma. Used if containerd's CNI configuration is a template.
+   * The node's pod CIDR, or one CIDR per IP family separated by a comma. containerd uses it if its CNI configuration is
+   * a template.
    */
   readonly podCidr: string | undefined;
-  /** The directory of the files that pods name as `seccompProfile.localhostProfile`. */
+  /** The directory against which a pod's `seccompProfile.localhostProfile` is resolved. */
   readonly seccompDirectory: string;
-  /** A directory for `subPath` mounts. containerd must see it too. */
+  /** The directory in which `subPath`s are bind-mounted. These mounts must be visible to containerd. */
   readonly subPathDirectory: string;
-  /** Holds a shared or checked image until containerd has imported it. */
+  /**
+   * The directory in which the kubelet stores an image that it downloads itself, until containerd has imported the
+   * image.
+   */
   readonly importDirectory: string;
-  /** Maximum number of processes and threads of a pod; `Infinity` for none. Default: 4096. */
+  /** Maximum number of processes and threads in a pod, or `Infinity` for no limit. Default: 4096. */
   readonly podMaxPids?: number | undefined;
-  /** Says which registries are allowed, and applies to checked pulls; containerd has its own settings. Default: `localhost`. */
+  /**
+   * Registry settings that determine which local registries are allowed, and that apply when the kubelet downloads an
+   * image itself. containerd's pulls use containerd's settings. Default: only `localhost` is allowed as a local
+   * registry.
+   */
   readonly registries?: RegistrySettings | undefined;
-  /** The kubelet's metrics, to which the runtime adds its own. Default: none are recorded. */
+  /** The kubelet's metrics registry, in which the runtime registers its metrics. Default: no metrics are recorded. */
   readonly metrics?: Metrics;
   readonly clock: Clock;
   readonly logger: Logger;
 }
 
 const noUserNamespaces =
-  'this containerd has no user namespaces: install containerd 2.0 and runc 1.2 or later, and restart Flotilla, or use the sandbox';
+  'this containerd does not support user namespaces: install containerd 2.0 and runc 1.2 or later, and restart Flotilla, or use the sandbox';
 
-/** @throws OperatingError `RUNTIME_UNAVAILABLE` when containerd does not answer, `INVALID_OPTIONS` for its systemd driver without systemd */
+/**
+ * Connects to containerd, and starts watching its containers and rotating their logs.
+ * @throws OperatingError `RUNTIME_UNAVAILABLE` if containerd does not respond, or `INVALID_OPTIONS` if it uses the
+ *   systemd cgroup driver but systemd is not running
+ */
 export async function startContainerdRuntime(options: ContainerdRuntimeOptions): Promise<NodeRuntime> {
   const { endpoint, podCidr, podMaxPids = defaultPodMaxPids, clock, logger } = options;
   const pins = await openSubPathPins(options.subPathDirectory, logger);
@@ -112,7 +125,8 @@ export async function startContainerdRuntime(options: ContainerdRuntimeOptions):
       },
     },
     streaming: criStreaming(client, service, options),
-    // Only root can connect to containerd, so this process needs no other program to act as root.
+    // No user namespace is needed to change file owners: only root can connect to containerd, so this process already
+    // runs as root.
     fileOwners: fileOwners(),
     isMachine: true,
     podLimits: limitableResources(podControllers()),

@@ -1,8 +1,11 @@
-/** The settings of containerd that the kubelet follows. Its verbose status has them. */
+/**
+ * Reads the containerd settings that the kubelet must adapt to, such as the cgroup driver, from containerd's verbose
+ * CRI status.
+ */
 import type { CriClient } from './cri-client.ts';
 
 interface ContainerdConfig {
-  /** Absent before containerd 1.7. */
+  /** Whether containerd injects CDI devices. The field is absent before containerd 1.7. */
   readonly enableCDI?: boolean | null;
   readonly containerd?: {
     readonly defaultRuntimeName?: string;
@@ -11,10 +14,13 @@ interface ContainerdConfig {
 }
 
 export interface ContainerdSettings {
-  /** As in Kubernetes 1.34, the runtime's configuration chooses the cgroup driver. */
+  /**
+   * True if containerd uses the systemd cgroup driver. As in Kubernetes 1.34, the kubelet takes its cgroup driver from
+   * the runtime.
+   */
   readonly usesSystemdDriver: boolean;
   readonly injectsCdiDevices: boolean;
-  /** An older containerd would ignore a pod's user namespace without a word. */
+  /** True if containerd supports user namespaces. An older containerd would silently ignore a pod's user namespace. */
   readonly hasUserNamespaces: boolean;
 }
 

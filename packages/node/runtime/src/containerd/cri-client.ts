@@ -1,6 +1,6 @@
 /**
- * The client of containerd's services. It uses one connection, and another for probes and hooks. It reconnects after containerd restarts, and converts
- * errors to ours.
+ * A gRPC client for containerd's services. It uses one connection for exec probes and hooks and another for all other
+ * calls, and reconnects after containerd restarts. This file also converts gRPC errors to OperatingErrors.
  */
 import { OperatingError, errorMessageOf } from '@flotilla/base';
 import { type Channel, type ServiceClient, StatusCode, connectService, isRpcError, openChannel } from '@flotilla/wire';
@@ -15,14 +15,26 @@ export interface CriClient {
   close(): void;
 }
 
-/** containerd disconnects clients that ping more often than every 5 minutes. A local socket needs no pings. */
+/**
+ * Interval between gRPC keepalive pings. It is long because containerd disconnects clients that ping more often than
+ * every 5 minutes, and a local socket needs no pings.
+ */
 const keepaliveMs = 600_000;
-/** The limit of Kubernetes' kubelet, and the largest message that containerd sends by default. */
+/**
+ * Maximum size of a gRPC response. It equals the limit of Kubernetes' kubelet, and the largest message that containerd
+ * sends by default.
+ */
 const maxReceiveBytes = 16 << 20;
-/** For each stream of a probe or hook, as in the other runtimes. All probes of a pod can print 16 MiB at the same time. */
+/**
+ * Maximum output that is kept from each of stdout and stderr of an exec probe or hook, as in the other runtimes.
+ * Without this limit, all probes of a pod could return 16 MiB each at the same time.
+ */
 const execOutputMaxBytes = 64 << 10;
 
-/** @param endpoint e.g. `unix:///run/containerd/containerd.sock` */
+/**
+ * Opens a client for containerd.
+ * @param endpoint the address of containerd's socket, such as `unix:///run/containerd/containerd.sock`
+ */
 export function openCriClient(endpoint: string): CriClient {
   const target = endpoint.replace(/^unix:\/\//, 'unix:');
   const channel: Channel = openChannel({ target, keepaliveMs, maxReceiveBytes });
@@ -46,21 +58,27 @@ export function isNotFound(error: unknown): boolean {
   return isRpcError(error, StatusCode.NOT_FOUND);
 }
 
-/** Converts a failed call's error: `RUNTIME_UNAVAILABLE` if containerd was unreachable, and `code` otherwise. */
+/**
+ * Converts the error of a failed containerd call to an OperatingError. Its code is `RUNTIME_UNAVAILABLE` if containerd
+ * was unreachable, and `code` otherwise.
+ */
 export function toRuntimeError(error: unknown, code: string): OperatingError {
   const isUnreachable = isRpcError(error, StatusCode.UNAVAILABLE) || isRpcError(error, StatusCode.CANCELLED);
   const message = isUnreachable ? `containerd can't be reached: ${errorMessageOf(error)}` : errorMessageOf(error);
   return new OperatingError(isUnreachable ? 'RUNTIME_UNAVAILABLE' : code, message, { cause: error });
 }
 
-/** Awaits a call. A failure gets the code `code`, or `absence` if containerd reports "not found". */
+/**
+ * Awaits a containerd call and converts a failure to an OperatingError. The error code is `absence` if containerd
+ * reports "not found", and otherwise as in `toRuntimeError`.
+ */
 export function withRuntimeErrors<T>(answer: Promise<T>, code: string, absence = code): Promise<T> {
   return answer.catch((error: unknown) => {
     throw toRuntimeError(error, isNotFound(error) ? absence : code);
   });
 }
 
-/** For idempotent calls: "not found" counts as success. */
+/** Awaits an idempotent containerd call, such as a stop or a removal, and treats a "not found" error as success. */
 export async function unlessGone(call: Promise<unknown>): Promise<void> {
   try {
     await call;

@@ -1,4 +1,7 @@
-/** The RuntimeService of `cri.ts`, with its errors and events, as calls to containerd's RuntimeService. */
+/**
+ * Implements the `RuntimeService` interface of `cri.ts`, including its error codes and container events, by calling
+ * containerd's CRI RuntimeService.
+ */
 import { mkdirSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { OperatingError, type Clock, type Logger, endAfter, unlessAborted } from '@flotilla/base';
@@ -25,7 +28,7 @@ export interface CriContainersOptions {
   readonly pins: SubPathPins;
   readonly seccompDirectory: string;
   readonly podMaxPids: number;
-  /** The IP of `hostNetwork` pods. */
+  /** The node's IP address, which is reported as the IP of `hostNetwork` pods. */
   readonly nodeAddress: string;
   readonly clock: Clock;
   readonly logger: Logger;
@@ -101,8 +104,8 @@ type PodLifecycle = Pick<RuntimeService, 'runPodSandbox' | 'stopPodSandbox' | 'r
 function createPodLifecycle({ client, cgroups, podMaxPids, queries, watch }: Context): PodLifecycle {
   const { runtime } = client;
   /**
-   * Sandbox id → its pending teardown. These calls are serialized, because containerd fails if two tear down one
-   * network at once.
+   * Maps each sandbox ID to its stop or removal in progress. These calls are serialized because containerd fails if two
+   * of them tear down the same network concurrently.
    */
   const endings = new Map<string, Promise<void>>();
   const end = (id: string, work: () => Promise<void>): Promise<void> => {
@@ -134,7 +137,8 @@ function createPodLifecycle({ client, cgroups, podMaxPids, queries, watch }: Con
     },
     stopPodSandbox: ({ pod_sandbox_id: id }) => endings.get(id) ?? end(id, () => tearDown(id)),
     async removePodSandbox({ pod_sandbox_id: id }) {
-      // The caller of a failed call gets its error.
+      // Wait for any teardown in progress. Its error is ignored here, because the caller that started it receives that
+      // error.
       while (endings.has(id)) await endings.get(id)?.catch(() => undefined);
       await end(id, async () => {
         await tearDown(id);

@@ -1,4 +1,4 @@
-/** CRI's ImageService of containerd. */
+/** Implements the `ImageService` interface by calling containerd's CRI ImageService. */
 import {
   OperatingError,
   errorCodeOf,
@@ -50,12 +50,18 @@ export function createImageService(client: CriClient, endpoint: string, registri
   };
 }
 
-/** A pull through CRI also names an image by its digest. `ctr images import` and builders give it only a tag. */
+/**
+ * Returns true if the image has a tag that was not pulled from a registry. A CRI pull also records the image's digest
+ * under the same repository, whereas `ctr images import` and image builders add only a tag.
+ */
 function hasLocalTag({ repo_tags: tags, repo_digests: digests }: Image): boolean {
   return tags.some((tag) => !digests.some((name) => name.startsWith(`${tag.slice(0, tag.lastIndexOf(':'))}@`)));
 }
 
-/** containerd 1.x names its pause image in its configuration, but does not always pin it. Without that image no pod starts. */
+/**
+ * Returns the ID of containerd's pause image, so that the image can be protected from garbage collection. No pod can
+ * start without it, and containerd 1.x names it in its configuration but does not always pin it.
+ */
 async function sandboxImageId({ runtime, images }: CriClient): Promise<string | undefined> {
   const { info } = await runtime.Status({ verbose: true });
   const config: unknown = JSON.parse(info['config'] ?? '{}');
@@ -64,12 +70,17 @@ async function sandboxImageId({ runtime, images }: CriClient): Promise<string | 
   return (await images.ImageStatus({ image: { image: name } })).image?.id ?? undefined;
 }
 
-/** containerd would dial the machine's loopback for any pod. @throws OperatingError `REGISTRY_UNAVAILABLE` */
+/**
+ * Rejects a registry on a loopback or link-local address, unless the settings allow it. Without this check, any pod
+ * could make containerd connect to the machine's loopback.
+ * @throws OperatingError `REGISTRY_UNAVAILABLE` if the registry is not allowed
+ */
 async function checkRegistry(host: string, registries: RegistrySettings): Promise<void> {
   if (registries.allowsLoopback(host)) return;
   const name = host.replace(/:\d+$/, '').replace(/^\[|\]$/g, '');
   await resolveRemoteAddresses(name).catch((error: unknown) => {
-    // containerd may reach a name that does not resolve here, through a mirror or a proxy.
+    // Other errors are ignored, because containerd may reach a name that does not resolve here through a mirror or a
+    // proxy.
     if (errorCodeOf(error) !== 'ADDRESS_FORBIDDEN') return;
     const message = `the registry ${host} is not allowed: ${errorMessageOf(error)}; ${loopbackRemedy}`;
     throw new OperatingError('REGISTRY_UNAVAILABLE', message, { cause: error });
@@ -77,8 +88,8 @@ async function checkRegistry(host: string, registries: RegistrySettings): Promis
 }
 
 /**
- * containerd reports an invalid name only as a missing image, so the name is checked here. @throws OperatingError
- * `IMAGE_NAME_INVALID`
+ * Validates an image name or ID. containerd would report an invalid name only as a missing image.
+ * @throws OperatingError `IMAGE_NAME_INVALID` if the name is malformed
  */
 function checkName(image: string): void {
   if (!/^(?:sha256:)?[0-9a-f]{64}$/.test(image)) parseImageName(image);

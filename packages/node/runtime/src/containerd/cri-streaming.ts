@@ -1,4 +1,7 @@
-/** Exec, attach and port forwarding: containerd answers each call with a local URL at which it speaks SPDY. */
+/**
+ * Implements exec, attach and port forwarding on containerd. containerd answers each CRI call with a local URL, to
+ * which this client connects with SPDY.
+ */
 import { once } from 'node:events';
 import { request } from 'node:http';
 import type { Duplex } from 'node:stream';
@@ -51,7 +54,7 @@ export function criStreaming({ runtime }: CriClient, containers: RuntimeService,
   };
 }
 
-/** Whether the kubelet requested a terminal when it created the container. */
+/** Returns true if the kubelet requested a terminal when it created the container. */
 async function hasTerminal(containers: RuntimeService, id: string): Promise<boolean> {
   const { status } = await containers.containerStatus({ container_id: id });
   return status.annotations[terminalAnnotation] === 'true';
@@ -80,7 +83,8 @@ async function connectProgram(
   const stderr = tty ? undefined : await open('stderr');
   const size = tty ? await open('resize') : undefined;
   const ended = readError(error).then(exitCodeOf);
-  // The exit code may come before the last output was read.
+  // The session is closed only after the output streams have ended too, because the exit code may arrive before the
+  // last output has been read.
   const outputs = [stdout, ...(stderr ? [stderr] : [])].map((output) => finished(output, { writable: false }));
   void Promise.allSettled([ended, ...outputs]).then(() => session.close());
   return {
@@ -97,7 +101,10 @@ async function readError(stream: AsyncIterable<Buffer>): Promise<string> {
   return (await readBytes(stream, errorStreamMaxBytes)).toString();
 }
 
-/** @throws OperatingError `EXEC_FAILED` */
+/**
+ * Returns the exit code from the Status JSON that containerd sends on the error stream.
+ * @throws OperatingError `EXEC_FAILED` if the Status reports a failure without an exit code
+ */
 function exitCodeOf(status: string): number {
   const value: unknown = JSON.parse(status || '{"status":"Success"}');
   if (!isRecord(value) || value['status'] === 'Success') return 0;

@@ -1,4 +1,7 @@
-/** Runs a command as another user, and sends signals. CRI has no calls for these, so `ctr tasks` does them. */
+/**
+ * Runs a command in a container as a specific user, and sends signals to containers. CRI has no calls for either, so
+ * this file uses `ctr tasks`.
+ */
 import { randomUUID } from 'node:crypto';
 import { dirname, join } from 'node:path';
 import { Transform } from 'node:stream';
@@ -21,8 +24,9 @@ type ExecRequest = Parameters<StreamingService['exec']>[0] & { readonly user: st
 const processPollMs = 50;
 
 /**
- * Runs `ctr` on a terminal. The container's own terminal has already turned newlines into CR LF. Of what `ctr` itself prints, only its
- * final error is shown: it also logs that it could not resize the terminal of a command that has ended.
+ * A shell script that runs `ctr` on a terminal. It disables newline conversion, because the container's terminal has
+ * already converted newlines to CR LF. It hides all of `ctr`'s own messages except a final error, because `ctr` also
+ * logs that it could not resize the terminal of a command that has exited.
  */
 const terminalScript = String.raw`stty -onlcr; exec 3>&1; log=$("$@" 2>&1 >&3); code=$?
 printf '%s\r\n' "$log" | grep '^ctr: '; exit $code`;
@@ -33,7 +37,8 @@ export function execAsUser(
 ): ConnectedProgram {
   const execId = randomUUID();
   const env = ctrEnvironment(endpoint);
-  // containerd may have mounts of its own, but it sees the directory of its socket.
+  // The FIFOs are created next to containerd's socket. containerd may run in a separate mount namespace, but it can
+  // always see that directory.
   const fifos = join(dirname(env['CONTAINERD_ADDRESS'] ?? ''), 'fifo');
   const flags = [`--exec-id=${execId}`, `--fifo-dir=${fifos}`, `--user=${user}`, ...(tty ? ['--tty'] : [])];
   const ctr = ['ctr', 'tasks', 'exec', ...flags, id, ...cmd];
@@ -49,7 +54,8 @@ export function execAsUser(
       await sleep(clock, processPollMs);
     }
   }
-  // `ctr` forgets an end of its input that comes before the process exists, and the process would wait for ever.
+  // The end of stdin is delayed until the exec process exists. `ctr` loses an EOF that arrives earlier, and the process
+  // would then wait forever.
   const input = new Transform({
     transform: (chunk, _encoding, done) => done(null, chunk),
     flush: (done) => void awaitProcess().then(() => done(), done),
@@ -60,7 +66,10 @@ export function execAsUser(
   return connectCommand({ ...command, stdin: input }, { tty, stdin, clock });
 }
 
-/** @throws OperatingError `EXEC_FAILED` */
+/**
+ * Sends a signal to a container's main process with `ctr tasks kill`.
+ * @throws OperatingError `EXEC_FAILED` if `ctr` fails
+ */
 export async function signalTask(
   { endpoint }: CtrOptions,
   { container_id: id, signal }: Parameters<StreamingService['signal']>[0],

@@ -1,6 +1,7 @@
 /**
- * Does what CRI has no call for, with containerd's own command `ctr`. Only pods that ask for Docker's treatment of their image, and the
- * commands of `flotilla compose`, need it.
+ * Runs containerd's command-line tool `ctr` for operations that CRI does not offer. Only pods that request Docker's
+ * handling of their image, such as its HEALTHCHECK and VOLUME, and the `flotilla compose` commands need these
+ * operations.
  */
 import { readdirSync, realpathSync, statSync } from 'node:fs';
 import { join } from 'node:path';
@@ -13,7 +14,10 @@ import { type Step, initArguments } from '../sandbox/init/init.ts';
 
 const withImageScript = readScript(new URL('./with-image.sh', import.meta.url));
 
-/** The code of the error, and the action for its message: "failed to …". */
+/**
+ * Describes how a failure of `ctr` is reported: `code` is the error code, and `what` completes the message "failed to
+ * …".
+ */
 interface Failure {
   readonly code: string;
   readonly what: string;
@@ -27,7 +31,10 @@ export function ctrEnvironment(endpoint: string): NodeJS.ProcessEnv {
   };
 }
 
-/** @throws OperatingError `IMAGE_PULL_FAILED` */
+/**
+ * Reads the HEALTHCHECK and VOLUME settings from an image's config.
+ * @throws OperatingError `IMAGE_PULL_FAILED` if the config cannot be read
+ */
 export async function readDockerSettings(
   endpoint: string,
   image: Image,
@@ -37,7 +44,7 @@ export async function readDockerSettings(
   return { healthcheck, volumes };
 }
 
-/** An image's ID is the digest of its config. */
+/** Reads an image's config from containerd's content store. The config's digest is the image ID. */
 export async function readImageConfig(
   endpoint: string,
   { id }: Pick<Image, 'id'>,
@@ -46,15 +53,19 @@ export async function readImageConfig(
   return parseImageConfig(Buffer.from(await runCtr(endpoint, ['content', 'get', id], failure)));
 }
 
-/** Returns the output of `ctr`. @throws OperatingError with the code of `failure` */
+/**
+ * Runs `ctr` and returns its standard output.
+ * @throws OperatingError with the code `failure.code` if `ctr` fails
+ */
 export function runCtr(endpoint: string, args: readonly string[], failure: Failure): Promise<string> {
   return run(endpoint, ['ctr', ...args], failure);
 }
 
 /**
- * Fills the container's empty volumes that ask for it, with the sandbox runtime's own step. Each `subPath` must be at its pin,
- * because symlinks are followed here.
- * @throws OperatingError `INVALID_CONTAINER`
+ * Copies the image's files into each empty volume that is mounted with `fills_from_image`, using the sandbox runtime's
+ * `fill_volume` step. Each `subPath` must already be bind-mounted at its pinned path, because this function follows
+ * symlinks.
+ * @throws OperatingError `INVALID_CONTAINER` if the copy fails
  */
 export async function fillVolumes(endpoint: string, { image, mounts }: ContainerConfig): Promise<void> {
   const steps = mounts
@@ -66,7 +77,11 @@ export async function fillVolumes(endpoint: string, { image, mounts }: Container
   await run(endpoint, argv, { code: 'INVALID_CONTAINER', what: 'fill a volume from the image' });
 }
 
-/** Spares most starts the mount of the image. The step itself decides, and knows the two names that do not count. */
+/**
+ * Returns true if a volume directory may still have to be filled from the image. This quick check spares most container
+ * starts the cost of mounting the image. The `fill_volume` step makes the final decision, and treats
+ * `.flotilla-filling` and `lost+found` in the same way.
+ */
 function mayBeEmpty(path: string): boolean {
   if (statSync(path, { throwIfNoEntry: false })?.isDirectory() !== true) return false;
   const names = readdirSync(path);

@@ -20,8 +20,8 @@ import { runtime } from '@flotilla/wire/cri';
 const cri = runtime.v1;
 
 /**
- * Gives a nested message the type of its class, in which scalar fields always have a value. The generated types of
- * nested messages are less exact.
+ * Asserts that a nested protobuf message is an instance of its class, and returns it with that type, in which scalar
+ * fields always have a value. The generated types declare those fields as optional for nested messages.
  */
 function whole<Message extends object>(type: new () => Message, message: object): Message {
   assert(message instanceof type, 'a message of CRI was decoded');
@@ -45,7 +45,10 @@ function describeSandbox(message: runtime.v1.PodSandbox | runtime.v1.PodSandboxS
   };
 }
 
-/** @param nodeAddress the IP of `hostNetwork` pods, which the runtime does not report */
+/**
+ * Converts a CRI `PodSandboxStatus` message.
+ * @param nodeAddress the IP to report for `hostNetwork` pods, for which the runtime reports none
+ */
 export function sandboxStatusFromWire(
   message: runtime.v1.PodSandboxStatus.$Properties,
   nodeAddress: string,
@@ -65,7 +68,9 @@ export function containerFromWire(message: runtime.v1.Container.$Properties): Co
   return { ...commonOf(container), pod_sandbox_id: container.pod_sandbox_id };
 }
 
-/** CRI's status does not name the sandbox: the caller does. */
+/**
+ * Converts a CRI `ContainerStatus` message. The caller passes the sandbox ID because the message does not contain it.
+ */
 export function containerStatusFromWire(
   message: runtime.v1.ContainerStatus.$Properties,
   sandboxId: string,
@@ -84,7 +89,10 @@ export function containerStatusFromWire(
   };
 }
 
-/** containerd records a container's start when it learns of it, which may be after a short-lived one has exited. */
+/**
+ * Returns a container's finish time, adjusted so that it is never before its start time. containerd records the start
+ * time when it notices the start, which may be after a short-lived container has exited.
+ */
 function endOf({ started_at, finished_at }: runtime.v1.ContainerStatus): bigint {
   const [start, end] = [toId(started_at), toId(finished_at)];
   return end === 0n || end > start ? end : start;
@@ -104,7 +112,10 @@ function commonOf(message: runtime.v1.Container | runtime.v1.ContainerStatus) {
   };
 }
 
-/** Undefined for a container that is not running: containerd lists it without statistics. */
+/**
+ * Converts a CRI `ContainerStats` message. Returns undefined for a container that is not running, which containerd
+ * lists without statistics.
+ */
 export function statsFromWire({
   attributes,
   cpu,

@@ -1,6 +1,7 @@
 /**
- * Brings shared images to containerd. CRI can only pull from a registry that containerd's own settings trust, so an image
- * is fetched and verified in a store of ours, handed to `ctr images import`, and removed from that store.
+ * Imports the images that the cluster's servers share into containerd. CRI can pull only from registries that
+ * containerd's settings trust. So the kubelet downloads and verifies the image in a temporary image store, passes it to
+ * `ctr images import`, and then removes it from that store.
  */
 import { once } from 'node:events';
 import { pipeline } from 'node:stream/promises';
@@ -12,20 +13,26 @@ import { ctrEnvironment } from './ctr.ts';
 
 export interface ImageImportOptions {
   readonly endpoint: string;
-  /** Holds an image while it is imported. */
+  /** The directory in which an image is stored while it is being imported. */
   readonly importDirectory: string;
   readonly clock: Clock;
 }
 
-/** containerd's CRI plugin learns of an imported image by an event. */
+/**
+ * Interval and maximum number of polls for an imported image. Polling is needed because containerd's CRI plugin learns
+ * of an import asynchronously, through an event.
+ */
 const [pollMs, maxPolls] = [50, 600];
 
-/** Adds `shared` to `pullImage`. */
+/**
+ * Wraps an image service so that `pullImage` supports the request's `shared` field, which fetches the image from the
+ * cluster's servers.
+ */
 export function withImageImport(images: ImageService, options: ImageImportOptions): ImageService {
   const { importDirectory: directory, clock } = options;
   const idOf = async (image: string): Promise<string | undefined> =>
     (await images.imageStatus({ image: { image } })).image?.id;
-  /** One import at a time, so that the replicas of a Deployment share it. */
+  /** Serializes imports, so that the replicas of a Deployment reuse one import instead of repeating it. */
   let queue: Promise<unknown> = Promise.resolve();
   let last: { readonly reference: string; readonly id: string } | undefined;
 
@@ -35,7 +42,8 @@ export function withImageImport(images: ImageService, options: ImageImportOption
     const library = openImageLibrary({ directory, clock });
     try {
       const id = await library.pull(name, { shared, signal });
-      // The second name marks the image as pulled, so that the kubelet may collect it once the cluster no longer shares it.
+      // The image is also imported under its digest, which marks it as pulled. The kubelet may then garbage-collect it
+      // once the cluster no longer shares it.
       const byDigest = formatImageName({ ...parseImageName(name), version: { digest: shared.digest } });
       const names = [...new Set([name, byDigest])].map((one) => ({ name: one, digest: shared.digest }));
       await importArchive(writeArchive(library.store, names), { ...options, images, name, id });
@@ -61,12 +69,15 @@ export function withImageImport(images: ImageService, options: ImageImportOption
 
 interface ArchiveImport extends ImageImportOptions {
   readonly images: ImageService;
-  /** One of the names in the archive. */
+  /** One of the image's names in the archive. It is used to check that the import has finished. */
   readonly name: string;
   readonly id: string;
 }
 
-/** Resolves when CRI lists the archive's image. @throws OperatingError `IMAGE_PULL_FAILED` */
+/**
+ * Imports an image archive into containerd, and resolves when CRI lists the image.
+ * @throws OperatingError `IMAGE_PULL_FAILED` if the import fails or the image does not appear
+ */
 export async function importArchive(
   archive: AsyncIterable<Buffer>,
   { endpoint, images, name, id, clock }: ArchiveImport,
@@ -79,7 +90,10 @@ export async function importArchive(
   }
 }
 
-/** @throws OperatingError `IMAGE_PULL_FAILED` */
+/**
+ * Pipes an image archive into `ctr images import`.
+ * @throws OperatingError `IMAGE_PULL_FAILED` if `ctr` fails
+ */
 async function runImport(archive: AsyncIterable<Buffer>, endpoint: string): Promise<void> {
   const child = spawn('ctr', ['images', 'import', '-'], {
     env: ctrEnvironment(endpoint),

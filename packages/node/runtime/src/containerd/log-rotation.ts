@@ -12,9 +12,9 @@ const busyPauseMs = 50;
 
 export interface LogRotationOptions {
   readonly limits: LogLimits;
-  /** Ids of the running containers. */
+  /** Returns the IDs of the running containers. */
   running(): readonly string[];
-  /** Path of a container's log. */
+  /** Returns the path of a container's log file. */
   logPathOf(containerId: string): Promise<string>;
   /** Makes containerd reopen the log file. */
   reopen(containerId: string): Promise<unknown>;
@@ -57,7 +57,7 @@ async function closeLog({ limits, reopen, clock }: LogRotationOptions, { id, pat
   try {
     await reopen(id);
   } catch (error) {
-    // containerd still writes to the old file.
+    // Undo the rename, because containerd has not reopened the log and still writes to the old file.
     renameSync(closed, path);
     throw error;
   }

@@ -1,15 +1,16 @@
 /**
- * The three calls of containerd's own API that do what CRI can't: read and change a container's OCI spec, and send it a signal.
- * Their messages have a few fields each, so they are encoded here, under the published field numbers.
+ * Implements three calls of containerd's native API that CRI lacks: reading a container's OCI spec, changing that spec,
+ * and sending a signal. The messages have only a few fields, so they are encoded by hand with their published protobuf
+ * field numbers.
  */
 import { type Channel, connectService } from '@flotilla/wire';
 
 export interface NativeApi {
   /** Returns the container's OCI spec, as JSON. */
   readSpec(id: string): Promise<string>;
-  /** Has an effect only before the container is started. */
+  /** Replaces the container's OCI spec. This has an effect only before the container is started. */
   writeSpec(id: string, spec: string): Promise<void>;
-  /** Signals the container's first process. */
+  /** Sends a signal to the container's main process. */
   kill(id: string, signal: number): Promise<void>;
 }
 
@@ -25,7 +26,9 @@ const service = {
   Kill: method('tasks.v1.Tasks/Kill'),
 };
 
-/** The methods reject with an RpcError. */
+/**
+ * Creates a client for containerd's native API on the given channel. Its methods reject with an RpcError on failure.
+ */
 export function connectNativeApi(channel: Channel): NativeApi {
   const client = connectService(channel, service);
   const options = { metadata: { 'containerd-namespace': 'k8s.io' } };
@@ -48,13 +51,19 @@ function varint(value: number): Buffer {
   return value < 0x80 ? Buffer.of(value) : Buffer.concat([Buffer.of((value & 0x7f) | 0x80), varint(value >>> 7)]);
 }
 
-/** Encodes a field that is a string, or a message of the given fields. */
+/**
+ * Encodes a length-delimited protobuf field. `parts` is either a string value or the encoded fields of a nested
+ * message.
+ */
 function field(number: number, ...parts: readonly (string | Buffer)[]): Buffer {
   const content = Buffer.concat(parts.map((part) => (typeof part === 'string' ? Buffer.from(part) : part)));
   return Buffer.concat([varint((number << 3) | wireTypes.delimited), varint(content.length), content]);
 }
 
-/** Returns the content of a field that is a string or a message; it is empty if the field is absent. */
+/**
+ * Returns the bytes of a length-delimited protobuf field (a string or a nested message), or an empty buffer if the
+ * field is absent.
+ */
 function readField(message: Buffer, number: number): Buffer {
   let offset = 0;
   const readVarint = (): number => {

@@ -1,10 +1,15 @@
-/** On cgroup v2 an OOM kill ends all processes of a container, as in Kubernetes since 1.28. containerd does that only on request. */
+/**
+ * Makes an OOM kill on cgroup v2 kill all processes of a container, as Kubernetes has done since 1.28. containerd does
+ * this only if `memory.oom.group` is requested.
+ */
 import { existsSync, readFileSync } from 'node:fs';
 import type { LinuxContainerResources } from '@flotilla/cri';
 
 /**
- * Adds the request, unless the machine lacks the memory controller on cgroup v2: runc would then refuse the container.
- * @param controllersFile it exists only if cgroup v2 is the machine's one hierarchy
+ * Adds `memory.oom.group` to a container's resources. They are returned unchanged if the machine has no memory
+ * controller on cgroup v2, because runc would then reject the container.
+ * @param controllersFile the list of cgroup v2 controllers; this file exists only if the machine uses cgroup v2
+ *   exclusively
  */
 export function withOomGroup(
   resources: LinuxContainerResources,

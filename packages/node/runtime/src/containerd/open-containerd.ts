@@ -13,7 +13,10 @@ export async function openContainerdRuntime(options: ContainerdRuntimeOptions): 
   return startContainerdRuntime(options);
 }
 
-/** Says why containerd can't run pods; undefined if it can. Its network is not asked for, because the kubelet may configure it. */
+/**
+ * Returns the reason why containerd cannot run pods, or undefined if it can. The `NetworkReady` condition is not
+ * checked, because the kubelet may still have to configure the network.
+ */
 export async function checkContainerd(endpoint: string): Promise<string | undefined> {
   const client = (await import('./cri-client.ts')).openCriClient(endpoint);
   try {
@@ -30,8 +33,8 @@ export async function checkContainerd(endpoint: string): Promise<string | undefi
 }
 
 /**
- * The pods that containerd holds for any kubelet, running or not, as `NAMESPACE/NAME`.
- * @throws OperatingError `RUNTIME_UNAVAILABLE`, `RUNTIME_FAILED`
+ * Lists all pods that any kubelet has created in containerd, running or not, as `NAMESPACE/NAME`.
+ * @throws OperatingError `RUNTIME_UNAVAILABLE` if containerd is unreachable, or `RUNTIME_FAILED` if the call fails
  */
 export async function listContainerdPods(endpoint: string): Promise<readonly string[]> {
   const { withRuntimeErrors, openCriClient } = await import('./cri-client.ts');
@@ -48,8 +51,9 @@ export async function listContainerdPods(endpoint: string): Promise<readonly str
 }
 
 /**
- * Stops and removes all pods that containerd runs for a kubelet. As with `kubeadm reset`, one that fails does not spare the others.
- * @returns the error of each pod that is left
+ * Stops and removes all pods that a kubelet has created in containerd. As in `kubeadm reset`, a failure for one pod
+ * does not stop the removal of the others.
+ * @returns an error message for each pod that could not be removed
  */
 export async function endContainerdPods(endpoint: string): Promise<readonly string[]> {
   const { withRuntimeErrors, openCriClient } = await import('./cri-client.ts');

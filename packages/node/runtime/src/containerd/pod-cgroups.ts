@@ -1,6 +1,7 @@
 /**
- * Pod cgroups on containerd. CRI has no limit on processes: Kubernetes sets it on the pod's cgroup, and so do we. runc
- * creates that cgroup with the sandbox, in every hierarchy, but leaves it behind.
+ * Manages the cgroups of pods that run on containerd. CRI has no limit on the number of processes, so that limit is set
+ * on the pod's cgroup, as Kubernetes does. runc creates this cgroup in every hierarchy together with the sandbox, but
+ * does not remove it.
  */
 import { rmSync } from 'node:fs';
 import type { PodSandboxMetadata } from '@flotilla/cri';
@@ -16,16 +17,19 @@ import {
 import { type CgroupTimer, type Limits, writeLimits } from '../pod-cgroup.ts';
 
 export interface CgroupDriver {
-  /** The path of a pod's cgroup, which is its sandbox's `cgroup_parent`. */
+  /** Returns the path of a pod's cgroup, which is passed to CRI as the sandbox's `cgroup_parent`. */
   pathOf(pod: PodSandboxMetadata): string;
-  /** The name of a container's cgroup within its pod's. */
+  /** Returns the name of a container's cgroup, which is a child of the pod's cgroup. */
   nameOf(containerId: string): string;
   limit(pod: PodSandboxMetadata, limits: Limits): Promise<void> | void;
-  /** Idempotent. */
+  /** Removes the pod's cgroup. It is safe to call if the cgroup no longer exists. */
   remove(pod: PodSandboxMetadata): Promise<void> | void;
 }
 
-/** Empty if the kubelet cannot write to the machine's cgroups. */
+/**
+ * Returns the root directory of each cgroup hierarchy that the kubelet may write to. The list is empty if there is no
+ * such hierarchy.
+ */
 function topCgroup(): Cgroup {
   return readProcessCgroup('self')
     .map((directory) => ({ ...directory, path: directory.mountPoint }))
@@ -36,7 +40,10 @@ export function locatePodCgroup(driver: CgroupDriver, pod: PodSandboxMetadata): 
   return childCgroup(topCgroup(), driver.pathOf(pod));
 }
 
-/** The controllers that the pods' cgroups get. On v2 those of the top count, which the kubelet's own service may lack. */
+/**
+ * Returns the cgroup controllers that are available to pods. On cgroup v2 they are read from the root cgroup, because
+ * the kubelet's own service may have fewer.
+ */
 export function podControllers(): readonly string[] {
   return topCgroup().flatMap((top) =>
     top.version === 1 ? top.controllers : readCgroupFile([top], 'cgroup.controllers').split(/\s+/),
@@ -50,7 +57,10 @@ export const cgroupfsDriver: CgroupDriver = {
   remove: (pod) => void removeCgroup(locatePodCgroup(cgroupfsDriver, pod)),
 };
 
-/** In the name of a slice, each dash begins another level. */
+/**
+ * Returns the name of a pod's systemd slice. Dashes in the pod UID are replaced, because each dash in a slice name
+ * starts a new level of the hierarchy.
+ */
 const sliceOf = ({ uid, attempt }: PodSandboxMetadata): string =>
   `kubepods-pod${uid.replace(/\W/gu, '_')}_${attempt}.slice`;
 
@@ -67,11 +77,14 @@ const unitProperties: Readonly<Record<string, string>> = {
 function toProperty([file, value]: Limits[number]): string {
   const name = unitProperties[file];
   if (value === 'max') return `${name}=infinity`;
-  // A quota counts microseconds in 100 ms, and systemd takes a percentage.
+  // The CPU quota is in microseconds per 100 ms period, but systemd expects a percentage.
   return name === 'CPUQuota' ? `${name}=${value / 1000}%` : `${name}=${value}`;
 }
 
-/** Limits are properties of the pod's slice, because systemd overwrites the control files whenever it reloads. */
+/**
+ * The systemd cgroup driver. It sets limits as properties of the pod's slice, because systemd overwrites the cgroup
+ * control files whenever it reloads.
+ */
 export const systemdDriver: CgroupDriver = {
   pathOf: (pod) => `/kubepods.slice/${sliceOf(pod)}`,
   nameOf: (containerId) => `cri-containerd-${containerId}.scope`,
@@ -80,13 +93,15 @@ export const systemdDriver: CgroupDriver = {
     if (properties.length > 0) await systemctl('set-property', '--runtime', sliceOf(pod), ...properties);
   },
   async remove(pod) {
-    // During a shutdown systemd stops the slice only after Flotilla has stopped the pods, so waiting for that would never end.
+    // The slice is not stopped during a system shutdown. systemd then stops it only after Flotilla has stopped the
+    // pods, so `systemctl stop` would deadlock.
     const isShuttingDown = (await systemctl('show', '--value', '--property=SystemState')) === 'stopping';
     if (isShuttingDown) return;
     await systemctl('stop', sliceOf(pod));
-    // `systemctl revert` would reload all units.
+    // The slice's drop-in files are deleted directly, because `systemctl revert` would reload all units.
     rmSync(`/run/systemd/system.control/${sliceOf(pod)}.d`, { recursive: true, force: true });
-    // On v1, runc also uses hierarchies that systemd does not manage.
+    // On cgroup v1, runc also creates the pod's cgroup in hierarchies that systemd does not manage, so those
+    // directories are removed here.
     removeCgroup(locatePodCgroup(systemdDriver, pod));
   },
 };

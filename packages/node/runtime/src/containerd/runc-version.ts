@@ -1,14 +1,23 @@
-/** Under containerd, runc creates a container's mount points and masks. Old versions let another container of the pod redirect them. */
+/**
+ * Warns about vulnerable versions of runc. Under containerd, runc creates a container's mount points and masked paths,
+ * and old versions let another container of the pod redirect those mounts.
+ */
 import { runProgram } from '@flotilla/base/child-process';
 import { isInstalled, toolEnvironment } from '@flotilla/linux';
 
-/** Minor version of runc 1 → its first patch release with the fixes of CVE-2024-45310 and CVE-2025-31133. Later ones all have them. */
+/**
+ * Maps a minor version of runc 1.x to its first patch release that fixes CVE-2024-45310 and CVE-2025-31133. All
+ * releases from 1.4 on have the fixes.
+ */
 const firstFixedPatch = new Map([
   [2, 8],
   [3, 3],
 ]);
 
-/** Returns a warning if the output of `runc --version` names a version that lacks the fixes. */
+/**
+ * Returns a warning if the output of `runc --version` shows a version with the known vulnerabilities, and undefined
+ * otherwise.
+ */
 export function runcVersionWarning(output: string): string | undefined {
   const [, version, minor, patch] = /^runc version (1\.(\d+)\.(\d+)\S*)/.exec(output) ?? [];
   if (version === undefined || Number(minor) > 3) return undefined;
@@ -19,7 +28,10 @@ export function runcVersionWarning(output: string): string | undefined {
   );
 }
 
-/** Returns a warning if the machine's runc is too old. containerd may be configured with another program, which is not checked. */
+/**
+ * Returns a warning if the installed runc is too old. If containerd is configured to use another OCI runtime, that
+ * runtime is not checked.
+ */
 export async function checkRunc(): Promise<string | undefined> {
   if (!isInstalled('runc')) return undefined;
   return runcVersionWarning((await runProgram(['runc', '--version'], { env: toolEnvironment() })).stdout);

@@ -1,12 +1,23 @@
-/** containerd attaches only to a container that runs. For `ContainerConfig.start_gate`, the image's shell therefore waits for the client. */
+/**
+ * Implements `ContainerConfig.start_gate` on containerd, which delays a container's command until a client has
+ * attached. containerd can attach only to a running container, so the image's shell is started first and waits for a
+ * line on stdin.
+ */
 import { OperatingError } from '@flotilla/base';
 import type { ContainerConfig, ImageService } from '@flotilla/cri';
 import { readImageConfig } from './ctr.ts';
 
-/** The subshell keeps `read` from setting a variable. */
+/**
+ * A shell script that waits for one line on stdin and then executes the container's command. `read` runs in a subshell
+ * so that it does not change the command's variables.
+ */
 const gateScript = '(read -r line); exec "$@"';
 
-/** Returns the config with the shell in front of its program, if it asks for a gate. @throws OperatingError `INVALID_CONTAINER` */
+/**
+ * If `start_gate` is set, returns the config with its command wrapped in a shell that waits for a line on stdin.
+ * Otherwise returns the config unchanged.
+ * @throws OperatingError `INVALID_CONTAINER` if the image's config cannot be read or there is no command
+ */
 export async function withStartGate(
   config: ContainerConfig,
   { endpoint, images }: { readonly endpoint: string; readonly images: ImageService },
@@ -20,7 +31,8 @@ export async function withStartGate(
     command.length > 0 ? [...command, ...args] : [...image.entrypoint, ...(args.length > 0 ? args : image.command)];
   if (argv.length === 0)
     throw new OperatingError('INVALID_CONTAINER', 'no command specified: neither the pod nor the image has one');
-  // Some shells drop the variables whose names they can't use, such as `discovery.type`.
+  // Some shells drop environment variables whose names are not shell identifiers, such as `discovery.type`, so `env`
+  // sets these variables again.
   const variables = [...image.environment, ...envs.map(({ key, value }) => `${key}=${value}`)];
   const dropped = variables.filter((variable) => !/^[A-Za-z_]\w*=/.test(variable));
   const restore = dropped.length > 0 ? ['/usr/bin/env', '--', ...dropped] : [];

@@ -1,18 +1,23 @@
 /**
- * The CNI library in containerd 1.x caches the result of each ADD in a file that it does not sync. A power loss can leave that file
- * empty, and then every `StopPodSandbox` of the pod fails. A DEL works without the file.
+ * Stops a pod sandbox, and works around a corrupt CNI cache. The CNI library in containerd 1.x caches the result of
+ * each ADD in a file that it does not sync. A power loss can leave that file empty, and every `StopPodSandbox` of the
+ * pod then fails. The CNI DEL succeeds once the file is deleted.
  */
 import { readdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { errorMessageOf } from '@flotilla/base';
 import { type CriClient, withRuntimeErrors, unlessGone } from './cri-client.ts';
 
-/** Has a file `NETWORK-SANDBOX-INTERFACE` for each attachment. containerd has no setting for it. */
+/**
+ * The directory in which containerd caches CNI results, as one file `NETWORK-SANDBOX-INTERFACE` per network attachment.
+ * The path is not configurable in containerd.
+ */
 const cniResultsDirectory = '/var/lib/cni/results';
 
 /**
- * Stops a sandbox and tears down its network. One that does not exist counts as stopped.
- * @throws OperatingError `SANDBOX_STOP_FAILED` or `RUNTIME_UNAVAILABLE`
+ * Stops a sandbox and tears down its network. A sandbox that does not exist counts as stopped.
+ * @throws OperatingError `SANDBOX_STOP_FAILED` if containerd fails to stop it, or `RUNTIME_UNAVAILABLE` if containerd
+ *   is unreachable
  */
 export async function stopSandbox({ runtime }: CriClient, id: string, cniResults = cniResultsDirectory): Promise<void> {
   const stop = (): Promise<void> =>

@@ -1,8 +1,8 @@
 /**
- * containerd resolves a mount's source path when the container starts. Before that, another container of the pod can
- * replace a `subPath` with a symlink, and so redirect the mount to host files (CVE-2017-1002101). The file is therefore
- * opened, verified, and bind-mounted at a *pin*: a path that no container can change. containerd gets the pin, which is
- * needed only until the container has started.
+ * Protects `subPath` mounts against symlink attacks. containerd resolves a mount's source path only when the container
+ * starts. Before that, another container of the pod could replace the `subPath` with a symlink and so redirect the
+ * mount to host files (CVE-2017-1002101). The `subPath` is therefore opened, verified, and bind-mounted at a *pin*: a
+ * path that no container can change. containerd is given the pin, which is needed only until the container has started.
  */
 import { randomUUID } from 'node:crypto';
 import { constants } from 'node:fs';
@@ -15,20 +15,26 @@ import { toolEnvironment } from '@flotilla/linux';
 
 export interface SubPathPins {
   /**
-   * Calls `create` with the mounts, each `subPath` at its pin.
-   * @param create returns the id of the new container. @throws OperatingError `INVALID_CONTAINER`, and what `create` throws
+   * Bind-mounts each `subPath` at a safe path (its pin), and calls `create` with mounts that refer to those paths.
+   * Errors from `create` are rethrown.
+   * @param create creates the container and returns its ID
+   * @throws OperatingError `INVALID_CONTAINER` if a `subPath` cannot be pinned
    */
   createWith(mounts: readonly Mount[], create: (pinned: readonly Mount[]) => Promise<string>): Promise<string>;
-  /** Removes the pins of a container that has started, or never will. */
+  /** Removes the temporary `subPath` bind mounts of a container that has started or will never start. */
   release(containerId: string): Promise<void>;
 }
 
-/** Linux's `O_PATH`, which also opens sockets and devices, without side effects. */
+/** The value of Linux's `O_PATH` flag, which can open any file, including sockets and devices, without side effects. */
 const pathOnly = 0o10000000;
 
-/** @param directory containerd must see the mounts that are made in it. Pins that a killed kubelet left there are removed. */
+/**
+ * Prepares the directory for `subPath` bind mounts (pins), and removes any pins that a killed kubelet left there.
+ * @param directory a directory whose mounts are visible to containerd
+ */
 export async function openSubPathPins(directory: string, logger: Logger): Promise<SubPathPins> {
-  // A leftover pin is harmless, and the next kubelet tries again.
+  // A failed unmount is only logged, because a leftover bind mount is harmless and the next kubelet process tries
+  // again.
   const unpinAll = async (pins: readonly string[]): Promise<void> => {
     for (const path of pins) {
       await unpin(path).catch((error: unknown) =>
@@ -65,10 +71,14 @@ export async function openSubPathPins(directory: string, logger: Logger): Promis
   };
 }
 
-/** @param made gets the pin as soon as it exists, so that a failure leaves nothing. */
+/**
+ * Verifies that a `subPath` has not been replaced by a symlink, and bind-mounts it at `path`.
+ * @param made `path` is appended to this list as soon as it exists, so that the caller can clean up after a failure
+ */
 async function pin({ host_path: source, container_path: target }: Mount, path: string, made: string[]): Promise<void> {
   try {
-    // One message for both, or it would tell whether the symlink's target exists on the host.
+    // A symlink and a failed open produce the same message. Different messages would reveal whether the symlink's
+    // target exists on the host.
     const replaced = "it was replaced by a symlink, or can't be opened";
     const file = await open(source, pathOnly | constants.O_NOFOLLOW).catch((cause: unknown) => {
       throw new Error(replaced, { cause });
@@ -89,10 +99,11 @@ async function pin({ host_path: source, container_path: target }: Mount, path: s
 }
 
 async function unpin(path: string): Promise<void> {
-  // Unmounting submounts of a shared pin would propagate to the volume. The commands fail for a pin that was never
-  // mounted.
+  // The mount is made private first, because unmounting the submounts of a shared mount would propagate to the volume.
+  // Failures are ignored, because the path may never have been mounted.
   await run('sh', ['-c', 'mount --make-rprivate "$0" && umount --lazy "$0"; true', path]);
-  // Neither call removes the files of a volume that is still mounted here.
+  // The removal is deliberately not recursive, so that it cannot delete the files of a volume that is still mounted
+  // here.
   await ((await lstat(path)).isDirectory() ? rmdir(path) : unlink(path));
 }
 

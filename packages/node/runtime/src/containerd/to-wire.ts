@@ -1,4 +1,7 @@
-/** Converts the requests of `cri.ts` to messages of CRI: the same names, with enums as numbers. */
+/**
+ * Converts the request types of `cri.ts` to CRI protobuf messages. The field names are the same, and enum names become
+ * numbers.
+ */
 import { resolve } from 'node:path';
 import type {
   ContainerConfig,
@@ -24,7 +27,7 @@ export function sandboxConfigToWire(config: PodSandboxConfig, cgroups: CgroupDri
   const { namespace_options: options, privileged = false } = config.linux?.security_context ?? {};
   return {
     metadata,
-    // A `hostNetwork` pod shares the node's hostname, and runc refuses to set that.
+    // A `hostNetwork` pod gets an empty hostname, because it shares the node's hostname and runc refuses to set that.
     hostname: options?.network === 'NODE' ? '' : hostname,
     log_directory,
     labels,
@@ -39,7 +42,10 @@ export function sandboxConfigToWire(config: PodSandboxConfig, cgroups: CgroupDri
   };
 }
 
-/** Each container has its own PID namespace unless the pod says otherwise. The other namespaces are the pod's. */
+/**
+ * Converts namespace options to their CRI message. By default each container has a separate PID namespace, and shares
+ * the pod's network and IPC namespaces.
+ */
 function namespaceOptions(options: NamespaceOption = {}): runtime.v1.NamespaceOption.$Properties {
   const { network = 'POD', pid = 'CONTAINER', ipc = 'POD', target_id = '', userns_options: users } = options;
   const modes = cri.NamespaceMode;
@@ -56,7 +62,10 @@ function seccompToWire(profile: SecurityProfile, directory: string): runtime.v1.
   return profileToWire({ ...profile, localhost_ref: resolve(directory, profile.localhost_ref) });
 }
 
-/** An image that names no user runs as root. */
+/**
+ * Returns the security context fields that run a container as its image's user. An image that specifies no user runs as
+ * root.
+ */
 function imageUserToWire({
   uid = { value: 0 },
   username,
@@ -67,14 +76,23 @@ function imageUserToWire({
 export interface ContainerContext {
   readonly sandbox: PodSandboxConfig;
   readonly seccompDirectory: string;
-  /** The image whose user applies to a container that sets a group but no user. containerd rejects a group alone. */
+  /**
+   * The image to take the user from, if the container sets a group but no user. containerd rejects a group without a
+   * user.
+   */
   readonly userFrom: Image | undefined;
 }
 
-/** Marks containers that have a terminal: CRI's status does not say so. */
+/**
+ * The annotation that marks a container with a terminal. It is needed because CRI's container status does not report
+ * this.
+ */
 export const terminalAnnotation = 'flotilla.terminal';
 
-/** Records a container's own stop signal, so that a later runtime finds it. */
+/**
+ * The annotation that stores a container's custom stop signal, so that the signal is still known after the kubelet
+ * restarts.
+ */
 export const stopSignalAnnotation = 'flotilla.stop-signal';
 
 export function containerConfigToWire(config: ContainerConfig, place: ContainerContext): WireContainerConfig {
@@ -90,7 +108,8 @@ export function containerConfigToWire(config: ContainerConfig, place: ContainerC
   } = linux?.security_context ?? {};
   const { privileged = false, readonly_rootfs = false, no_new_privs = false, unmasked_proc = false } = security;
   const asked = security.namespace_options ?? sandbox.linux?.security_context?.namespace_options;
-  // The sandbox's pause process is the init process.
+  // A container that wants an init process joins the pod's PID namespace, where the sandbox's pause process acts as
+  // init.
   const isBelowPause = config.has_init === true && (asked?.pid ?? 'CONTAINER') === 'CONTAINER';
   const options = isBelowPause ? { ...asked, pid: 'POD' as const } : asked;
   const users = options?.userns_options;
@@ -146,7 +165,10 @@ export function containerConfigToWire(config: ContainerConfig, place: ContainerC
   };
 }
 
-/** CRI spells `SIGRTMIN+3` as `SIGRTMINPLUS3`. An unknown signal becomes the runtime's default. */
+/**
+ * Converts a signal name to its CRI enum value. CRI spells `SIGRTMIN+3` as `SIGRTMINPLUS3`. An unknown signal becomes
+ * 0, which selects the runtime's default.
+ */
 export function signalToWire(name: string): runtime.v1.Signal {
   const wireName = name.replace('+', 'PLUS').replace('-', 'MINUS');
   return Object.hasOwn(cri.Signal, wireName) ? cri.Signal[wireName as keyof typeof cri.Signal] : 0;

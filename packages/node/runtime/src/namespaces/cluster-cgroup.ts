@@ -1,7 +1,7 @@
 /**
- * The cluster's cgroup. It holds a cgroup for each pod, and the *holder* cgroup with the processes that keep the cluster
- * namespaces alive. So it can be found from their pid, and it is abandoned exactly when the holder is empty. No other
- * cgroup is reconfigured.
+ * Manages the cgroup of a local cluster. It contains one cgroup per pod, and the *holder* cgroup with the processes
+ * that keep the cluster's Linux namespaces alive. The cluster's cgroup can therefore be found from the PID of such a
+ * process, and it is abandoned exactly when the holder cgroup is empty. No other cgroup is reconfigured.
  */
 import { randomBytes } from 'node:crypto';
 import { basename, dirname } from 'node:path';
@@ -30,7 +30,9 @@ import {
 export interface ClusterCgroup {
   readonly cgroup: Cgroup;
   readonly lifeline: CleanupHook['lifeline'];
-  /** Kills the processes in the cgroup and removes it. The same happens when this process is killed. */
+  /**
+   * Kills the processes in the cgroup and removes the cgroup. A cleanup hook does the same if this process is killed.
+   */
   remove(): Promise<void>;
 }
 
@@ -38,12 +40,15 @@ const removal = readScript(new URL('./remove-cgroup.sh', import.meta.url));
 const namePattern = /^flotilla-[0-9a-f]{16}$/;
 const holderName = 'namespaces';
 
-/** The cgroup for processes that live as long as the cluster namespaces. */
+/** Returns the child cgroup for the processes that run for as long as the cluster's Linux namespaces exist. */
 function holderCgroupOf(cluster: Cgroup): Cgroup {
   return childCgroup(cluster, holderName);
 }
 
-/** Returns undefined if no cgroup is delegated to this user. */
+/**
+ * Creates the cluster's cgroup, and moves the processes that hold the cluster's Linux namespaces into it. Returns
+ * undefined if no cgroup is delegated to this user.
+ */
 export async function makeClusterCgroup(
   namespaces: ProcessIdentity,
   options: ServiceOptions & { readonly cgroupParent?: Cgroup | undefined },
@@ -62,8 +67,9 @@ export async function makeClusterCgroup(
     return { cgroup, lifeline: cleanup.lifeline, remove: () => cleanup.execute() };
   } catch (error) {
     if (errorCodeOf(error) === undefined) throw error;
-    // The kernel refused, e.g. because of `cgroup.max.descendants`. Pods run without a cgroup and get an event. The
-    // namespaces may already be in a part of it, so it is removed only with them.
+    // The kernel rejected the cgroup, for example because of `cgroup.max.descendants`. Pods then run without a cgroup
+    // and get an Event. The partly created cgroup is not removed yet, because it may already contain the processes that
+    // hold the namespaces.
     return { cgroup: [], lifeline: cleanup.lifeline, remove: () => cleanup.execute() };
   }
 }
@@ -75,7 +81,8 @@ function populate(cgroup: Cgroup, pid: number, attempts = 5): void {
     createCgroup(holder);
     moveToCgroup(holder, pid);
   } catch (error) {
-    // Until the holder has a process, another cluster may take the cgroup for abandoned and remove it.
+    // Retry if the cgroup has disappeared: until the holder cgroup contains a process, another cluster may consider it
+    // abandoned and remove it.
     if (attempts === 1 || !['ENOENT', 'ENODEV'].includes(errorCodeOf(error) ?? '')) throw error;
     return populate(cgroup, pid, attempts - 1);
   }
@@ -83,14 +90,20 @@ function populate(cgroup: Cgroup, pid: number, attempts = 5): void {
   writeCgroupFile(cgroup, 'pids.max', sharedTaskLimit());
 }
 
-/** The cgroup of running cluster namespaces; empty if they have none. */
+/**
+ * Returns the cgroup of a running cluster, given the process that holds its Linux namespaces. The result is empty if
+ * the cluster has no cgroup.
+ */
 export function findClusterCgroup({ pid }: ProcessIdentity): Cgroup {
   return readProcessCgroup(pid)
     .filter(({ path }) => basename(path) === holderName && namePattern.test(basename(dirname(path))))
     .map((holder) => ({ ...holder, path: dirname(holder.path) }));
 }
 
-/** A cgroup is left behind if its cleanup hook is killed together with the owner of the namespaces. */
+/**
+ * Removes the cgroups of clusters that no longer run. Such a cgroup is left behind if its cleanup hook is killed
+ * together with the process that owns the cluster's namespaces.
+ */
 function removeAbandoned(parent: Cgroup): void {
   for (const directory of parent) {
     for (const name of childCgroupNames([directory]).filter((one) => namePattern.test(one))) {

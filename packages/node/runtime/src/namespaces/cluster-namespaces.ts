@@ -1,14 +1,15 @@
 /**
- * The cluster namespaces: a PID, a mount and a network namespace, plus a user namespace unless root creates them. Nodes
- * and their pods run inside, and when the namespaces go away the kernel removes every process, mount and link in them.
+ * Creates and enters the cluster namespaces: a Linux PID, mount and network namespace, plus a user namespace unless
+ * root creates them. Nodes and their pods run inside them. When the namespaces are destroyed, the kernel removes every
+ * process, mount and network link in them.
  *
- * Their init process reads a pipe whose other end only the owner holds. When the owner exits, even by `kill -9`, the
- * pipe closes and init exits. Only the cgroup then needs cleaning up (`cluster-cgroup.ts`). To outlive their owner, the
- * namespaces get a keeper that holds the pipes instead (`kept-namespaces.ts`).
+ * The init process of the namespaces reads a pipe whose other end only the owning process holds. When the owner exits,
+ * even by `kill -9`, the pipe closes and init exits. Only the cgroup then needs cleaning up (`cluster-cgroup.ts`). If
+ * the namespaces must outlive their owner, a keeper process holds the pipes instead (`kept-namespaces.ts`).
  *
- * A kubelet on its own machine has namespaces of its own, and stays outside them. The kubelets of a local cluster
- * share namespaces that their supervisor owns (`node-networks.ts`). Each runs in its node's network namespace, and its
- * pods survive if it is killed.
+ * A kubelet that is alone on its machine creates its own namespaces, and itself runs outside them. The kubelets of a
+ * local cluster share namespaces that their supervisor owns (`node-networks.ts`). Each of those kubelets runs in its
+ * node's network namespace, and its pods survive if it is killed.
  */
 import type { Socket as DatagramSocket } from 'node:dgram';
 import { once } from 'node:events';
@@ -40,9 +41,9 @@ import {
 import type { EgressOptions } from '@flotilla/network';
 import { findClusterCgroup, makeClusterCgroup } from './cluster-cgroup.ts';
 
-/** The cluster namespaces as a node's runtime sees them. */
+/** The Linux namespaces in which a cluster's pods run, from the point of view of one node's runtime. */
 export interface ClusterNamespaces extends ServiceOptions {
-  /** The process whose namespaces these are. */
+  /** The process that holds the namespaces. They are entered through its `/proc/PID/ns` files. */
   readonly identity: ProcessIdentity;
   /** Path of the node's network namespace. */
   readonly network: string;
@@ -52,7 +53,7 @@ export interface ClusterNamespaces extends ServiceOptions {
   readonly cgroup: Cgroup;
   /**
    * Runs a shell script in the node's network namespace, with `args` as $1, $2 and so on.
-   * @throws OperatingError `NAMESPACE_COMMAND_FAILED`
+   * @throws OperatingError `NAMESPACE_COMMAND_FAILED` if the script fails or the namespaces no longer exist
    */
   run(script: string, args: readonly string[]): Promise<void>;
   /** Opens connections into the node's network. */
@@ -64,21 +65,27 @@ export interface OwnedNamespaces extends ClusterNamespaces {
   listen(target: DialTarget): Promise<Server>;
   /** Binds a UDP socket to an address inside the namespaces. */
   listenDatagrams(target: DialTarget): Promise<DatagramSocket>;
-  /** The namespaces and their cgroup are removed once no process holds these pipes. Empty if a keeper holds them. */
+  /**
+   * The pipes that keep the namespaces alive: once no process holds them open, the namespaces and their cgroup are
+   * removed. The list is empty if a keeper process holds the pipes.
+   */
   readonly lifelines: readonly Writable[];
-  /** Kills everything in the namespaces, unless a keeper holds them. Idempotent. */
+  /**
+   * Kills all processes in the namespaces, unless the namespaces have been handed to a keeper process. It is safe to
+   * call more than once.
+   */
   close(): Promise<void>;
 }
 
 /**
- * The Perl that starts containers, in the cluster's mount namespace. It is mounted read-only because an image can reach it
- * as /proc/self/exe (CVE-2019-5736).
+ * The path, in the cluster's mount namespace, of the Perl interpreter that starts containers. It is a read-only bind
+ * mount, because a container could otherwise overwrite the binary through /proc/self/exe (CVE-2019-5736).
  */
 export const readOnlyPerl = '/run/perl';
 
 /**
- * The init process: a shell that reaps orphans while it waits for `cat`. It mounts a private /run, where `ip netns`
- * keeps its names.
+ * The script of the namespaces' init process: a shell that reaps orphans while `cat` waits for stdin to close. It
+ * mounts a private /run, where `ip netns` stores named network namespaces.
  */
 const firstProcess = `set -e
 mount -t tmpfs none /run
@@ -91,15 +98,15 @@ cat
 exit`;
 
 export interface NamespacesOptions extends ServiceOptions {
-  /** Uses the host network; for root only. Default: a new network namespace. */
+  /** True to use the host network, which only root can do. Default: a new network namespace is created. */
   readonly hasMachineNetwork?: boolean;
   /** The parent of the cluster's cgroup. Default: `delegatedCgroup()`. */
   readonly cgroupParent?: Cgroup | undefined;
 }
 
 /**
- * Creates the cluster namespaces. `tryClusterNamespaces` also explains a failure and suggests a remedy.
- * @throws OperatingError `NAMESPACES_FAILED`
+ * Creates the cluster namespaces. To get an explanation of a failure and a suggested fix, use `tryClusterNamespaces`.
+ * @throws OperatingError `NAMESPACES_FAILED` if the namespaces cannot be created
  */
 export async function openClusterNamespaces(options: NamespacesOptions = {}): Promise<OwnedNamespaces> {
   const { hasMachineNetwork = false } = options;
@@ -112,13 +119,14 @@ export async function openClusterNamespaces(options: NamespacesOptions = {}): Pr
     '--kill-child',
     '--mount-proc',
   ];
-  // A user namespace keeps its creator's limit on processes for all that run in it, which needs no cgroup.
+  // `prlimit` limits the number of processes without needing a cgroup: a user namespace applies its creator's limit to
+  // all processes that run in it.
   const limit = [`--nproc=${sharedTaskLimit()}:`, 'unshare'];
   // Mounts propagate from the host into the namespaces, never the other way.
   const child = spawn('prlimit', [...limit, ...unshared, '--propagation=slave', 'sh', '-c', firstProcess], {
     env: toolEnvironment(),
     ...outsideService(options),
-    // A signal to the owner's process group, such as Ctrl-C, must not reach the init process.
+    // The init process is detached so that a signal to the owner's process group, such as Ctrl-C, does not reach it.
     detached: true,
     stdio: ['pipe', 'pipe', 'pipe'],
   });
@@ -154,7 +162,7 @@ export async function openClusterNamespaces(options: NamespacesOptions = {}): Pr
   };
 }
 
-/** Attaches to running namespaces. Closing the result leaves them running. */
+/** Attaches to cluster namespaces that already exist. Closing the returned object does not destroy the namespaces. */
 export function attachNamespaces(
   identity: ProcessIdentity,
   { hasMachineNetwork = false, leavesService }: NamespacesOptions,
@@ -176,17 +184,20 @@ export function attachNamespaces(
   };
 }
 
-/** Path of a node's network namespace, as seen from the host. */
+/** Returns the path of a node's network namespace, as seen from the host. */
 export function nodeNetwork(pid: number, nodeName: string): string {
   return `/proc/${pid}/root/run/netns/${nodeNetworkName(nodeName)}`;
 }
 
-/** Path of a pod's network namespace, as seen from the host. */
+/** Returns the path of a pod's network namespace, as seen from the host. */
 export function podNetwork({ identity }: ClusterNamespaces, sandboxId: string): string {
   return `/proc/${identity.pid}/root/run/netns/${sandboxId}`;
 }
 
-/** The name of a node's network namespace in `ip netns`. Those of pods are named by sandbox id. */
+/**
+ * Returns the `ip netns` name of a node's network namespace. A pod's network namespace is named after its sandbox ID
+ * instead.
+ */
 export function nodeNetworkName(nodeName: string): string {
   return `node-${nodeName}`;
 }
@@ -216,25 +227,33 @@ export function joinClusterNamespaces(pid: number, nodeName: string): ClusterNam
 
 type Place = Pick<ClusterNamespaces, 'identity' | 'network'>;
 
-/** `nsenter` arguments that enter all cluster namespaces. `network` is the path of a network namespace. */
+/**
+ * Returns the `nsenter` arguments that enter the cluster's user, mount and PID namespaces, and the network namespace at
+ * the path `network`.
+ */
 export function enterNamespaces({ identity: { pid }, network }: Place): string[] {
   const own = `/proc/${pid}/ns`;
   return [...enterUser(pid), `--mount=${own}/mnt`, `--pid=${own}/pid_for_children`, `--net=${network}`];
 }
 
-/** `nsenter` arguments that enter a network namespace of the cluster but keep the host's mounts and pids. */
+/**
+ * Returns the `nsenter` arguments that enter a network namespace of the cluster but stay in the host's mount and PID
+ * namespaces.
+ */
 export function enterNetwork({ identity: { pid }, network }: Place): string[] {
   return [...enterUser(pid), `--net=${network}`];
 }
 
-/** `nsenter` arguments that enter the user namespace. */
+/**
+ * Returns the `nsenter` arguments that enter the cluster's user namespace, or none if this process need not enter it.
+ */
 function enterUser(pid: number): string[] {
   return userNamespaceToEnter(pid).flatMap((path) => [`--user=${path}`, '--preserve-credentials']);
 }
 
 /**
- * The path of the cluster's user namespace, if this process must enter it. Root creates no user namespace, and a process
- * that has entered one is already root in it.
+ * Returns a list with the path of the cluster's user namespace, or an empty list if this process has uid 0. Root
+ * creates no user namespace, and a process that has already entered the user namespace has uid 0 in it.
  */
 export function userNamespaceToEnter(pid: number): string[] {
   return process.getuid?.() === 0 ? [] : [`/proc/${pid}/ns/user`];
@@ -254,7 +273,7 @@ async function runInNamespaces(place: Place & ServiceOptions, { script, args }: 
     throw new OperatingError('NAMESPACE_COMMAND_FAILED', stderr.trim() || `a command exited with code ${code}`);
 }
 
-/** The namespaces as egress needs them. */
+/** Adapts the cluster namespaces to the `gateway` interface that the egress code expects. */
 export function toEgressGateway(namespaces: ClusterNamespaces): EgressOptions['gateway'] {
   const { identity, network, access } = namespaces;
   return {

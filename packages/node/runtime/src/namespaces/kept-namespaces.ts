@@ -1,7 +1,7 @@
 /**
- * Cluster namespaces that outlive their owner, with all their pods. A *keeper* process holds the pipes that keep them
- * alive, and a file records both processes for the next owner. The keeper exits when the file is gone, because nobody
- * could find the namespaces any more.
+ * Keeps the cluster namespaces, with all their pods, alive after the process that owns them exits. A *keeper* process
+ * holds the pipes that keep the namespaces alive, and a file records the keeper and the namespaces' process for the
+ * next owner. The keeper exits when that file is deleted, because the namespaces could no longer be found.
  */
 import { once } from 'node:events';
 import { rmSync } from 'node:fs';
@@ -22,7 +22,7 @@ import { attachNamespaces, type OwnedNamespaces } from './cluster-namespaces.ts'
 
 export interface KeptNamespaces {
   readonly namespaces: OwnedNamespaces;
-  /** The first owner's description of what it has set up in the namespaces. */
+  /** A description of what has been set up inside the namespaces, written by the process that created them. */
   readonly layout: string;
 }
 
@@ -33,17 +33,23 @@ interface KeptRecord {
   readonly layout: string;
 }
 
-/** Argument: the file. Exits if the file is gone or names another keeper, but not if a `sleep` or `grep` is killed. */
+/**
+ * The shell script of the keeper process. Its argument is the record file, which it checks every 5 s. It exits if the
+ * file is deleted or names another keeper, but not if its `sleep` or `grep` is killed.
+ */
 const keeperScript = 'while sleep 5; grep -qF "\\"pid\\":$$," "$1"; [ $? != 1 ] && [ -e "$1" ]; do :; done';
 
-/** The namespaces go away at once, unless a process is stuck in the kernel (e.g. on a dead network file system). */
+/**
+ * Maximum wait for the namespaces to be destroyed after their keeper is killed. That is normally immediate, unless a
+ * process is stuck in the kernel, for example on a dead network file system.
+ */
 const endTimeoutMs = 10_000;
 const endPollMs = 10;
 
 /**
- * Hands the namespaces to a keeper, so that they outlive this process.
- * @param file an absolute path
- * @returns the same namespaces, whose `close` leaves them running
+ * Hands the namespaces to a keeper process, so that they outlive this process.
+ * @param file the absolute path of the file in which the keeper and the namespaces are recorded
+ * @returns the same namespaces, whose `close` now leaves them running
  */
 export async function keepNamespaces({ namespaces, layout }: KeptNamespaces, file: string): Promise<OwnedNamespaces> {
   const keeper = spawn('sh', ['-c', keeperScript, 'flotilla-keeper', file], {
@@ -74,8 +80,8 @@ export function findKeptNamespaces(file: string, { leavesService }: ServiceOptio
 }
 
 /**
- * Kills the namespaces recorded in `file`, if any, and removes the file.
- * @throws OperatingError `NAMESPACES_FAILED`
+ * Kills all processes in the namespaces that `file` records, if there are any, and removes the file.
+ * @throws OperatingError `NAMESPACES_FAILED` if the processes do not exit in time
  */
 export async function endKeptNamespaces(file: string, clock: Clock): Promise<void> {
   const record = readAnyRecord(file);
@@ -93,20 +99,23 @@ export async function endKeptNamespaces(file: string, clock: Clock): Promise<voi
   rmSync(file, { force: true });
 }
 
-/** Whether the namespaces recorded in `file`, and so perhaps their pods, are still there. */
+/** Returns true if the namespaces that `file` records still exist, in which case pods may still be running in them. */
 export function hasKeptNamespaces(file: string): boolean {
   const record = readAnyRecord(file);
   return record !== undefined && isRunning(record.namespaces);
 }
 
-/** Older builds wrote `world`. Their pods hold leaked descriptors, so they can be killed but are never adopted. */
+/**
+ * Reads the record file in the current or the old format, in which the field `namespaces` was called `world`. Pods of
+ * the old format hold leaked file descriptors, so they can be killed but are never adopted.
+ */
 function readAnyRecord(file: string): KeptRecord | undefined {
   const stored = readJson(file, isRecord);
   const renamed = { namespaces: stored?.['world'], ...stored };
   return isKeptRecord(renamed) ? renamed : undefined;
 }
 
-/** Checks only the shape, because we wrote the file. */
+/** A type guard for the record file. It checks only the top-level shape, because Flotilla itself wrote the file. */
 function isKeptRecord(value: unknown): value is KeptRecord {
   return isRecord(value) && isRecord(value['namespaces']) && isRecord(value['keeper']);
 }

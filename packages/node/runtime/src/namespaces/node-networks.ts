@@ -1,7 +1,7 @@
 /**
- * The nodes of a local cluster. Each has its own network namespace, address and pod CIDR. A bridge in the cluster's
- * network namespace connects them and is their default gateway, and each node has a route to every other node's pod
- * CIDR.
+ * Sets up the networks of the nodes of a local cluster. Each node has its own network namespace, address and pod CIDR.
+ * A bridge in the cluster's network namespace connects the nodes and is their default gateway, and each node has a
+ * route to every other node's pod CIDR.
  */
 import { type IpRange, ipText, parseIpRange, OperatingError, errorMessageOf } from '@flotilla/base';
 import { readScript } from '@flotilla/base/child-process';
@@ -12,9 +12,9 @@ import { nodeNetworkName } from './cluster-namespaces.ts';
 export interface NetworkNode {
   readonly name: string;
   readonly address: string;
-  /** E.g. `10.244.1.0/24`. */
+  /** The node's IPv4 pod CIDR, such as `10.244.1.0/24`. */
   readonly podCidr: string;
-  /** Present in a dual-stack cluster. */
+  /** The node's IPv6 address and pod CIDR. Set only in a dual-stack cluster. */
   readonly ipv6?: NodeIpv6 | undefined;
 }
 
@@ -22,7 +22,7 @@ export interface NodeNetworksOptions {
   readonly nodes: readonly NetworkNode[];
   /** The bridge's address, with the prefix length of the node network, e.g. `10.243.0.1/24`. */
   readonly gateway: string;
-  /** Each node delivers traffic for this CIDR locally, to its proxy. */
+  /** The Service CIDR. Each node routes it to its loopback interface, where the node's proxy receives the traffic. */
   readonly serviceCidr: string;
   /** The IPv6 gateway and Service CIDR, in a dual-stack cluster. */
   readonly ipv6?: { readonly gateway: string; readonly serviceCidr: string } | undefined;
@@ -42,7 +42,9 @@ export function createNodeNetworks(namespaces: OwnedNamespaces, options: NodeNet
   return namespaces.run(script, [batch(own), ...nodes.flatMap((node, i) => nodeArguments(node, i, options))]);
 }
 
-/** Connects one more node to those of `options`, which keep running. */
+/**
+ * Creates the network of one more node, and adds routes to it on the existing nodes in `options`, which keep running.
+ */
 export async function addNodeNetwork(
   namespaces: OwnedNamespaces,
   options: NodeNetworksOptions,
@@ -76,7 +78,10 @@ function nodeArguments(node: NetworkNode, index: number, options: NodeNetworksOp
 
 const loadBalancerScript = readScript(new URL('./load-balancer-routes.sh', import.meta.url));
 
-/** Sends the traffic of new pods for a CIDR in 127.0.0.0/8 to their node's proxy. Needs nftables. */
+/**
+ * Makes pods that are created from now on send their traffic for `cidr`, a load balancer range in 127.0.0.0/8, to their
+ * node's proxy. This needs nftables.
+ */
 export function routeLoadBalancers(
   namespaces: OwnedNamespaces,
   nodes: readonly NetworkNode[],
@@ -93,13 +98,16 @@ const ingressScript = readScript(new URL('./ingress-routes.sh', import.meta.url)
 export interface IngressRoutes {
   /** The ingress controller's address in the cluster network. */
   readonly clusterAddress: string;
-  /** Its loopback address on the machine, which the status of an Ingress shows. */
+  /** The ingress controller's loopback address on the host, which is shown in the status of Ingresses. */
   readonly machineAddress: string;
-  /** Its ports at the machine's 127.0.0.1. */
+  /** The ports on which the ingress controller is served at 127.0.0.1 on the host. */
   readonly localhostPorts: readonly number[];
 }
 
-/** Tries every network, and fails at the end if one has refused. One that is just being created or deleted can't be entered. */
+/**
+ * A shell script that loads the ingress rules into every network namespace, and fails at the end if any load failed. It
+ * skips a namespace that cannot be entered because it is just being created or deleted.
+ */
 const loadIngressRules = `refused=
 for network in /run/netns/*; do
   nsenter --net="$network" true 2>/dev/null || continue
@@ -108,8 +116,10 @@ done
 [ -z "$refused" ] || { echo "the rules are missing in the networks$refused" >&2; exit 1; }`;
 
 /**
- * Lets all present and future pods reach the ingress controller where the machine does. Call `routeLoadBalancers` first.
- * @throws OperatingError `ROUTES_INCOMPLETE` if some present networks have refused the rules; all others have them then
+ * Lets all current and future pods reach the ingress controller at the same loopback addresses as the host does. Call
+ * `routeLoadBalancers` first.
+ * @throws OperatingError `ROUTES_INCOMPLETE` if the rules could not be loaded in some network namespaces; they are
+ *   still loaded in all others
  */
 export async function routeIngress(namespaces: OwnedNamespaces, routes: IngressRoutes): Promise<void> {
   const { clusterAddress, machineAddress, localhostPorts } = routes;
@@ -119,16 +129,19 @@ export async function routeIngress(namespaces: OwnedNamespaces, routes: IngressR
   });
 }
 
-/** Arguments: `ip` commands; the names of the nodes' network namespaces. */
+/**
+ * A shell script that runs a batch of `ip` commands on each node. Its arguments are the commands, followed by the names
+ * of the nodes' network namespaces.
+ */
 const onEachNode = `set -e
 commands=$1
 shift
 for network; do printf "%s" "$commands" | ip -n "$network" -batch -; done`;
 
 /**
- * Makes the nodes deliver traffic for additional Service CIDRs locally, as they do for the first. A CIDR that overlaps
- * node or pod addresses is skipped, because its route would swallow their traffic.
- * @returns a function that takes all current Service CIDRs; calls must not overlap
+ * Routes additional Service CIDRs to each node's loopback interface, like the first Service CIDR. A CIDR that overlaps
+ * node or pod addresses is skipped, because its route would capture their traffic.
+ * @returns a function to call with all current Service CIDRs whenever they change; calls must not overlap
  */
 export function serviceRangeRoutes(
   namespaces: OwnedNamespaces,
@@ -147,7 +160,8 @@ export function serviceRangeRoutes(
     const wanted = [...new Set(usable.map(formatCidr))].filter((range) => !firstRanges.includes(range));
     const commands = [
       ...wanted.filter((range) => !present.includes(range)).map((range) => `route replace local ${range} dev lo`),
-      // Replace before deleting, so that a change that failed halfway can be retried.
+      // Each route is replaced before it is deleted, so that the delete cannot fail when a half-applied change is
+      // retried.
       ...present
         .filter((range) => !wanted.includes(range))
         .flatMap((range) => [`route replace local ${range} dev lo`, `route delete local ${range} dev lo`]),
@@ -158,7 +172,7 @@ export function serviceRangeRoutes(
   };
 }
 
-/** The routes to a node's pod CIDRs. */
+/** Returns the `ip` commands that add routes to a node's pod CIDRs. */
 function routesTo({ podCidr, address, ipv6 }: NetworkNode, cluster: NodeNetworksOptions): readonly string[] {
   const ipv4 = `route add ${podCidr} via ${address}`;
   return ipv6 && cluster.ipv6 ? [ipv4, `route add ${ipv6.podCidr} via ${ipv6.nodeAddress}`] : [ipv4];

@@ -1,27 +1,37 @@
 /**
- * Allocates pod IPs on a node. An IP is never reused while a sandbox holds it, and allocation continues after the last
- * one (the cursor is on disk), so that a proxy with stale endpoints reaches no pod rather than the wrong one.
+ * Allocates pod IPs on a node. An IP is never reused while a sandbox holds it. Allocation continues after the most
+ * recently allocated IP, whose position is stored on disk, so that a proxy with stale endpoints reaches no pod instead
+ * of the wrong pod.
  */
 import { OperatingError, assert, ipv4Text, isRecord, parseIpv4Range } from '@flotilla/base';
 import { readJson, writeJson } from '@flotilla/linux';
 
 export interface AddressRange {
-  /** First address, as a number; network and broadcast addresses are left out of ranges larger than a /31. */
+  /**
+   * The first usable address, as a number. The network and broadcast addresses are excluded from ranges larger than a
+   * /31.
+   */
   readonly first: number;
   readonly count: number;
 }
 
 export interface AddressPool {
-  /** @throws OperatingError `ADDRESSES_EXHAUSTED` */
+  /**
+   * Allocates and returns the next free pod IP.
+   * @throws OperatingError `ADDRESSES_EXHAUSTED` if all addresses are in use
+   */
   allocate(): string;
-  /** Reserves an address at startup. It may lie outside the CIDR, which may have changed. */
+  /**
+   * Marks the address of an existing sandbox as in use, at startup. The address may be outside the current CIDR if the
+   * CIDR has changed.
+   */
   hold(address: string): void;
   release(address: string): void;
 }
 
 /**
- * Reads `127.20.1.0/24`.
- * @throws OperatingError `INVALID_POD_CIDR`
+ * Parses an IPv4 CIDR, such as `127.20.1.0/24`, into its range of usable addresses.
+ * @throws OperatingError `INVALID_POD_CIDR` if the string is not an IPv4 CIDR
  */
 export function parseCidr(cidr: string): AddressRange {
   const range = parseIpv4Range(cidr);

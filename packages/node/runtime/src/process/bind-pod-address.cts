@@ -1,9 +1,9 @@
 /**
- * Loaded by Node programs in a pod before their own code (NODE_OPTIONS=--require). A server that listens on the unspecified
- * address gets the pod's address instead, as a network namespace would give it; all else stays as it was. Servers on a named
- * address, on a path or on a handle are left alone, and so are UDP sockets that ask for any port: those are clients.
+ * A preload script for Node.js programs in pods of the process runtime (NODE_OPTIONS=--require). It makes a server that
+ * listens on the wildcard address listen on the pod's IP instead, which imitates a network namespace. It does not
+ * affect servers on a specific address, a path or a handle, nor UDP sockets on an ephemeral port, which are clients.
  *
- * Plain CommonJS that runs on every Node from 12 on: the program chooses the version.
+ * The file is plain CommonJS that runs on Node.js 12 and later, because the pod chooses the Node.js version.
  */
 const net = require('node:net') as typeof import('node:net');
 const dgram = require('node:dgram') as typeof import('node:dgram');
@@ -20,7 +20,10 @@ function isObject(value: unknown): value is Record<string, unknown> {
   return typeof value === 'object' && value !== null;
 }
 
-/** `listen` takes (options), (path), (handle) or (port, host, backlog), each with a callback at the end. */
+/**
+ * Rewrites the arguments of `net.Server.listen` to use the pod's IP instead of a wildcard address. `listen` accepts
+ * (options), (path), (handle) or (port, host, backlog), each with an optional callback at the end.
+ */
 function withPodAddress(args: Arguments, address: string): Arguments {
   const [first, second] = args;
   if (isObject(first)) {
@@ -36,7 +39,10 @@ function withPodAddress(args: Arguments, address: string): Arguments {
   return [first, address, ...args.slice(1)];
 }
 
-/** `bind` takes (options) or (port, address), each with a callback at the end. */
+/**
+ * Rewrites the arguments of `dgram.Socket.bind` to use the pod's IP instead of a wildcard address. `bind` accepts
+ * (options) or (port, address), each with an optional callback at the end.
+ */
 function withPodAddressForDatagrams(args: Arguments, address: string): Arguments {
   const [first, second] = args;
   if (isObject(first)) {

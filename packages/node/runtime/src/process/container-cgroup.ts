@@ -1,6 +1,6 @@
 /**
- * A container's cgroup, which enforces its resource limits. It exists from the container's start to its exit, below
- * the cgroup of its pod.
+ * Manages a container's cgroup, which enforces the container's resource limits. The cgroup is a child of the pod's
+ * cgroup, and exists from the container's start until its exit.
  */
 import type { LinuxContainerResources, PodSandboxConfig } from '@flotilla/cri';
 import {
@@ -19,24 +19,36 @@ import { fittedLimits, maxCpuShares, maxCpuWeight, minCpuQuota, writeLimits } fr
 import type { Program } from './isolation.ts';
 
 export interface ContainerCgroup {
-  /** The controllers that the container has a cgroup for, e.g. `memory`, `cpu` and `pids`. */
+  /** The controllers that are available in the container's cgroup, such as `memory`, `cpu` and `pids`. */
   readonly controllers: readonly string[];
-  /** Creates the cgroup if needed, and sets its limits. @param maxPids Default: the limit on processes stays as it is. */
+  /**
+   * Creates the cgroup if needed, and sets its limits.
+   * @param maxPids the maximum number of processes and threads. Default: the current limit is kept.
+   */
   limit(resources: LinuxContainerResources, maxPids?: number): void;
   /** Wraps a program so that it joins the cgroup before it does anything else. */
   enter(program: Program): Program;
   /** True if the kernel has OOM-killed a process of the container. */
   wasOomKilled(): boolean;
-  /** Kills the processes that are left. @returns false while the cgroup is still there */
+  /**
+   * Kills any remaining processes and tries to remove the cgroup.
+   * @returns false if the cgroup still exists, in which case the caller should retry
+   */
   remove(): boolean;
 }
 
-/** The cgroup also holds the two processes that wait for the container's first one. */
+/**
+ * The number of processes that is added to `pids.max`, because the cgroup also contains two helper processes that wait
+ * for the container's main process.
+ */
 const helperPids = 2;
-/** The kernel refuses a higher `pids.max`. */
+/** The highest value that the kernel accepts for `pids.max`. */
 const kernelMaxPids = 2 ** 22;
 
-/** Arguments: the files to write to, `--`, the program. */
+/**
+ * A shell script that moves itself into cgroups and then executes a program. Its arguments are the cgroup files to
+ * join, `--`, and the program's command line.
+ */
 const joinScript = 'while [ "$1" != -- ]; do echo 0 > "$1" || exit; shift; done; shift; exec "$@"';
 
 export function containerCgroup(pod: Cgroup, id: string, sandbox?: PodSandboxConfig): ContainerCgroup {
@@ -60,7 +72,7 @@ export function containerCgroup(pod: Cgroup, id: string, sandbox?: PodSandboxCon
     wasOomKilled: () =>
       ['memory.events', 'memory.oom_control'].some((file) => /^oom_kill [1-9]/m.test(readCgroupFile(own, file))),
     remove() {
-      // Only v2 has cgroup.kill.
+      // `cgroup.kill` exists only on cgroup v2, so on v1 each process is killed individually.
       writeCgroupFile(own, 'cgroup.kill', 1);
       for (const pid of processesInCgroup(own.filter(({ version }) => version === 1))) sendSignal(pid, 'SIGKILL');
       return removeCgroup(own);
@@ -68,10 +80,13 @@ export function containerCgroup(pod: Cgroup, id: string, sandbox?: PodSandboxCon
   };
 }
 
-/** Control files and their values, in the order in which they are written. */
+/** A list of cgroup control files and their values, in the order in which they must be written. */
 type Settings = readonly (readonly [file: string, value: string | number])[];
 
-/** As in Kubernetes, a container has no swap, and an OOM kills all its processes. */
+/**
+ * Returns the cgroup v2 settings for a container. As in Kubernetes, the container gets no swap, and an OOM kill
+ * terminates all its processes.
+ */
 function v2Settings(resources: LinuxContainerResources): Settings {
   const { bytes, quota, period, shares } = limitsOf(resources);
   return [
@@ -83,7 +98,10 @@ function v2Settings(resources: LinuxContainerResources): Settings {
   ];
 }
 
-/** As in Kubernetes, an OOM kills only one process here. The limit with swap must never be below the one without. */
+/**
+ * Returns the cgroup v1 settings for a container. As in Kubernetes, an OOM kill on v1 terminates only one process. The
+ * memory-plus-swap limit is lifted first, because it must never be lower than the memory limit.
+ */
 function v1Settings(resources: LinuxContainerResources): Settings {
   const { bytes = -1, quota = -1, period, shares = 1024 } = limitsOf(resources);
   return [
@@ -96,7 +114,10 @@ function v1Settings(resources: LinuxContainerResources): Settings {
   ];
 }
 
-/** Undefined: not set. */
+/**
+ * Extracts the memory and CPU settings from CRI resources, clamped to the kernel's ranges. A limit that is not set is
+ * returned as undefined.
+ */
 function limitsOf(resources: LinuxContainerResources) {
   const {
     memory_limit_in_bytes: bytes = 0,
@@ -112,7 +133,7 @@ function limitsOf(resources: LinuxContainerResources) {
   };
 }
 
-/** Maps shares (2 to 262144) to weights (1 to 10000). */
+/** Converts cgroup v1 CPU shares (2 to 262144) to a cgroup v2 CPU weight (1 to 10000). */
 function weightOf(shares: number): number {
   return 1 + Math.floor(((shares - 2) * (maxCpuWeight - 1)) / (maxCpuShares - 2));
 }

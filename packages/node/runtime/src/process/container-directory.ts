@@ -1,6 +1,7 @@
 /**
- * A container's `root` directory, where its process starts and finds its volumes. There is no mount namespace, so a
- * mount at `/app` is the symlink `root/app`, and a working directory below it is resolved from there.
+ * Prepares a container's `root` directory in the process runtime, where the process starts and finds its volumes. There
+ * is no mount namespace, so a mount at `/app` becomes the symlink `root/app`, and a working directory below `/app` is
+ * resolved through that symlink.
  */
 import { existsSync, mkdirSync, symlinkSync } from 'node:fs';
 import { dirname, isAbsolute, join, resolve } from 'node:path';
@@ -9,8 +10,8 @@ import type { ContainerConfig, Mount } from '@flotilla/cri';
 import { isBelow } from '@flotilla/linux';
 
 /**
- * Creates `root` with a symlink for each mount. Idempotent.
- * @throws OperatingError `INVALID_CONTAINER`
+ * Creates the `root` directory with a symlink for each mount. It is safe to call more than once.
+ * @throws OperatingError `INVALID_CONTAINER` if a volume does not exist or a mount path is outside `root`
  */
 export function prepareRoot(root: string, mounts: readonly Mount[]): void {
   mkdirSync(root, { recursive: true });
@@ -25,8 +26,9 @@ export function prepareRoot(root: string, mounts: readonly Mount[]): void {
 }
 
 /**
- * The directory the process starts in, made when missing: `root`, a path below it, or an absolute one.
- * @throws OperatingError `INVALID_CONTAINER` when it cannot be made
+ * Returns the container's working directory, and creates it if it is missing. It is `root`, a path below `root`, or an
+ * absolute path on the host.
+ * @throws OperatingError `INVALID_CONTAINER` if the directory cannot be created
  */
 export function prepareWorkingDirectory(root: string, config: ContainerConfig): string {
   const directory = resolveWorkingDirectory(root, config);

@@ -1,10 +1,11 @@
 /**
- * One container: a process group in a session of its own, from creation to its end.
+ * Manages one container from its creation to its exit. The container is a process group in a separate session. The
+ * group's leader is the container's waiter (`waiter.ts`), and when the waiter exits, the rest of the group is killed,
+ * as in a PID namespace.
  *
- * Invariants: the record on disk is never ahead of what was done and never more than one step behind it; the phase only
- * goes created → starting → running → exited; `exited` is written when no process with the container's marker runs and
- * the log is whole. The group's leader is the container's waiter (`waiter.ts`): when it ends, the rest of the group is killed, as in a PID
- * namespace.
+ * Invariants: the record on disk is never ahead of the real state, and never more than one step behind it. The phase
+ * only advances in the order created → starting → running → exited. `exited` is written only when no process with the
+ * container's marker is running and the log is complete.
  */
 import { resolve } from 'node:path';
 import { Readable, type Writable } from 'node:stream';
@@ -43,17 +44,25 @@ export interface ContainerDependencies extends ServiceOptions {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly stdio: NodeStdio;
-  /** The container's directory: record, exit code, root. */
+  /** The container's state directory, which contains its record, its exit code file and its root directory. */
   readonly directory: string;
-  /** Value of the marker variable in the environment of all its processes. */
+  /**
+   * The value of `FLOTILLA_CONTAINER` in the environment of all the container's processes, by which they can be found.
+   */
   readonly marker: string;
   readonly isolation: Isolation;
-  /** Undefined where the runtime has no cgroups. */
+  /** The container's cgroup, or undefined if the runtime does not use cgroups. */
   readonly cgroup: ContainerCgroup | undefined;
   readonly pod: SandboxRecord;
-  /** @throws OperatingError `CONTAINER_NOT_RUNNING` */
+  /**
+   * Returns the waiter process of another container, which leads that container's process group.
+   * @throws OperatingError `CONTAINER_NOT_RUNNING` if that container is not running
+   */
   leaderOf(containerId: string): ProcessIdentity;
-  /** @throws OperatingError `CONTAINER_NOT_FOUND` */
+  /**
+   * Returns the state directory and the sandbox of another container.
+   * @throws OperatingError `CONTAINER_NOT_FOUND` if there is no such container
+   */
   locate(containerId: string): Pick<ContainerContext, 'directory' | 'pod'>;
   save(record: ContainerRecord): void;
   changed(container: ContainerProcess, change: 'started' | 'stopped'): void;
@@ -68,9 +77,15 @@ const unwatchedExit: ContainerExit = {
 
 const outOfMemoryExit: ContainerExit = { exitCode: 137, reason: 'OOMKilled', message: '' };
 
-/** How often an adopted process is polled. It is not our child, so its exit causes no event. */
+/**
+ * Interval for checking whether an adopted container is still running. Its process is not a child of this kubelet, so
+ * there is no exit event.
+ */
 const adoptedPollMs = 200;
-/** SIGKILL takes effect at once, unless the process is stuck in the kernel (e.g. on a dead network file system). */
+/**
+ * Maximum wait for a container to exit after SIGKILL. That is normally immediate, unless a process is stuck in the
+ * kernel, for example on a dead network file system.
+ */
 const killTimeoutMs = 10_000;
 
 export class ContainerProcess {
@@ -81,7 +96,10 @@ export class ContainerProcess {
   #settleEnded: () => void = () => undefined;
   #spawning: Promise<void> | undefined;
   #poll: Timer | undefined;
-  /** Why the runtime itself killed the container. */
+  /**
+   * The exit status to report if the container was killed for exceeding a limit. It overrides the process's own exit
+   * status.
+   */
   #ending: ContainerExit | undefined;
   #kill: { readonly atMs: number; readonly timer: Timer } | undefined;
   readonly #closed = new AbortController();
@@ -95,7 +113,7 @@ export class ContainerProcess {
       id: record.id,
       directory: dependencies.directory,
       logPath: logName === '' ? undefined : this.logPath,
-      // Without a pipe, a program with a terminal would read EOF.
+      // A container with a terminal always gets a stdin pipe, because its program would otherwise read EOF immediately.
       hasStdin: stdin || tty,
     });
     this.#ended = new Promise((resolveEnded) => {
@@ -117,8 +135,10 @@ export class ContainerProcess {
   }
 
   /**
-   * Spawns a command in the running container. It carries the container's marker, so it dies with the container.
-   * @throws OperatingError `CONTAINER_NOT_RUNNING`, `INVALID_CONTAINER`, `PIPE_FAILED`
+   * Spawns a command in the running container. The command gets the container's marker variable, so it is killed when
+   * the container exits.
+   * @throws OperatingError `CONTAINER_NOT_RUNNING`, `INVALID_CONTAINER` or `PIPE_FAILED` if the command cannot be
+   *   started
    */
   exec(command: Command, { hasStdin }: { readonly hasStdin: boolean }): Promise<PipedCommand> {
     const { isolation, stdio } = this.#dependencies;
@@ -132,24 +152,34 @@ export class ContainerProcess {
     );
   }
 
-  /** Sends a signal to the container's main process. @throws OperatingError `CONTAINER_NOT_RUNNING` */
+  /**
+   * Sends a signal to the container's main process.
+   * @throws OperatingError `CONTAINER_NOT_RUNNING` if the container is not running
+   */
   signal(signal: NodeJS.Signals | number): void {
     this.#dependencies.isolation.signal(this.leader, signal, this.pod);
   }
 
-  /** The container's waiter. @throws OperatingError `CONTAINER_NOT_RUNNING` */
+  /**
+   * The container's waiter process, which is the parent of its main process and leads its process group.
+   * @throws OperatingError `CONTAINER_NOT_RUNNING` if the container is not running
+   */
   get leader(): ProcessIdentity {
     const { id, phase } = this.#record;
     if (phase.state === 'running') return phase.process;
     throw notRunning(id);
   }
 
-  /** Resolves when all its processes have exited and its log is complete. */
+  /** Resolves when all processes of the container have exited and its log is complete. */
   get ended(): Promise<void> {
     return this.#ended;
   }
 
-  /** @throws OperatingError `CONTAINER_START_FAILED`; the container is then exited with code 128. */
+  /**
+   * Starts the container, and resolves when its program is running.
+   * @throws OperatingError `CONTAINER_START_FAILED` if the start fails; the container is then recorded as exited with
+   *   code 128
+   */
   async start(): Promise<void> {
     assert(this.#record.phase.state === 'created', 'a container is started once');
     const startedAtMs = this.#dependencies.clock.wallMs();
@@ -165,7 +195,10 @@ export class ContainerProcess {
     }
   }
 
-  /** Adopts the process that an earlier kubelet started. Without one, the container exited unobserved. */
+  /**
+   * Takes over a container that an earlier kubelet started. If `leader` is undefined, the container exited while no
+   * kubelet was running, and its exit is recorded now.
+   */
   adopt(leader: ProcessIdentity | undefined): void {
     const { phase } = this.#record;
     assert(phase.state === 'starting' || phase.state === 'running', 'only a started container is adopted');
@@ -184,7 +217,10 @@ export class ContainerProcess {
     );
   }
 
-  /** @throws OperatingError `CONTAINER_STOP_FAILED` */
+  /**
+   * Stops the container: sends its stop signal, sends SIGKILL after `timeoutMs`, and waits for the exit.
+   * @throws OperatingError `CONTAINER_STOP_FAILED` if its processes do not exit after SIGKILL
+   */
   async stop({
     timeoutMs,
     signal,
@@ -200,7 +236,10 @@ export class ContainerProcess {
     await this.#endedOr(signal);
   }
 
-  /** Changes the container's limits. @throws OperatingError `CONTAINER_NOT_RUNNING` */
+  /**
+   * Changes the resource limits of the running container.
+   * @throws OperatingError `CONTAINER_NOT_RUNNING` if the container is not running
+   */
   limit(resources: LinuxContainerResources): void {
     const { id, config, phase } = this.#record;
     if (phase.state !== 'running') throw notRunning(id);
@@ -215,7 +254,9 @@ export class ContainerProcess {
     this.#dependencies.isolation.resized?.(this.#context);
   }
 
-  /** The resources that the kernel limits for this container. */
+  /**
+   * The cgroup controllers that enforce limits for this container. The list is empty if the container has no cgroup.
+   */
   get cgroupControllers(): readonly string[] {
     return this.#dependencies.cgroup?.controllers ?? [];
   }
@@ -228,14 +269,14 @@ export class ContainerProcess {
     this.#dependencies.isolation.signal(phase.process, 'SIGKILL', this.pod);
   }
 
-  /** Stops watching the process, which keeps running. The caller closes `stdio`. */
+  /** Stops monitoring the container's process, which keeps running. The caller must close `stdio`. */
   detach(): void {
     this.#closed.abort();
     this.#poll?.cancel();
     this.#kill?.timer.cancel();
   }
 
-  /** The timer of the nearest deadline counts; a later one never delays an earlier one. */
+  /** Schedules SIGKILL after `timeoutMs`. If a kill is already scheduled, the earlier of the two deadlines applies. */
   #killAfter(timeoutMs: number, leader: ProcessIdentity): void {
     const { clock, isolation } = this.#dependencies;
     const atMs = clock.monotonicMs() + timeoutMs;
@@ -268,7 +309,8 @@ export class ContainerProcess {
   get #adoptedExit(): ContainerExit {
     const code = recordedExitCode(this.#dependencies.directory);
     if (code !== undefined) return exitOf(code, null);
-    // Our own SIGKILL may have hit the waiter too.
+    // No exit code was recorded. If a kill was scheduled, the SIGKILL probably hit the waiter process before it could
+    // record one.
     return this.#kill ? exitOf(null, 'SIGKILL') : unwatchedExit;
   }
 
@@ -291,7 +333,7 @@ export class ContainerProcess {
     return network?.type === 'container' ? { networkOwner: this.#dependencies.locate(network.container_id) } : {};
   }
 
-  /** Makes a program leave the kubelet's service, and then join the container's cgroup. */
+  /** Wraps a program so that it leaves the cgroup of the kubelet's service and then joins the container's cgroup. */
   #place(program: Program): Program {
     const placed = { ...program, launch: { ...program.launch, ...outsideService(this.#dependencies) } };
     return this.#dependencies.cgroup?.enter(placed) ?? placed;
@@ -307,12 +349,15 @@ export class ContainerProcess {
       child.once('exit', (code, signal) => resolveExit(exitOf(code, signal)));
     });
     child.unref();
-    // This runs in the same turn as the spawn, so the child cannot have been reaped and the pid is still its own.
+    // This runs in the same event loop turn as the spawn, so the child cannot have been reaped yet and its PID cannot
+    // have been reused.
     if (pid !== undefined) this.#enter({ state: 'running', startedAtMs, process: identifyChild(pid) });
     if (pid !== undefined) isolation.spawned?.(pid, this.#record.config);
-    // The report is read from now on, because Node discards unread output when a child exits.
+    // Start reading the start report on descriptor 3 right away, because Node.js discards unread output when a child
+    // exits.
     await allEnded([started, pid !== undefined && programStarted(child.stdio[3])]);
-    // The first call has missed the program if the waiter was forking it at that moment.
+    // `spawned` is called a second time, because the first call misses the container's program if the waiter was
+    // forking it at that moment.
     if (pid !== undefined && child.exitCode === null) isolation.spawned?.(pid, this.#record.config);
     void exited.then((exit) => this.#leaderEnded(exit));
     this.#dependencies.changed(this, 'started');
@@ -329,12 +374,12 @@ export class ContainerProcess {
         (phase.state !== 'running' || killExiting(phase.process.pid)) &&
         (cgroup?.remove() ?? true),
     );
-    // After a detach, the next kubelet records the exit.
+    // After `detach`, the exit is not recorded here; the next kubelet records it.
     if (this.#closed.signal.aborted) return;
     await this.#exit(this.#ending ?? exit);
   }
 
-  /** A detach ends the attempts too. */
+  /** Calls `succeeds` with exponential backoff until it returns true or `detach` is called. */
   async #repeatUntil(succeeds: () => boolean): Promise<void> {
     const { signal } = this.#closed;
     for (let waitMs = 5; !signal.aborted && !succeeds(); waitMs = Math.min(1000, waitMs * 2)) {
@@ -355,8 +400,9 @@ export class ContainerProcess {
   }
 
   /**
-   * A start that cannot be recorded does not happen. What cannot be recorded later (a full disk) is found again by the next kubelet:
-   * a running process by its marker, an ended one by its absence.
+   * Sets the container's phase and saves the record. If the `starting` phase cannot be saved, this throws, so the
+   * container is not started. A later failure, such as a full disk, is only logged: the next kubelet finds a running
+   * process by its marker, and treats a missing process as exited.
    */
   #enter(phase: ContainerPhase): void {
     this.#record = { ...this.#record, phase };
@@ -383,19 +429,21 @@ function exitOf(code: number | null, signal: NodeJS.Signals | null): ContainerEx
   return { exitCode, reason: exitCode === 0 ? 'Completed' : 'Error', message: '' };
 }
 
-/** Far more than any useful error message. */
+/** Maximum size of a container's start report. It is far larger than any useful error message. */
 const reportMaxBytes = 64 << 10;
 
 /**
- * Reads the report of a container's setup (see `Isolation.firstProgram`), and resolves when its program starts.
- * @throws OperatingError `INVALID_CONTAINER` with the reported error
+ * Reads the start report that a container's setup writes to descriptor 3 (see `Isolation.firstProgram`), and resolves
+ * when the container's program starts.
+ * @throws OperatingError `INVALID_CONTAINER` with the reported message if the setup fails
  */
 export async function programStarted(report: Readable | Writable | null | undefined): Promise<void> {
   assert(report instanceof Readable, 'file descriptor 3 is a pipe');
   let text = '';
   for await (const chunk of report as AsyncIterable<Buffer>) {
     text += chunk.toString();
-    // Leaving the loop closes the pipe, which the container's processes hold open as long as they run.
+    // A NUL byte means success. Return without waiting for EOF, because the container's processes keep the pipe open
+    // for as long as they run. Leaving the loop closes this end.
     if (text.endsWith('\0')) return;
     if (text.length > reportMaxBytes) break;
   }

@@ -1,7 +1,7 @@
 /**
- * On-disk records of sandboxes and containers, by which a restarted kubelet finds every process that an earlier one
- * started. `starting` is written before the spawn and `running` in the same turn as the spawn. In between, the marker
- * in the process's environment identifies it.
+ * Stores records of sandboxes and containers on disk, so that a restarted kubelet can find every process that the
+ * previous kubelet started. The phase `starting` is written before the spawn, and `running` in the same event loop turn
+ * as the spawn. After a crash between the two, the process is found by the marker variable in its environment.
  */
 import { mkdirSync, readdirSync, rmSync } from 'node:fs';
 import { join, relative, resolve } from 'node:path';
@@ -15,7 +15,10 @@ export interface ContainerExit {
   readonly message: string;
 }
 
-/** One variant for each state. Times are milliseconds since the epoch. */
+/**
+ * The lifecycle state of a container, with the data that belongs to each state. Times are in milliseconds since the
+ * epoch.
+ */
 export type ContainerPhase =
   | { readonly state: 'created' }
   | { readonly state: 'starting'; readonly startedAtMs: number }
@@ -40,21 +43,27 @@ export interface SandboxRecord {
   readonly createdAtMs: number;
   readonly config: PodSandboxConfig;
   readonly address: string;
-  /** Addresses of other IP families. Default: none. */
+  /** The pod's IP addresses in other IP families than that of `address`. Default: none. */
   readonly furtherAddresses?: readonly string[];
-  /** False for a `hostNetwork` sandbox, whose address is the node's. */
+  /** True if the pod has its own IP. False for a `hostNetwork` pod, whose address is the node's. */
   readonly ownAddress: boolean;
-  /** `stopped` accepts no new containers; `released` has freed its IP. */
+  /**
+   * The state of the sandbox. A `stopped` sandbox accepts no new containers; a `released` sandbox has also freed its
+   * IP.
+   */
   readonly state: 'ready' | 'stopped' | 'released';
-  /** The epoch of the `Isolation` that opened the sandbox. */
+  /**
+   * The `Isolation.epoch`, such as the boot ID, at the time when the sandbox was created. A sandbox from another epoch
+   * is no longer running.
+   */
   readonly epoch: string;
 }
 
-/** Each record is a JSON file in a directory of its own. */
+/** Stores records on disk, each as a JSON file in a directory that is named after the record's ID. */
 export interface RecordStore<T extends { readonly id: string }> {
   directoryOf(id: string): string;
   write(record: T): void;
-  /** All readable records. `damaged` lists the directories without one. */
+  /** Returns all readable records. `damaged` lists the IDs of the directories that contain no readable record. */
   readAll(): { readonly records: readonly T[]; readonly damaged: readonly string[] };
 }
 
@@ -62,7 +71,8 @@ function openRecordStore<T extends { readonly id: string }>(
   directory: string,
   accept: (value: unknown) => value is T,
 ): RecordStore<T> {
-  // Programs of other users can reach their own files below, but cannot list the directory.
+  // Mode 0711 lets containers that run as other users reach their own files below this directory, without being able to
+  // list it.
   mkdirSync(directory, { recursive: true, mode: 0o711 });
   const directoryOf = (id: string): string => join(directory, id);
   const pathOf = (id: string): string => join(directoryOf(id), 'record.json');
@@ -82,7 +92,10 @@ function openRecordStore<T extends { readonly id: string }>(
   };
 }
 
-/** On disk the log directory is relative, so that the logs of exited containers move with the kubelet's root directory. */
+/**
+ * Opens the store of sandbox records. The log directory is saved as a relative path, so that the logs of exited
+ * containers are still found after the kubelet's root directory is moved.
+ */
 export function openSandboxStore(directory: string): RecordStore<SandboxRecord> {
   const disk = openRecordStore(directory, isSandboxRecord);
   const convert = (record: SandboxRecord, toPath: typeof relative): SandboxRecord => ({
@@ -99,17 +112,24 @@ export function openSandboxStore(directory: string): RecordStore<SandboxRecord> 
   };
 }
 
-/** The parts of a container's config that may hold a Secret's value: its variables, and the arguments that expand them. */
+/**
+ * The fields of a container's config that may contain the value of a Secret: the environment variables, and the command
+ * and arguments into which variables are expanded.
+ */
 type Confidential = Pick<ContainerConfig, 'envs' | 'command' | 'args'>;
 
 export interface ContainerStore extends RecordStore<ContainerRecord> {
-  /** Drops the confidential part of a container that will not run any more. */
+  /**
+   * Deletes the saved environment, command and arguments of a container that will not run again, because they may
+   * contain Secrets.
+   */
   release(id: string): void;
 }
 
 /**
- * The confidential part of a record is kept in memory instead, where the next kubelet finds it for its execs, and only
- * until the container exits. Without a memory directory (macOS) it stays in the record for that long.
+ * Opens the store of container records. The fields that may contain Secrets are not written to disk but to a
+ * memory-backed directory, where a restarted kubelet finds them for execs. They are deleted when the container exits.
+ * On a system without such a directory (macOS), they stay in the record on disk until then.
  */
 export function openContainerStore(directory: string): ContainerStore {
   const disk = openRecordStore(directory, isContainerRecord);
@@ -151,7 +171,7 @@ export function openContainerStore(directory: string): ContainerStore {
   };
 }
 
-/** Checks only the shape, because we wrote the file. */
+/** A type guard for a container record. It checks only the top-level shape, because Flotilla itself wrote the file. */
 function isContainerRecord(value: unknown): value is ContainerRecord {
   return (
     isRecord(value) && typeof value['sandboxId'] === 'string' && isRecord(value['config']) && isRecord(value['phase'])

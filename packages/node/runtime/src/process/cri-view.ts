@@ -1,4 +1,4 @@
-/** The runtime's records as CRI messages. */
+/** Converts the runtime's sandbox and container records to CRI messages. */
 import type { Container, ContainerState, ContainerStatus, PodSandbox, PodSandboxStatus } from '@flotilla/cri';
 import type { ContainerRecord, SandboxRecord } from './container-record.ts';
 
@@ -33,7 +33,8 @@ export function describeContainer({ id, sandboxId, config, createdAtMs, phase }:
     pod_sandbox_id: sandboxId,
     metadata,
     image,
-    // An image without a digest is only a name: the container runs host programs.
+    // `image_ref` is empty unless the image was resolved to a digest. Otherwise the image is only a name, and the
+    // container runs the host's programs.
     image_ref: image.image.startsWith('sha256:') ? image.image : '',
     state: containerStates[phase.state],
     created_at: nanoseconds(createdAtMs),

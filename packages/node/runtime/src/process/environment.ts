@@ -1,6 +1,6 @@
 /**
- * The environment a container's process starts with: the pod's own variables over a small base. Nothing else of the kubelet's own
- * environment gets through: it may hold secrets.
+ * Builds the environment of a container's process in the process runtime: a small set of base variables, overridden by
+ * the pod's variables. The rest of the kubelet's environment is not passed on, because it may contain secrets.
  */
 import { delimiter, dirname } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -8,11 +8,14 @@ import { findNodeProgram } from '@flotilla/base/child-process';
 import type { KeyValue } from '@flotilla/cri';
 import { userName } from '@flotilla/linux';
 
-/** Names the container in the environment of all its processes: `<runtime id>/<container id>`. */
+/** The environment variable that marks all processes of a container. Its value is `<runtime id>/<container id>`. */
 export const markerVariable = 'FLOTILLA_CONTAINER';
 
 const passedOn = ['PATH', 'LANG', 'LC_ALL', 'TZ', 'TMPDIR', 'SHELL'];
-/** The bundle has this file beside its scripts too. */
+/**
+ * The path of the script that Node.js programs in pods preload. The relative path also works in the bundled package,
+ * which has this file next to its scripts.
+ */
 const preloadPath = fileURLToPath(new URL('./bind-pod-address.cjs', import.meta.url));
 
 export interface ProcessEnvironment {
@@ -21,7 +24,7 @@ export interface ProcessEnvironment {
   /** The pod IP, or undefined for a `hostNetwork` pod. */
   readonly address: string | undefined;
   readonly hostname: string;
-  /** The container's own directory. */
+  /** The container's root directory, which is used as `HOME` and `CONTAINER_ROOT`. */
   readonly home: string;
 }
 
@@ -30,7 +33,7 @@ export function processEnvironment({ envs, marker, address, hostname, home }: Pr
   for (const name of passedOn) {
     if (process.env[name] !== undefined) environment[name] = process.env[name];
   }
-  // Node programs run wherever the kubelet does, however Node was installed.
+  // The directory of the kubelet's Node.js is appended to PATH, so that pods can run `node` however it was installed.
   environment['PATH'] = [environment['PATH'], dirname(findNodeProgram())].filter(Boolean).join(delimiter);
   Object.assign(environment, { HOME: home, USER: userName(), HOSTNAME: hostname, CONTAINER_ROOT: home });
   if (address !== undefined) environment['POD_IP'] = address;
@@ -40,7 +43,10 @@ export function processEnvironment({ envs, marker, address, hostname, home }: Pr
   return environment;
 }
 
-/** Node splits NODE_OPTIONS at spaces. A quoted part may contain them, with backslashes doubled. */
+/**
+ * Prepends a `--require` of the preload script to NODE_OPTIONS. The path is quoted and its backslashes are doubled,
+ * because Node.js splits NODE_OPTIONS at spaces.
+ */
 function withPreload(options: string | undefined): string {
   const quoted = preloadPath.replaceAll('\\', '\\\\').replaceAll('"', '\\"');
   const preload = `--require "${quoted}"`;

@@ -1,23 +1,32 @@
-/** Collects the output of a command that runs in a container: a probe or a hook. */
+/**
+ * Implements CRI's `ExecSync`: waits for a command that runs in a container, such as a probe or a lifecycle hook, and
+ * collects its output.
+ */
 import type { Readable } from 'node:stream';
 import { OperatingError, sleep, type Clock } from '@flotilla/base';
 import type { ExecSyncResponse } from '@flotilla/cri';
 import { listDescendants, sendSignal } from '@flotilla/linux';
 import type { PipedCommand } from '../stdio/piped-command.ts';
 
-/** For each stream; the rest is dropped. The kubelet shows 10 KiB, and a pod can have many probes that never finish. */
+/**
+ * Maximum output that is kept from each of stdout and stderr; the rest is dropped. The kubelet shows only 10 KiB, and a
+ * pod can have many probes that never finish.
+ */
 const outputMaxBytes = 64 << 10;
 const drainMs = 1000;
 
 export interface ExecOptions {
   readonly cmd: readonly string[];
-  /** Milliseconds, 0 for none. */
+  /** The timeout in milliseconds, or 0 for no timeout. */
   readonly timeoutMs: number;
   readonly clock: Clock;
   readonly signal?: AbortSignal | undefined;
 }
 
-/** @throws OperatingError `EXEC_FAILED`, `EXEC_TIMEOUT` */
+/**
+ * Waits for a spawned command to exit, and returns its output and exit code.
+ * @throws OperatingError `EXEC_TIMEOUT` if the command times out, or `EXEC_FAILED` if it fails to run or is aborted
+ */
 export async function execSync(
   command: PipedCommand,
   { cmd, timeoutMs, clock, signal }: ExecOptions,
@@ -27,7 +36,8 @@ export async function execSync(
   let failure: OperatingError | undefined;
   const kill = (reason: OperatingError): void => {
     failure ??= reason;
-    // In the sandbox the command is a child that leads a process group of its own.
+    // The process groups of all descendants are killed too, because in the sandbox runtime the command is a child
+    // process that leads a separate process group.
     if (pid !== undefined) for (const one of [pid, ...listDescendants(pid)]) sendSignal(-one, 'SIGKILL');
   };
   const timeOut = (): void =>
@@ -42,7 +52,7 @@ export async function execSync(
       timer?.cancel();
       signal?.removeEventListener('abort', abort);
     });
-    // A child that the command left behind may keep the pipes open, so they get only a moment to drain.
+    // The wait for the remaining output is limited, because a background child of the command may keep the pipes open.
     await Promise.race([command.drained, sleep(clock, drainMs, over.signal)]);
     if (failure) throw failure;
     return { stdout: stdout(), stderr: stderr(), exit_code: code };

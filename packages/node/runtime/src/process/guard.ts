@@ -1,6 +1,7 @@
 /**
- * Kills a runtime's containers when its process is killed. A small program, the _guard_, reads a pipe that only that
- * process holds open. A line on the pipe means a clean shutdown; EOF without a line means that the process died.
+ * Kills a runtime's containers if the runtime's process is killed. A small shell script, the _guard_, reads a pipe that
+ * only the runtime's process holds open. A line on the pipe means a clean shutdown; EOF without a line means that the
+ * process died.
  */
 import { once } from 'node:events';
 import { markHandled } from '@flotilla/base';
@@ -9,13 +10,14 @@ import { toolEnvironment } from '@flotilla/linux';
 import { markerVariable } from './environment.ts';
 
 export interface Guard {
-  /** Leaves the containers running. Resolves when the guard has exited. */
+  /** Makes the guard exit without killing the containers. Resolves when the guard has exited. */
   leave(): Promise<void>;
 }
 
 /**
- * The first argument is the beginning of an entry in the environment of each container's process. `grep` fails when
- * other processes exit during the search, so only its output is used, not its exit code.
+ * The guard's shell script. Its argument is the prefix of the marker variable that every container process has in its
+ * environment. Only the output of `grep` is used, not its exit code, because `grep` fails when a process exits during
+ * the search.
  */
 const program = `read -r line && exit
 while files=$(grep -lzs "^$1" /proc/[0-9]*/environ); [ -n "$files" ]; do
@@ -25,17 +27,20 @@ while files=$(grep -lzs "^$1" /proc/[0-9]*/environ); [ -n "$files" ]; do
   done
 done`;
 
-/** @param markerPrefix the common prefix of all containers' markers */
+/**
+ * Starts the guard process, which kills all containers of this runtime if this process dies.
+ * @param markerPrefix the prefix that the marker values of all the containers share
+ */
 export function startGuard(markerPrefix: string): Guard {
   const child = spawn('sh', ['-c', program, 'sh', `${markerVariable}=${markerPrefix}`], {
     env: toolEnvironment(),
-    // A signal to the owner's process group must not reach the guard.
+    // The guard is detached so that a signal to this process's group does not kill it too.
     detached: true,
     stdio: ['pipe', 'ignore', 'ignore'],
   });
   const exited = once(child, 'exit');
   markHandled(exited);
-  // The guard may exit before its owner.
+  // Write errors are ignored, because the guard may already have exited.
   child.stdin.on('error', () => child.stdin.destroy());
   child.unref();
   return {

@@ -1,6 +1,7 @@
 /**
- * Containers run either directly on the host (`machine.ts`) or in namespaces (`../sandbox/`). Records, logs, events and
- * the container lifecycle are the same for both, and live in this folder.
+ * Defines the interface between the shared container lifecycle and the two ways to run a container: directly on the
+ * host (`machine.ts`) or in Linux namespaces (`../sandbox/`). Records, logs, events and the lifecycle are the same for
+ * both, and are implemented in this folder.
  */
 import type { ContainerConfig, PodSandboxConfig } from '@flotilla/cri';
 import { type ProcessIdentity, listDescendants, mountNamespacePeers } from '@flotilla/linux';
@@ -8,11 +9,11 @@ import type { ContainerCgroup } from './container-cgroup.ts';
 import type { ContainerRecord, SandboxRecord } from './container-record.ts';
 
 export interface Isolation {
-  /** CRI's `runtime_name`. */
+  /** The name of the runtime, which CRI reports as `runtime_name`. */
   readonly name: string;
   /**
-   * Identifies the boot, or whatever else takes all pods with it when it ends. A sandbox of another epoch no longer
-   * exists.
+   * Identifies the environment that all pods depend on, such as the current boot of the machine. A sandbox that was
+   * created in another epoch no longer exists.
    */
   readonly epoch: string;
   openPod(id: string, config: PodSandboxConfig): Promise<PodAddress>;
@@ -20,33 +21,37 @@ export interface Isolation {
   holdPod(pod: SandboxRecord): void;
   closePod(pod: SandboxRecord): Promise<void>;
   /**
-   * Cleans up a sandbox that an earlier runtime was creating or removing when it was killed. Omitted if nothing can be
-   * left.
+   * Cleans up a sandbox that an earlier runtime was creating or removing when it was killed. An implementation omits
+   * this method if it cannot leave anything behind.
    */
   sweepPod?(id: string): Promise<void>;
   /**
-   * Populates a new container's existing directory, and completes its config.
-   * @throws OperatingError `INVALID_CONTAINER`
+   * Fills the already created directory of a new container, and returns the container's completed config.
+   * @throws OperatingError `INVALID_CONTAINER` if the container cannot be run with this config
    */
   prepare(container: Omit<ContainerContext, 'marker'>): Promise<ContainerConfig>;
   /**
-   * The program that becomes the container's waiter (`waiter.ts`). The waiter's child sets up the container, and writes
-   * to descriptor 3: a NUL byte when the container's program starts, or an error message.
-   * @throws OperatingError `INVALID_CONTAINER`
+   * Returns the program to spawn in order to start the container. It becomes the container's waiter process
+   * (`waiter.ts`). The waiter's child sets up the container and reports on descriptor 3: a NUL byte when the
+   * container's program starts, or else an error message.
+   * @throws OperatingError `INVALID_CONTAINER` if the container cannot be run with this config
    */
   firstProgram(context: ContainerContext, cgroup: ContainerCgroup | undefined): Program;
   /** Called right after the container's waiter was spawned, and again when its program has started. */
   spawned?(pid: number, config: ContainerConfig): void;
   /**
-   * The program that execs a command in the container of `leader`.
-   * @throws OperatingError `INVALID_CONTAINER`
+   * Returns the program to spawn in order to run a command in the running container whose waiter process is `leader`.
+   * @throws OperatingError `INVALID_CONTAINER` if the command cannot be run
    */
   programForExec(context: ContainerContext, command: Command, leader: ProcessIdentity): Program;
   /** Called when a running container's resources have changed. */
   resized?(context: ContainerContext): void;
-  /** Absent or undefined: containers have no cgroups. */
+  /** Returns the container's cgroup. If the method is absent or returns undefined, the container has no cgroup. */
   cgroupOf?(container: ContainerRecord, pod?: SandboxRecord): ContainerCgroup | undefined;
-  /** The container's first process inside its namespaces. Absent: containers have no namespaces. */
+  /**
+   * Returns the PID of the container's first process inside its namespaces. The method is absent if containers have no
+   * namespaces.
+   */
   initOf?(leader: ProcessIdentity, pod: SandboxRecord): number | undefined;
   /** Sends a stop or kill signal to the container. */
   signal(leader: ProcessIdentity, signal: NodeJS.Signals | number, pod: SandboxRecord): void;
@@ -55,8 +60,9 @@ export interface Isolation {
 export type FindProcesses = (leader: ProcessIdentity, pod: SandboxRecord) => readonly number[];
 
 /**
- * Returns a function that lists a container's processes, from one reading of the process table. In a sandbox these are
- * all in its mount namespace, which includes execs and daemons, whatever their parent or environment is.
+ * Returns a function that lists the PIDs of a container. All calls share one snapshot of the process table. In the
+ * sandbox runtime, the list contains every process in the container's mount namespace, including execs and daemons,
+ * regardless of their parent or environment.
  */
 export function processFinder(isolation: Isolation): FindProcesses {
   let peersOf: ReturnType<typeof mountNamespacePeers> | undefined;
@@ -69,33 +75,35 @@ export function processFinder(isolation: Isolation): FindProcesses {
 
 export interface PodAddress {
   readonly address: string;
-  /** Addresses of other IP families. Default: none. */
+  /** The pod's IP addresses in other IP families than that of `address`. Default: none. */
   readonly furtherAddresses?: readonly string[];
-  /** False for a `hostNetwork` pod, whose address is the node's. */
+  /** True if the pod has its own IP. False for a `hostNetwork` pod, whose address is the node's. */
   readonly ownAddress: boolean;
 }
 
 export interface ContainerContext {
   readonly config: ContainerConfig;
-  /** The container's directory: record, exit code, root. */
+  /** The container's state directory, which contains its record, its exit code file and its root directory. */
   readonly directory: string;
-  /** Value of the marker variable in the environment of all its processes. */
+  /**
+   * The value of `FLOTILLA_CONTAINER` in the environment of all the container's processes, by which they can be found.
+   */
   readonly marker: string;
   readonly pod: SandboxRecord;
-  /** The container whose PID namespace this one joins (`TARGET`). */
+  /** The waiter process of the container whose PID namespace this container joins (namespace mode `TARGET`). */
   readonly target?: ProcessIdentity;
-  /** The container whose network this one has, instead of its pod's. */
+  /** The container whose network namespace this container joins instead of its pod's. */
   readonly networkOwner?: Pick<ContainerContext, 'directory' | 'pod'>;
 }
 
 /** A command to exec in a container. */
 export interface Command {
   readonly argv: readonly string[];
-  /** Allocates a terminal. */
+  /** True to run the command on a pseudo-terminal. */
   readonly tty: boolean;
-  /** `USER[:GROUP]`. Default: the container's user. */
+  /** The user to run the command as, in the form `USER[:GROUP]`. Default: the container's user. */
   readonly user?: string | undefined;
-  /** With `user`: adds the capabilities by which root reads and changes all files. */
+  /** If `user` is set, also grants the command the capabilities that let root read and change any file. */
   readonly hasFileRights?: boolean | undefined;
 }
 

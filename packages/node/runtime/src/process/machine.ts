@@ -1,4 +1,7 @@
-/** No isolation: containers use the host's files and network. On Linux each pod gets an address in 127.0.0.0/8. */
+/**
+ * Implements `Isolation` for the process runtime, which isolates nothing: containers use the host's files and network.
+ * On Linux, each pod gets an address in 127.0.0.0/8.
+ */
 import { chownSync } from 'node:fs';
 import { isAbsolute, join } from 'node:path';
 import { OperatingError } from '@flotilla/base';
@@ -21,9 +24,9 @@ import { onTerminal, terminalType } from './terminal.ts';
 import { waiter } from './waiter.ts';
 
 export interface MachineOptions {
-  /** Pod IPs. Undefined if pods share the host's address. */
+  /** The pool from which pod IPs are allocated. Undefined if pods share the host's address. */
   readonly addresses: AddressPool | undefined;
-  /** The IP of the node and of `hostNetwork` pods. */
+  /** The node's IP address, which is also the IP of `hostNetwork` pods. */
   readonly hostAddress: string;
 }
 
@@ -76,16 +79,17 @@ export function openMachine({ addresses, hostAddress }: MachineOptions): Isolati
 
 /** Sends a signal to the processes of a container of the process runtime. */
 export function signalUnsandboxed(leader: ProcessIdentity, signal: NodeJS.Signals | number): void {
-  // Programs such as `timeout` and `tini` start a process group of their own.
+  // The main program's process group is signaled separately, because programs such as `timeout` and `tini` start a
+  // new process group.
   const [program] = isRunning(leader) ? listDescendants(leader.pid) : [];
   if (program !== undefined) sendSignal(-program, signal);
   signalGroup(leader, signal);
 }
 
 /**
- * The program's environment and arguments pass through the waiter as `V0`, `V1` and so on, so that the shell neither
- * changes them nor acts on them.
- * @throws OperatingError `INVALID_CONTAINER`
+ * Wraps a program so that it runs as the child of a waiter shell. Its environment and arguments are passed in the
+ * variables `V0`, `V1` and so on, so that the shell neither changes nor interprets them.
+ * @throws OperatingError `INVALID_CONTAINER` if the executable is not found or may not be executed
  */
 function belowWaiter({ file, args, launch }: Program): Program {
   const found = lookUpProgram(file, { path: launch.env['PATH'] ?? '', cwd: launch.cwd });
@@ -94,7 +98,8 @@ function belowWaiter({ file, args, launch }: Program): Program {
     throw new OperatingError('INVALID_CONTAINER', `"${file}": ${problem}`);
   }
   const variables = Object.entries(launch.env).map(([name, value]) => `${name}=${value}`);
-  // `env` would take a program with "=" in its path for a variable.
+  // `env` would mistake a program path that contains "=" for a variable assignment, so such a program is run through
+  // `nice -n 0`.
   const words = [...variables, ...(file.includes('=') ? ['nice', '-n', '0'] : []), file, ...args];
   const script = `printf '\\0' >&3; exec /usr/bin/env -i -- ${words.map((_, index) => `"$V${index}"`).join(' ')} 3>&-`;
   const carriers = Object.fromEntries(words.map((word, index) => [`V${index}`, word]));
@@ -115,7 +120,7 @@ function rootOf({ directory }: ContainerContext): string {
   return join(directory, 'root');
 }
 
-/** The spawn options of a container's init process and of its execs. */
+/** Returns the spawn options for a container's main process and for its execs. */
 function launchOf(context: ContainerContext): Launch {
   const { config, marker, pod } = context;
   const root = rootOf(context);
@@ -127,13 +132,20 @@ function launchOf(context: ContainerContext): Launch {
   };
 }
 
-/** A program in a volume: `/app/run` with a mount at `/app` is found in the container's directory. */
+/**
+ * Resolves an absolute command that is inside a volume. For example, with a mount at `/app`, `/app/run` becomes a path
+ * below the container's root directory. Other commands are returned unchanged.
+ */
 function mountedCommand(context: ContainerContext, command: string): string {
   const inside = context.config.mounts.some((mount) => command.startsWith(`${mount.container_path}/`));
   return inside ? join(rootOf(context), command) : command;
 }
 
-/** @throws OperatingError `INVALID_CONTAINER` when this kubelet can't start processes of that user */
+/**
+ * Returns the uid and gid with which to spawn the container's processes.
+ * @throws OperatingError `INVALID_CONTAINER` if the kubelet is not root and the container asks for a different user or
+ *   group
+ */
 function launchUser({ linux }: ContainerConfig): Pick<Launch, 'uid' | 'gid'> {
   const uid = linux?.security_context?.run_as_user?.value;
   const gid = linux?.security_context?.run_as_group?.value;

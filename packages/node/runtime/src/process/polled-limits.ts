@@ -1,11 +1,12 @@
 /**
- * Enforces limits without a cgroup: once a second, a container that uses too much memory or too many processes is killed,
- * and so is the largest container of a pod with too many processes. That stops a leak or a fork bomb, but only after the fact.
+ * Enforces memory and process limits by polling, for containers without a cgroup. Once a second, a container that uses
+ * too much memory or too many processes is killed. If a pod has too many processes, its container with the most
+ * processes is killed. This stops a leak or a fork bomb, but only after the limit has been exceeded.
  *
- * Only memory that the kernel could not reclaim counts, as in a cgroup, so a mapped file on a disk does not. That is the
- * processes' own memory, plus shared memory that no process needs to have mapped: memfds, files in /dev/shm and in
- * memory-backed volumes, and System V segments. Measuring those is expensive, so it is done only when the machine's shared
- * memory has grown by more than the container has left, and otherwise once a minute.
+ * As in a cgroup, only memory that the kernel cannot reclaim counts, so a memory-mapped disk file does not. That leaves
+ * the processes' own memory, plus shared memory that may exist without being mapped: memfds, files in /dev/shm and in
+ * memory-backed volumes, and System V segments. Measuring shared memory is expensive, so it is done only when the
+ * machine's shared memory has grown by more than the container's remaining headroom, and otherwise once a minute.
  */
 import { type Clock, type Logger, type Timer, errorMessageOf } from '@flotilla/base';
 import { runProgram } from '@flotilla/base/child-process';
@@ -29,7 +30,7 @@ import type { ContainerProcess } from './container-process.ts';
 import { type FindProcesses, type Isolation, processFinder } from './isolation.ts';
 
 export interface PolledLimits {
-  /** Watches a container that has started, until it exits. */
+  /** Enforces the limits of a started container until it exits. */
   watch(container: ContainerProcess): void;
   close(): void;
 }
@@ -44,11 +45,17 @@ export interface PolledLimitsOptions {
 interface Watched {
   readonly container: ContainerProcess;
   readonly leader: ProcessIdentity;
-  /** As last measured. */
+  /**
+   * The container's shared memory that may not be mapped by any process, such as files in /dev/shm, at the last
+   * measurement.
+   */
   unmappedBytes: number;
-  /** The least shared memory that the machine has had since then. */
+  /** The lowest total of shared memory on the machine since `unmappedBytes` was last measured. */
   machineBytes: number;
-  /** Polls since then. Growth can hide behind memory that others free at the same time. */
+  /**
+   * The number of polls since `unmappedBytes` was last measured. Old measurements expire, because the machine's total
+   * hides growth if other processes free memory at the same time.
+   */
   age: number;
 }
 
@@ -114,7 +121,7 @@ function memoryLimitOf({ container }: Watched): number {
 }
 
 function countTasks({ leader, container }: Watched, processesOf: FindProcesses): number {
-  // A zombie has no namespaces any more, but it still has its pid.
+  // Direct children are added in order to count zombies, which are no longer in any namespace but still occupy a PID.
   const pids = new Set(processesOf(leader, container.pod).flatMap((pid) => [pid, ...listChildProcesses(pid)]));
   return sum([...pids], (pid) => processUsage(pid)?.threads ?? 1);
 }
@@ -122,7 +129,8 @@ function countTasks({ leader, container }: Watched, processesOf: FindProcesses):
 function limitOwnPids(one: Watched, processesOf: FindProcesses, { initOf }: Isolation): void {
   const { max_pids: maxPids } = one.container.record.config;
   if (maxPids === undefined) return;
-  // In a sandbox, the process that waits for the container's first one is in its mount namespace too.
+  // In the sandbox runtime, subtract the helper that waits for the container's first process, because it is in the
+  // container's mount namespace too.
   const count = countTasks(one, processesOf) - (initOf ? 1 : 0);
   if (count <= maxPids) return;
   const message = `The container had ${count} processes and threads; its limit is ${maxPids}`;
@@ -154,8 +162,8 @@ async function limitMemory(one: Watched, { pids, machineBytes, measure }: Memory
   one.machineBytes = machineBytes;
   one.age = 0;
   if (usedBytesOf(mapped, one.unmappedBytes) <= limitBytes) return;
-  // The first reading may have counted pages twice: those of a child that shares its parent's address space until it
-  // calls exec, or those of a process that exited between two reads.
+  // Measure again before killing, because the first reading may have counted pages twice: those of a child that shares
+  // its parent's address space until it calls exec, or those of a process that exited between two reads.
   const confirmed = (await distinctAddressSpaces(pids)).map(measureUnreclaimableMemory);
   const usedBytes = usedBytesOf(confirmed, one.unmappedBytes);
   if (usedBytes <= limitBytes) return;
@@ -163,7 +171,10 @@ async function limitMemory(one: Watched, { pids, machineBytes, measure }: Memory
   one.container.kill({ exitCode: 137, reason: 'OOMKilled', message });
 }
 
-/** Files and segments in memory may be mapped too, and must not count twice. */
+/**
+ * Returns a container's total memory use. Mapped shared memory is subtracted from `unmappedBytes`, because in-memory
+ * files and segments that are also mapped would otherwise count twice.
+ */
 function usedBytesOf(mapped: readonly UnreclaimableMemory[], unmappedBytes: number): number {
   const mappedSharedBytes = sum(mapped, ({ sharedBytes }) => sharedBytes);
   return sum(mapped, ({ totalBytes }) => totalBytes) + Math.max(0, unmappedBytes - mappedSharedBytes);
@@ -171,12 +182,18 @@ function usedBytesOf(mapped: readonly UnreclaimableMemory[], unmappedBytes: numb
 
 interface ContainerProcesses {
   readonly pids: readonly number[];
-  /** Undefined for a container without namespaces. */
+  /**
+   * The PID of the container's first process inside its namespaces, or undefined if the container has no namespaces.
+   */
   readonly init: number | undefined;
   readonly pod: readonly Watched[];
 }
 
-/** Nobody knows which container wrote the memory that a pod shares, so it counts as far as the others' limits do not cover it. */
+/**
+ * Measures a container's shared memory that may not be mapped: in-memory files and System V segments. Memory that the
+ * whole pod shares cannot be attributed to one container, so only the part that exceeds the other containers' limits is
+ * counted.
+ */
 async function unmappedBytesOf(one: Watched, { pids, init, pod }: ContainerProcesses): Promise<number> {
   const { mounts } = one.container.record.config;
   const volumes = mounts.filter(({ host_path: path, readonly }) => !readonly && isInMemoryDirectory(path));
@@ -189,14 +206,18 @@ async function unmappedBytesOf(one: Watched, { pids, init, pod }: ContainerProce
   const usages = await Promise.all([...directories].map((path) => measureDirectoryUsage(path)));
   const ofPod = sum(usages, ({ bytes }) => bytes) + (hasOwnIpc ? await segmentBytesOf(init) : 0);
   const ofOthers = sum(pod, (other) => (other === one ? 0 : memoryLimitOf(other)));
-  // An attached System V segment looks like an unlinked file too.
+  // An attached System V segment also appears as an unlinked file, so it is skipped if segments have already been
+  // counted above.
   const unlinked = (await findUnlinkedFiles(pids)).filter(
     ({ isInMemory, isSegment }) => isInMemory && !(hasOwnIpc && isSegment),
   );
   return sum(unlinked, ({ bytes }) => bytes) + Math.max(0, ofPod - ofOthers);
 }
 
-/** The resident and swapped bytes of the System V segments in a process's IPC namespace: the last two columns. */
+/**
+ * Returns the resident plus swapped bytes of all System V segments in a process's IPC namespace, from the last two
+ * columns of /proc/sysvipc/shm.
+ */
 async function segmentBytesOf(pid: number): Promise<number> {
   const argv = ['nsenter', `--ipc=/proc/${pid}/ns/ipc`, 'cat', '/proc/sysvipc/shm'];
   const { stdout } = await runProgram(argv, { env: toolEnvironment() });

@@ -1,8 +1,10 @@
 /**
- * Sandboxes and containers that are processes of this machine: a container is a process group with a directory and log
- * files. An `Isolation` decides what they see of the machine and of each other.
+ * Implements the CRI RuntimeService for the process and sandbox runtimes. Each container is a process group on this
+ * machine, with a state directory and log files. An `Isolation` determines what containers can see of the machine and
+ * of each other.
  *
- * A new runtime finds every process that an earlier runtime on the same directory started, and adopts or ends it.
+ * At startup, the runtime finds every process that an earlier runtime started from the same directory, and either
+ * adopts or kills it.
  */
 import { randomBytes } from 'node:crypto';
 import { mkdirSync, rmSync } from 'node:fs';
@@ -72,7 +74,7 @@ export interface ProcessContainersOptions extends ServiceOptions {
   readonly logger: Logger;
 }
 
-/** A running process group, for code that inspects its processes. */
+/** Describes a running container, for code that inspects the container's processes. */
 export interface RunningContainer {
   readonly record: ContainerRecord;
   readonly pod: PodSandboxMetadata;
@@ -132,7 +134,8 @@ export class ProcessContainers implements RuntimeService {
       throw new OperatingError('RUNTIME_HANDLER_UNKNOWN', message);
     }
     const id = drawId();
-    // A directory without a record tells the next runtime that this one was killed while creating the sandbox.
+    // The directory is created before the record, so that the next runtime can detect and clean up a sandbox whose
+    // creation was interrupted.
     const directory = this.#sandboxStore.directoryOf(id);
     mkdirSync(directory);
     const place = await isolation
@@ -160,7 +163,7 @@ export class ProcessContainers implements RuntimeService {
     }
     await Promise.all([...sandbox.containers].map((container) => container.stop({ timeoutMs: 0 })));
     for (const { record } of sandbox.containers) this.#containerStore.release(record.id);
-    // Nothing uses the IP any more. A concurrent call may have released it first.
+    // All containers have stopped, so the pod's IP can be released, unless a concurrent call has already released it.
     if (sandbox.record.state === 'released') return;
     sandbox.record = { ...sandbox.record, state: 'released' };
     this.#sandboxStore.write(sandbox.record);
@@ -172,7 +175,7 @@ export class ProcessContainers implements RuntimeService {
     if (!sandbox) return;
     await this.stopPodSandbox({ pod_sandbox_id: id });
     for (const { record } of sandbox.containers) await this.removeContainer({ container_id: record.id });
-    // Another call may have removed it meanwhile.
+    // A concurrent call may have removed the sandbox in the meantime.
     if (!this.#sandboxes.delete(id)) return;
     rmSync(this.#sandboxStore.directoryOf(id), { recursive: true, force: true });
   }
@@ -197,13 +200,13 @@ export class ProcessContainers implements RuntimeService {
   async createContainer(request: { readonly pod_sandbox_id: string; readonly config: ContainerConfig }) {
     const { pod_sandbox_id: sandboxId } = request;
     const sandbox = this.#readySandbox(sandboxId);
-    // Log collectors recognize a container's ID by its 64 digits.
+    // The ID has 64 hexadecimal digits, because log collectors recognize a container ID by that length.
     const id = drawId(32);
     const directory = this.#containerStore.directoryOf(id);
     mkdirSync(directory);
     try {
       const config = await this.#options.isolation.prepare({ config: request.config, directory, pod: sandbox.record });
-      // The sandbox may have been stopped meanwhile.
+      // Check again, because the sandbox may have been stopped while the container was being prepared.
       this.#readySandbox(sandboxId);
       const createdAtMs = this.#options.clock.wallMs();
       const record: ContainerRecord = { id, sandboxId, createdAtMs, config, phase: { state: 'created' } };
@@ -290,29 +293,37 @@ export class ProcessContainers implements RuntimeService {
     return queue;
   }
 
-  /** @throws OperatingError `CONTAINER_NOT_FOUND` */
+  /**
+   * Returns the container with the given ID.
+   * @throws OperatingError `CONTAINER_NOT_FOUND` if there is no such container
+   */
   find(id: string): ContainerProcess {
     return this.#container(id);
   }
 
-  /** The directory of the files that a container wrote outside its volumes. */
+  /**
+   * Returns the container's state directory, which also holds the files that the container writes outside its volumes.
+   */
   directoryOf(id: string): string {
     return this.#containerStore.directoryOf(id);
   }
 
-  /** Undefined if the container's writable layer is in its own directory. */
+  /**
+   * Returns the directory of the container's persistent writable layer, or undefined if the writable layer is in the
+   * container's state directory.
+   */
   keptLayerOf(id: string): string | undefined {
     return this.#containers.get(id)?.record.config.kept_layer;
   }
 
-  /** Empty for a container that is not running. */
+  /** Returns the PIDs of a container's processes. The list is empty if the container is not running. */
   processesOf(id: string): readonly number[] {
     const container = this.#containers.get(id);
     if (container?.record.phase.state !== 'running') return [];
     return processFinder(this.#options.isolation)(container.leader, container.pod);
   }
 
-  /** Value of the marker variable → the container whose processes carry it. */
+  /** Returns the running containers, indexed by the value of the marker variable in their processes' environment. */
   running(): ReadonlyMap<string, RunningContainer> {
     const running = new Map<string, RunningContainer>();
     for (const { record } of this.#containers.values()) {
@@ -324,19 +335,20 @@ export class ProcessContainers implements RuntimeService {
     return running;
   }
 
-  /** The prefix of all containers' markers. */
+  /** The prefix that the marker variable has for every container of this runtime. */
   get markerPrefix(): string {
     return `${this.#runtimeId}/`;
   }
 
-  /** Detaches from all processes. They keep running. */
+  /** Stops monitoring all containers and releases the runtime's resources. The containers keep running. */
   async detach(): Promise<void> {
     this.#limits.close();
     for (const container of this.#containers.values()) container.detach();
     for (const reader of this.#readers) reader.end();
     this.#readers.clear();
     this.#stdio.pipes.close();
-    // The log process may still be opening pipes through our descriptors.
+    // Close the log client before the containers' stdio, because the log process may still be opening pipes through
+    // this process's file descriptors.
     await this.#stdio.logs.close();
     for (const { stdio } of this.#containers.values()) stdio.close();
   }
@@ -364,7 +376,10 @@ export class ProcessContainers implements RuntimeService {
     });
   }
 
-  /** Each marked process must belong to a running or starting container. All others are killed. */
+  /**
+   * Restores the containers from their records and adopts those that still run. A process with this runtime's marker
+   * that belongs to no running or starting container is killed.
+   */
   #restoreContainers(): void {
     const marked = this.#findMarked();
     const { records, damaged } = this.#containerStore.readAll();
@@ -470,7 +485,10 @@ export class ProcessContainers implements RuntimeService {
   }
 }
 
-/** The recorded process if it still runs; without a recorded one (a crash in the middle of a start) the marked session leader. */
+/**
+ * Finds the waiter process of a restored container: the recorded process, if it still runs. If the kubelet crashed
+ * during the start and recorded no process, returns the session leader that has the container's marker.
+ */
 function leaderOf({ phase }: ContainerRecord, marked: readonly MarkedProcess[]) {
   if (phase.state === 'running') return isRunning(phase.process) ? phase.process : undefined;
   return marked.find((candidate) => candidate.leader)?.identity;

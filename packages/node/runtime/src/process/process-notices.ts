@@ -1,4 +1,7 @@
-/** Polls the pods' processes every few seconds, and yields each finding once. */
+/**
+ * Polls the running containers every few seconds for problems that their owners should be warned about, such as a
+ * listener on all addresses or a CPU limit that is not enforced. Each problem is reported once.
+ */
 import { sleep, type Clock } from '@flotilla/base';
 import type { RuntimeNotice } from '@flotilla/cri';
 import { wildcardListeners } from '@flotilla/linux';
@@ -7,15 +10,18 @@ import type { ProcessContainers, RunningContainer } from './process-containers.t
 
 const checkMs = 5_000;
 /**
- * Finding listeners means reading the open files of all processes. So the pause doubles after each check, up to this
- * limit.
+ * The longest interval between scans for wildcard listeners. A scan reads the open files of all processes, so the
+ * interval doubles after each scan, up to this limit.
  */
 const longestPauseMs = 60_000;
 
 export interface NoticesOptions {
   readonly clock: Clock;
   readonly signal: AbortSignal;
-  /** Pods share the host's ports, so a wildcard listener blocks the port for the others. */
+  /**
+   * True if pods share the host's ports, so that a pod that listens on a wildcard address blocks that port for all
+   * other pods.
+   */
   readonly portsAreShared: boolean;
   /** True if the kernel enforces CPU limits. */
   readonly limitsCpu: boolean;
@@ -35,16 +41,19 @@ export async function* processNotices(
   }
 }
 
-/** Findings by key. A finding keeps its key from one poll to the next. */
+/** Notices, each with a key that stays the same from one poll to the next, so that it is reported only once. */
 type Findings = Iterable<readonly [string, RuntimeNotice]>;
 
 /**
- * Finds programs that listen on all addresses. It checks soon after a container has started, then less and less often.
+ * Finds containers that listen on a wildcard address. It scans soon after a container has started, and then at growing
+ * intervals.
  */
 class WildcardListeners {
   readonly #containers: ProcessContainers;
   readonly #clock: Clock;
-  /** Markers of the containers that were checked. */
+  /**
+   * The markers of the containers that were running at the last check. When they change, a new scan runs immediately.
+   */
   #markers = '';
   #pauseMs = 0;
   #dueMs = 0;
@@ -55,7 +64,7 @@ class WildcardListeners {
     this.#clock = clock;
   }
 
-  /** Returns the findings of the last check, after running a new one if it is due. */
+  /** Returns the wildcard listeners that the last scan found, after running a new scan if one is due. */
   look(): Findings {
     const nowMs = this.#clock.monotonicMs();
     const running = new Map([...this.#containers.running()].filter(([, { ownAddress }]) => ownAddress));
@@ -84,7 +93,10 @@ class WildcardListeners {
   }
 }
 
-/** Only the first such container is reported, because the cause is the machine. */
+/**
+ * Yields a warning that CPU limits are not enforced. Only the first container with a CPU limit is reported, because the
+ * cause is the node and not the container.
+ */
 function* unlimited(containers: ProcessContainers): Findings {
   for (const { record, pod } of containers.running().values()) {
     if ((record.config.linux?.resources?.cpu_quota ?? 0) === 0) continue;

@@ -1,7 +1,7 @@
 /**
- * The process runtime: containers as plain processes, on Linux and macOS, without root and without images. Nothing is
- * isolated and CPU limits are not enforced, so it is for programs that are trusted with the kubelet's own user. The
- * package's README lists its limitations.
+ * Implements the process runtime, which runs containers as plain processes on Linux and macOS, without root and without
+ * images. Nothing is isolated and CPU limits are not enforced, so it suits only programs that can be trusted with the
+ * permissions of the kubelet's user. The package's README lists its limitations.
  */
 import { join } from 'node:path';
 import { type Clock, type Logger, OperatingError, dialTcp } from '@flotilla/base';
@@ -30,26 +30,27 @@ export interface ProcessRuntimeOptions extends ServiceOptions {
   /** The node that owns the containers. */
   readonly owner: DirectoryOwner;
   /**
-   * A CIDR within 127.0.0.0/8, e.g. `127.20.1.0/24`. Without one, and on systems other than Linux, pods share the
-   * host's address.
+   * The node's pod CIDR, within 127.0.0.0/8, such as `127.20.1.0/24`. If it is undefined, or on systems other than
+   * Linux, pods share the host's address.
    */
   readonly podCidr: string | undefined;
-  /** The IP of the node and of `hostNetwork` pods. */
+  /** The node's IP address, which is also the IP of `hostNetwork` pods. */
   readonly hostAddress: string;
   /**
-   * Kills the containers if this process is killed (Linux only). Default: they keep running, and the next runtime
-   * adopts them.
+   * True to kill the containers if this process is killed (Linux only). Default: the containers keep running, and the
+   * next runtime adopts them.
    */
   readonly endsWhenKilled?: boolean;
-  /** Maximum number of processes and threads of a pod; `Infinity` for none. Default: 4096. */
+  /** Maximum number of processes and threads in a pod, or `Infinity` for no limit. Default: 4096. */
   readonly podMaxPids?: number | undefined;
   readonly clock: Clock;
   readonly logger: Logger;
 }
 
 /**
- * Opens the process runtime, and adopts or kills every process that an earlier one started with the same directory.
- * @throws OperatingError `DATA_DIR_FOREIGN`, `DATA_DIR_IN_USE`, `INVALID_POD_CIDR`, `NOT_SUPPORTED`
+ * Opens the process runtime, and adopts or kills every process that an earlier runtime started from the same directory.
+ * @throws OperatingError `DATA_DIR_FOREIGN` or `DATA_DIR_IN_USE` if the directory belongs to another node or is locked,
+ *   `INVALID_POD_CIDR` if the CIDR is malformed, or `NOT_SUPPORTED` on Windows
  */
 export function openProcessRuntime(options: ProcessRuntimeOptions): NodeRuntime {
   if (process.platform === 'win32') {
@@ -74,7 +75,8 @@ export function openProcessRuntime(options: ProcessRuntimeOptions): NodeRuntime 
   return {
     containers,
     images: undefined,
-    // A program may also lie in a volume or on the container's own PATH, so only its start can tell.
+    // Every program is assumed to exist. It may be in a volume or on the container's own PATH, so only starting the
+    // container can show that it is missing.
     hasProgram: () => true,
     plainProcesses: { user: process.getuid?.() ?? 0 },
     stats: processStats(containers, { clock, podsHaveNetworks: false }),

@@ -1,6 +1,6 @@
 /**
- * Container resource usage from /proc, on Linux only. A container's processes are those that carry its marker. The CPU
- * time of an exited process counts once its parent has reaped it.
+ * Reads the resource usage of containers from /proc, on Linux only. A container's processes are those with its marker
+ * variable in their environment. The CPU time of an exited process is counted once its parent has reaped it.
  */
 import type { Clock } from '@flotilla/base';
 import type { ContainerFilter, ContainerStats, StatsService } from '@flotilla/cri';
@@ -10,7 +10,7 @@ import { matchesLabels } from './cri-view.ts';
 import type { ProcessContainers } from './process-containers.ts';
 
 interface Usage {
-  /** One of the container's processes. */
+  /** The PID of any one process of the container, used to read the pod's network counters. */
   readonly pid: number;
   cpuNs: bigint;
   residentBytes: number;
@@ -19,7 +19,10 @@ interface Usage {
 
 export interface ProcessStatsOptions {
   readonly clock: Clock;
-  /** False if pods share the host network, whose counters say nothing about a single pod. */
+  /**
+   * True if each pod has its own network namespace. Otherwise no network statistics are reported, because the host's
+   * counters do not describe a single pod.
+   */
   readonly podsHaveNetworks: boolean;
 }
 

@@ -1,4 +1,4 @@
-/** Exec, attach and port forwarding for containers that are host processes. */
+/** Implements exec, attach and port forwarding for the process and sandbox runtimes. */
 import { once } from 'node:events';
 import { PassThrough, type Readable } from 'node:stream';
 import type { Socket } from 'node:net';
@@ -38,7 +38,7 @@ interface Visit {
   readonly clock: Clock;
 }
 
-/** The most output that is buffered for a slow client, in bytes. The rest is dropped. */
+/** Maximum output, in bytes, that is buffered for a slow attach client. Further output is dropped. */
 const unreadMaxBytes = 4 << 20;
 
 async function connectContainer(
@@ -61,7 +61,7 @@ async function connectContainer(
   };
   const unfollow = await stdio.follow(receive, lossless ? awaitCapacity : undefined);
   const input = stdin ? stdio.write() : undefined;
-  // With `stdinOnce`, the end of the client's input also ends that of the container.
+  // With `stdinOnce`, the container's stdin is closed when the client closes its input.
   if (isOnce) input?.once('close', () => markHandled(stdio.closeStdin()));
   const end = (): void => {
     unfollow();
@@ -74,10 +74,11 @@ async function connectContainer(
     stdout: outputs.stdout,
     stderr: tty ? undefined : outputs.stderr,
     resize: (size) => void (tty && resizeTerminal(leader.pid, size, { clock, signal: over.signal })),
-    // An attached client learns that the container has ended, but not its exit code, which is in the pod's status.
+    // An attach session always ends with code 0. The container's real exit code is reported in the pod's status.
     ended: Promise.race([container.ended, aborted(over.signal)]).then(() => {
       end();
-      // The log process of an earlier version does not wait for a slow reader.
+      // A lossless attach can still drop output if the log process was started by an earlier Flotilla version, which
+      // does not wait for a slow reader.
       if (lossless && hasDropped)
         throw new OperatingError('EXEC_FAILED', "some output was lost: restart the node's pods to finish its upgrade");
       return 0;
@@ -93,7 +94,10 @@ function aborted(signal: AbortSignal): Promise<void> {
   return new Promise((resolve) => signal.addEventListener('abort', () => resolve(), { once: true }));
 }
 
-/** After a command exits, its children's output is read until they have been silent for this long. */
+/**
+ * After a command has exited, output from its background children is still forwarded until there has been none for this
+ * long.
+ */
 const silenceMs = 1000;
 
 /** Connects a client to a command that was spawned on this machine. */
@@ -125,18 +129,24 @@ export function connectCommand(
       command.stdin?.destroy();
       command.stdout.destroy();
       command.stderr.destroy();
-      // When a terminal closes, its programs get SIGHUP. Programs without a terminal continue.
+      // A command on a terminal gets SIGHUP when the client disconnects. A command without a terminal keeps running.
       if (tty && child.pid !== undefined) hangUp(child.pid);
     },
   };
 }
 
-/** util-linux's `script` blocks SIGHUP, so its child, which leads the terminal's session, gets the signal too. */
+/**
+ * Sends SIGHUP to a command that runs under `script`. util-linux's `script` blocks SIGHUP, so the signal is also sent
+ * to its child, which leads the terminal's session.
+ */
 function hangUp(pid: number): void {
   for (const leader of [pid, ...listDescendants(pid).slice(0, 1)]) sendSignal(-leader, 'SIGHUP');
 }
 
-/** Resolves with the exit code once all output is delivered. A command may leave children that keep its output open. */
+/**
+ * Resolves to the command's exit code once all its output has been delivered. If background children keep the output
+ * open, it is closed after a period of silence.
+ */
 async function exitOf({ exited, drained, stdout, stderr }: PipedCommand, clock: Clock): Promise<number> {
   const streams = [stdout, stderr];
   const destroy = (): void => streams.forEach((stream) => stream.destroy());

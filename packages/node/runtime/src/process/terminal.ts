@@ -1,4 +1,4 @@
-/** Allocates pseudo-terminals with the host's `script`, because Node cannot. */
+/** Runs programs on a pseudo-terminal by using the host's `script` command, because Node.js cannot allocate one. */
 import { readlinkSync } from 'node:fs';
 import { sleep, type Clock } from '@flotilla/base';
 import { spawn } from '@flotilla/base/child-process';
@@ -20,10 +20,16 @@ function quote(word: string): string {
 }
 
 const lookMs = 20;
-/** The longest wait for a terminal. Normally it appears at once, or never. */
+/**
+ * Maximum time that a resize waits for the terminal to exist. Normally the terminal appears either immediately or
+ * never.
+ */
 const timeoutMs = 5_000;
 
-/** Sets the window size of the terminal below process `pid`, as soon as there is one. The kernel sends SIGWINCH. */
+/**
+ * Sets the window size of the terminal that a descendant of process `pid` uses, waiting for the terminal to exist if
+ * necessary. The kernel then sends SIGWINCH.
+ */
 export async function resizeTerminal(
   pid: number,
   { width, height }: TerminalSize,
@@ -37,7 +43,7 @@ export async function resizeTerminal(
     if (terminal !== undefined) {
       const size = ['rows', String(height), 'cols', String(width)];
       const child = spawn('stty', ['-F', terminal, ...size], { env: toolEnvironment(), stdio: 'ignore' });
-      // A terminal that has just closed needs no size.
+      // Errors are ignored, because a terminal that has just closed does not need to be resized.
       child.on('error', () => undefined);
       return;
     }
@@ -49,7 +55,7 @@ function isTerminal(path: string): boolean {
   try {
     return /^\/dev\/pts\/\d+$/.test(readlinkSync(path));
   } catch {
-    // The process has exited.
+    // The link cannot be read because the process has exited.
     return false;
   }
 }

@@ -1,6 +1,7 @@
 /**
- * A container's waiter: a shell that is the parent of the container and outlives the kubelet, as containerd's shim does.
- * It records the exit code for a kubelet that is not its parent, and holds the read ends of the container's output.
+ * Spawns a container's *waiter*: a shell that is the parent of the container's main process and outlives the kubelet,
+ * like containerd's shim. The waiter records the exit code, so that a restarted kubelet can read it, and holds the read
+ * ends of the container's output pipes open.
  */
 import { closeSync, openSync } from 'node:fs';
 import { join } from 'node:path';
@@ -9,7 +10,7 @@ import { readJson } from '@flotilla/linux';
 import type { ChildDescriptors } from '../stdio/container-stdio.ts';
 import type { Program } from './isolation.ts';
 
-/** The start of the command line of a waiter. The rest is the command that it runs. */
+/** The beginning of a waiter's command line. The command that the waiter should run is appended to it. */
 export const waiter = [
   '/bin/sh',
   '-c',
@@ -18,8 +19,9 @@ export const waiter = [
 ] as const;
 
 /**
- * Spawns a program that becomes a waiter. Its descriptor 3 is a pipe for the start report (`Isolation.firstProgram`).
- * @param directory the container's directory
+ * Spawns a program that becomes a container's waiter process. Its descriptor 3 is a pipe for the start report (see
+ * `Isolation.firstProgram`).
+ * @param directory the container's state directory, in which the exit code is recorded
  */
 export function spawnWaiter({ file, args, launch }: Program, { stdio, readers }: ChildDescriptors, directory: string) {
   const exitCode = openSync(exitCodePath(directory), 'w', 0o600);
@@ -31,7 +33,10 @@ export function spawnWaiter({ file, args, launch }: Program, { stdio, readers }:
   }
 }
 
-/** Undefined while the container runs, and if its waiter was killed. */
+/**
+ * Returns the exit code that the container's waiter process has recorded. Returns undefined while the container runs,
+ * or if the waiter was killed.
+ */
 export function recordedExitCode(directory: string): number | undefined {
   return readJson(exitCodePath(directory), (value): value is number => Number.isInteger(value));
 }

@@ -1,5 +1,6 @@
 /**
- * Namespace isolation: each pod gets a network namespace and an IP, each container its own mounts, pids and hostname.
+ * Implements `Isolation` for the sandbox runtime. Each pod gets a network namespace and an IP, and each container gets
+ * separate mount, PID and UTS namespaces.
  */
 import { existsSync } from 'node:fs';
 import { type EndStep, OperatingError, endAfter } from '@flotilla/base';
@@ -52,23 +53,26 @@ export interface IsolationOptions {
   /** The node's IPs, which `hostNetwork` pods use. */
   readonly nodeAddresses: readonly [string, ...string[]];
   readonly users: UserNamespace;
-  /** Default: no container keeps the user's ids. */
+  /**
+   * Lets containers run under the host user's own uid (see `container/keep-id.ts`). Default: this is disabled for all
+   * containers.
+   */
   readonly keepId?: KeepId | undefined;
   readonly images: Images;
   readonly podMaxPids: number;
   /** Host paths that no container may see. */
   readonly privatePaths: readonly string[];
-  /** Host directories that look empty in a volume that contains them. */
+  /** Host directories that are masked, so that they appear empty in any volume that contains them. */
   readonly statePaths: readonly string[];
   readonly timeCgroup: CgroupTimer;
-  /** Reports a notice, which becomes an event on the pod. */
+  /** Reports a notice, which the kubelet records as an Event on the pod. */
   tell(notice: RuntimeNotice): void;
 }
 
 export function sandboxIsolation(options: IsolationOptions): Isolation {
   const { images, keepId, tell } = options;
   const { hasOtherUsers } = options.users;
-  /** Sandboxes that were already warned that only one uid is mapped. */
+  /** The IDs of the sandboxes that have already received the warning that only one uid is mapped. */
   const warned = new Set<string>();
   const pods = isolatePods(options);
   return {
@@ -111,7 +115,10 @@ export function sandboxIsolation(options: IsolationOptions): Isolation {
   };
 }
 
-/** @throws OperatingError `ID_NOT_MAPPED`, `INVALID_CONTAINER` */
+/**
+ * Checks that the container's user and groups are mapped in its user namespace.
+ * @throws OperatingError `ID_NOT_MAPPED` or `INVALID_CONTAINER` if an ID is not mapped
+ */
 function checkIds(config: ContainerConfig, { users, keepId }: IsolationOptions): void {
   const { uid, groups } = containerUserOf(config);
   const own = userNamespaceOptionOf(config);
@@ -128,7 +135,9 @@ function checkIds(config: ContainerConfig, { users, keepId }: IsolationOptions):
 
 type PodIsolation = Pick<Isolation, 'epoch' | 'openPod' | 'holdPod' | 'closePod' | 'sweepPod'>;
 
-/** Creates and removes the cgroup and the namespaces that the containers of a pod share. */
+/**
+ * Returns the `Isolation` methods that create and remove the cgroup and the namespaces that a pod's containers share.
+ */
 function isolatePods(options: IsolationOptions): PodIsolation {
   const { namespaces, links, nodeAddresses, podMaxPids, keepId, timeCgroup } = options;
   const { pid, startTime, bootId } = namespaces.identity;
@@ -187,11 +196,14 @@ function isolatePods(options: IsolationOptions): PodIsolation {
   };
 }
 
-/** Starts, enters and signals the containers. */
+/** Returns the `Isolation` methods that start containers, exec into them and send them signals. */
 function isolateContainers(options: IsolationOptions): Omit<Isolation, keyof PodIsolation | 'name' | 'prepare'> {
   const { namespaces } = options;
   const { hasOtherUsers } = options.users;
-  /** Path of the PID namespace that a container shares with others of its pod. */
+  /**
+   * Returns the path of the PID namespace that a container shares with other containers of its pod, or undefined if
+   * there is none.
+   */
   const sharedPidsOf = ({ pod, target }: ContainerContext): string | undefined => {
     if (hasHostPid(pod.config)) return undefined;
     const first = target && initOfNamespace(target);
@@ -205,7 +217,8 @@ function isolateContainers(options: IsolationOptions): Omit<Isolation, keyof Pod
       const ipc = sharesIpc(context.pod.config) ? [enterPodIpc(namespaces, context.pod.id)] : [];
       const enter = [...enterNamespaces({ ...namespaces, network }), ...ipc];
       const hostPid = hasHostPid(context.pod.config) ? [enterNodeProcesses(namespaces)] : [];
-      // If an `nsenter` flag is repeated, the last one wins.
+      // The `hostPID` flag comes last so that it overrides the earlier `--pid`: `nsenter` uses the last of repeated
+      // flags.
       const entry = { enter: [...enter, ...hostPid], hasOtherUsers, sharedPids: sharedPidsOf(context) };
       const covered = pathsToCover(options.privatePaths);
       return firstProgram(
@@ -246,19 +259,25 @@ function isolateContainers(options: IsolationOptions): Omit<Isolation, keyof Pod
 
 /** Sends a signal to the main process of a container in the sandbox. */
 export function signalSandboxed(leader: ProcessIdentity, signal: NodeJS.Signals | number, pod: SandboxRecord): void {
-  // As in containerd, only the init process gets the signal. When it exits, the kernel kills the container's other
-  // processes. Only then do the wrappers exit that wait for its exit code.
+  // As in containerd, only the container's init process gets the signal. When it exits, the kernel kills the
+  // container's other processes. The wrapper processes that wait for its exit code exit only after that.
   const first = initOf(leader, pod);
   if (first !== undefined) sendSignal(first, signal);
   else if (signal === 'SIGKILL') signalGroup(leader, signal);
 }
 
-/** With `hostPID` no PID namespace tells the container's processes apart, but the first is the waiter's only child. */
+/**
+ * Returns the PID of the container's first process. With `hostPID` there is no PID namespace to identify it by, but it
+ * is the only child of the waiter process `leader`.
+ */
 function initOf(leader: ProcessIdentity, pod: SandboxRecord): number | undefined {
   return hasHostPid(pod.config) ? listChildProcesses(leader.pid)[0] : initOfNamespace(leader);
 }
 
-/** The namespaces, other than the network, that the pod's containers share. */
+/**
+ * Returns the functions that create and remove each namespace that the pod's containers share, other than the network
+ * namespace.
+ */
 function sharedBy(config: PodSandboxConfig) {
   return [
     ...(sharesProcesses(config) ? [{ open: openPodProcesses, close: closePodProcesses }] : []),

@@ -1,4 +1,7 @@
-/** The warnings about what a container asks for and does not get on this node. They become events of its pod. */
+/**
+ * Produces warnings about features that a container requests but does not get on this node. The kubelet records them as
+ * Events on the pod.
+ */
 import { existsSync, realpathSync } from 'node:fs';
 import type { ContainerConfig, Mount, PodSandboxMetadata, RuntimeNotice } from '@flotilla/cri';
 import { findContainingMount, isBelow, subordinateIdsRemedy, userName } from '@flotilla/linux';
@@ -16,7 +19,7 @@ export function containerNotices(
     return warning('MountNotShared', `mounts below ${path} do not propagate: ${remedy}`);
   });
   const covered = (isMachine ? [] : config.mounts.filter(isBelowRun)).map(({ host_path: path }) => {
-    const cause = 'the nodes of a local cluster have a /run of their own';
+    const cause = 'the nodes of a local cluster have a separate /run';
     const remedy = 'use another directory, or a node of "flotilla init"';
     return warning('HostPathNotShared', `the hostPath ${path} is not the machine's, because ${cause}: ${remedy}`);
   });
@@ -31,7 +34,10 @@ function describeLimits({ metadata }: ContainerConfig): string {
   );
 }
 
-/** Many images, such as nginx and databases, start as root and switch user. Their config does not reveal that. */
+/**
+ * Returns the warning that a container which starts as root cannot switch users, because only one uid is mapped. Many
+ * images, such as nginx and databases, do switch, and their config does not show it.
+ */
 export function oneUserNotice(pod: PodSandboxMetadata, container: string): RuntimeNotice {
   const message = `container ${container} cannot switch user, and will fail if its image tries to: ${subordinateIdsRemedy()}`;
   return { pod, type: 'Warning', reason: 'OnlyOneUser', message };
@@ -46,7 +52,10 @@ function isBelowRun(mount: Mount): boolean {
   return isBelow(resolveSource(mount) ?? '/', '/run');
 }
 
-/** Undefined if the path is missing. A symlink in a subPath is a container's: following it would tell the pod what exists on the machine. */
+/**
+ * Returns a volume's host path with symlinks resolved, or undefined if it does not exist. A subPath is not resolved,
+ * because a container may have planted a symlink there to find out which host files exist.
+ */
 function resolveSource({ host_path: path, is_sub_path: isSubPath = false }: Mount): string | undefined {
   if (isSubPath) return path;
   return existsSync(path) ? realpathSync(path) : undefined;

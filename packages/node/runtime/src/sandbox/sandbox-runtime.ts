@@ -1,6 +1,7 @@
 /**
- * The sandbox runtime: rootless pods with their own network, mounts, pids and hostname, on Linux, without a container
- * engine. Containers run an image or the host's programs. Pods die with the cluster namespaces, which the caller owns.
+ * Implements the sandbox runtime, which runs pods on Linux without root and without a container engine. Pods get
+ * separate network, mount, PID and UTS namespaces. A container runs either an image or the host's programs. All pods
+ * are killed when the cluster's namespaces, which the caller owns, are destroyed.
  */
 import { realpathSync, statSync } from 'node:fs';
 import { join } from 'node:path';
@@ -42,13 +43,19 @@ export interface SandboxRuntimeOptions {
   readonly directory: string;
   /** The node that owns the containers. */
   readonly owner: DirectoryOwner;
-  /** E.g. `10.244.1.0/24`. Its first address is the node's, unless the node uses the host network. */
+  /**
+   * The node's pod CIDR, such as `10.244.1.0/24`. Its first address is assigned to the node, unless the node uses the
+   * host network.
+   */
   readonly podCidr: string;
-  /** The IP of `hostNetwork` pods. Default: the first address of `podCidr`. */
+  /** The node's IP address, which is also the IP of `hostNetwork` pods. Default: the first address of `podCidr`. */
   readonly nodeAddress?: string;
   /** The IPv6 pod CIDR and node address, in a dual-stack cluster. Pods then get an IP of each family. */
   readonly ipv6?: NodeIpv6 | undefined;
-  /** CNI plugins for pod networking and IPAM; needs the host network. Default: the runtime does both. */
+  /**
+   * The CNI plugins that provide pod networking and IP allocation. This requires the host network. Default: the runtime
+   * provides both itself.
+   */
   readonly cni?: CniSettings | undefined;
   /** The image store, which other nodes on this machine may share. Default: the current user's image directory. */
   readonly imageDirectory?: string | undefined;
@@ -56,23 +63,28 @@ export interface SandboxRuntimeOptions {
   /** Unix socket of a CONNECT proxy for image pulls. Default: registries are reached directly. */
   readonly registryProxy?: string | undefined;
   /**
-   * Paths to mask in containers, even below /usr or /opt. The home, `directory` and the image store are always masked.
+   * Host paths to mask in containers, even if they are below /usr or /opt. The user's home directory, `directory` and
+   * the image store are always masked.
    */
   readonly privatePaths?: readonly string[];
-  /** Host directories that look empty in a volume that contains them. A volume at or below one works. Default: none. */
+  /**
+   * Host directories that are masked, so that they appear empty in any volume that contains them. A volume whose path
+   * is such a directory, or is below one, is not affected. Default: none.
+   */
   readonly statePaths?: readonly string[];
-  /** Maximum number of processes and threads of a pod; `Infinity` for none. Default: 4096. */
+  /** Maximum number of processes and threads in a pod, or `Infinity` for no limit. Default: 4096. */
   readonly podMaxPids?: number | undefined;
-  /** The kubelet's metrics, to which the runtime adds its own. Default: none are recorded. */
+  /** The kubelet's metrics registry, in which the runtime registers its metrics. Default: no metrics are recorded. */
   readonly metrics?: Metrics;
   readonly clock: Clock;
   readonly logger: Logger;
 }
 
 /**
- * Opens the sandbox runtime, and adopts the containers that an earlier one started with the same directory and
+ * Opens the sandbox runtime, and adopts the containers that an earlier runtime started with the same directory and
  * namespaces.
- * @throws OperatingError `DATA_DIR_FOREIGN`, `DATA_DIR_IN_USE`, `INVALID_POD_CIDR`, `NAMESPACE_COMMAND_FAILED`
+ * @throws OperatingError `DATA_DIR_FOREIGN` or `DATA_DIR_IN_USE` if the directory belongs to another node or is locked,
+ *   `INVALID_POD_CIDR` if the CIDR is malformed, or `NAMESPACE_COMMAND_FAILED` if the network setup fails
  */
 export async function openSandboxRuntime(options: SandboxRuntimeOptions): Promise<NodeRuntime> {
   const { namespaces, directory, owner, podCidr, podMaxPids = defaultPodMaxPids, clock } = options;
@@ -112,7 +124,10 @@ export async function openSandboxRuntime(options: SandboxRuntimeOptions): Promis
     lock.release();
     throw error;
   }
-  /** The result of a trial, which the first pod with `hostUsers: false` starts. */
+  /**
+   * The cached result of the check for user namespace support, which runs when the first pod with `hostUsers: false`
+   * arrives.
+   */
   let trial: { readonly problem: string | undefined } | undefined;
   const limitsCpu = cgroupControllers(namespaces.cgroup).includes('cpu');
   return {
@@ -165,8 +180,9 @@ async function openLinks(options: SandboxRuntimeOptions, router: string): Promis
 }
 
 /**
- * A pod has the same offset in both CIDRs: 10.244.1.7 pairs with fd00:10:244:1::7.
- * @param router the router's IPv4 address as a number
+ * Returns the IPv6 gateway and the mapping from a pod's IPv4 address to its IPv6 address. A pod has the same offset in
+ * both CIDRs: 10.244.1.7 corresponds to fd00:10:244:1::7.
+ * @param router the IPv4 address of the pods' gateway, as a number
  */
 function ipv6Of({ podCidr }: NodeIpv6, router: number): Ipv6Links {
   return {
@@ -175,7 +191,10 @@ function ipv6Of({ podCidr }: NodeIpv6, router: number): Ipv6Links {
   };
 }
 
-/** Connects to a pod from inside its network namespace, where a program may listen on loopback only. */
+/**
+ * Returns the function that connects to a pod's port for port forwarding. If the pod IP does not answer, it connects
+ * from inside the pod's network namespace, because a program may listen only on loopback.
+ */
 function podDialer(
   namespaces: ClusterNamespaces,
   containers: RuntimeService,
@@ -183,14 +202,16 @@ function podDialer(
 ): StreamingService['dialPod'] {
   return async ({ pod_sandbox_id: id, port }, options) => {
     const { status } = await containers.podSandboxStatus({ pod_sandbox_id: id });
-    // A port-forward session can outlast its pod, whose address another pod may have by now.
+    // The sandbox must still be running, because a port-forward session can outlast its pod, and the pod's IP may then
+    // belong to another pod.
     if (status.state !== 'SANDBOX_READY') throw new OperatingError('SANDBOX_NOT_FOUND', 'the pod is no longer running');
     const { ip } = status.network;
-    // A program that listens on the pod IP is reachable without a helper in the pod's network namespace. If that fails,
-    // the second attempt reports its own error.
+    // Try the pod IP first, because that needs no helper process in the pod's network namespace. An error is ignored
+    // here, because the second attempt reports its own.
     const [direct] = await Promise.allSettled([namespaces.access.dial({ host: ip, port }, options)]);
     if (direct.status === 'fulfilled') return direct.value;
-    // Only a `hostNetwork` pod may reach the node's loopback, even if the network of another pod has just been removed.
+    // The node's network namespace is used only for a `hostNetwork` pod. Any other pod must not reach the node's
+    // loopback, even if its own namespace has just been removed.
     const network = ip === nodeAddress ? namespaces.network : podNetwork(namespaces, id);
     const inside = createSocketFactory(enterNamespaces({ ...namespaces, network }));
     try {

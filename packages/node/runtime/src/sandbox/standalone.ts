@@ -1,6 +1,6 @@
 /**
- * The sandbox runtime of a kubelet on a machine of its own, which creates its own cluster namespaces. They are kept for
- * the next kubelet as long as they have pods.
+ * Opens the sandbox runtime for a kubelet that is the only one on its machine, and that therefore creates the cluster's
+ * Linux namespaces itself. The namespaces are kept for the next kubelet process as long as they contain pods.
  */
 import { resolve } from 'node:path';
 import { type Clock, OperatingError, endAfter, endAll } from '@flotilla/base';
@@ -12,16 +12,20 @@ import { type SandboxRuntimeOptions, openSandboxRuntime } from './sandbox-runtim
 import { tryClusterNamespaces } from './trial.ts';
 
 export interface StandaloneOptions extends Omit<SandboxRuntimeOptions, 'namespaces'>, ServiceOptions {
-  /** Attaches the pods to the host network; for root only. */
+  /** True to attach the pods to the host's network namespace, which only root can do. */
   readonly hasMachineNetwork: boolean;
-  /** The namespaces and their pods end with this process, however it ends. */
+  /** True if the namespaces and their pods are destroyed when this process exits, even if it is killed. */
   readonly endsWhenKilled: boolean;
 }
 
-/** @throws OperatingError `SANDBOX_UNAVAILABLE` with a remedy, and what `openSandboxRuntime` throws */
+/**
+ * Adopts the namespaces that an earlier kubelet left running, or creates new ones, and opens the sandbox runtime in
+ * them. Errors of `openSandboxRuntime` are rethrown.
+ * @throws OperatingError `SANDBOX_UNAVAILABLE`, with a suggested fix, if a trial pod does not start
+ */
 export async function openStandaloneSandbox(options: StandaloneOptions): Promise<NodeRuntime> {
   const { directory, owner, clock } = options;
-  // The pods of another kubelet must not be touched.
+  // Claim and lock the directory first, so that the pods of another kubelet are never adopted or killed.
   claimDirectory(directory, owner);
   const lock = lockDirectory(directory);
   const adopted = findAdoptable(options);
@@ -45,8 +49,8 @@ export async function openStandaloneSandbox(options: StandaloneOptions): Promise
 }
 
 /**
- * Kills the pods that a closed runtime has left running, if there are any. Its log process then exits by itself.
- * @throws OperatingError `NAMESPACES_FAILED`
+ * Kills any pods that a closed runtime has left running. The runtime's log process then exits by itself.
+ * @throws OperatingError `NAMESPACES_FAILED` if the pods do not exit in time
  */
 export function endStandaloneSandbox(directory: string, clock: Clock): Promise<void> {
   return endKeptNamespaces(recordIn(directory), clock);
@@ -70,7 +74,7 @@ async function replaceNamespaces(options: StandaloneOptions): Promise<OwnedNames
     const message = `--runtime=sandbox: a trial pod did not start: ${trial.reason}; ${trial.remedy}`;
     throw new OperatingError('SANDBOX_UNAVAILABLE', message);
   }
-  // The trial pod stays out of the machine's network.
+  // The trial's namespaces are not reused, because the trial never uses the host network.
   await trial.namespaces.close();
   const namespaces = await openClusterNamespaces({ hasMachineNetwork, leavesService });
   if (endsWhenKilled) return namespaces;
@@ -79,7 +83,10 @@ async function replaceNamespaces(options: StandaloneOptions): Promise<OwnedNames
   );
 }
 
-/** The options that a running pod's addresses and routes depend on. */
+/**
+ * Serializes the options that the addresses and routes of running pods depend on. Existing pods are adopted only if
+ * this string is unchanged.
+ */
 function layoutOf({ hasMachineNetwork, podCidr, nodeAddress, ipv6, cni }: StandaloneOptions): string {
   return JSON.stringify({ hasMachineNetwork, podCidr, nodeAddress, ipv6, hasCni: cni !== undefined });
 }

@@ -1,6 +1,6 @@
 /**
- * Runs the RUN instructions of an image build. Each is a container as that of a pod with the default security context: the
- * same init program, namespaces, masks, capabilities, seccomp filter and limit on processes.
+ * Runs the RUN instructions of an image build. Each runs in a container like that of a pod with the default security
+ * context, with the same init program, namespaces, masked paths, capabilities, seccomp filter and process limit.
  */
 import { chmodSync, closeSync, openSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -22,18 +22,24 @@ import { keepImage, overlayUpperDirectory } from './container/image-root.ts';
 import { type PodLink, addPodLink, openNodeNetwork } from './pod/pod-network.ts';
 
 export interface StepRunnerOptions extends Pick<PodLink, 'address' | 'router'> {
-  /** Namespaces for this build alone. The runner closes them. */
+  /** The Linux namespaces that were created for this build. The runner closes them when it is closed. */
   readonly namespaces: OwnedNamespaces;
-  /** Connects the namespaces to the outside, before the first step that has a network. */
+  /**
+   * Sets up internet access for the build's namespaces, and returns the DNS settings. It is called before the first
+   * step that uses the network.
+   */
   connect(): Promise<ResolverSettings>;
 }
 
 const hostname = 'build';
 const lineMaxLength = 16 << 10;
-/** Names of the network namespaces. */
+/** The names of the build's two network namespaces, for steps with and without network access. */
 const networks = { online: 'online', offline: 'offline' };
 
-/** apt checks that it has become the user `_apt`, which it cannot with one id. The file is in /dev, so it is in no layer. */
+/**
+ * An apt configuration that keeps apt running as root. By default apt verifies that it has switched to the user `_apt`,
+ * which is impossible with only one mapped uid. The file is mounted in /dev so that it ends up in no image layer.
+ */
 const aptConfig: StepMount = {
   type: 'file',
   target: '/dev/apt.conf',
@@ -64,7 +70,10 @@ export function createStepRunner({ namespaces, address, router, connect }: StepR
     return connecting;
   };
 
-  /** Files and tmpfs mounts lie in the namespaces' own /run, which is in memory and ends with them. */
+  /**
+   * Prepares the source of one RUN mount. Files and tmpfs mounts are created in the private /run of the build's
+   * namespaces, which is in memory and disappears with them.
+   */
   const provide = async (mount: StepMount, path: string): Promise<Mount> => {
     const at = { container_path: mount.target };
     if (mount.type === 'bind') return { ...at, host_path: mount.source, readonly: mount.isReadOnly };
@@ -77,7 +86,7 @@ export function createStepRunner({ namespaces, address, router, connect }: StepR
       if (hasOtherUsers && mount.uid + mount.gid > 0)
         await namespaces.run('chown "$1" "$2"', [`+${mount.uid}:+${mount.gid}`, path]);
     }
-    // Like a subPath, it is not looked up on the host.
+    // `is_sub_path` keeps the path from being resolved on the host, where it does not exist.
     return { ...at, host_path: path, readonly: mount.type === 'file', is_sub_path: true };
   };
 
@@ -134,25 +143,32 @@ export function createStepRunner({ namespaces, address, router, connect }: StepR
   };
 }
 
-/** The waiter exits only after the kernel has killed what the command left running. */
+/**
+ * Runs a build step's container, logs its output and returns its exit code. By then the kernel has killed any processes
+ * that the command left running.
+ */
 async function runToEnd({ file, args, launch }: Program, pipes: PipePool, log: RunStep['log']): Promise<number> {
   const discard = openSync('/dev/null', 'w');
   const { child, stdout, stderr, exited, drained } = await spawnPiped(
     (stdio) => {
       assert(Array.isArray(stdio), 'the streams are a list');
-      // The descriptors are those of `spawnWaiter`.
+      // The descriptor layout matches that of `spawnWaiter`, with the exit code file replaced by /dev/null.
       const descriptors: StdioOptions = [...stdio, 'pipe', 'ignore', 'ignore', 'ignore', discard];
       return spawn(file, args, { ...launch, detached: true, stdio: descriptors });
     },
     { pipes, hasStdin: false },
   ).finally(() => closeSync(discard));
   for (const input of [stdout, stderr]) logLines(input, log);
-  // A child that could not be spawned, as for lack of descriptors, has no streams, and `exited` says why.
+  // If the spawn failed, for example because file descriptors ran out, the child has no streams to read, and `exited`
+  // rejects with the reason.
   await allEnded([child.pid !== undefined && programStarted(child.stdio[3]), exited, drained]);
   return exited;
 }
 
-/** Unlike `readline`, it splits a line that does not end. */
+/**
+ * Passes each line of a stream to `log`. Unlike `readline`, it splits a line that exceeds `lineMaxLength` instead of
+ * buffering it without limit.
+ */
 function logLines(input: Readable, log: RunStep['log']): void {
   let rest = '';
   input.setEncoding('utf8');

@@ -1,5 +1,6 @@
 /**
- * Checks whether this user can run sandboxed pods on this machine. No sysctl is conclusive, so it starts a trial pod.
+ * Checks whether the current user can run pods in the sandbox runtime on this machine. No sysctl answers that reliably,
+ * so the check starts a trial pod.
  */
 import { randomUUID } from 'node:crypto';
 import { mkdirSync, readFileSync } from 'node:fs';
@@ -20,7 +21,10 @@ import { abisOfMachine } from './init/syscalls.ts';
 import { openSandboxRuntime } from './sandbox-runtime.ts';
 import { openClusterNamespaces, type OwnedNamespaces } from '../namespaces/cluster-namespaces.ts';
 
-/** Why the sandbox runtime does not work here. Both fields are sentences without a full stop. */
+/**
+ * Explains why the sandbox runtime does not work on this machine, and how to fix that. `reason` and `remedy` are
+ * sentences without a final period.
+ */
 export interface SandboxUnavailable {
   readonly works: false;
   readonly reason: string;
@@ -28,7 +32,8 @@ export interface SandboxUnavailable {
 }
 
 /**
- * Runs a trial pod in temporary namespaces; takes about 100 ms. Leaves nothing behind, even if this process is killed.
+ * Checks that the sandbox runtime works by running a trial pod in temporary namespaces, which takes about 100 ms. It
+ * leaves nothing behind, even if this process is killed.
  */
 export async function trySandbox(): Promise<{ readonly works: true } | SandboxUnavailable> {
   const trial = await tryClusterNamespaces();
@@ -37,8 +42,9 @@ export async function trySandbox(): Promise<{ readonly works: true } | SandboxUn
 }
 
 /**
- * Creates cluster namespaces and runs a trial pod in them, unless the caller's own first container is trial enough.
- * Returns the empty namespaces, or why they do not work.
+ * Creates the cluster's namespaces and runs a trial pod in them. Returns the namespaces, which are empty again, or the
+ * reason why they do not work. A caller that is about to start a container anyway can skip the trial pod with
+ * `startsPod: false`.
  */
 export async function tryClusterNamespaces({ startsPod = true } = {}): Promise<
   { readonly works: true; readonly namespaces: OwnedNamespaces } | SandboxUnavailable
@@ -77,7 +83,10 @@ async function openTestedNamespaces(): Promise<OwnedNamespaces> {
   }
 }
 
-/** The pod's processes may keep writing for a moment after the owner of the namespaces has died. */
+/**
+ * A shell script that removes the trial's directory. It retries because the pod's processes may keep writing for a
+ * moment after the owner of the namespaces has died.
+ */
 const removal = 'for attempt in 1 2 3 4 5; do rm -rf "$1" && break; sleep 1; done';
 
 async function startTrialPod(namespaces: OwnedNamespaces): Promise<void> {
@@ -125,26 +134,29 @@ export const readSetting: ReadSetting = (path) => {
   try {
     return readFileSync(join('/proc/sys', path), 'utf8').trim();
   } catch {
-    // The sysctl may be missing or hidden. Then it is not a known cause.
+    // A sysctl that is missing or unreadable is not treated as a cause of failure.
     return undefined;
   }
 };
 
-/** Sysctls that forbid user namespaces: the path, the forbidding value, and the setting that allows them. */
+/**
+ * The sysctls that can forbid user namespaces. Each entry has the path, the value that forbids them, and the assignment
+ * that allows them.
+ */
 const forbidding = [
   ['kernel/apparmor_restrict_unprivileged_userns', '1', 'kernel.apparmor_restrict_unprivileged_userns=0'],
   ['kernel/unprivileged_userns_clone', '0', 'kernel.unprivileged_userns_clone=1'],
   ['user/max_user_namespaces', '0', 'user.max_user_namespaces=10000'],
 ] as const;
 
-/** The sysctl assignments that this machine needs for user namespaces. */
+/** Returns the sysctl assignments that must be made on this machine to allow user namespaces. */
 export function missingSysctls(read: ReadSetting): readonly string[] {
   return forbidding.flatMap(([path, value, assignment]) => (read(path) === value ? assignment : []));
 }
 
 /** Returns the remedy for a failed trial pod, based on its error and on the sysctls that are known to forbid user namespaces. */
 export function remedyFor(read: ReadSetting, reason = ''): string {
-  // `ip link add` says this when the kernel can't load the link's module.
+  // `ip link add` prints this error when the kernel cannot load the module for the link type.
   if (reason.includes('Unknown device type'))
     return 'run: sudo modprobe -a veth bridge    # if that fails, reboot after a kernel upgrade, or install its modules';
   const missing = missingSysctls(read);

@@ -1,10 +1,11 @@
 /**
- * The stdin, stdout and stderr of a container's main process. The log process drains stdout and stderr. The container's
- * waiter (`../process/waiter.ts`) and the runtime hold read ends too, so a container never gets SIGPIPE: while there is
- * no log process, it blocks on a full pipe. The runtime and the log process each hold a write end of stdin.
+ * Manages the stdin, stdout and stderr of a container's main process. The node's log process reads stdout and stderr.
+ * The container's waiter (`../process/waiter.ts`) and the runtime also hold read ends, so a container never gets
+ * SIGPIPE: while no log process runs, the container blocks on a full pipe. The runtime and the log process each hold a
+ * write end of stdin.
  *
- * The pipes are anonymous, as under containerd, and other processes open them through /proc. Where that is not
- * possible they are FIFOs in the container's directory.
+ * As under containerd, the pipes are anonymous, and other processes open them through /proc. Where that is not
+ * possible, FIFOs in the container's state directory are used instead.
  */
 import { closeSync, existsSync, mkdirSync, openSync, statSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
@@ -16,7 +17,7 @@ import { findTool } from '@flotilla/linux';
 import type { AwaitCapacity, LogClient, OutputFollower } from './log-client.ts';
 import { type PipePool, openReader, openWriter, pathOfPipe, writeToPipe } from './pipes.ts';
 
-/** The parts of a runtime that all its containers share. */
+/** The pipe pool, log client and log limits that all containers of a runtime share. */
 export interface NodeStdio {
   readonly pipes: PipePool;
   readonly logs: LogClient;
@@ -25,29 +26,32 @@ export interface NodeStdio {
 
 export interface StdioOptions extends NodeStdio {
   readonly id: string;
-  /** The container's directory. */
+  /** The container's state directory. */
   readonly directory: string;
-  /** Undefined: the output is discarded. */
+  /** The path of the container's log file, or undefined to discard the output. */
   readonly logPath: string | undefined;
   readonly hasStdin: boolean;
 }
 
-/** The descriptors of a container's waiter. */
+/**
+ * The file descriptor numbers at which a container's waiter process holds each pipe. A restarted runtime reopens the
+ * pipes through them.
+ */
 const waiterDescriptors = { stdin: 0, stdout: 8, stderr: 9 } as const;
 
 type Stream = keyof typeof waiterDescriptors;
 type Descriptor = number | 'ignore';
 
-/** The descriptors that a container is spawned with. */
+/** The file descriptors with which a container's waiter process is spawned. */
 export interface ChildDescriptors {
   readonly stdio: readonly [Descriptor, Descriptor, Descriptor];
-  /** The read ends of stdout and stderr, for the waiter. */
+  /** The read ends of the stdout and stderr pipes, which the waiter process keeps open. */
   readonly readers: readonly [Descriptor, Descriptor];
 }
 
 export class ContainerStdio {
   readonly #options: StdioOptions;
-  /** The runtime's own ends: it writes to stdin, and could read the others. */
+  /** The pipe ends that the runtime holds open: the write end of stdin, and the read ends of stdout and stderr. */
   readonly #held = new Map<Stream, number>();
 
   constructor(options: StdioOptions) {
@@ -55,8 +59,8 @@ export class ContainerStdio {
   }
 
   /**
-   * Creates the pipes, calls `spawn` with them, and starts the log.
-   * @throws OperatingError `PIPE_FAILED`
+   * Creates the container's pipes, starts logging its output, and calls `spawn` with the descriptors.
+   * @throws OperatingError `PIPE_FAILED` if the pipes cannot be created
    */
   async create(spawn: (descriptors: ChildDescriptors) => Promise<void>): Promise<void> {
     const streams = this.#streams;
@@ -79,7 +83,7 @@ export class ContainerStdio {
     }
   }
 
-  /** Opens the pipes of a container that an earlier runtime started. */
+  /** Reopens the pipes of a container that an earlier runtime process started. */
   adopt(waiterPid: number): void {
     for (const stream of this.#streams) {
       const path = this.#fifoOf(stream) ?? `/proc/${waiterPid}/fd/${waiterDescriptors[stream]}`;
@@ -87,7 +91,7 @@ export class ContainerStdio {
       try {
         this.#held.set(stream, stream === 'stdin' ? openWriter(path) : openReader(path));
       } catch (error) {
-        // The container has exited just now.
+        // These errors are ignored because they mean that the container has just exited.
         if (!['ENOENT', 'ESRCH', 'EACCES', 'ENXIO'].includes(errorCodeOf(error) ?? '')) throw error;
       }
     }
@@ -95,21 +99,25 @@ export class ContainerStdio {
   }
 
   /**
-   * Streams the container's output, from the moment that the promise resolves.
+   * Passes the container's output to `receive`, starting at the moment when the returned promise resolves.
    * @returns a function that unsubscribes
    */
   follow(receive: OutputFollower, awaitCapacity?: AwaitCapacity): Promise<() => void> {
     return this.#options.logs.follow(this.#options.id, receive, awaitCapacity);
   }
 
-  /** Undefined if the container has no stdin, or if it was closed. */
+  /**
+   * Returns a stream that writes to the container's stdin, or undefined if the container has no stdin or stdin has been
+   * closed.
+   */
   write(): Writable | undefined {
     return this.#held.has('stdin') ? writeToPipe(this.#pathOf('stdin')) : undefined;
   }
 
   /**
-   * The container reads EOF once its attached clients have finished too. Rejects if that cannot be recorded; stdin is
-   * closed all the same, until the next runtime adopts the container.
+   * Closes the container's stdin. The container reads EOF once all attached clients have closed their streams too.
+   * Rejects if the closing cannot be recorded on disk; stdin is then closed only until the next runtime adopts the
+   * container.
    */
   async closeStdin(): Promise<void> {
     if (!this.#held.has('stdin')) return;
@@ -118,14 +126,17 @@ export class ContainerStdio {
     closeSync(openSync(this.#stdinClosedPath, 'w'));
   }
 
-  /** Resolves when the log is complete. Call it after the container has exited. */
+  /**
+   * Waits until all of the container's output is in its log, and closes the pipes. Call this after the container has
+   * exited.
+   */
   async finish(): Promise<void> {
     const { logs, id, logPath } = this.#options;
     if (logPath !== undefined) await logs.finish(id);
     this.close();
   }
 
-  /** Closes the runtime's own ends. Idempotent. */
+  /** Closes the pipe ends that the runtime holds. It is safe to call more than once. */
   close(): void {
     for (const stream of this.#held.keys()) this.#release(stream);
   }
@@ -138,7 +149,7 @@ export class ContainerStdio {
     ];
   }
 
-  /** Tells the next runtime not to open stdin again. */
+  /** The path of a marker file that records that stdin was closed, so that a restarted runtime does not reopen it. */
   get #stdinClosedPath(): string {
     return join(this.#options.directory, 'stdin-closed');
   }
@@ -181,7 +192,11 @@ export class ContainerStdio {
   }
 }
 
-/** False on systems other than Linux, and for a Node binary with file capabilities, whose /proc belongs to root. */
+/**
+ * Returns true if other processes of this user can open this process's descriptors through /proc. That is not possible
+ * on systems other than Linux, or if the Node.js binary has file capabilities, which makes its /proc entries belong to
+ * root.
+ */
 function hasPublicProc(): boolean {
   return process.platform === 'linux' && statSync('/proc/self/fd').uid === process.geteuid?.();
 }

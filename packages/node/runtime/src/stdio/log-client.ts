@@ -1,6 +1,7 @@
 /**
- * A runtime's connection to the node's log process (`log-process.cts`). The process is started with the first
- * container, and again if it dies. Each new connection is told all logs and all unanswered requests.
+ * The runtime's client for the node's log process (`log-process.cts`). It starts that process when the first container
+ * starts, and restarts it if it dies. After each reconnect, the client resends all open logs and all unanswered
+ * requests.
  */
 import { once } from 'node:events';
 import { Socket } from 'node:net';
@@ -12,14 +13,17 @@ import type { LogStream } from '@flotilla/cri';
 import { type ServiceOptions, connectIfListening, outsideService } from '@flotilla/linux';
 import type { LogReply, LogRequest, OpenLog } from './log-protocol.ts';
 
-/** Receives a container's output as it comes, partial lines included. */
+/** A callback that receives a container's output as it is written, including partial lines. */
 export type OutputFollower = (stream: LogStream, bytes: Buffer) => void;
 
-/** Resolves when a follower can take more output. Until then the container's pipes are not read. */
+/**
+ * A callback that resolves when a subscriber can accept more output. Until then the container's pipes are not read,
+ * which applies backpressure.
+ */
 export type AwaitCapacity = () => Promise<unknown>;
 
 export interface LogClientOptions extends ServiceOptions {
-  /** The runtime's state directory, which holds the socket. */
+  /** The runtime's state directory, which contains the Unix socket of the log process. */
   readonly directory: string;
   readonly clock: Clock;
   readonly logger: Logger;
@@ -30,13 +34,22 @@ interface Log {
   readonly followers: Map<OutputFollower, AwaitCapacity | undefined>;
 }
 
-/** The bundle has this file beside its scripts too. */
+/**
+ * The path of the log process's script. The relative path also works in the bundled package, which has this file next
+ * to its scripts.
+ */
 const programPath = fileURLToPath(new URL('./log-process.cjs', import.meta.url));
-/** A flood of output would grow the young generation to 32 MiB. */
+/**
+ * Node.js flags that keep the log process small. Without them, a flood of output would grow V8's young generation to 32
+ * MiB.
+ */
 const nodeFlags = ['--max-semi-space-size=1', '--v8-pool-size=1'];
 const socketName = 'log.sock';
 const restartDelayMs = 200;
-/** A log process that hangs must not keep a container from exiting, or the kubelet from closing. */
+/**
+ * Maximum wait for a reply from the log process. Without a limit, a hung log process would block a container's exit or
+ * the kubelet's shutdown.
+ */
 const replyTimeoutMs = 20_000;
 
 export class LogClient {
@@ -52,19 +65,22 @@ export class LogClient {
     this.#options = options;
   }
 
-  /** The pipes must stay open at their paths until `finish` or `close` has resolved. */
+  /**
+   * Asks the log process to start logging a container's output. The pipes must stay open at their paths until `finish`
+   * or `close` has resolved.
+   */
   open(request: OpenLog): void {
     this.#logs.set(request.id, { request, followers: new Map() });
     this.#send({ type: 'open', ...request });
   }
 
-  /** Resolves when all that a container has written is in its log. */
+  /** Ends a container's log, and resolves when all of the container's output has been written to it. */
   async finish(id: string): Promise<void> {
     await this.#call({ type: 'finish', id });
     this.#logs.delete(id);
   }
 
-  /** Resolves when the log process has closed its write end of a container's stdin. */
+  /** Asks the log process to close its write end of a container's stdin, and resolves when it has done so. */
   closeStdin(id: string): Promise<void> {
     const log = this.#logs.get(id);
     if (!log) return Promise.resolve();
@@ -74,8 +90,8 @@ export class LogClient {
   }
 
   /**
-   * Streams a container's output, from the moment that the promise resolves.
-   * @param awaitCapacity without it, output is dropped if this process does not keep up
+   * Passes a container's output to `receive`, starting at the moment when the returned promise resolves.
+   * @param awaitCapacity provides backpressure. Without it, output is dropped if this process does not keep up.
    * @returns a function that unsubscribes
    */
   async follow(id: string, receive: OutputFollower, awaitCapacity?: AwaitCapacity): Promise<() => void> {
@@ -89,7 +105,10 @@ export class LogClient {
     };
   }
 
-  /** Disconnects. The log process keeps running if it has containers, and has exited otherwise. */
+  /**
+   * Disconnects from the log process. That process keeps running if it still logs for any container; otherwise it has
+   * exited when this resolves.
+   */
   async close(): Promise<void> {
     this.#closed.abort();
     this.#socket?.end();
@@ -145,7 +164,10 @@ export class LogClient {
     }
   }
 
-  /** Resolves when the connection has closed. */
+  /**
+   * Resends the open logs and pending requests on a new connection to the log process, and handles its replies.
+   * Resolves when the connection closes.
+   */
   #serve(socket: Socket): Promise<void> {
     this.#socket = socket.unref();
     for (const [id, { request, followers }] of this.#logs) {
@@ -180,7 +202,7 @@ export class LogClient {
 
 async function startLogProcess(options: LogClientOptions): Promise<Socket> {
   const child = spawn(findNodeProgram(), [...nodeFlags, programPath, resolve(options.directory, socketName)], {
-    // Some builds of Node need this to find their libraries.
+    // Some builds of Node.js need LD_LIBRARY_PATH to find their shared libraries.
     env: { LD_LIBRARY_PATH: process.env['LD_LIBRARY_PATH'] },
     ...outsideService(options),
     detached: true,

@@ -1,11 +1,14 @@
 /**
- * The log process of a node. It drains the containers' pipes into CRI logs, rotates those, and outlives the kubelet.
+ * The log process of a node. It copies the output of all containers from their pipes into log files in CRI format,
+ * rotates those files, and keeps running when the kubelet restarts.
  *
- * It writes synchronously, so a container that is faster than the disk is slowed down. Output is dropped only if the
- * write fails, as in containerd: a full disk must not stop every container. The next entry that is written says so.
+ * It writes synchronously, so a container that writes faster than the disk is slowed down. As in containerd, output is
+ * dropped only if a write fails, because a full disk must not block every container. The next successful write adds a
+ * notice about the gap.
  *
- * Descriptor 3 is the connection to the runtime that started it. Later runtimes connect to the socket that its argument
- * names. It exits when it has neither a runtime nor a container. It loads only Node's own modules, to stay small.
+ * Descriptor 3 is the connection to the runtime that started this process. Later runtimes connect to the Unix socket
+ * that is given as the argument. The process exits when no runtime is connected and no container is left. It loads only
+ * built-in Node.js modules, to use little memory.
  */
 import type { LogStream } from '@flotilla/cri' with { 'resolution-mode': 'import' };
 import type { LogReply, LogRequest, OpenLog } from './log-protocol.ts' with { 'resolution-mode': 'import' };
@@ -16,32 +19,44 @@ const path = require('node:path') as typeof import('node:path');
 
 type Socket = import('node:net').Socket;
 
-/** Maximum bytes of text in one entry, as in containerd. */
+/** Maximum bytes of text in one log entry, as in containerd. Longer lines are split. */
 const entryMaxBytes = 16 << 10;
-/** The most that an unprivileged program can make a pipe hold. */
+/** The largest pipe buffer, in bytes, that an unprivileged program can request. */
 const pipeMaxBytes = 1 << 20;
-/** Output for a runtime that does not keep up is dropped beyond this. It is still logged. */
+/**
+ * Maximum unsent output, in bytes, for a runtime that follows a container. Beyond it, output is not sent to that
+ * runtime, but is still written to the log.
+ */
 const unsentMaxBytes = 4 << 20;
 
-/** All pipes are read into this buffer, and each read is logged before the next. */
+/**
+ * The single buffer into which all pipes are read. Sharing it is safe because each read is logged before the next one
+ * starts.
+ */
 const buffer = Buffer.allocUnsafeSlow(32 << 10);
 const logs = new Map<string, ContainerLog>();
 const runtimes = new Set<Socket>();
 
-/** The current file of a log. Rotated files are named as `closedLogPath` of `@flotilla/cri` names them. */
+/**
+ * Writes and rotates the log file of one container. Rotated files get the same names that `closedLogPath` in
+ * `@flotilla/cri` produces.
+ */
 class LogFile {
   readonly #request: OpenLog;
   #fd: number | undefined;
   #size = 0;
   #rotatedAtMs = 0;
-  /** The reason why the last entries were dropped. */
+  /** The reason why the last write failed and its entries were dropped, or undefined if it succeeded. */
   #failure: string | undefined;
 
   constructor(request: OpenLog) {
     this.#request = request;
   }
 
-  /** @param entries one byte a character */
+  /**
+   * Appends entries to the log, and rotates the file first if it would exceed its size limit.
+   * @param entries complete log lines as a latin1 string, in which each character is one byte
+   */
   append(entries: string): void {
     try {
       this.#fd ??= this.#open();
@@ -63,7 +78,10 @@ class LogFile {
     this.#fd = undefined;
   }
 
-  /** Ends an entry that a full disk or a killed log process has cut short. */
+  /**
+   * Opens the log file for appending. If a full disk or a killed log process left the last entry incomplete, a newline
+   * is added to end it.
+   */
   #open(): number {
     const fd = (this.#fd = fs.openSync(this.#request.logPath, 'a+', 0o640));
     this.#size = fs.fstatSync(fd).size;
@@ -90,7 +108,10 @@ class LogFile {
   }
 }
 
-/** An entry that stands for dropped output. It has the time and the stream of the first of the entries that follow it. */
+/**
+ * Returns a log entry that reports dropped output. It uses the timestamp and the stream of the first entry in
+ * `entries`.
+ */
 function gapNotice(entries: string, reason: string): string {
   const [time, stream] = entries.split(' ', 2);
   return `${time} ${stream} F [flotilla] Lines are missing here: the log could not be written, because ${reason}.\n`;
@@ -100,18 +121,24 @@ interface Output {
   readonly stream: LogStream;
   readonly fd: number;
   readonly socket: Socket;
-  /** The unfinished last line, one byte a character. */
+  /** The last line of output if it has no newline yet, as a latin1 string in which each character is one byte. */
   rest: string;
 }
 
 class ContainerLog {
   readonly #followers = new Set<Socket>();
-  /** The follower that gets all output, and for which the pipes wait. */
+  /**
+   * The connection of the subscriber that asked for backpressure. No output to it is dropped, and reading from the
+   * pipes pauses until it sends `resume`.
+   */
   #pacer: Socket | undefined;
   readonly #id: string;
   readonly #file: LogFile;
   readonly #outputs: Output[] = [];
-  /** A write end, which keeps the container from reading EOF while no kubelet runs. */
+  /**
+   * A write end of the container's stdin, held open so that the container does not read EOF while no kubelet is
+   * running.
+   */
   #stdin: number | undefined;
 
   constructor(request: OpenLog) {
@@ -153,7 +180,10 @@ class ContainerLog {
     this.#stdin = undefined;
   }
 
-  /** Logs what is left and closes everything. It does not wait for EOF: a process may have escaped with a pipe. */
+  /**
+   * Logs the output that remains in the pipes, and closes the pipes and the log file. It does not wait for EOF, because
+   * a process that escaped the container may still hold a pipe open.
+   */
   finish(): void {
     logs.delete(this.#id);
     for (const output of this.#outputs.splice(0)) {
@@ -170,7 +200,7 @@ class ContainerLog {
   }
 
   #drain(stream: LogStream, fd: number): Output {
-    // Returning false pauses the socket.
+    // Returning false from this callback pauses the socket, which is how a subscriber's backpressure is applied.
     const callback = (length: number): boolean => (this.#log(output, length), this.#pacer === undefined);
     const options = { fd, readable: true, writable: false, onread: { buffer, callback } };
     const output: Output = { stream, fd, socket: new net.Socket(options), rest: '' };
@@ -204,12 +234,12 @@ class ContainerLog {
   }
 }
 
-/** RFC 3339 with the nine digits that log readers expect. */
+/** Returns the current time in RFC 3339 format, with the nine fractional digits that log readers expect. */
 function timestamp(): string {
   return `${new Date().toISOString().slice(0, -1)}000000Z`;
 }
 
-/** Reads into `buffer`. Returns 0 if the pipe is empty. */
+/** Reads from a pipe into `buffer` without blocking. Returns the number of bytes read, or 0 if the pipe is empty. */
 function readWaiting(fd: number): number {
   try {
     return fs.readSync(fd, buffer);
@@ -249,7 +279,8 @@ function serve(runtime: Socket): void {
   const leave = (): void => {
     runtimes.delete(runtime);
     for (const log of logs.values()) log.unfollow(runtime);
-    // This comes first, so that the runtime sees the connection close only when this process is gone.
+    // If this process is going to exit, it does so before closing the connection, so that the runtime sees the close
+    // only after the exit.
     exitIfIdle();
     runtime.destroy();
   };
@@ -261,7 +292,7 @@ function exitIfIdle(): void {
 }
 
 const [, , socketPath = ''] = process.argv;
-// A socket's path may be only about 100 bytes long.
+// The socket is bound by a relative name, because the path of a Unix socket is limited to about 100 bytes.
 process.chdir(path.dirname(socketPath));
 const socketName = path.basename(socketPath);
 fs.rmSync(socketName, { force: true });

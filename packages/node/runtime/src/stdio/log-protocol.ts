@@ -1,6 +1,6 @@
 /**
- * The messages between a runtime and its log process, one JSON object a line. After an upgrade a new runtime talks to
- * the old log process, so fields may be added but not changed.
+ * Defines the messages between a runtime and its log process, which are sent as one JSON object per line. After an
+ * upgrade, a new runtime talks to the old log process, so fields may be added but never changed.
  */
 import type { LogLimits, LogStream } from '@flotilla/cri';
 
@@ -13,15 +13,18 @@ export interface OpenLog {
 }
 
 export type LogRequest =
-  /** Does nothing if the log is open already. */
+  /** Starts logging a container's output. Does nothing if the log is already open. */
   | ({ readonly type: 'open' } & OpenLog)
-  /** Logs what is left in the pipes, and closes them. */
+  /** Logs the output that remains in a container's pipes, and closes them. */
   | { readonly type: 'finish'; readonly id: string }
   | { readonly type: 'close-stdin'; readonly id: string }
-  /** Starts the `output` replies for a container. With `isPaced` none is dropped, and after each its pipe waits for `resume`. */
+  /**
+   * Subscribes to `output` replies for a container. With `isPaced`, no output is dropped, and after each reply the pipe
+   * is not read until a `resume` request arrives.
+   */
   | { readonly type: 'follow'; readonly id: string; readonly isPaced?: true }
   | { readonly type: 'resume' | 'unfollow'; readonly id: string }
-  /** Answered by `synced` when all earlier requests are done. */
+  /** Asks for a `synced` reply, which is sent once all earlier requests have been handled. */
   | { readonly type: 'sync'; readonly sequence: number };
 
 export type LogReply =

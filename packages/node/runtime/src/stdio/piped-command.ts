@@ -1,4 +1,7 @@
-/** Spawns the command of an exec, a probe or a hook, with pipes that it can open again as /dev/stdout. */
+/**
+ * Spawns the command of an exec, a probe or a lifecycle hook with real pipes, so that the command can reopen its
+ * streams as /dev/stdout and /dev/stderr.
+ */
 import { closeSync } from 'node:fs';
 import { Socket } from 'node:net';
 import type { Readable, Writable } from 'node:stream';
@@ -9,22 +12,33 @@ import { type PipePool, openWriter, pathOfPipe, writeToPipe } from './pipes.ts';
 
 export interface PipedCommand {
   readonly child: ChildProcess;
-  /** Undefined if the command reads /dev/null. Destroyed when the command exits. */
+  /**
+   * The command's stdin, or undefined if the command reads from /dev/null. The stream is destroyed when the command
+   * exits.
+   */
   readonly stdin: Writable | undefined;
   readonly stdout: Readable;
   readonly stderr: Readable;
-  /** Resolves with the exit code; output may follow. Rejects with `EXEC_FAILED`. */
+  /**
+   * Resolves to the exit code, possibly before all output has been read. Rejects with `EXEC_FAILED` if the command
+   * cannot be spawned.
+   */
   readonly exited: Promise<number>;
   /** Resolves when stdout and stderr have closed. */
   readonly drained: Promise<unknown>;
 }
 
-/** @throws OperatingError `PIPE_FAILED`, and what `spawn` throws */
+/**
+ * Calls `spawn` with real pipes as the command's stdio, and returns the running command. Errors from `spawn` are
+ * rethrown.
+ * @throws OperatingError `PIPE_FAILED` if the pipes cannot be created
+ */
 export async function spawnPiped(
   spawn: (stdio: StdioOptions) => ChildProcess,
   { pipes, hasStdin }: { readonly pipes: PipePool; readonly hasStdin: boolean },
 ): Promise<PipedCommand> {
-  // Elsewhere, opening /dev/stdout duplicates the descriptor, so Node's sockets will do.
+  // On systems other than Linux, Node's default socket pairs are sufficient, because opening /dev/stdout there only
+  // duplicates the descriptor.
   if (process.platform !== 'linux') return spawnWithSockets(spawn, { hasStdin });
   const [out = -1, err = -1, input] = await pipes.take(hasStdin ? 3 : 2);
   const [stdout, stderr] = [readFrom(out), readFrom(err)];
@@ -42,7 +56,10 @@ export async function spawnPiped(
   }
 }
 
-/** Spawns a command that does not open its streams again. */
+/**
+ * Spawns a command with Node's default socket pairs as its stdio. On Linux this suits only a command that does not
+ * reopen /dev/stdout or its other streams.
+ */
 export function spawnWithSockets(
   spawn: (stdio: StdioOptions) => ChildProcess,
   { hasStdin }: { readonly hasStdin: boolean },

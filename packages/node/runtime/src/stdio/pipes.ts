@@ -1,7 +1,7 @@
 /**
- * Anonymous pipes, on Linux. Node's "pipes" are sockets, which a program cannot open again as /dev/stdout, and opening a
- * FIFO as /dev/stdin blocks if its writer has already finished. So a shell creates pipes, a batch at a time, and this
- * process opens them through /proc.
+ * Creates anonymous pipes on Linux. Node's own "pipes" are sockets, which a program cannot reopen as /dev/stdout. FIFOs
+ * do not work either, because opening one as /dev/stdin blocks if its writer has already finished. So a shell creates
+ * real pipes in batches, and this process opens them through /proc.
  */
 import { once } from 'node:events';
 import { closeSync, constants, fchmodSync, openSync } from 'node:fs';
@@ -20,8 +20,9 @@ export class PipePool {
   #isClosed = false;
 
   /**
-   * Returns the read ends of unused pipes, which any user may open again. The caller closes them.
-   * @throws OperatingError `PIPE_FAILED`
+   * Returns the read ends of `count` unused pipes, whose permissions let any user reopen them. The caller must close
+   * them.
+   * @throws OperatingError `PIPE_FAILED` if the pool is closed or no pipes can be created
    */
   async take(count: number): Promise<readonly number[]> {
     while (this.#free.length < count) {
@@ -41,7 +42,8 @@ export class PipePool {
     await once(shell, 'spawn');
     let count = 0;
     try {
-      // If the shell fails to fork, it exits, and the members that it has started wait for the end of its stdin.
+      // Close the shell's stdin when the shell exits. If it exited because a fork failed, the pipeline members that it
+      // already started are waiting for EOF.
       markHandled(once(shell, 'exit').then(() => shell.stdin.destroy()));
       for await (const pid of createInterface(shell.stdout)) {
         const fd = openReader(`/proc/${pid}/fd/5`);
@@ -51,7 +53,7 @@ export class PipePool {
       }
     } finally {
       shell.stdin.destroy();
-      // Until the shell has exited, the pipes have its readers and writers too.
+      // Wait for the shell to exit, because until then its processes also hold both ends of the pipes open.
       if (shell.exitCode === null && shell.signalCode === null) await once(shell, 'exit');
       shell.stdout.destroy();
       if (this.#isClosed) this.close();
@@ -60,22 +62,27 @@ export class PipePool {
   }
 }
 
-/** The path at which a pipe of this process can be opened again. */
+/** Returns the /proc path at which a pipe that this process holds can be reopened. */
 export function pathOfPipe(fd: number): string {
   return `/proc/${process.pid}/fd/${fd}`;
 }
 
-/** Opens a pipe or a FIFO without waiting for its other end. Node makes a child's descriptors 0 to 2 blocking again. */
+/**
+ * Opens a pipe or FIFO for reading, without waiting for a writer. The descriptor is non-blocking, but Node.js makes it
+ * blocking again when it becomes a child's descriptor 0, 1 or 2.
+ */
 export function openReader(path: string): number {
   return openSync(path, constants.O_RDONLY | constants.O_NONBLOCK);
 }
 
-/** Like {@link openReader}. A FIFO must have a reader. */
+/** Opens a pipe or FIFO for non-blocking writes. A FIFO must already have a reader. */
 export function openWriter(path: string): number {
   return openSync(path, constants.O_WRONLY | constants.O_NONBLOCK);
 }
 
-/** A stream into a pipe or a FIFO. It is destroyed if the program has closed its end. */
+/**
+ * Returns a stream that writes to a pipe or FIFO. The stream is destroyed if the reading program has closed its end.
+ */
 export function writeToPipe(path: string): Socket {
   const socket = new Socket({ fd: openWriter(path), readable: false, writable: true });
   return socket.on('error', () => socket.destroy());

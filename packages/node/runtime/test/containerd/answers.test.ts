@@ -1,4 +1,6 @@
-/** These tests check what the kubelet gets for containerd's answers and errors. */
+/**
+ * Tests how the containerd runtime converts containerd's responses and errors for the kubelet, using a fake CRI server.
+ */
 import { join } from 'node:path';
 import t, { type Test } from 'tap';
 import { errorCodeOf, errorMessageOf } from '@flotilla/base';
@@ -17,7 +19,7 @@ const marks = { labels: { app: 'web' }, annotations: { note: 'kept' } };
 const unmarked = { labels: {}, annotations: {} };
 const [pod, container] = [{ pod_sandbox_id: 'p1' }, { container_id: 'c1' }];
 
-t.test('version and conditions are those of containerd', async (t) => {
+t.test("the containerd runtime reports containerd's version and status conditions", async (t) => {
   const { answers, containers } = await open(t);
   const version = { version: '0.1.0', runtime_name: 'containerd', runtime_version: '1.7.0', runtime_api_version: 'v1' };
   answers.Version = () => version;
@@ -31,25 +33,28 @@ t.test('version and conditions are those of containerd', async (t) => {
   ]);
 });
 
-t.test('pods have their state by name, and their time in nanoseconds', async (t) => {
-  const { answers, containers } = await open(t);
-  const metadata = { ...podMetadata, attempt: 2 };
-  answers.ListPodSandbox = () => ({
-    items: [{ id: 'p1', metadata, state: 1, created_at: 123, ...marks }, { id: 'p2' }],
-  });
-  t.strictSame((await containers.listPodSandbox({})).items, [
-    { id: 'p1', metadata, state: 'SANDBOX_NOTREADY', created_at: 123n, ...marks },
-    {
-      id: 'p2',
-      metadata: { name: '', uid: '', namespace: '', attempt: 0 },
-      state: 'SANDBOX_READY',
-      created_at: 0n,
-      ...unmarked,
-    },
-  ]);
-});
+t.test(
+  'listPodSandbox on containerd converts states to their names and creation times to bigint nanoseconds',
+  async (t) => {
+    const { answers, containers } = await open(t);
+    const metadata = { ...podMetadata, attempt: 2 };
+    answers.ListPodSandbox = () => ({
+      items: [{ id: 'p1', metadata, state: 1, created_at: 123, ...marks }, { id: 'p2' }],
+    });
+    t.strictSame((await containers.listPodSandbox({})).items, [
+      { id: 'p1', metadata, state: 'SANDBOX_NOTREADY', created_at: 123n, ...marks },
+      {
+        id: 'p2',
+        metadata: { name: '', uid: '', namespace: '', attempt: 0 },
+        state: 'SANDBOX_READY',
+        created_at: 0n,
+        ...unmarked,
+      },
+    ]);
+  },
+);
 
-t.test("a pod has the addresses of its network, and a hostNetwork pod the node's", async (t) => {
+t.test("podSandboxStatus on containerd reports a pod's IPs, and the node's IP for a hostNetwork pod", async (t) => {
   const { answers, containers, requests } = await open(t);
   const onNode = { linux: { namespaces: { options: { network: 2 } } } };
   const both = { ip: '10.244.1.2', additional_ips: [{ ip: 'fd00::2' }] };
@@ -77,47 +82,56 @@ t.test("a pod has the addresses of its network, and a hostNetwork pod the node's
   });
 });
 
-t.test('a container has its pod, its state by name, and never ends before its start', async (t) => {
-  const { answers, containers, requests } = await open(t);
-  const common = {
-    id: 'c1',
-    metadata: { name: 'web', attempt: 1 },
-    image: { image: 'nginx' },
-    image_ref: 'sha256:a',
-    ...marks,
-  };
-  const listed = { ...common, ...pod, state: 'CONTAINER_EXITED', created_at: 5n };
-  answers.ListContainers = () => ({ containers: [{ ...common, ...pod, state: 2, created_at: 5 }, { state: 3 }] });
-  const empty = { id: '', pod_sandbox_id: '', metadata: { name: '', attempt: 0 }, image: { image: '' }, image_ref: '' };
-  t.strictSame((await containers.listContainers({})).containers, [
-    listed,
-    { ...empty, state: 'CONTAINER_UNKNOWN', created_at: 0n, ...unmarked },
-  ]);
-  const end = { exit_code: 137, reason: 'OOMKilled', message: 'out of memory', log_path: '/logs/0.log' };
-  for (const [reported, shown] of [
-    [11, 11n],
-    [9, 10n],
-    [0, 0n],
-  ] as const) {
-    const times = { created_at: 5, started_at: 10, finished_at: reported };
-    answers.ContainerStatus = () => ({ status: { ...common, ...end, ...times, state: 2 } });
-    const { status } = await containers.containerStatus(container);
-    t.strictSame(status, { ...listed, ...end, started_at: 10n, finished_at: shown });
-  }
-  t.strictSame(
-    [requests('ContainerStatus').at(-1), requests('ListContainers').at(-1)],
-    [container, { filter: { id: 'c1' } }],
-  );
+t.test(
+  'containerStatus on containerd includes the sandbox ID and the state name, and never has a finish time before the start',
+  async (t) => {
+    const { answers, containers, requests } = await open(t);
+    const common = {
+      id: 'c1',
+      metadata: { name: 'web', attempt: 1 },
+      image: { image: 'nginx' },
+      image_ref: 'sha256:a',
+      ...marks,
+    };
+    const listed = { ...common, ...pod, state: 'CONTAINER_EXITED', created_at: 5n };
+    answers.ListContainers = () => ({ containers: [{ ...common, ...pod, state: 2, created_at: 5 }, { state: 3 }] });
+    const empty = {
+      id: '',
+      pod_sandbox_id: '',
+      metadata: { name: '', attempt: 0 },
+      image: { image: '' },
+      image_ref: '',
+    };
+    t.strictSame((await containers.listContainers({})).containers, [
+      listed,
+      { ...empty, state: 'CONTAINER_UNKNOWN', created_at: 0n, ...unmarked },
+    ]);
+    const end = { exit_code: 137, reason: 'OOMKilled', message: 'out of memory', log_path: '/logs/0.log' };
+    for (const [reported, shown] of [
+      [11, 11n],
+      [9, 10n],
+      [0, 0n],
+    ] as const) {
+      const times = { created_at: 5, started_at: 10, finished_at: reported };
+      answers.ContainerStatus = () => ({ status: { ...common, ...end, ...times, state: 2 } });
+      const { status } = await containers.containerStatus(container);
+      t.strictSame(status, { ...listed, ...end, started_at: 10n, finished_at: shown });
+    }
+    t.strictSame(
+      [requests('ContainerStatus').at(-1), requests('ListContainers').at(-1)],
+      [container, { filter: { id: 'c1' } }],
+    );
 
-  const beingRemoved = { code: 'CONTAINER_NOT_FOUND', message: 'the container c1 is being removed' };
-  answers.ContainerStatus = () => ({});
-  await t.rejects(containers.containerStatus(container), beingRemoved);
-  answers.ContainerStatus = () => ({ status: common });
-  answers.ListContainers = () => ({});
-  await t.rejects(containers.containerStatus(container), beingRemoved);
-});
+    const beingRemoved = { code: 'CONTAINER_NOT_FOUND', message: 'the container c1 is being removed' };
+    answers.ContainerStatus = () => ({});
+    await t.rejects(containers.containerStatus(container), beingRemoved);
+    answers.ContainerStatus = () => ({ status: common });
+    answers.ListContainers = () => ({});
+    await t.rejects(containers.containerStatus(container), beingRemoved);
+  },
+);
 
-t.test('only running containers have statistics', async (t) => {
+t.test('listContainerStats on containerd omits containers that are not running', async (t) => {
   const { answers, stats, requests } = await open(t);
   const attributes = { id: 'c1', metadata: { name: 'web', attempt: 1 }, ...marks };
   const cpu = { timestamp: 7, usage_core_nano_seconds: { value: 900 } };
@@ -141,7 +155,7 @@ t.test('only running containers have statistics', async (t) => {
   t.strictSame(requests('ListContainerStats'), [{ filter: pod }]);
 });
 
-t.test('a writable layer that containerd has not measured yet is empty', async (t) => {
+t.test('writableLayer reports zero usage for a container that containerd has not measured yet', async (t) => {
   const { answers, stats, requests } = await open(t);
   t.strictSame(await stats.writableLayer(container), { bytes: 0, inodes: 0 });
   answers.ListContainerStats = () => ({
@@ -152,14 +166,17 @@ t.test('a writable layer that containerd has not measured yet is empty', async (
   t.strictSame(stats.processesOf(container), [], 'an unknown container has no processes');
 });
 
-t.test('each stream of a probe is cut after 64 KiB, and other answers may have 16 MiB', async (t) => {
-  const { answers, containers } = await open(t);
-  answers.ExecSync = () => ({ stdout: Buffer.alloc(100_000), stderr: Buffer.from('oops'), exit_code: 4 });
-  const { stdout, stderr, exit_code: code } = await containers.execSync({ ...container, cmd: ['probe'], timeout: 0 });
-  t.strictSame([stdout.length, Buffer.from(stderr).toString(), code], [65_536, 'oops', 4]);
-  answers.Version = () => ({ version: 'x'.repeat(5 << 20) });
-  t.equal((await containers.version()).version.length, 5 << 20);
-});
+t.test(
+  'execSync on containerd truncates each output stream at 64 KiB, while other responses may be much larger',
+  async (t) => {
+    const { answers, containers } = await open(t);
+    answers.ExecSync = () => ({ stdout: Buffer.alloc(100_000), stderr: Buffer.from('oops'), exit_code: 4 });
+    const { stdout, stderr, exit_code: code } = await containers.execSync({ ...container, cmd: ['probe'], timeout: 0 });
+    t.strictSame([stdout.length, Buffer.from(stderr).toString(), code], [65_536, 'oops', 4]);
+    answers.Version = () => ({ version: 'x'.repeat(5 << 20) });
+    t.equal((await containers.version()).version.length, 5 << 20);
+  },
+);
 
 type Call = (node: NodeRuntime, logs: string) => Promise<unknown> | undefined;
 const image = { image: { image: 'localhost/web' } };
@@ -171,7 +188,10 @@ const create: Call = ({ containers }, logs) =>
     sandbox_config: podConfig({ log_directory: logs }),
   });
 
-/** containerd's method, our call, the code if the method fails, and the code if it answers "not found". */
+/**
+ * Each case lists a containerd method, the runtime call that uses it, the expected error code if the method fails, and
+ * the expected result if it returns "not found".
+ */
 const failures: readonly (readonly [keyof CriServer['answers'], Call, string, string?])[] = [
   ['Version', (node) => node.containers.version(), 'RUNTIME_FAILED'],
   ['Status', (node) => node.containers.status(), 'RUNTIME_FAILED'],
@@ -226,7 +246,7 @@ const failures: readonly (readonly [keyof CriServer['answers'], Call, string, st
 ];
 
 t.test(
-  "each of containerd's errors gets the code that the kubelet acts on, and keeps its text and cause",
+  'the containerd runtime maps each gRPC error to the code that the kubelet expects, and keeps its message and cause',
   async (t) => {
     const { answers, node, directory } = await open(t);
     answers.ContainerStatus = () => ({ status: {} });
@@ -247,20 +267,23 @@ t.test(
   },
 );
 
-t.test('a probe that times out, or whose container has exited, says so', async (t) => {
-  const { answers, containers } = await open(t);
-  const cases = [
-    [refusal('DEADLINE_EXCEEDED', 'context deadline'), 'EXEC_TIMEOUT'],
-    [refusal('UNKNOWN', 'failed to exec in container: timeout 10s exceeded'), 'EXEC_TIMEOUT'],
-    [refusal('UNKNOWN', 'container is in CONTAINER_EXITED state'), 'CONTAINER_NOT_RUNNING'],
-  ] as const;
-  for (const [answer, code] of cases) {
-    answers.ExecSync = answer;
-    await t.rejects(containers.execSync(exec), { code });
-  }
-});
+t.test(
+  'execSync on containerd reports a timeout as EXEC_TIMEOUT and an exited container as CONTAINER_NOT_RUNNING',
+  async (t) => {
+    const { answers, containers } = await open(t);
+    const cases = [
+      [refusal('DEADLINE_EXCEEDED', 'context deadline'), 'EXEC_TIMEOUT'],
+      [refusal('UNKNOWN', 'failed to exec in container: timeout 10s exceeded'), 'EXEC_TIMEOUT'],
+      [refusal('UNKNOWN', 'container is in CONTAINER_EXITED state'), 'CONTAINER_NOT_RUNNING'],
+    ] as const;
+    for (const [answer, code] of cases) {
+      answers.ExecSync = answer;
+      await t.rejects(containers.execSync(exec), { code });
+    }
+  },
+);
 
-t.test('a signal ends the wait for a stop, a probe or a pull', async (t) => {
+t.test('an abort signal cancels a pending stopContainer, execSync or pullImage call on containerd', async (t) => {
   const { answers, containers, images } = await open(t);
   const never = (): Promise<never> => new Promise(() => undefined);
   Object.assign(answers, { StopContainer: never, ExecSync: never, PullImage: never });

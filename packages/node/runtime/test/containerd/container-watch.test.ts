@@ -1,3 +1,7 @@
+/**
+ * Tests `ContainerWatch`, which derives container events from containerd's container list, with fake lists and a manual
+ * clock.
+ */
 import { getEventListeners } from 'node:events';
 import t, { type Test } from 'tap';
 import { type AsyncQueue, createAsyncQueue, createManualClock } from '@flotilla/base';
@@ -10,7 +14,7 @@ import { collect, recordingLogger } from '../support/fixtures.ts';
 
 const podStatus = (id: string, state: PodSandboxState = 'SANDBOX_READY') => ({ id, state }) as PodSandboxStatus;
 
-/** A watch on lists that the test changes. */
+/** Creates a `ContainerWatch` over fake lists of sandboxes and containers that the test can modify. */
 function openWatch(t: Test) {
   const [clock, stop, { logger, lines }] = [createManualClock(1000), new AbortController(), recordingLogger()];
   t.teardown(() => stop.abort());
@@ -46,7 +50,7 @@ function openWatch(t: Test) {
     await clock.advance(0);
     return items.splice(0).map((event) => `${event.container_id} ${event.container_event_type.split('_')[1]}`);
   };
-  /** The pauses between the relists since the last call. */
+  /** Returns the intervals, in milliseconds, between the relists that happened since the previous call. */
   const pauses = (): readonly number[] => {
     const times = server.listedAtMs.splice(0);
     return times.slice(1).map((time, index) => time - (times[index] ?? 0));
@@ -54,67 +58,73 @@ function openWatch(t: Test) {
   return { watch, clock, stop, lines, pods, states, server, subscriptions, items, taken, pauses };
 }
 
-t.test('each step of a container is reported once and in order, also the steps between two lists', async (t) => {
-  const stories: readonly (readonly (readonly [ContainerState | undefined, ...string[]])[])[] = [
-    [
-      ['CONTAINER_CREATED', 'CREATED'],
-      ['CONTAINER_RUNNING', 'STARTED'],
-      ['CONTAINER_RUNNING'],
-      ['CONTAINER_EXITED', 'STOPPED'],
-      [undefined, 'DELETED'],
-      [undefined],
-    ],
-    [['CONTAINER_EXITED', 'CREATED', 'STARTED', 'STOPPED'], ['CONTAINER_RUNNING'], ['CONTAINER_EXITED']],
-    [
-      ['CONTAINER_RUNNING', 'CREATED', 'STARTED'],
-      [undefined, 'STOPPED', 'DELETED'],
-    ],
-    [
-      ['CONTAINER_RUNNING', 'CREATED', 'STARTED'],
-      ['CONTAINER_UNKNOWN', 'STOPPED'],
-    ],
-    [
-      ['CONTAINER_CREATED', 'CREATED'],
-      [undefined, 'DELETED'],
-    ],
-  ];
-  for (const story of stories) {
-    const { watch, states, taken } = openWatch(t);
-    for (const [state, ...steps] of story) {
-      if (state) states.set('c1', state);
-      else states.clear();
-      await watch.look();
-      t.strictSame(
-        await taken(),
-        steps.map((step) => `c1 ${step}`),
-        state ?? 'gone',
-      );
+t.test(
+  'ContainerWatch reports each container transition once and in order, including those missed between two relists',
+  async (t) => {
+    const stories: readonly (readonly (readonly [ContainerState | undefined, ...string[]])[])[] = [
+      [
+        ['CONTAINER_CREATED', 'CREATED'],
+        ['CONTAINER_RUNNING', 'STARTED'],
+        ['CONTAINER_RUNNING'],
+        ['CONTAINER_EXITED', 'STOPPED'],
+        [undefined, 'DELETED'],
+        [undefined],
+      ],
+      [['CONTAINER_EXITED', 'CREATED', 'STARTED', 'STOPPED'], ['CONTAINER_RUNNING'], ['CONTAINER_EXITED']],
+      [
+        ['CONTAINER_RUNNING', 'CREATED', 'STARTED'],
+        [undefined, 'STOPPED', 'DELETED'],
+      ],
+      [
+        ['CONTAINER_RUNNING', 'CREATED', 'STARTED'],
+        ['CONTAINER_UNKNOWN', 'STOPPED'],
+      ],
+      [
+        ['CONTAINER_CREATED', 'CREATED'],
+        [undefined, 'DELETED'],
+      ],
+    ];
+    for (const story of stories) {
+      const { watch, states, taken } = openWatch(t);
+      for (const [state, ...steps] of story) {
+        if (state) states.set('c1', state);
+        else states.clear();
+        await watch.look();
+        t.strictSame(
+          await taken(),
+          steps.map((step) => `c1 ${step}`),
+          state ?? 'gone',
+        );
+      }
     }
-  }
-});
+  },
+);
 
-t.test('the watch knows the running containers and their pods, and asks for each pod status once', async (t) => {
-  const { watch, states, server, items, clock, taken } = openWatch(t);
-  states.set('new', 'CONTAINER_CREATED').set('up', 'CONTAINER_RUNNING').set('over', 'CONTAINER_EXITED');
-  await watch.look();
-  await clock.advance(0);
-  t.strictSame(items[0], {
-    container_id: 'new',
-    container_event_type: 'CONTAINER_CREATED_EVENT',
-    created_at: 1_000_000_000n,
-    pod_sandbox_status: podStatus('p1'),
-  });
-  t.strictSame([watch.running(), watch.podOf('over'), watch.podOf('other')], [['up'], podStatus('p1'), undefined]);
-  await taken();
-  server.statusCalls = 0;
-  states.delete('over');
-  watch.created('up', podStatus('p2'));
-  watch.reached('other', 'STARTED');
-  await watch.look();
-  t.strictSame([await taken(), watch.podOf('over'), server.statusCalls], [['over DELETED'], undefined, 0]);
-});
+t.test(
+  "ContainerWatch tracks running containers and their sandboxes, and does not fetch a sandbox's status again on a relist",
+  async (t) => {
+    const { watch, states, server, items, clock, taken } = openWatch(t);
+    states.set('new', 'CONTAINER_CREATED').set('up', 'CONTAINER_RUNNING').set('over', 'CONTAINER_EXITED');
+    await watch.look();
+    await clock.advance(0);
+    t.strictSame(items[0], {
+      container_id: 'new',
+      container_event_type: 'CONTAINER_CREATED_EVENT',
+      created_at: 1_000_000_000n,
+      pod_sandbox_status: podStatus('p1'),
+    });
+    t.strictSame([watch.running(), watch.podOf('over'), watch.podOf('other')], [['up'], podStatus('p1'), undefined]);
+    await taken();
+    server.statusCalls = 0;
+    states.delete('over');
+    watch.created('up', podStatus('p2'));
+    watch.reached('other', 'STARTED');
+    await watch.look();
+    t.strictSame([await taken(), watch.podOf('over'), server.statusCalls], [['over DELETED'], undefined, 0]);
+  },
+);
 
-t.test('a container that is created during a relist is not taken for deleted', async (t) => {
+t.test('ContainerWatch does not report a container as deleted if it was created during a relist', async (t) => {
   const { watch, taken } = openWatch(t);
   const looking = watch.look();
   watch.created('c1', podStatus('p1'));
@@ -124,7 +134,7 @@ t.test('a container that is created during a relist is not taken for deleted', a
   t.strictSame(await taken(), ['c1 DELETED']);
 });
 
-t.test('a pod that was ready and no longer is, is reported once', async (t) => {
+t.test('ContainerWatch reports a sandbox as stopped exactly once when it is no longer ready', async (t) => {
   const { watch, pods, items, taken, clock } = openWatch(t);
   pods.set('p2', 'SANDBOX_READY').set('p3', 'SANDBOX_READY').set('old', 'SANDBOX_NOTREADY');
   await watch.look();
@@ -137,7 +147,7 @@ t.test('a pod that was ready and no longer is, is reported once', async (t) => {
   t.strictSame(await taken(), ['p1 STOPPED', 'p2 STOPPED']);
 });
 
-t.test('a reader whose signal is already aborted gets nothing', async (t) => {
+t.test('ContainerWatch delivers no events to a reader whose signal is already aborted', async (t) => {
   const { watch } = openWatch(t);
   const { items, ended } = collect(watch.events(AbortSignal.abort()));
   watch.created('c1', podStatus('p1'));
@@ -145,26 +155,29 @@ t.test('a reader whose signal is already aborted gets nothing', async (t) => {
   t.strictSame(items, []);
 });
 
-t.test('an idle watch relists less and less often, down to every 10 s, and news starts that over', async (t) => {
-  const { watch, clock, stop, pauses, server, lines } = openWatch(t);
-  const listeners = getEventListeners(stop.signal, 'abort').length;
-  const following = watch.follow(stop.signal);
-  await clock.advance(31_000);
-  t.strictSame(pauses(), [20, 30, 50, 90, 170, 330, 650, 1290, 2570, 5130, 10_010, 10_010]);
-  watch.announce();
-  await clock.advance(5);
-  watch.announce();
-  watch.announce();
-  await clock.advance(60);
-  t.strictSame(server.listedAtMs, [31_000, 31_010, 31_030, 31_060], 'news that comes together causes one relist');
-  t.strictSame([clock.pending, getEventListeners(stop.signal, 'abort').length], [1, listeners + 1]);
-  await clock.advance(10);
-  stop.abort();
-  await following;
-  t.strictSame([clock.pending, lines], [0, []]);
-});
+t.test(
+  'an idle ContainerWatch backs off to one relist every 10 s, and an announced change resets the backoff',
+  async (t) => {
+    const { watch, clock, stop, pauses, server, lines } = openWatch(t);
+    const listeners = getEventListeners(stop.signal, 'abort').length;
+    const following = watch.follow(stop.signal);
+    await clock.advance(31_000);
+    t.strictSame(pauses(), [20, 30, 50, 90, 170, 330, 650, 1290, 2570, 5130, 10_010, 10_010]);
+    watch.announce();
+    await clock.advance(5);
+    watch.announce();
+    watch.announce();
+    await clock.advance(60);
+    t.strictSame(server.listedAtMs, [31_000, 31_010, 31_030, 31_060], 'news that comes together causes one relist');
+    t.strictSame([clock.pending, getEventListeners(stop.signal, 'abort').length], [1, listeners + 1]);
+    await clock.advance(10);
+    stop.abort();
+    await following;
+    t.strictSame([clock.pending, lines], [0, []]);
+  },
+);
 
-t.test('an unreachable containerd is logged once for each outage, and asked every second', async (t) => {
+t.test('ContainerWatch logs one warning per containerd outage, and retries every second', async (t) => {
   const { watch, clock, stop, pauses, server, lines } = openWatch(t);
   server.isDown = true;
   const following = watch.follow(stop.signal);
@@ -185,7 +198,10 @@ t.test('an unreachable containerd is logged once for each outage, and asked ever
   t.equal(lines.length, 2, 'a failure while closing is no news');
 });
 
-/** Starts both loops, and lets the pauses grow long. */
+/**
+ * Starts the watch's event loop and relist loop. `causesRelist` waits until the relist interval is long, and then
+ * checks whether an action triggers an immediate relist.
+ */
 async function openIdleWatch(t: Test) {
   const opened = openWatch(t);
   const { watch, stop, clock, server } = opened;
@@ -200,31 +216,34 @@ async function openIdleWatch(t: Test) {
   return { ...opened, loops, causesRelist };
 }
 
-t.test("containerd's events cause a relist, except the exits of probes", async (t) => {
-  const { subscriptions, causesRelist, stop, loops } = await openIdleWatch(t);
-  const exit = (id: string) => {
-    const value = containerd.services.events.v1.TaskExit.encode({ container_id: 'c1', id }).finish();
-    return { topic: '/tasks/exit', event: { value } };
-  };
-  const cases = [
-    [{ ...exit('probe'), topic: '/tasks/start' }, true],
-    [exit('c1'), true],
-    [exit('probe'), false],
-    [{ topic: '/tasks/exit' }, true],
-  ] as const;
-  for (const [event, expected] of cases)
-    t.equal(await causesRelist(() => subscriptions[0]?.queue.push(event)), expected);
-  t.match(subscriptions, [
-    {
-      request: { filters: [/^namespace==k8s\.io,topic~=.*tasks\/\(start\|exit\|oom\)/] },
-      options: { waitForReady: true },
-    },
-  ]);
-  stop.abort();
-  await loops;
-});
+t.test(
+  'ContainerWatch relists after each containerd event, except for the exit of an exec such as a probe',
+  async (t) => {
+    const { subscriptions, causesRelist, stop, loops } = await openIdleWatch(t);
+    const exit = (id: string) => {
+      const value = containerd.services.events.v1.TaskExit.encode({ container_id: 'c1', id }).finish();
+      return { topic: '/tasks/exit', event: { value } };
+    };
+    const cases = [
+      [{ ...exit('probe'), topic: '/tasks/start' }, true],
+      [exit('c1'), true],
+      [exit('probe'), false],
+      [{ topic: '/tasks/exit' }, true],
+    ] as const;
+    for (const [event, expected] of cases)
+      t.equal(await causesRelist(() => subscriptions[0]?.queue.push(event)), expected);
+    t.match(subscriptions, [
+      {
+        request: { filters: [/^namespace==k8s\.io,topic~=.*tasks\/\(start\|exit\|oom\)/] },
+        options: { waitForReady: true },
+      },
+    ]);
+    stop.abort();
+    await loops;
+  },
+);
 
-t.test('a broken subscription causes a relist, and is renewed after a second', async (t) => {
+t.test('ContainerWatch relists when its event subscription breaks, and subscribes again after a second', async (t) => {
   const { subscriptions, causesRelist, clock, pauses } = await openIdleWatch(t);
   t.ok(await causesRelist(() => subscriptions[0]?.queue.fail(new RpcError(StatusCode.UNAVAILABLE, 'restarting'))));
   await clock.advance(999);
@@ -235,7 +254,7 @@ t.test('a broken subscription causes a relist, and is renewed after a second', a
   t.equal(pauses().at(-1), 10_010);
 });
 
-t.test('a runtime without events is relisted every second', async (t) => {
+t.test('ContainerWatch relists every second if the CRI runtime has no event service', async (t) => {
   const { subscriptions, clock, pauses } = await openIdleWatch(t);
   subscriptions[0]?.queue.fail(new RpcError(StatusCode.UNIMPLEMENTED, 'unknown service'));
   await clock.advance(5000);

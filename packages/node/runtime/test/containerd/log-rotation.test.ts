@@ -1,3 +1,4 @@
+/** Tests `rotateLogs`, which rotates the log files of containers that run on containerd. */
 import { appendFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import t, { type Test } from 'tap';
@@ -5,7 +6,10 @@ import { createManualClock } from '@flotilla/base';
 import { rotateLogs } from '../../dist/containerd/log-rotation.js';
 import { directoryWith, readFiles, recordingLogger } from '../support/fixtures.ts';
 
-/** Rotates logs at 1,000 bytes, and keeps three files. */
+/**
+ * Starts log rotation on a directory with the given files, with a limit of 1,000 bytes per file and three files per
+ * log.
+ */
 function startRotation(t: Test, files: Readonly<Record<string, string>>) {
   const directory = directoryWith(t, files);
   const [clock, stop, { logger, lines }] = [createManualClock(), new AbortController(), recordingLogger()];
@@ -38,7 +42,7 @@ function startRotation(t: Test, files: Readonly<Record<string, string>>) {
   };
 }
 
-t.test('a log is rotated when it has reached its limit, and the oldest files go', async (t) => {
+t.test('rotateLogs rotates a log that has reached its size limit, and deletes the oldest rotated files', async (t) => {
   const old = { 'a.log.20250101-000000.000': 'oldest', 'a.log.20250102-000000.000': 'older' };
   const { directory, clock, write, lines } = startRotation(t, {
     ...old,
@@ -58,19 +62,22 @@ t.test('a log is rotated when it has reached its limit, and the oldest files go'
   t.strictSame(lines, []);
 });
 
-t.test('logs are checked every second, and every 50 ms while one grows by more than 1 % of the limit', async (t) => {
-  const { clock, write, runtime, lines } = startRotation(t, {});
-  runtime.running = ['a', 'without-file'];
-  await clock.advance(0);
-  for (const bytes of [10, 11, 10]) {
-    write('a', 'x'.repeat(bytes));
-    await clock.advance(1000);
-  }
-  await clock.advance(100);
-  t.strictSame([runtime.checkedAtMs, lines], [[0, 1000, 2000, 2050, 3050], []]);
-});
+t.test(
+  'rotateLogs checks logs every second, and every 50 ms while a log grows by more than 1 % of the limit per check',
+  async (t) => {
+    const { clock, write, runtime, lines } = startRotation(t, {});
+    runtime.running = ['a', 'without-file'];
+    await clock.advance(0);
+    for (const bytes of [10, 11, 10]) {
+      write('a', 'x'.repeat(bytes));
+      await clock.advance(1000);
+    }
+    await clock.advance(100);
+    t.strictSame([runtime.checkedAtMs, lines], [[0, 1000, 2000, 2050, 3050], []]);
+  },
+);
 
-t.test('the path of a log is asked for once, and forgotten when its container has exited', async (t) => {
+t.test("rotateLogs looks up a container's log path only once, and forgets it when the container exits", async (t) => {
   const { clock, runtime } = startRotation(t, {});
   for (const running of [['a', 'b'], ['b'], ['a', 'b']]) {
     runtime.running = running;
@@ -79,7 +86,7 @@ t.test('the path of a log is asked for once, and forgotten when its container ha
   t.strictSame(runtime.asked, ['a', 'b', 'a']);
 });
 
-t.test('a log that containerd fails to reopen keeps its name', async (t) => {
+t.test("rotateLogs restores a log's original name if containerd fails to reopen it", async (t) => {
   const { directory, clock, stop, runtime, lines } = startRotation(t, { 'a.log': 'x'.repeat(1000) });
   runtime.reopen = () => {
     if (lines.length > 0) stop.abort();

@@ -40,7 +40,7 @@ function create({ containers }: NodeRuntime, { directory }: CriServer, mounts: r
   return containers.createContainer({ ...pod, config, sandbox_config: podConfig({ log_directory: directory }) });
 }
 
-/** Replaces the machine's cgroups with plain directories, and returns the top of one hierarchy. */
+/** Mounts a plain directory over the machine's cgroups for the test, and returns the root path of one hierarchy. */
 function coverCgroups(t: Test): string {
   const top = readProcessCgroup('self')[0]?.mountPoint;
   assert(top !== undefined, 'the machine has cgroups');
@@ -50,7 +50,7 @@ function coverCgroups(t: Test): string {
 }
 
 t.test(
-  "a pod's cgroup has its limits, grows with its containers, and is removed with the pod",
+  "on containerd, a pod's cgroup gets the pod's limits, is adjusted as containers start, and is removed with the pod",
   privately,
   async (t) => {
     const cgroup = join(coverCgroups(t), 'k8s.io/poduid-pod-0');
@@ -68,7 +68,8 @@ t.test(
     await node.containers.startContainer(container);
     t.strictSame([readFiles(cgroup)['cpu.weight'], node.stats.processesOf(container)], ['39', [41, 42]]);
 
-    // The kernel lets a cgroup be removed with its control files.
+    // Empty the fake cgroup by hand. A real cgroup can be removed while it has control files, but a plain directory
+    // cannot.
     rmSync(cgroup, { recursive: true });
     mkdirSync(cgroup);
     server.answers.ListPodSandbox = () => ({ items: [{ id: 'p1', metadata: podMetadata }] });
@@ -92,22 +93,26 @@ const systemdConfig = (name: string) => ({
   },
 });
 
-t.test("containerd's default runtime chooses the cgroup driver, and systemd's needs systemd", privately, async (t) => {
-  coverDirectory(t, '/run');
-  const server = await startCriServer(t);
-  for (const name of ['kata', 'crun', 'missing']) {
-    server.configure(systemdConfig(name));
-    await (await server.open()).close();
-  }
-  server.configure(systemdConfig('runc'));
-  await t.rejects(server.open(), {
-    code: 'INVALID_OPTIONS',
-    message: /systemd is not running: set SystemdCgroup = false/,
-  });
-  await server.abandoned();
-});
+t.test(
+  "the cgroup driver follows containerd's default runtime, and the systemd driver is rejected if systemd is not running",
+  privately,
+  async (t) => {
+    coverDirectory(t, '/run');
+    const server = await startCriServer(t);
+    for (const name of ['kata', 'crun', 'missing']) {
+      server.configure(systemdConfig(name));
+      await (await server.open()).close();
+    }
+    server.configure(systemdConfig('runc'));
+    await t.rejects(server.open(), {
+      code: 'INVALID_OPTIONS',
+      message: /systemd is not running: set SystemdCgroup = false/,
+    });
+    await server.abandoned();
+  },
+);
 
-t.test("under systemd, a pod's limits are properties of its slice", privately, async (t) => {
+t.test("with the systemd cgroup driver, a pod's limits are set as properties of its slice", privately, async (t) => {
   const slice = 'kubepods-poduid_pod_0.slice';
   const cgroup = join(coverCgroups(t), 'kubepods.slice', slice);
   coverDirectory(t, '/run');
@@ -163,128 +168,148 @@ async function openWithVolume(t: Test) {
   return { volume, server, node: await server.open(), pins: join(server.directory, 'kubelet/pins'), subPath, sources };
 }
 
-t.test('a subPath stays what it was until its container has started, whatever replaces it', privately, async (t) => {
-  const { volume, server, node, pins, subPath, sources } = await openWithVolume(t);
-  await create(node, server, [
-    subPath('part'),
-    subPath('file'),
-    { container_path: '/all', host_path: volume, readonly: false },
-  ]);
-  const [part = '', file = '', whole] = sources();
-  execFileSync('sh', ['-c', 'mv part moved; ln -s secret part; rm file'], { cwd: volume });
-  t.strictSame([readFiles(part), readFileSync(file, 'utf8'), whole], [{ word: 'of the volume' }, 'alone', volume]);
-  t.strictSame([permissions(pins), openDescriptors().filter((path) => path.startsWith(volume))], ['700', []]);
-  await node.containers.startContainer(container);
-  await node.containers.removeContainer(container);
-  t.strictSame(
-    [readdirSync(pins), readFiles(join(volume, 'moved')), server.lines],
-    [[], { word: 'of the volume' }, []],
-  );
-});
+t.test(
+  'on containerd, a subPath mount keeps its original content even if the path is replaced before the container starts',
+  privately,
+  async (t) => {
+    const { volume, server, node, pins, subPath, sources } = await openWithVolume(t);
+    await create(node, server, [
+      subPath('part'),
+      subPath('file'),
+      { container_path: '/all', host_path: volume, readonly: false },
+    ]);
+    const [part = '', file = '', whole] = sources();
+    execFileSync('sh', ['-c', 'mv part moved; ln -s secret part; rm file'], { cwd: volume });
+    t.strictSame([readFiles(part), readFileSync(file, 'utf8'), whole], [{ word: 'of the volume' }, 'alone', volume]);
+    t.strictSame([permissions(pins), openDescriptors().filter((path) => path.startsWith(volume))], ['700', []]);
+    await node.containers.startContainer(container);
+    await node.containers.removeContainer(container);
+    t.strictSame(
+      [readdirSync(pins), readFiles(join(volume, 'moved')), server.lines],
+      [[], { word: 'of the volume' }, []],
+    );
+  },
+);
 
-t.test('a symlink in a subPath is refused, and no failure or restart leaves a pin', privately, async (t) => {
-  const { volume, server, node, pins, subPath } = await openWithVolume(t);
-  symlinkSync('secret', join(volume, 'link'));
-  for (const name of ['link', 'link/word', 'link/missing']) {
-    const message = `failed to prepare the subPath of the mount at "/${name}": it was replaced by a symlink, or can't be opened`;
-    await t.rejects(create(node, server, [subPath('part'), subPath(name)]), {
-      code: 'INVALID_CONTAINER',
-      message,
-      cause: Error,
+t.test(
+  'on containerd, a subPath with a symlink is rejected, and no failure or restart leaves a bind mount behind',
+  privately,
+  async (t) => {
+    const { volume, server, node, pins, subPath } = await openWithVolume(t);
+    symlinkSync('secret', join(volume, 'link'));
+    for (const name of ['link', 'link/word', 'link/missing']) {
+      const message = `failed to prepare the subPath of the mount at "/${name}": it was replaced by a symlink, or can't be opened`;
+      await t.rejects(create(node, server, [subPath('part'), subPath(name)]), {
+        code: 'INVALID_CONTAINER',
+        message,
+        cause: Error,
+      });
+    }
+    t.strictSame(readdirSync(pins), []);
+    await create(node, server, [subPath('part')]);
+    await node.containers.removeContainer(container);
+    t.strictSame(readdirSync(pins), []);
+
+    await create(node, server, [subPath('part')]);
+    await node.close();
+    writeFiles(pins, { 'foreign/file': '' });
+    const next = await server.open();
+    t.strictSame(readdirSync(pins), ['foreign']);
+    t.match(server.lines, [
+      ['warn', 'failed to unmount a subPath', { path: join(pins, 'foreign'), reason: 'ENOTEMPTY' }],
+    ]);
+    server.answers.CreateContainer = refusal('UNKNOWN', 'refused');
+    await t.rejects(create(next, server, [subPath('file')]), { message: /^refused$/ });
+    await t.test('createContainer reports the error of a failed subPath bind mount', async (t) => {
+      replaceProgram(t, 'mount', 'echo "not permitted" >&2; exit 32');
+      await t.rejects(create(next, server, [subPath('file')]), {
+        message: /: mount exited with code 32: not permitted$/,
+      });
     });
-  }
-  t.strictSame(readdirSync(pins), []);
-  await create(node, server, [subPath('part')]);
-  await node.containers.removeContainer(container);
-  t.strictSame(readdirSync(pins), []);
+    t.strictSame(readdirSync(pins), ['foreign']);
+  },
+);
 
-  await create(node, server, [subPath('part')]);
-  await node.close();
-  writeFiles(pins, { 'foreign/file': '' });
-  const next = await server.open();
-  t.strictSame(readdirSync(pins), ['foreign']);
-  t.match(server.lines, [
-    ['warn', 'failed to unmount a subPath', { path: join(pins, 'foreign'), reason: 'ENOTEMPTY' }],
-  ]);
-  server.answers.CreateContainer = refusal('UNKNOWN', 'refused');
-  await t.rejects(create(next, server, [subPath('file')]), { message: /^refused$/ });
-  await t.test('a mount that fails', async (t) => {
-    replaceProgram(t, 'mount', 'echo "not permitted" >&2; exit 32');
-    await t.rejects(create(next, server, [subPath('file')]), {
-      message: /: mount exited with code 32: not permitted$/,
+t.test(
+  "on containerd, an empty volume with fills_from_image is filled with the image's files",
+  privately,
+  async (t) => {
+    const image = directoryWith(t, { 'data/seed': 'from the image' });
+    const volumes = directoryWith(
+      t,
+      emptyFiles(
+        'empty/',
+        'fresh/lost+found/',
+        'cut/.flotilla-filling',
+        'cut/part',
+        'used/own',
+        'used/lost+found/',
+        'file',
+      ),
+    );
+    const takeCalls = replaceProgram(
+      t,
+      'ctr',
+      `if [ "$2" = mount ]; then mount --bind ${image} "$4"; else umount --lazy "$4"; fi`,
+    );
+    const server = await startCriServer(t);
+    const node = await server.open();
+    const mount = (name: string, fills = true): Mount => ({
+      container_path: 'data',
+      host_path: join(volumes, name),
+      readonly: false,
+      fills_from_image: fills,
     });
-  });
-  t.strictSame(readdirSync(pins), ['foreign']);
-});
+    await create(node, server, [mount('empty', false), mount('used'), mount('file'), mount('missing')]);
+    t.strictSame(takeCalls(), [], 'the image is not mounted for nothing');
+    await create(
+      node,
+      server,
+      ['empty', 'fresh', 'cut'].map((name) => mount(name)),
+    );
+    t.match(takeCalls(), [/^images mount web:1 /, /^images unmount /]);
+    for (const name of ['empty', 'fresh', 'cut'])
+      t.equal(readFiles(join(volumes, name))['seed'], 'from the image', name);
 
-t.test('an empty volume that asks for it is filled from the image', privately, async (t) => {
-  const image = directoryWith(t, { 'data/seed': 'from the image' });
-  const volumes = directoryWith(
-    t,
-    emptyFiles(
-      'empty/',
-      'fresh/lost+found/',
-      'cut/.flotilla-filling',
-      'cut/part',
-      'used/own',
-      'used/lost+found/',
-      'file',
-    ),
-  );
-  const takeCalls = replaceProgram(
-    t,
-    'ctr',
-    `if [ "$2" = mount ]; then mount --bind ${image} "$4"; else umount --lazy "$4"; fi`,
-  );
-  const server = await startCriServer(t);
-  const node = await server.open();
-  const mount = (name: string, fills = true): Mount => ({
-    container_path: 'data',
-    host_path: join(volumes, name),
-    readonly: false,
-    fills_from_image: fills,
-  });
-  await create(node, server, [mount('empty', false), mount('used'), mount('file'), mount('missing')]);
-  t.strictSame(takeCalls(), [], 'the image is not mounted for nothing');
-  await create(
-    node,
-    server,
-    ['empty', 'fresh', 'cut'].map((name) => mount(name)),
-  );
-  t.match(takeCalls(), [/^images mount web:1 /, /^images unmount /]);
-  for (const name of ['empty', 'fresh', 'cut']) t.equal(readFiles(join(volumes, name))['seed'], 'from the image', name);
+    replaceProgram(t, 'ctr', '[ "$2" != mount ] || { echo "no such image" >&2; exit 1; }');
+    rmSync(join(volumes, 'empty/seed'));
+    const message = /^failed to fill a volume from the image with ctr, which comes with containerd: no such image$/;
+    await t.rejects(create(node, server, [mount('empty')]), { code: 'INVALID_CONTAINER', message });
+  },
+);
 
-  replaceProgram(t, 'ctr', '[ "$2" != mount ] || { echo "no such image" >&2; exit 1; }');
-  rmSync(join(volumes, 'empty/seed'));
-  const message = /^failed to fill a volume from the image with ctr, which comes with containerd: no such image$/;
-  await t.rejects(create(node, server, [mount('empty')]), { code: 'INVALID_CONTAINER', message });
-});
+t.test(
+  "a verbose imageStatus on containerd reads the image's HEALTHCHECK and VOLUME with ctr",
+  privately,
+  async (t) => {
+    const server = await startCriServer(t);
+    server.answers.ImageStatus = () => ({ image: { id: 'sha256:abc' } });
+    const { images } = await server.open();
+    const config = {
+      os: 'linux',
+      architecture: 'amd64',
+      rootfs: { type: 'layers', diff_ids: [] },
+      config: { Volumes: { '/data': {} }, Healthcheck: { Test: ['CMD', 'true'] } },
+    };
+    const isAddressed = `[ "$CONTAINERD_ADDRESS $CONTAINERD_NAMESPACE" = "${server.directory}/cri.sock k8s.io" ]`;
+    const takeCalls = replaceProgram(t, 'ctr', `${isAddressed} && echo '${JSON.stringify(config)}'`);
+    const status = async () => images?.imageStatus({ image: { image: 'web' }, verbose: true });
+    t.hasStrict(await status(), {
+      image: { id: 'sha256:abc', volumes: ['/data'], healthcheck: { test: ['CMD', 'true'] } },
+    });
+    t.strictSame(takeCalls(), ['content get sha256:abc']);
+    replaceProgram(t, 'ctr', 'echo "not found" >&2; exit 1');
+    await t.rejects(status(), {
+      code: 'IMAGE_PULL_FAILED',
+      message: /^failed to read the image's HEALTHCHECK and VOLUME with ctr, .*: not found$/,
+    });
+  },
+);
 
-t.test("a verbose status has the image's HEALTHCHECK and VOLUME, which only ctr tells", privately, async (t) => {
-  const server = await startCriServer(t);
-  server.answers.ImageStatus = () => ({ image: { id: 'sha256:abc' } });
-  const { images } = await server.open();
-  const config = {
-    os: 'linux',
-    architecture: 'amd64',
-    rootfs: { type: 'layers', diff_ids: [] },
-    config: { Volumes: { '/data': {} }, Healthcheck: { Test: ['CMD', 'true'] } },
-  };
-  const isAddressed = `[ "$CONTAINERD_ADDRESS $CONTAINERD_NAMESPACE" = "${server.directory}/cri.sock k8s.io" ]`;
-  const takeCalls = replaceProgram(t, 'ctr', `${isAddressed} && echo '${JSON.stringify(config)}'`);
-  const status = async () => images?.imageStatus({ image: { image: 'web' }, verbose: true });
-  t.hasStrict(await status(), {
-    image: { id: 'sha256:abc', volumes: ['/data'], healthcheck: { test: ['CMD', 'true'] } },
-  });
-  t.strictSame(takeCalls(), ['content get sha256:abc']);
-  replaceProgram(t, 'ctr', 'echo "not found" >&2; exit 1');
-  await t.rejects(status(), {
-    code: 'IMAGE_PULL_FAILED',
-    message: /^failed to read the image's HEALTHCHECK and VOLUME with ctr, .*: not found$/,
-  });
-});
-
-/** A registry with one image, and a containerd that has that image once `ctr` has imported an archive. */
+/**
+ * Starts a registry with one image, and a fake containerd that lists that image once a fake `ctr` has imported an
+ * archive.
+ */
 async function openImporting(t: Test) {
   const host = await serveImage(t, [{ tar: await packTar([{ name: 'file' }]) }]);
   const fetchPath = (path: string): Promise<Buffer> =>
@@ -313,7 +338,7 @@ async function openImporting(t: Test) {
 }
 
 t.test(
-  "the kubelet downloads a tenant's image itself, once for all replicas, and keeps no copy",
+  "on containerd, the kubelet downloads a tenant's image itself, only once for concurrent pulls, and keeps no copy",
   privately,
   async (t) => {
     const { images, id, takeCalls, importedNames, requests, directory, answers } = await openImporting(t);
@@ -344,36 +369,40 @@ t.test(
   },
 );
 
-t.test('a shared image comes from the API servers, and is imported again only if it has gone', privately, async (t) => {
-  const { images, id, digest, archive, takeCalls, importedNames, fetchPath, requests, directory } =
-    await openImporting(t);
-  const { ca, server: own, client } = await testCertificates();
-  const apiServer = createServer(
-    own,
-    ({ url = '' }, response) => void fetchPath(url).then((body) => response.end(body)),
-  );
-  await once(apiServer.listen(0, '127.0.0.1'), 'listening');
-  t.teardown(() => apiServer.close().closeAllConnections());
-  const servers = { addresses: [`127.0.0.1:${(apiServer.address() as AddressInfo).port}`], tls: { ca, ...client } };
-  const pull = (tag: string) =>
-    images.pullImage({
-      image: { image: `registry.test/web:${tag}` },
-      shared: { digest, servers },
-      check: async () => 'refused',
-    });
-  t.strictSame(await Promise.all([pull('1'), pull('1')]), [{ image_ref: id }, { image_ref: id }]);
-  t.strictSame(
-    [takeCalls().length, importedNames(), requests('PullImage')],
-    [1, ['registry.test/web:1', `registry.test/web@${digest}`], []],
-  );
-  t.strictSame(readdirSync(join(directory, 'imports/names')), []);
-  rmSync(archive);
-  await pull('1');
-  await pull('2');
-  t.equal(takeCalls().length, 2);
-});
+t.test(
+  'on containerd, a shared image is fetched from the API servers, and is imported again only if containerd lost it',
+  privately,
+  async (t) => {
+    const { images, id, digest, archive, takeCalls, importedNames, fetchPath, requests, directory } =
+      await openImporting(t);
+    const { ca, server: own, client } = await testCertificates();
+    const apiServer = createServer(
+      own,
+      ({ url = '' }, response) => void fetchPath(url).then((body) => response.end(body)),
+    );
+    await once(apiServer.listen(0, '127.0.0.1'), 'listening');
+    t.teardown(() => apiServer.close().closeAllConnections());
+    const servers = { addresses: [`127.0.0.1:${(apiServer.address() as AddressInfo).port}`], tls: { ca, ...client } };
+    const pull = (tag: string) =>
+      images.pullImage({
+        image: { image: `registry.test/web:${tag}` },
+        shared: { digest, servers },
+        check: async () => 'refused',
+      });
+    t.strictSame(await Promise.all([pull('1'), pull('1')]), [{ image_ref: id }, { image_ref: id }]);
+    t.strictSame(
+      [takeCalls().length, importedNames(), requests('PullImage')],
+      [1, ['registry.test/web:1', `registry.test/web@${digest}`], []],
+    );
+    t.strictSame(readdirSync(join(directory, 'imports/names')), []);
+    rmSync(archive);
+    await pull('1');
+    await pull('2');
+    t.equal(takeCalls().length, 2);
+  },
+);
 
-t.test('an import waits up to 30 s until containerd lists the image', privately, async (t) => {
+t.test('importArchive waits up to 30 s for containerd to list the imported image', privately, async (t) => {
   replaceProgram(t, 'ctr', 'cat');
   let polls = 0;
   const images = {
@@ -397,7 +426,7 @@ t.test('an import waits up to 30 s until containerd lists the image', privately,
   t.match(failure, { code: 'IMAGE_PULL_FAILED', message: 'containerd does not list the imported image' });
 });
 
-t.test("the machine's runc is asked for its version", privately, async (t) => {
+t.test('checkRunc runs runc --version, and warns only about a vulnerable version', privately, async (t) => {
   const takeCalls = replaceProgram(t, 'runc', 'echo "runc version 1.1.5"');
   t.match(
     await checkRunc(),

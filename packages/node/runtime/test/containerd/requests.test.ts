@@ -1,4 +1,7 @@
-/** The messages that containerd gets. The numbers of enums are those of CRI's api.proto. */
+/**
+ * Tests the CRI requests that the containerd runtime sends to containerd. The numeric enum values come from CRI's
+ * api.proto.
+ */
 import { existsSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import t from 'tap';
@@ -40,12 +43,15 @@ async function create(more: Partial<ContainerConfig>, pod: Partial<PodSandboxCon
   return server.requests('CreateContainer').at(-1) as Created;
 }
 
-await t.test('a plain pod has its own namespaces, a cgroup and a log directory', async (t) => {
-  t.strictSame(await runPod({}), { config: plainPod });
-  t.ok(existsSync(logs));
-});
+await t.test(
+  'RunPodSandbox for a default pod requests separate namespaces and a cgroup parent, and the log directory is created',
+  async (t) => {
+    t.strictSame(await runPod({}), { config: plainPod });
+    t.ok(existsSync(logs));
+  },
+);
 
-await t.test('everything that a pod sets reaches containerd', async (t) => {
+await t.test('every field of a pod sandbox config is passed to containerd', async (t) => {
   const shared = {
     metadata: { ...podMetadata, attempt: 2 },
     labels: { app: 'web' },
@@ -74,7 +80,7 @@ await t.test('everything that a pod sets reaches containerd', async (t) => {
   });
 });
 
-await t.test('a hostNetwork pod has no hostname of its own', async (t) => {
+await t.test('no hostname is sent to containerd for a hostNetwork pod', async (t) => {
   const { hostname: _, ...rest } = plainPod;
   const security = { namespace_options: { network: nodeMode, pid: containerMode } };
   t.strictSame(await runPod(withNamespaces({ network: 'NODE' })), {
@@ -82,7 +88,7 @@ await t.test('a hostNetwork pod has no hostname of its own', async (t) => {
   });
 });
 
-/** The defaults of Kubernetes' kubelet. */
+/** The masked and read-only paths that Kubernetes' kubelet uses by default. */
 const masks = {
   masked_paths: [
     ...'asound acpi interrupts kcore keys latency_stats timer_list timer_stats sched_debug scsi'
@@ -101,13 +107,20 @@ const plainContainer = {
   linux: { security_context: plainSecurity },
 };
 
-await t.test('a plain container gets the masks of Kubernetes, and a directory for its log', async (t) => {
-  t.strictSame(await create({}), { pod_sandbox_id: 'p1', config: plainContainer, sandbox_config: plainPod });
-  t.ok(existsSync(join(logs, 'main')));
-  t.strictSame([server.requests('ImageStatus'), server.requests('ContainerStatus')], [[], []], 'nothing else is asked');
-});
+await t.test(
+  "CreateContainer for a default container has Kubernetes' masked paths, and the log directory is created",
+  async (t) => {
+    t.strictSame(await create({}), { pod_sandbox_id: 'p1', config: plainContainer, sandbox_config: plainPod });
+    t.ok(existsSync(join(logs, 'main')));
+    t.strictSame(
+      [server.requests('ImageStatus'), server.requests('ContainerStatus')],
+      [[], []],
+      'nothing else is asked',
+    );
+  },
+);
 
-await t.test('everything that a container sets reaches containerd', async (t) => {
+await t.test('every field of a container config is passed to containerd', async (t) => {
   const shared = {
     metadata: { name: 'web', attempt: 3 },
     image: { image: 'sha256:abc', user_specified_image: 'nginx' },
@@ -142,7 +155,7 @@ await t.test('everything that a container sets reaches containerd', async (t) =>
   t.strictSame((await create({ tty: false })).config, plainContainer);
 });
 
-await t.test('an OOM kill ends the whole container if cgroup v2 has the memory controller', async (t) => {
+await t.test('withOomGroup requests memory.oom.group only if cgroup v2 has the memory controller', async (t) => {
   const [file, resources] = [join(server.directory, 'cgroup.controllers'), { cpu_shares: 2 }];
   t.strictSame(withOomGroup(resources, file), resources, 'cgroup v1');
   writeFileSync(file, 'cpu pids\n');
@@ -151,7 +164,7 @@ await t.test('an OOM kill ends the whole container if cgroup v2 has the memory c
   t.strictSame(withOomGroup(resources, file), { ...resources, unified: { 'memory.oom.group': '1' } });
 });
 
-await t.test('a security context is passed on field by field', async (t) => {
+await t.test("every field of a container's security context is passed to containerd", async (t) => {
   const capabilities = { add_capabilities: ['NET_ADMIN'], drop_capabilities: ['ALL'] };
   const cases: readonly (readonly [SecurityContext, object?])[] = [
     [{ privileged: true }],
@@ -187,40 +200,50 @@ await t.test('a security context is passed on field by field', async (t) => {
   });
 });
 
-await t.test("a container has its pod's namespaces unless it names its own", async (t) => {
+await t.test('a container without namespace options is sent to containerd with those of its pod', async (t) => {
   const { config } = await create({}, withNamespaces({ network: 'NODE', pid: 'NODE' }));
   t.strictSame(config.linux.security_context['namespace_options'], { network: nodeMode, pid: nodeMode });
   t.strictSame((await create({}, { linux: {} })).config, plainContainer);
 });
 
-await t.test("a container with a group but no user gets the image's user, because containerd needs one", async (t) => {
-  const cases = [
-    [{ uid: { value: 101 } }, { run_as_user: { value: 101 } }],
-    [{ username: 'web' }, { run_as_username: 'web' }],
-    [{}, { run_as_user: {} }],
-  ] as const;
-  const group = { run_as_group: { value: 7 } };
-  for (const [image, user] of cases) {
-    server.answers.ImageStatus = () => ({ image });
-    t.strictSame((await create(secured(group))).config.linux.security_context, { ...plainSecurity, ...group, ...user });
-  }
-  t.strictSame(server.requests('ImageStatus').at(-1), { image: { image: 'none' } });
-});
+await t.test(
+  "a container with a group but no user is sent with the image's user, because containerd requires a user",
+  async (t) => {
+    const cases = [
+      [{ uid: { value: 101 } }, { run_as_user: { value: 101 } }],
+      [{ username: 'web' }, { run_as_username: 'web' }],
+      [{}, { run_as_user: {} }],
+    ] as const;
+    const group = { run_as_group: { value: 7 } };
+    for (const [image, user] of cases) {
+      server.answers.ImageStatus = () => ({ image });
+      t.strictSame((await create(secured(group))).config.linux.security_context, {
+        ...plainSecurity,
+        ...group,
+        ...user,
+      });
+    }
+    t.strictSame(server.requests('ImageStatus').at(-1), { image: { image: 'none' } });
+  },
+);
 
-await t.test("a stop signal has CRI's spelling, and an unknown one is left to the runtime", async (t) => {
-  const { SIGQUIT, SIGRTMINPLUS3, SIGRTMAXMINUS1 } = runtime.v1.Signal;
-  const signals = {
-    SIGQUIT,
-    'SIGRTMIN+3': SIGRTMINPLUS3,
-    'SIGRTMAX-1': SIGRTMAXMINUS1,
-    SIGNONE: undefined,
-    toString: undefined,
-  };
-  for (const [name, number] of Object.entries(signals))
-    t.equal((await create({ stop_signal: name })).config['stop_signal'], number, name);
-});
+await t.test(
+  'a stop signal is sent to containerd as its CRI enum value, and an unknown signal is omitted',
+  async (t) => {
+    const { SIGQUIT, SIGRTMINPLUS3, SIGRTMAXMINUS1 } = runtime.v1.Signal;
+    const signals = {
+      SIGQUIT,
+      'SIGRTMIN+3': SIGRTMINPLUS3,
+      'SIGRTMAX-1': SIGRTMAXMINUS1,
+      SIGNONE: undefined,
+      toString: undefined,
+    };
+    for (const [name, number] of Object.entries(signals))
+      t.equal((await create({ stop_signal: name })).config['stop_signal'], number, name);
+  },
+);
 
-await t.test('filters are passed on, and a missing one selects everything', async (t) => {
+await t.test('list filters are passed to containerd, and a missing filter is sent as an empty one', async (t) => {
   const selector = { label_selector: { app: 'web' } };
   const pods = [
     [undefined, {}],
@@ -248,42 +271,48 @@ await t.test('filters are passed on, and a missing one selects everything', asyn
   }
 });
 
-await t.test('calls name their container, and timeouts are rounded up to whole seconds', async (t) => {
-  const [container, linux] = [{ container_id: 'c1' }, { cpu_shares: 512 }];
-  server.calls.length = 0;
-  await containers.startContainer(container);
-  await containers.updateContainerResources({ ...container, linux });
-  await containers.execSync({ ...container, cmd: ['cat', '/ready'], timeout: 0.1 });
-  await containers.stopContainer({ ...container, timeout: 2.2 });
-  await containers.removeContainer(container);
-  await containers.removePodSandbox({ pod_sandbox_id: 'p1' });
-  t.strictSame(server.calls, [
-    ['StartContainer', container],
-    ['UpdateContainerResources', { ...container, linux }],
-    ['ExecSync', { ...container, cmd: ['cat', '/ready'], timeout: 1 }],
-    ['ContainerStatus', container],
-    ['StopContainer', { ...container, timeout: 3 }],
-    ['RemoveContainer', container],
-    ['StopPodSandbox', { pod_sandbox_id: 'p1' }],
-    ['ListPodSandbox', { filter: { id: 'p1' } }],
-    ['RemovePodSandbox', { pod_sandbox_id: 'p1' }],
-  ]);
-});
+await t.test(
+  'container calls pass the container ID to containerd, with timeouts rounded up to whole seconds',
+  async (t) => {
+    const [container, linux] = [{ container_id: 'c1' }, { cpu_shares: 512 }];
+    server.calls.length = 0;
+    await containers.startContainer(container);
+    await containers.updateContainerResources({ ...container, linux });
+    await containers.execSync({ ...container, cmd: ['cat', '/ready'], timeout: 0.1 });
+    await containers.stopContainer({ ...container, timeout: 2.2 });
+    await containers.removeContainer(container);
+    await containers.removePodSandbox({ pod_sandbox_id: 'p1' });
+    t.strictSame(server.calls, [
+      ['StartContainer', container],
+      ['UpdateContainerResources', { ...container, linux }],
+      ['ExecSync', { ...container, cmd: ['cat', '/ready'], timeout: 1 }],
+      ['ContainerStatus', container],
+      ['StopContainer', { ...container, timeout: 3 }],
+      ['RemoveContainer', container],
+      ['StopPodSandbox', { pod_sandbox_id: 'p1' }],
+      ['ListPodSandbox', { filter: { id: 'p1' } }],
+      ['RemovePodSandbox', { pod_sandbox_id: 'p1' }],
+    ]);
+  },
+);
 
-await t.test("a pod's user namespace reaches a containerd that has the feature, with each mount", async (t) => {
-  const map = [{ container_id: 0, host_id: 65_536, length: 65_536 }];
-  const pod = withNamespaces({ userns_options: { uids: map, gids: map } });
-  const wire = [{ host_id: 65_536, length: 65_536 }];
-  const options = { namespace_options: { userns_options: { uids: wire, gids: wire } } };
-  t.has(await runPod(pod), { config: { linux: { security_context: options } } });
-  const mounts = [{ container_path: '/data', host_path: server.directory, readonly: false }];
-  t.has((await create({ mounts }, pod)).config, {
-    linux: { security_context: options },
-    mounts: [{ uidMappings: wire, gidMappings: wire }],
-  });
-  const other = await startCriServer(t);
-  other.answers.Status = () => ({ runtime_handlers: [{ name: '', features: { user_namespaces: true } }] });
-  t.equal((await other.open()).userNamespaceProblem?.(), undefined);
-});
+await t.test(
+  "a pod's user namespace mappings are sent to containerd for the sandbox, the container and each mount",
+  async (t) => {
+    const map = [{ container_id: 0, host_id: 65_536, length: 65_536 }];
+    const pod = withNamespaces({ userns_options: { uids: map, gids: map } });
+    const wire = [{ host_id: 65_536, length: 65_536 }];
+    const options = { namespace_options: { userns_options: { uids: wire, gids: wire } } };
+    t.has(await runPod(pod), { config: { linux: { security_context: options } } });
+    const mounts = [{ container_path: '/data', host_path: server.directory, readonly: false }];
+    t.has((await create({ mounts }, pod)).config, {
+      linux: { security_context: options },
+      mounts: [{ uidMappings: wire, gidMappings: wire }],
+    });
+    const other = await startCriServer(t);
+    other.answers.Status = () => ({ runtime_handlers: [{ name: '', features: { user_namespaces: true } }] });
+    t.equal((await other.open()).userNamespaceProblem?.(), undefined);
+  },
+);
 
 t.end();

@@ -1,4 +1,7 @@
-/** Exec, attach and port forwarding, against a server that speaks the SPDY protocols of Kubernetes. */
+/**
+ * Tests exec, attach and port forwarding of the containerd runtime, against a fake server that speaks Kubernetes' SPDY
+ * streaming protocols.
+ */
 import { once } from 'node:events';
 import { type IncomingMessage, createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
@@ -26,7 +29,10 @@ async function openStreaming(t: Test) {
   t.teardown(() => void http.close());
   const url = `http://127.0.0.1:${(http.address() as AddressInfo).port}/token`;
   Object.assign(server.answers, { Exec: () => ({ url }), Attach: () => ({ url }), PortForward: () => ({ url }) });
-  /** The server's side of the last connection, once the client has opened `count` streams. */
+  /**
+   * Waits until the client has opened `count` streams on the latest connection, and returns the server side of that
+   * connection.
+   */
   const accepted = async (count: number) => {
     const { request, items, ended } = await until(() => sessions.at(-1)?.items.length === count && sessions.at(-1));
     const types = items.map(({ headers }) => headers.get('streamtype'));
@@ -36,60 +42,69 @@ async function openStreaming(t: Test) {
   return { ...server, streaming, url, accepted };
 }
 
-t.test('a command has its three streams, and the connection closes when all output has been read', async (t) => {
-  const { streaming, accepted, requests } = await openStreaming(t);
-  const command = await streaming.exec({ ...container, cmd: ['cat', '-'], tty: false, stdin: true });
-  t.strictSame(requests('Exec'), [{ ...container, cmd: ['cat', '-'], stdin: true, stdout: true, stderr: true }]);
-  const { request, types, stream, closed } = await accepted(4);
-  t.match(request, {
-    method: 'POST',
-    headers: { upgrade: /^SPDY\/3\.1$/, 'x-stream-protocol-version': /^v4\.channel\.k8s\.io$/ },
-  });
-  t.strictSame(types, ['error', 'stdin', 'stdout', 'stderr']);
-  command.resize({ width: 80, height: 24 });
-  command.stdin?.end('in');
-  t.equal(await text(stream('stdin')), 'in');
-  stream('error').end();
-  t.equal(await command.ended, 0);
-  stream('stdout').end('out');
-  t.equal(await text(command.stdout), 'out', 'output may come after the exit code');
-  await new Promise((resolve) => void setTimeout(resolve, 5));
-  stream('stderr').end('err');
-  t.equal(command.stderr && (await text(command.stderr)), 'err');
-  await closed;
-});
+t.test(
+  'exec on containerd connects stdin, stdout and stderr, and closes the connection once all output has been read',
+  async (t) => {
+    const { streaming, accepted, requests } = await openStreaming(t);
+    const command = await streaming.exec({ ...container, cmd: ['cat', '-'], tty: false, stdin: true });
+    t.strictSame(requests('Exec'), [{ ...container, cmd: ['cat', '-'], stdin: true, stdout: true, stderr: true }]);
+    const { request, types, stream, closed } = await accepted(4);
+    t.match(request, {
+      method: 'POST',
+      headers: { upgrade: /^SPDY\/3\.1$/, 'x-stream-protocol-version': /^v4\.channel\.k8s\.io$/ },
+    });
+    t.strictSame(types, ['error', 'stdin', 'stdout', 'stderr']);
+    command.resize({ width: 80, height: 24 });
+    command.stdin?.end('in');
+    t.equal(await text(stream('stdin')), 'in');
+    stream('error').end();
+    t.equal(await command.ended, 0);
+    stream('stdout').end('out');
+    t.equal(await text(command.stdout), 'out', 'output may come after the exit code');
+    await new Promise((resolve) => void setTimeout(resolve, 5));
+    stream('stderr').end('err');
+    t.equal(command.stderr && (await text(command.stderr)), 'err');
+    await closed;
+  },
+);
 
-t.test('a terminal has one output and a size, and leaving closes the connection', async (t) => {
-  const { streaming, accepted, requests } = await openStreaming(t);
-  const command = await streaming.exec({ ...container, cmd: ['top'], tty: true, stdin: false });
-  t.strictSame(requests('Exec'), [{ ...container, cmd: ['top'], tty: true, stdout: true }]);
-  const { types, stream, closed } = await accepted(3);
-  t.strictSame([types, command.stdin, command.stderr], [['error', 'stdout', 'resize'], undefined, undefined]);
-  command.resize({ width: 80, height: 24 });
-  t.equal(String((await once(stream('resize'), 'data'))[0]), '{"Width":80,"Height":24}\n');
-  command.leave();
-  await closed;
-});
+t.test(
+  'exec with a terminal on containerd has no stderr, forwards resizes, and closes the connection when the client leaves',
+  async (t) => {
+    const { streaming, accepted, requests } = await openStreaming(t);
+    const command = await streaming.exec({ ...container, cmd: ['top'], tty: true, stdin: false });
+    t.strictSame(requests('Exec'), [{ ...container, cmd: ['top'], tty: true, stdout: true }]);
+    const { types, stream, closed } = await accepted(3);
+    t.strictSame([types, command.stdin, command.stderr], [['error', 'stdout', 'resize'], undefined, undefined]);
+    command.resize({ width: 80, height: 24 });
+    t.equal(String((await once(stream('resize'), 'data'))[0]), '{"Width":80,"Height":24}\n');
+    command.leave();
+    await closed;
+  },
+);
 
-t.test('the status on the error stream gives the exit code, or why the command did not run', async (t) => {
-  const { streaming, accepted } = await openStreaming(t);
-  const failure = { status: 'Failure', message: 'no such program' };
-  const causes = [null, { reason: 'Other', message: '9' }, { reason: 'ExitCode', message: '42' }];
-  const cases = [
-    [{ status: 'Success' }, 0],
-    [{ ...failure, reason: 'NonZeroExitCode', details: { causes } }, 42],
-    [failure, undefined],
-    [{ ...failure, details: { causes: causes.slice(0, 2) } }, undefined],
-  ] as const;
-  for (const [status, code] of cases) {
-    const command = await streaming.exec({ ...container, cmd: ['x'], tty: false, stdin: false });
-    (await accepted(3)).stream('error').end(JSON.stringify(status));
-    if (code === undefined) await t.rejects(command.ended, { code: 'EXEC_FAILED', message: /^no such program$/ });
-    else t.equal(await command.ended, code);
-  }
-});
+t.test(
+  'exec on containerd takes the exit code, or the reason for a failure, from the Status on the error stream',
+  async (t) => {
+    const { streaming, accepted } = await openStreaming(t);
+    const failure = { status: 'Failure', message: 'no such program' };
+    const causes = [null, { reason: 'Other', message: '9' }, { reason: 'ExitCode', message: '42' }];
+    const cases = [
+      [{ status: 'Success' }, 0],
+      [{ ...failure, reason: 'NonZeroExitCode', details: { causes } }, 42],
+      [failure, undefined],
+      [{ ...failure, details: { causes: causes.slice(0, 2) } }, undefined],
+    ] as const;
+    for (const [status, code] of cases) {
+      const command = await streaming.exec({ ...container, cmd: ['x'], tty: false, stdin: false });
+      (await accepted(3)).stream('error').end(JSON.stringify(status));
+      if (code === undefined) await t.rejects(command.ended, { code: 'EXEC_FAILED', message: /^no such program$/ });
+      else t.equal(await command.ended, code);
+    }
+  },
+);
 
-t.test('an attach uses a terminal if the container was created with one', async (t) => {
+t.test('attach on containerd uses a terminal if the container was created with one', async (t) => {
   const { streaming, accepted, requests, answers } = await openStreaming(t);
   answers.ListContainers = () => ({ containers: [{ pod_sandbox_id: 'p1' }] });
   const cases = [
@@ -109,32 +124,38 @@ t.test('an attach uses a terminal if the container was created with one', async 
   t.strictSame(requests('ContainerStatus').at(-1), container);
 });
 
-t.test('a forwarded port carries data both ways, and its connection closes with it', async (t) => {
-  const { streaming, accepted, requests } = await openStreaming(t);
-  const socket = await streaming.dialPod({ pod_sandbox_id: 'p1', port: 8080 });
-  t.strictSame(requests('PortForward'), [{ pod_sandbox_id: 'p1', port: [8080] }]);
-  const { request, stream, closed } = await accepted(2);
-  t.equal(request.headers['x-stream-protocol-version'], 'portforward.k8s.io');
-  for (const streamtype of ['error', 'data'])
-    t.strictSame(Object.fromEntries(stream(streamtype).headers), { port: '8080', requestid: '0', streamtype });
-  await once(stream('error').resume().end(), 'end');
-  socket.end('ping');
-  stream('data').pipe(stream('data'));
-  t.equal(await text(socket), 'ping');
-  await closed;
-});
+t.test(
+  'port forwarding on containerd carries data in both directions, and closes the connection when the stream ends',
+  async (t) => {
+    const { streaming, accepted, requests } = await openStreaming(t);
+    const socket = await streaming.dialPod({ pod_sandbox_id: 'p1', port: 8080 });
+    t.strictSame(requests('PortForward'), [{ pod_sandbox_id: 'p1', port: [8080] }]);
+    const { request, stream, closed } = await accepted(2);
+    t.equal(request.headers['x-stream-protocol-version'], 'portforward.k8s.io');
+    for (const streamtype of ['error', 'data'])
+      t.strictSame(Object.fromEntries(stream(streamtype).headers), { port: '8080', requestid: '0', streamtype });
+    await once(stream('error').resume().end(), 'end');
+    socket.end('ping');
+    stream('data').pipe(stream('data'));
+    t.equal(await text(socket), 'ping');
+    await closed;
+  },
+);
 
-t.test("a port that nobody listens on fails with containerd's reason, unless that is endless", async (t) => {
-  const { streaming, accepted } = await openStreaming(t);
-  const refused = await streaming.dialPod({ pod_sandbox_id: 'p1', port: 1 });
-  (await accepted(2)).stream('error').end('connection refused');
-  await t.rejects(text(refused), { code: 'DIAL_FAILED', message: /^connection refused$/ });
-  const flooded = await streaming.dialPod({ pod_sandbox_id: 'p1', port: 1 });
-  (await accepted(2)).stream('error').write(Buffer.alloc(5 << 20));
-  await once(flooded, 'close');
-});
+t.test(
+  "a failed port forward reports containerd's error, and is closed if the error stream exceeds its size limit",
+  async (t) => {
+    const { streaming, accepted } = await openStreaming(t);
+    const refused = await streaming.dialPod({ pod_sandbox_id: 'p1', port: 1 });
+    (await accepted(2)).stream('error').end('connection refused');
+    await t.rejects(text(refused), { code: 'DIAL_FAILED', message: /^connection refused$/ });
+    const flooded = await streaming.dialPod({ pod_sandbox_id: 'p1', port: 1 });
+    (await accepted(2)).stream('error').write(Buffer.alloc(5 << 20));
+    await once(flooded, 'close');
+  },
+);
 
-t.test('a URL that containerd no longer serves fails the call', async (t) => {
+t.test('exec on containerd fails if containerd no longer serves the streaming URL', async (t) => {
   const { streaming, answers, url } = await openStreaming(t);
   answers.Exec = () => ({ url: `${url}-expired` });
   await t.rejects(streaming.exec({ ...container, cmd: ['x'], tty: false, stdin: false }), {

@@ -1,4 +1,7 @@
-/** The cluster namespaces with the networks of their nodes, their cgroup, and their keeper. */
+/**
+ * Tests the Linux namespaces of a cluster: running commands in them, the networks of the nodes, the cluster's cgroup,
+ * and the keeper process that lets them outlive their owner.
+ */
 import { spawn, spawnSync } from 'node:child_process';
 import { existsSync, readFileSync, readdirSync, readlinkSync, rmSync, writeFileSync } from 'node:fs';
 import { basename, join } from 'node:path';
@@ -43,7 +46,7 @@ async function openNamespaces(t: Test): Promise<OwnedNamespaces> {
 }
 
 t.test(
-  'the namespaces run scripts, have a network of their own, and end when they are closed',
+  'cluster namespaces run scripts, have a separate network, and are destroyed when they are closed',
   whereAllowed,
   async (t) => {
     const namespaces = await openNamespaces(t);
@@ -90,7 +93,10 @@ const ipv4Only: NodeNetworksOptions = {
 };
 const dualStack = { ...ipv4Only, ipv6: { gateway: 'fd00:243::1/64', serviceCidr: 'fd00:96::/112' } };
 
-/** Returns the routes that were added, and those of a subnet, in a node's network or in the cluster's. */
+/**
+ * Lists the routes that have a gateway or a subnet as destination, without loopback and link-local ones. It reads the
+ * network of the node `name`, or the cluster's network if no name is given.
+ */
 function routesIn({ identity, network: own }: OwnedNamespaces, name?: string): readonly string[] {
   const network = name === undefined ? own : nodeNetwork(identity.pid, name);
   const { stdout } = spawnSync(
@@ -103,7 +109,7 @@ function routesIn({ identity, network: own }: OwnedNamespaces, name?: string): r
 }
 
 t.test(
-  'each node has an address, a default route, its Service CIDRs, and routes to the pods of the others',
+  "createNodeNetworks gives each node an address, a default route, the Service CIDRs and routes to the other nodes' pods",
   whereAllowed,
   async (t) => {
     const namespaces = await openNamespaces(t);
@@ -122,7 +128,7 @@ t.test(
 );
 
 t.test(
-  'a cluster with one family ignores the IPv6 addresses of its nodes, and a kubelet joins its own node',
+  "an IPv4-only cluster ignores its nodes' IPv6 addresses, and a kubelet can join its node's network namespace",
   whereAllowed,
   async (t) => {
     const namespaces = await openNamespaces(t);
@@ -144,51 +150,62 @@ t.test(
       encoding: 'utf8',
     });
     t.equal(stdout, `${identity.pid} false\n`);
-    await t.test('load balancers', { skip: !isInstalled('nft') && 'needs nft' }, async (t) => {
-      await routeLoadBalancers(namespaces, ipv4Only.nodes, '127.30.0.0/16');
-      t.ok(routesIn(namespaces, 'n2').includes('local 127.30.0.0/16'));
-      // A file that is named like a network, and a `nsenter` that fails to load the rules there.
-      await namespaces.run(
-        `: >/run/netns/a-pod; mount -t tmpfs none /usr/local/sbin
+    await t.test(
+      'load balancer and Ingress routes are added to the node networks',
+      { skip: !isInstalled('nft') && 'needs nft' },
+      async (t) => {
+        await routeLoadBalancers(namespaces, ipv4Only.nodes, '127.30.0.0/16');
+        t.ok(routesIn(namespaces, 'n2').includes('local 127.30.0.0/16'));
+        // Simulate a pod network that rejects the rules: a file with the name of a network namespace, and a fake
+        // `nsenter` that fails for it.
+        await namespaces.run(
+          `: >/run/netns/a-pod; mount -t tmpfs none /usr/local/sbin
         printf %s "$1" >/usr/local/sbin/nsenter; chmod +x /usr/local/sbin/nsenter`,
-        ['#!/bin/sh\ncase $1 in *a-pod) [ $2 = true ];; *) exec /usr/bin/nsenter "$@";; esac'],
-      );
-      const routes = { clusterAddress: '10.243.0.9', machineAddress: '127.30.0.1', localhostPorts: [8080] };
-      await t.rejects(routeIngress(namespaces, routes), { code: 'ROUTES_INCOMPLETE', message: /a-pod$/ });
-      await t.resolves(
-        namespaces.run('nsenter --net=/run/netns/node-n2 nft list table ip flotilla-ingress', []),
-        'a network that refuses the rules for Ingresses does not keep them from the others',
-      );
-    });
+          ['#!/bin/sh\ncase $1 in *a-pod) [ $2 = true ];; *) exec /usr/bin/nsenter "$@";; esac'],
+        );
+        const routes = { clusterAddress: '10.243.0.9', machineAddress: '127.30.0.1', localhostPorts: [8080] };
+        await t.rejects(routeIngress(namespaces, routes), { code: 'ROUTES_INCOMPLETE', message: /a-pod$/ });
+        await t.resolves(
+          namespaces.run('nsenter --net=/run/netns/node-n2 nft list table ip flotilla-ingress', []),
+          'a network that refuses the rules for Ingresses does not keep them from the others',
+        );
+      },
+    );
   },
 );
 
-t.test('further Service CIDRs are delivered locally, unless they overlap the addresses of nodes or pods', async (t) => {
-  const runs: string[] = [];
-  let isFailing = false;
-  const run = async (_script: string, [commands = '', ...networks]: readonly string[]): Promise<void> => {
-    if (isFailing) throw new Error('ip failed');
-    runs.push(`${networks.join()}: ${commands.replaceAll(/route (\w+) local (\S+) dev lo\n/g, '$1 $2;')}`);
-  };
-  const { ipv6: _, ...second } = node(2);
-  const update = serviceRangeRoutes({ run } as OwnedNamespaces, { ...dualStack, nodes: [node(1), second] });
-  const overlapping = ['10.243.0.0/32', '10.244.2.255/32', '10.0.0.0/8', 'fd00:243::/120', 'fd00:244:1::/112'];
-  await update(['10.96.0.0/16', 'fd00:96::/112', 'nonsense', ...overlapping]);
-  await update(['10.244.0.9/24', '10.244.0.0/24', '10.244.3.0/24', '::af4:100/120']);
-  isFailing = true;
-  await t.rejects(update([]), { message: 'ip failed' });
-  isFailing = false;
-  for (let times = 0; times < 2; times++) await update(['10.244.3.0/24', '::af4:100/120']);
-  await serviceRangeRoutes({ run } as OwnedNamespaces, ipv4Only)(['fd00:97::/112', '10.97.0.0/16']);
-  t.match(runs.shift(), /^node-n1,node-n2: replace 10\.244\.0\.0\/24;replace 10\.244\.3\.0\/24;replace [:\w.]+\/120;$/);
-  t.strictSame(runs, [
-    'node-n1,node-n2: replace 10.244.0.0/24;delete 10.244.0.0/24;',
-    'node-n1,node-n2: replace 10.97.0.0/16;',
-  ]);
-});
+t.test(
+  'serviceRangeRoutes routes additional Service CIDRs locally, unless they overlap node or pod addresses',
+  async (t) => {
+    const runs: string[] = [];
+    let isFailing = false;
+    const run = async (_script: string, [commands = '', ...networks]: readonly string[]): Promise<void> => {
+      if (isFailing) throw new Error('ip failed');
+      runs.push(`${networks.join()}: ${commands.replaceAll(/route (\w+) local (\S+) dev lo\n/g, '$1 $2;')}`);
+    };
+    const { ipv6: _, ...second } = node(2);
+    const update = serviceRangeRoutes({ run } as OwnedNamespaces, { ...dualStack, nodes: [node(1), second] });
+    const overlapping = ['10.243.0.0/32', '10.244.2.255/32', '10.0.0.0/8', 'fd00:243::/120', 'fd00:244:1::/112'];
+    await update(['10.96.0.0/16', 'fd00:96::/112', 'nonsense', ...overlapping]);
+    await update(['10.244.0.9/24', '10.244.0.0/24', '10.244.3.0/24', '::af4:100/120']);
+    isFailing = true;
+    await t.rejects(update([]), { message: 'ip failed' });
+    isFailing = false;
+    for (let times = 0; times < 2; times++) await update(['10.244.3.0/24', '::af4:100/120']);
+    await serviceRangeRoutes({ run } as OwnedNamespaces, ipv4Only)(['fd00:97::/112', '10.97.0.0/16']);
+    t.match(
+      runs.shift(),
+      /^node-n1,node-n2: replace 10\.244\.0\.0\/24;replace 10\.244\.3\.0\/24;replace [:\w.]+\/120;$/,
+    );
+    t.strictSame(runs, [
+      'node-n1,node-n2: replace 10.244.0.0/24;delete 10.244.0.0/24;',
+      'node-n1,node-n2: replace 10.97.0.0/16;',
+    ]);
+  },
+);
 
 t.test(
-  "the cluster's cgroup holds its namespaces, and replaces the abandoned ones of other clusters",
+  "makeClusterCgroup moves the namespaces' processes into a new cgroup, and removes abandoned cgroups of other clusters",
   onLinux,
   async (t) => {
     const abandoned = `flotilla-${'a'.repeat(16)}`;
@@ -223,37 +240,44 @@ t.test(
   },
 );
 
-t.test('kept namespaces are found while their keeper runs, and can be ended', whereAllowed, async (t) => {
-  const file = join(directoryWith(t), 'namespaces.json');
-  t.strictSame([findKeptNamespaces(file), hasKeptNamespaces(file)], [undefined, false]);
-  await endKeptNamespaces(file, systemClock);
-  const { identity, lifelines } = await keepNamespaces({ namespaces: await openNamespaces(t), layout: 'plain' }, file);
-  const record = JSON.parse(readFileSync(file, 'utf8')) as { namespaces: object; keeper: object };
-  const gone = { ...identity, pid: 2 ** 30 };
-  const { namespaces: _, ...rest } = record;
-  const cases = [
-    [{ ...record, hasMachineNetwork: true }, true, true],
-    [{ ...record, keeper: gone }, undefined, true],
-    [{ ...record, namespaces: gone }, undefined, false],
-    [{ namespaces: identity }, undefined, false],
-    [{ ...rest, world: identity }, undefined, true],
-  ] as const;
-  for (const [content, ...expected] of cases) {
-    writeFileSync(`${file}.copy`, JSON.stringify(content));
-    t.strictSame(
-      [findKeptNamespaces(`${file}.copy`)?.namespaces.hasMachineNetwork, hasKeptNamespaces(`${file}.copy`)],
-      expected,
+t.test(
+  'findKeptNamespaces finds namespaces only while their keeper process runs, and endKeptNamespaces destroys them',
+  whereAllowed,
+  async (t) => {
+    const file = join(directoryWith(t), 'namespaces.json');
+    t.strictSame([findKeptNamespaces(file), hasKeptNamespaces(file)], [undefined, false]);
+    await endKeptNamespaces(file, systemClock);
+    const { identity, lifelines } = await keepNamespaces(
+      { namespaces: await openNamespaces(t), layout: 'plain' },
+      file,
     );
-  }
+    const record = JSON.parse(readFileSync(file, 'utf8')) as { namespaces: object; keeper: object };
+    const gone = { ...identity, pid: 2 ** 30 };
+    const { namespaces: _, ...rest } = record;
+    const cases = [
+      [{ ...record, hasMachineNetwork: true }, true, true],
+      [{ ...record, keeper: gone }, undefined, true],
+      [{ ...record, namespaces: gone }, undefined, false],
+      [{ namespaces: identity }, undefined, false],
+      [{ ...rest, world: identity }, undefined, true],
+    ] as const;
+    for (const [content, ...expected] of cases) {
+      writeFileSync(`${file}.copy`, JSON.stringify(content));
+      t.strictSame(
+        [findKeptNamespaces(`${file}.copy`)?.namespaces.hasMachineNetwork, hasKeptNamespaces(`${file}.copy`)],
+        expected,
+      );
+    }
 
-  writeFileSync(`${file}.copy`, JSON.stringify({ ...record, keeper: gone }));
-  const clock = createManualClock(0, () => Promise.resolve().then(() => undefined));
-  const stuck = t.rejects(endKeptNamespaces(`${file}.copy`, clock), {
-    code: 'NAMESPACES_FAILED',
-    message: `pods below process ${identity.pid} to exit`,
-  });
-  await clock.advance(10_010);
-  await stuck;
-  await endKeptNamespaces(file, systemClock);
-  t.strictSame([isRunning(identity), existsSync(file), lifelines], [false, false, []]);
-});
+    writeFileSync(`${file}.copy`, JSON.stringify({ ...record, keeper: gone }));
+    const clock = createManualClock(0, () => Promise.resolve().then(() => undefined));
+    const stuck = t.rejects(endKeptNamespaces(`${file}.copy`, clock), {
+      code: 'NAMESPACES_FAILED',
+      message: `pods below process ${identity.pid} to exit`,
+    });
+    await clock.advance(10_010);
+    await stuck;
+    await endKeptNamespaces(file, systemClock);
+    t.strictSame([isRunning(identity), existsSync(file), lifelines], [false, false, []]);
+  },
+);

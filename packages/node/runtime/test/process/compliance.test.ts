@@ -1,3 +1,7 @@
+/**
+ * Runs the shared runtime compliance suite against the process runtime. When run as root at full test size, it repeats
+ * the suite as an unprivileged user.
+ */
 import { fullSizeOnly } from '@flotilla/base/test/support/test-run';
 import t from 'tap';
 import { runtimeCompliance } from '@flotilla/cri/test/support/compliance';
@@ -5,7 +9,10 @@ import { openInheritableFiles } from '../support/leaked-descriptors.ts';
 import { isRoot, plainUser, runAgain } from '../support/other-users.ts';
 import { openBench } from '../support/runtime-bench.ts';
 
-/** A killed process frees its memory before it closes its sockets. With this much, a stop that returns too early is noticed. */
+/**
+ * Returns the source of a server that answers `hello` and holds 256 MiB of memory. A killed process frees its memory
+ * before it closes its sockets, so this ballast exposes a stop that returns too early.
+ */
 const greeter = (port: number): string =>
   `globalThis.ballast = Buffer.alloc(256 << 20, 1); require('net').createServer((socket) => socket.end('hello')).listen(${port})`;
 

@@ -1,4 +1,7 @@
-/** These tests check what the runtime finds by reading /proc: usage, exceeded limits, and programs that listen on all addresses. */
+/**
+ * Tests the features of the process runtime that poll /proc: resource usage, exceeded limits, and programs that listen
+ * on a wildcard address.
+ */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
@@ -21,7 +24,10 @@ import { containerConfig, createContainer, openBench, until } from '../support/r
 const mebibyte = 1 << 20;
 const limited = (mebibytes: number) => ({ linux: { resources: { memory_limit_in_bytes: mebibytes * mebibyte } } });
 
-/** Polls the limits of real processes, and records the kills instead of making them. */
+/**
+ * Starts `pollLimits` with a manual clock. The containers are real processes, but kills are only recorded in `kills`
+ * instead of being carried out.
+ */
 function openLimits(t: Test, podMaxPids = Infinity, isolation: Isolation = machine) {
   const [clock, { logger, lines }] = [createManualClock(), recordingLogger()];
   const limits = pollLimits({ isolation, podMaxPids, clock, logger });
@@ -66,7 +72,7 @@ function openLimits(t: Test, podMaxPids = Infinity, isolation: Isolation = machi
 }
 
 t.test(
-  'the largest container of a pod with too many processes is killed, unless the kernel keeps the limit',
+  'pollLimits kills the largest container of a pod with too many processes, unless a cgroup enforces the limit',
   onLinux,
   async (t) => {
     const { watch, poll, kills } = openLimits(t, 4);
@@ -87,7 +93,7 @@ t.test(
 );
 
 t.test(
-  'a container with more processes than its own limit is killed, unless the kernel keeps it',
+  'pollLimits kills a container that exceeds its own process limit, unless a cgroup enforces the limit',
   onLinux,
   async (t) => {
     const { watch, poll, kills } = openLimits(t);
@@ -99,56 +105,66 @@ t.test(
   },
 );
 
-t.test('a container is killed for memory that it has mapped, or holds in a deleted file', onLinux, async (t) => {
-  const { watch, poll, kills } = openLimits(t);
-  const shared = mkdtempSync('/dev/shm/test-');
-  t.teardown(() => rmSync(shared, { recursive: true }));
-  const hog = `x=$(head -c ${5 * mebibyte} /dev/zero | tr '\\0' x)`;
-  const hidden = (name: string): string =>
-    `exec 3> ${shared}/${name}; rm ${shared}/${name}; head -c ${12 * mebibyte} /dev/zero >&3`;
-  await watch('hog', hog, limited(4));
-  await watch('within its limit', hog, limited(64));
-  await watch('without a limit', hog, { linux: {} });
-  await watch('in a cgroup', hog, { ...limited(4), controllers: ['memory'] });
-  await watch('shares its pages', 'sleep 3600 & '.repeat(12), limited(10));
-  await watch('hidden', hidden('a'), limited(8));
-  await watch('hidden within its limit', hidden('b'), limited(16));
-  t.strictSame(await poll(), ['hog', 'hidden']);
-  t.match(kills['hidden'], {
-    exitCode: 137,
-    reason: 'OOMKilled',
-    message: /^The container used 1[23] MiB of memory; its limit is 8 MiB$/,
-  });
-});
+t.test(
+  'pollLimits kills a container that exceeds its memory limit with process memory or with a deleted file in /dev/shm',
+  onLinux,
+  async (t) => {
+    const { watch, poll, kills } = openLimits(t);
+    const shared = mkdtempSync('/dev/shm/test-');
+    t.teardown(() => rmSync(shared, { recursive: true }));
+    const hog = `x=$(head -c ${5 * mebibyte} /dev/zero | tr '\\0' x)`;
+    const hidden = (name: string): string =>
+      `exec 3> ${shared}/${name}; rm ${shared}/${name}; head -c ${12 * mebibyte} /dev/zero >&3`;
+    await watch('hog', hog, limited(4));
+    await watch('within its limit', hog, limited(64));
+    await watch('without a limit', hog, { linux: {} });
+    await watch('in a cgroup', hog, { ...limited(4), controllers: ['memory'] });
+    await watch('shares its pages', 'sleep 3600 & '.repeat(12), limited(10));
+    await watch('hidden', hidden('a'), limited(8));
+    await watch('hidden within its limit', hidden('b'), limited(16));
+    t.strictSame(await poll(), ['hog', 'hidden']);
+    t.match(kills['hidden'], {
+      exitCode: 137,
+      reason: 'OOMKilled',
+      message: /^The container used 1[23] MiB of memory; its limit is 8 MiB$/,
+    });
+  },
+);
 
-/** The numbers of mmap(2), madvise(2) and clone(2). */
+/** The system call numbers of mmap(2), madvise(2) and clone(2) on this architecture. */
 const [mmap, madvise, clone] = process.arch === 'arm64' ? [222, 233, 220] : [9, 28, 56];
 
-t.test('memory that the kernel could reclaim does not count, and shared pages count once', onLinux, async (t) => {
-  const { watch, poll } = openLimits(t);
-  const inMemory = mkdtempSync('/dev/shm/test-');
-  t.teardown(() => rmSync(inMemory, { recursive: true }));
-  // The temporary directory may be a tmpfs.
-  const onDisk = t.testdir();
-  const bytes = 24 * mebibyte;
-  const perl = (name: string, program: string, limit: number) =>
-    watch(name, `exec perl -e '$| = 1; sub ready { print "\\n"; sleep } ${program}; ready'`, limited(limit));
-  // The flags are MAP_POPULATE with MAP_SHARED, or with MAP_PRIVATE and MAP_ANONYMOUS.
-  const mapFile = (directory: string): string =>
-    `open F, "+>${directory}/file"; truncate F, ${bytes}; syscall ${mmap}, 0, ${bytes}, 1, 0x8001, fileno F, 0`;
-  const allocate = `$address = syscall ${mmap}, 0, ${bytes}, 3, 0x8022, -1, 0`;
-  await perl('maps a file on a disk', mapFile(onDisk), 16);
-  await perl('maps a file in memory', mapFile(inMemory), 16);
-  await perl('allocates', allocate, 16);
-  await perl('gives its pages back with MADV_FREE', `${allocate}; syscall ${madvise}, $address, ${bytes}, 8`, 16);
-  await perl('forks', `${allocate}; fork or sleep for 1 .. 3`, 32);
-  // The flags are CLONE_VM and CLONE_VFORK. The parent waits, as it does in posix_spawn until the child calls exec.
-  await perl('spawns', `${allocate}; syscall ${clone}, 0x4111, 0, 0, 0, 0`, 32);
-  t.strictSame(await poll(), ['maps a file in memory', 'allocates']);
-});
+t.test(
+  'pollLimits does not count memory that the kernel can reclaim, and counts shared pages only once',
+  onLinux,
+  async (t) => {
+    const { watch, poll } = openLimits(t);
+    const inMemory = mkdtempSync('/dev/shm/test-');
+    t.teardown(() => rmSync(inMemory, { recursive: true }));
+    // `t.testdir()` is used for the file on disk, because the system's temporary directory may be a tmpfs.
+    const onDisk = t.testdir();
+    const bytes = 24 * mebibyte;
+    const perl = (name: string, program: string, limit: number) =>
+      watch(name, `exec perl -e '$| = 1; sub ready { print "\\n"; sleep } ${program}; ready'`, limited(limit));
+    // The mmap flags 0x8001 are MAP_POPULATE and MAP_SHARED. The flags 0x8022 are MAP_POPULATE, MAP_PRIVATE and
+    // MAP_ANONYMOUS.
+    const mapFile = (directory: string): string =>
+      `open F, "+>${directory}/file"; truncate F, ${bytes}; syscall ${mmap}, 0, ${bytes}, 1, 0x8001, fileno F, 0`;
+    const allocate = `$address = syscall ${mmap}, 0, ${bytes}, 3, 0x8022, -1, 0`;
+    await perl('maps a file on a disk', mapFile(onDisk), 16);
+    await perl('maps a file in memory', mapFile(inMemory), 16);
+    await perl('allocates', allocate, 16);
+    await perl('gives its pages back with MADV_FREE', `${allocate}; syscall ${madvise}, $address, ${bytes}, 8`, 16);
+    await perl('forks', `${allocate}; fork or sleep for 1 .. 3`, 32);
+    // The clone flags include CLONE_VM and CLONE_VFORK, so the child shares its parent's memory while the parent waits,
+    // as in posix_spawn before the child calls exec.
+    await perl('spawns', `${allocate}; syscall ${clone}, 0x4111, 0, 0, 0, 0`, 32);
+    t.strictSame(await poll(), ['maps a file in memory', 'allocates']);
+  },
+);
 
 t.test(
-  "files in a pod's memory volume count, as far as the limits of its other containers do not cover them",
+  "pollLimits counts files in a memory-backed volume only beyond the limits of the pod's other containers",
   onLinux,
   async (t) => {
     const { watch, poll } = openLimits(t);
@@ -165,33 +181,38 @@ t.test(
     await watch('sidecar', '', { ...limited(8), pod: 'two' });
     t.strictSame(await poll(), []);
     writeFileSync(join(volume, 'file'), Buffer.alloc(12 * mebibyte));
-    // Other programs may free shared memory meanwhile, which hides the growth for at most a minute.
+    // Poll up to 60 times, because other programs may free shared memory at the same time, which hides the growth for
+    // at most a minute.
     let killed: readonly string[] = [];
     for (let polls = 0; polls < 60 && killed.length === 0; polls++) killed = await poll();
     t.strictSame(killed, ['writer']);
   },
 );
 
-t.test('one timer polls while containers run, and goes on after a failure', onLinux, async (t) => {
-  const initOf = (): never => {
-    throw new Error('no /proc');
-  };
-  const { watch, poll, clock, lines, limits } = openLimits(t, Infinity, { ...machine, initOf });
-  const records = [await watch('a', '', limited(8)), await watch('b', '')];
-  t.equal(clock.pending, 1);
-  await poll();
-  t.strictSame(lines, [['warn', 'failed to check resource limits', { reason: 'no /proc' }]]);
-  for (const { phase } of records) phase.state = 'exited';
-  await clock.advance(1000);
-  t.equal(clock.pending, 0);
-  await watch('c', '');
-  t.equal(clock.pending, 1);
-  limits.close();
-  t.equal(clock.pending, 0);
-});
+t.test(
+  'pollLimits runs a single timer only while containers run, and keeps polling after a failure',
+  onLinux,
+  async (t) => {
+    const initOf = (): never => {
+      throw new Error('no /proc');
+    };
+    const { watch, poll, clock, lines, limits } = openLimits(t, Infinity, { ...machine, initOf });
+    const records = [await watch('a', '', limited(8)), await watch('b', '')];
+    t.equal(clock.pending, 1);
+    await poll();
+    t.strictSame(lines, [['warn', 'failed to check resource limits', { reason: 'no /proc' }]]);
+    for (const { phase } of records) phase.state = 'exited';
+    await clock.advance(1000);
+    t.equal(clock.pending, 0);
+    await watch('c', '');
+    t.equal(clock.pending, 1);
+    limits.close();
+    t.equal(clock.pending, 0);
+  },
+);
 
 t.test(
-  'the usage of a container is the sum over its processes, and its kept layer counts as its files',
+  "processStats sums usage over a container's processes, and counts a persistent writable layer as disk usage",
   onLinux,
   async (t) => {
     const { containers, start, create, clock, config } = await openContainers(t);
@@ -236,7 +257,7 @@ t.test(
 const listen =
   'exec perl -MIO::Socket::INET -e \'$| = 1; $s = IO::Socket::INET->new(Listen => 1); print $s->sockport, "\\n"; sleep\'';
 
-t.test('a listener on all addresses and a CPU limit are each reported once', onLinux, async (t) => {
+t.test('processNotices reports a wildcard listener and an unenforced CPU limit once each', onLinux, async (t) => {
   let ownAddress = true;
   const bench = await openContainers(t, { openPod: async () => ({ address: '127.0.0.1', ownAddress }) });
   const { containers, start, config } = bench;
@@ -252,7 +273,7 @@ t.test('a listener on all addresses and a CPU limit are each reported once', onL
     (await containers.runPodSandbox({ config })).pod_sandbox_id,
   );
   await bench.logged(onNode);
-  // The checks come at 5, 10, 20 and 40 s.
+  // The scans for listeners run at 5, 10, 20 and 40 s, so a listener that starts after 20 s is found at 40 s.
   await clock.advance(20_000);
   containers.find(late).stdio.write()?.end('\n');
   const [port] = await bench.logged(late);
@@ -284,7 +305,7 @@ t.test('a listener on all addresses and a CPU limit are each reported once', onL
 });
 
 t.test(
-  'the process runtime tells the kubelet what it is, and frees its directory if it fails to open',
+  'the process runtime reports its features and notices, and unlocks its directory if it fails to open',
   onLinux,
   async (t) => {
     const bench = openBench();

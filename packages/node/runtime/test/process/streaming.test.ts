@@ -1,4 +1,4 @@
-/** Probes, exec and attach in containers that are processes of the machine. */
+/** Tests exec probes, exec and attach in the process runtime, where containers are plain host processes. */
 import { getEventListeners, once } from 'node:events';
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
@@ -14,7 +14,8 @@ const sh = (script: string): readonly string[] => ['/bin/sh', '-c', script];
 const nextChunk = async (stream: Readable): Promise<string> => String((await once(stream, 'data'))[0]);
 
 async function openStreaming(t: Test) {
-  // With these controllers no timer polls the limits, so every timer is that of a command.
+  // The fake cgroup has the memory and pids controllers, so no timer polls the limits and every pending timer belongs
+  // to a command.
   const cgroup = {
     controllers: ['memory', 'pids'],
     limit: () => undefined,
@@ -32,7 +33,7 @@ async function openStreaming(t: Test) {
   return Object.assign(bench, { streaming });
 }
 
-t.test('a probe is killed with its children at its timeout or when it is aborted', onLinux, async (t) => {
+t.test('execSync kills a command and its children when it times out or is aborted', onLinux, async (t) => {
   const { containers, start, manual } = await openStreaming(t);
   const id = await start('exec sleep 3600');
   const probe = (script: string, timeout: number, signal?: AbortSignal) =>
@@ -70,93 +71,112 @@ t.test('a probe is killed with its children at its timeout or when it is aborted
   t.equal((await leaving).exit_code, 3, 'a child that keeps the output open gets one second');
 });
 
-t.test("a command's children are heard until they are silent, and a slow client loses nothing", async (t) => {
-  const { streaming, start, manual } = await openStreaming(t);
-  const id = await start('exec sleep 3600');
-  const exec = (script: string) => streaming().exec({ container_id: id, cmd: sh(script), tty: false, stdin: false });
-  const command = await exec(
-    'mkfifo words; (exec 3<>words; while read -r word <&3; do echo "$word"; done) & cat; exit 4',
-  );
-  t.equal(command.stdin, undefined);
-  let code: number | undefined;
-  void command.ended.then((value) => (code = value));
-  await until(() => manual.pending === 1);
-  await manual.advance(1000);
-  const heard = nextChunk(command.stdout);
-  await (
-    await exec('echo late > words')
-  ).ended;
-  t.equal(await heard, 'late\n');
-  await manual.advance(1000);
-  t.equal(code, undefined);
-  await manual.advance(1000);
-  t.strictSame([await command.ended, manual.pending], [4, 0]);
+t.test(
+  "exec forwards output from a command's background children until they go silent, and drops nothing for a slow client",
+  async (t) => {
+    const { streaming, start, manual } = await openStreaming(t);
+    const id = await start('exec sleep 3600');
+    const exec = (script: string) => streaming().exec({ container_id: id, cmd: sh(script), tty: false, stdin: false });
+    const command = await exec(
+      'mkfifo words; (exec 3<>words; while read -r word <&3; do echo "$word"; done) & cat; exit 4',
+    );
+    t.equal(command.stdin, undefined);
+    let code: number | undefined;
+    void command.ended.then((value) => (code = value));
+    await until(() => manual.pending === 1);
+    await manual.advance(1000);
+    const heard = nextChunk(command.stdout);
+    await (
+      await exec('echo late > words')
+    ).ended;
+    t.equal(await heard, 'late\n');
+    await manual.advance(1000);
+    t.equal(code, undefined);
+    await manual.advance(1000);
+    t.strictSame([await command.ended, manual.pending], [4, 0]);
 
-  const flood = await exec('head -c 900000 /dev/zero & exit 0');
-  await until(() => manual.pending === 1 && (flood.stdout as PassThrough).writableNeedDrain);
-  await manual.advance(5000);
-  t.equal((await text(flood.stdout)).length, 900_000);
-});
+    const flood = await exec('head -c 900000 /dev/zero & exit 0');
+    await until(() => manual.pending === 1 && (flood.stdout as PassThrough).writableNeedDrain);
+    await manual.advance(5000);
+    t.equal((await text(flood.stdout)).length, 900_000);
+  },
+);
 
-t.test('leaving hangs up a terminal, and only closes the streams of another command', onLinux, async (t) => {
-  const { streaming, start } = await openStreaming(t);
-  const id = await start('exec sleep 3600');
-  const terminal = await streaming().exec({
-    container_id: id,
-    cmd: sh('echo $$; exec sleep 3600'),
-    tty: true,
-    stdin: false,
-  });
-  t.strictSame([terminal.stdin, terminal.stderr], [undefined, undefined]);
-  const pid = Number(await nextChunk(terminal.stdout));
-  terminal.leave();
-  await terminal.ended;
-  await until(() => !processRuns(pid));
-  const plain = await streaming().exec({ container_id: id, cmd: sh('echo up; cat; exit 6'), tty: false, stdin: true });
-  await nextChunk(plain.stdout);
-  plain.leave();
-  t.equal(await plain.ended, 6);
-});
+t.test(
+  'when an exec client disconnects, a command on a terminal gets SIGHUP, and any other command only has its streams closed',
+  onLinux,
+  async (t) => {
+    const { streaming, start } = await openStreaming(t);
+    const id = await start('exec sleep 3600');
+    const terminal = await streaming().exec({
+      container_id: id,
+      cmd: sh('echo $$; exec sleep 3600'),
+      tty: true,
+      stdin: false,
+    });
+    t.strictSame([terminal.stdin, terminal.stderr], [undefined, undefined]);
+    const pid = Number(await nextChunk(terminal.stdout));
+    terminal.leave();
+    await terminal.ended;
+    await until(() => !processRuns(pid));
+    const plain = await streaming().exec({
+      container_id: id,
+      cmd: sh('echo up; cat; exit 6'),
+      tty: false,
+      stdin: true,
+    });
+    await nextChunk(plain.stdout);
+    plain.leave();
+    t.equal(await plain.ended, 6);
+  },
+);
 
-t.test("with stdinOnce the first client's end is the container's, also for the next runtime", async (t) => {
-  const bench = await openStreaming(t);
-  const id = await bench.start('cat; echo "input ended" >&2; exec sleep 3600', {
-    stdin: true,
-    stdin_once: true,
-    log_path: '0.log',
-  });
-  const attach = (stdin: boolean) => bench.streaming().attach({ container_id: id, stdin });
-  const [watcher, writer] = [await attach(false), await attach(true)];
-  t.equal(watcher.stdin, undefined);
-  writer.stdin?.write('one\n');
-  t.equal(await nextChunk(writer.stdout), 'one\n');
-  writer.leave();
-  t.equal(await writer.ended, 0);
-  t.equal(watcher.stderr && (await nextChunk(watcher.stderr)), 'input ended\n');
-  watcher.leave();
-  await until(() => existsSync(join(bench.containers.directoryOf(id), 'stdin-closed')));
-  await bench.reopen();
-  const late = await attach(true);
-  t.equal(late.stdin, undefined);
-  await bench.containers.stopContainer({ container_id: id, timeout: 0 });
-  t.strictSame([await late.ended, await text(late.stdout), late.stderr && (await text(late.stderr))], [0, '', '']);
-});
+t.test(
+  "with stdinOnce, a container's stdin closes when the first client disconnects, and stays closed after a runtime restart",
+  async (t) => {
+    const bench = await openStreaming(t);
+    const id = await bench.start('cat; echo "input ended" >&2; exec sleep 3600', {
+      stdin: true,
+      stdin_once: true,
+      log_path: '0.log',
+    });
+    const attach = (stdin: boolean) => bench.streaming().attach({ container_id: id, stdin });
+    const [watcher, writer] = [await attach(false), await attach(true)];
+    t.equal(watcher.stdin, undefined);
+    writer.stdin?.write('one\n');
+    t.equal(await nextChunk(writer.stdout), 'one\n');
+    writer.leave();
+    t.equal(await writer.ended, 0);
+    t.equal(watcher.stderr && (await nextChunk(watcher.stderr)), 'input ended\n');
+    watcher.leave();
+    await until(() => existsSync(join(bench.containers.directoryOf(id), 'stdin-closed')));
+    await bench.reopen();
+    const late = await attach(true);
+    t.equal(late.stdin, undefined);
+    await bench.containers.stopContainer({ container_id: id, timeout: 0 });
+    t.strictSame([await late.ended, await text(late.stdout), late.stderr && (await text(late.stderr))], [0, '', '']);
+  },
+);
 
-t.test('a terminal of a container serves one client after the other, and has their size', onLinux, async (t) => {
-  const { streaming, start } = await openStreaming(t);
-  const script =
-    'read -r word; until [ "$(stty size)" = "30 90" ]; do sleep 0.02; done; echo "sized $word" >&2; exit 5';
-  const id = await start(script, { tty: true, log_path: '0.log' });
-  (await streaming().attach({ container_id: id, stdin: true })).leave();
-  const client = await streaming().attach({ container_id: id, stdin: true });
-  t.equal(client.stderr, undefined);
-  client.resize({ width: 90, height: 30 });
-  client.stdin?.write('one\n');
-  t.equal(await text(client.stdout), 'one\r\nsized one\r\n');
-  client.leave();
-});
+t.test(
+  "a container's terminal can be attached by one client after another, and is resized to the client's size",
+  onLinux,
+  async (t) => {
+    const { streaming, start } = await openStreaming(t);
+    const script =
+      'read -r word; until [ "$(stty size)" = "30 90" ]; do sleep 0.02; done; echo "sized $word" >&2; exit 5';
+    const id = await start(script, { tty: true, log_path: '0.log' });
+    (await streaming().attach({ container_id: id, stdin: true })).leave();
+    const client = await streaming().attach({ container_id: id, stdin: true });
+    t.equal(client.stderr, undefined);
+    client.resize({ width: 90, height: 30 });
+    client.stdin?.write('one\n');
+    t.equal(await text(client.stdout), 'one\r\nsized one\r\n');
+    client.leave();
+  },
+);
 
-t.test('where /proc is of no use, containers have FIFOs and commands have sockets', async (t) => {
+t.test('if pipes cannot be reopened through /proc, containers use FIFOs and exec commands use sockets', async (t) => {
   const bench = await openStreaming(t);
   const id = await bench.create('test -p /dev/stdout && exec cat', { stdin: true, log_path: '0.log' });
   const asAnother = t.intercept(process, 'geteuid', { value: () => -1 });

@@ -1,4 +1,7 @@
-/** The steps that start a container, for each setting of a pod. `../sandbox-runtime.test.ts` shows that the kernel follows such steps. */
+/**
+ * Tests which setup steps the sandbox runtime generates to start a container, for each relevant pod setting. The steps
+ * are only inspected here; `../sandbox-runtime.test.ts` runs them against the real kernel.
+ */
 import { existsSync, lstatSync, readFileSync, readdirSync, readlinkSync, realpathSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import t, { type Test } from 'tap';
@@ -67,7 +70,7 @@ const firstWords = (steps: readonly string[]): string => steps.map((step) => ste
 const waiter = 'ENTER --no-fork /bin/sh -c SCRIPT flotilla-waiter unshare --mount --propagation=private --uts';
 
 t.test(
-  'a container gets the namespaces that it does not share, and becomes their first process',
+  'firstProgram creates each namespace that a container does not share, and joins a shared PID namespace',
   onLinux,
   async (t) => {
     const tty = { config: { tty: true } };
@@ -111,40 +114,44 @@ t.test(
   },
 );
 
-t.test('the last steps give a process its filter, its user and its capabilities, in this order', onLinux, async (t) => {
-  const [bound, set, filter] = ['bound_capabilities 2818844155', 'set_capabilities 2818844155', 'load_filter'];
-  const alone = { hasOtherUsers: false };
-  const profile = (type: 'Unconfined' | 'RuntimeDefault') =>
-    secured({ seccomp: { profile_type: type, localhost_ref: '' } });
-  const cases: readonly (readonly [Settings, readonly string[]])[] = [
-    [{ config: profile('RuntimeDefault'), isBuildStep: true }, [filter, bound, 'set_user 0 0 0', set]],
-    [
-      { config: secured({ ...runAs(7, 8), supplemental_groups: [9, 8], no_new_privs: true }) },
-      [filter, bound, 'set_user 7 8 8 9', set, 'forbid_new_privileges'],
-    ],
-    [{ ...alone, config: profile('Unconfined') }, ['leave_keyring', bound, set]],
-    [
-      { ...alone, config: secured({ privileged: true }) },
-      ['leave_keyring', 'bound_capabilities 2199023255551', 'set_capabilities 2199023255551'],
-    ],
-    [{ ...alone, config: secured(runAs(7, 0)) }, ['map_user 7 0', filter, bound, set]],
-    [{ ...alone, config: secured(runAs(0, 8)) }, ['map_user 0 8', filter, bound, set]],
-    [{ ...alone, isBuildStep: true }, [filter, filter, bound, set]],
-  ];
-  for (const [settings, expected] of cases) {
-    const { steps } = start(t, settings);
-    const last = steps
-      .slice(steps.indexOf('start_session') + 1, -1)
-      .map((step) => step.replace(/^load_filter [0-9a-f]+$/, filter));
-    t.strictSame(last, expected, JSON.stringify(settings));
-  }
-  t.strictSame(start(t, { config: { linux: { resources: { oom_score_adj: 0 } } } }).having(/oom/), [
-    'adjust_oom_score 0',
-  ]);
-});
+t.test(
+  'the final setup steps of a container load the seccomp filter, set the user and set the capabilities, in that order',
+  onLinux,
+  async (t) => {
+    const [bound, set, filter] = ['bound_capabilities 2818844155', 'set_capabilities 2818844155', 'load_filter'];
+    const alone = { hasOtherUsers: false };
+    const profile = (type: 'Unconfined' | 'RuntimeDefault') =>
+      secured({ seccomp: { profile_type: type, localhost_ref: '' } });
+    const cases: readonly (readonly [Settings, readonly string[]])[] = [
+      [{ config: profile('RuntimeDefault'), isBuildStep: true }, [filter, bound, 'set_user 0 0 0', set]],
+      [
+        { config: secured({ ...runAs(7, 8), supplemental_groups: [9, 8], no_new_privs: true }) },
+        [filter, bound, 'set_user 7 8 8 9', set, 'forbid_new_privileges'],
+      ],
+      [{ ...alone, config: profile('Unconfined') }, ['leave_keyring', bound, set]],
+      [
+        { ...alone, config: secured({ privileged: true }) },
+        ['leave_keyring', 'bound_capabilities 2199023255551', 'set_capabilities 2199023255551'],
+      ],
+      [{ ...alone, config: secured(runAs(7, 0)) }, ['map_user 7 0', filter, bound, set]],
+      [{ ...alone, config: secured(runAs(0, 8)) }, ['map_user 0 8', filter, bound, set]],
+      [{ ...alone, isBuildStep: true }, [filter, filter, bound, set]],
+    ];
+    for (const [settings, expected] of cases) {
+      const { steps } = start(t, settings);
+      const last = steps
+        .slice(steps.indexOf('start_session') + 1, -1)
+        .map((step) => step.replace(/^load_filter [0-9a-f]+$/, filter));
+      t.strictSame(last, expected, JSON.stringify(settings));
+    }
+    t.strictSame(start(t, { config: { linux: { resources: { oom_score_adj: 0 } } } }).having(/oom/), [
+      'adjust_oom_score 0',
+    ]);
+  },
+);
 
 t.test(
-  "a container's variables travel under other names, and its program is found on its own PATH",
+  "firstProgram passes a container's variables as V0, V1 and so on, and looks up its program on the container's PATH",
   onLinux,
   async (t) => {
     const plain = start(t);
@@ -182,82 +189,90 @@ t.test(
   },
 );
 
-t.test('a command joins the namespaces of its container, the mounts first', onLinux, async (t) => {
-  let uid = 0;
-  t.intercept(process, 'getuid', { value: () => uid });
-  const exec = (settings: Settings, tty: boolean) => {
-    const options = { cluster: { pid: 10 } as never, first: 20, hasOtherUsers: settings.hasOtherUsers ?? true };
-    const program = programForExec(contextFor(t, settings), { argv: ['ls', '-l'], tty }, options);
-    const { wrappers, having, steps } = readProgram(program);
+t.test(
+  "programForExec joins the container's namespaces, with the mount namespace before the others",
+  onLinux,
+  async (t) => {
+    let uid = 0;
+    t.intercept(process, 'getuid', { value: () => uid });
+    const exec = (settings: Settings, tty: boolean) => {
+      const options = { cluster: { pid: 10 } as never, first: 20, hasOtherUsers: settings.hasOtherUsers ?? true };
+      const program = programForExec(contextFor(t, settings), { argv: ['ls', '-l'], tty }, options);
+      const { wrappers, having, steps } = readProgram(program);
+      t.strictSame(
+        [wrappers, program.launch.cwd, steps.at(-1)],
+        ['/proc/10/root/run/perl', '/', `execute / ${standardPath}:/node ls -l`],
+      );
+      return [
+        ...having(notMounts).map((step) => step.replaceAll('/proc/20/ns/', '')),
+        variables(program.launch.env).includes('TERM=xterm'),
+      ];
+    };
+    t.strictSame(exec({}, false), ['join_namespaces mnt uts ipc cgroup net pid', 'continue_in_child', false]);
+    t.equal(exec({ config: { tty: true } }, false).at(-1), true);
+    uid = 1000;
     t.strictSame(
-      [wrappers, program.launch.cwd, steps.at(-1)],
-      ['/proc/10/root/run/perl', '/', `execute / ${standardPath}:/node ls -l`],
+      exec({ hasOtherUsers: false, config: secured(runAs(7, 8)), pod: withNamespaces({ ipc: 'NODE' }) }, true),
+      [
+        'join_namespaces /proc/10/ns/user mnt uts cgroup net pid user',
+        'open_terminal /dev/pts ',
+        'continue_on_terminal',
+        true,
+      ],
     );
-    return [
-      ...having(notMounts).map((step) => step.replaceAll('/proc/20/ns/', '')),
-      variables(program.launch.env).includes('TERM=xterm'),
-    ];
-  };
-  t.strictSame(exec({}, false), ['join_namespaces mnt uts ipc cgroup net pid', 'continue_in_child', false]);
-  t.equal(exec({ config: { tty: true } }, false).at(-1), true);
-  uid = 1000;
-  t.strictSame(
-    exec({ hasOtherUsers: false, config: secured(runAs(7, 8)), pod: withNamespaces({ ipc: 'NODE' }) }, true),
-    [
-      'join_namespaces /proc/10/ns/user mnt uts cgroup net pid user',
-      'open_terminal /dev/pts ',
-      'continue_on_terminal',
-      true,
-    ],
-  );
-});
-
-t.test('/dev, /proc and /sys have the mount options of containerd, and the masks of Kubernetes', onLinux, async (t) => {
-  const { having } = start(t);
-  const devices = ['null', 'zero', 'full', 'random', 'urandom', 'tty'].map(
-    (name) => `mount_bind /dev/${name} /dev/${name} ro`,
-  );
-  t.strictSame(
-    having(/^\S+ (\S+ )?\/dev/).filter((step) => !/ \/(proc|sys)\/\w+ ro$/.test(step)),
-    [
-      'mount_new tmpfs /dev tmpfs nosuid,nodev,strictatime,mode=755,size=64m',
-      ...devices,
-      ...(existsSync('/proc/kcore') ? ['make_link /dev/core /proc/kcore'] : []),
-      'make_link /dev/fd /proc/self/fd',
-      'make_link /dev/ptmx pts/ptmx',
-      ...['stdin', 'stdout', 'stderr'].map((name, fd) => `make_link /dev/${name} /proc/self/fd/${fd}`),
-      'mount_new devpts /dev/pts devpts nosuid,noexec,newinstance,ptmxmode=0666,mode=0620,gid=5',
-      'mount_new mqueue /dev/mqueue mqueue nosuid,nodev,noexec',
-      'mount_new shm /dev/shm tmpfs mode=1777,size=64m,nosuid,nodev,noexec',
-    ],
-  );
-  t.match(start(t, { hasOtherUsers: false }).having(/devpts/), [/mode=0620$/]);
-  t.strictSame(start(t, { pod: { has_several_containers: true } }).having(/shm/), [
-    'mount_bind /run/ipc/p1.shm /dev/shm ',
-  ]);
-  const ofHost = ['/dev/mqueue', '/dev/shm']
-    .filter((path) => existsSync(path))
-    .map((path) => `mount_bind ${realpathSync(path)} ${path} nodev`);
-  t.strictSame(
-    start(t, { pod: { has_several_containers: true, ...withNamespaces({ ipc: 'NODE' }) } }).having(/shm|mqueue/),
-    ofHost,
-  );
-
-  const kernel = /mount_sysfs|joined_proc| \/proc proc|\/proc\/(sys|interrupts)( |$)|firmware/;
-  const unmasked = ['mount_new proc /proc proc nosuid,nodev,noexec', 'mount_sysfs ro,nosuid,nodev,noexec'];
-  const firmware = existsSync('/sys/firmware') ? ['mount_new tmpfs /sys/firmware tmpfs ro'] : [];
-  t.strictSame(having(kernel), [
-    ...unmasked,
-    'make_read_only /proc/sys',
-    'mount_bind /dev/null /proc/interrupts ro',
-    ...firmware,
-  ]);
-  t.strictSame(start(t, { config: secured({ unmasked_proc: true }) }).having(kernel), unmasked);
-  t.equal(start(t, { sharedPids: '/pids' }).having(kernel)[0], 'mount_joined_proc nosuid,nodev,noexec');
-});
+  },
+);
 
 t.test(
-  "the hostname and the resolver's settings are files that anybody may read, in a directory that nobody else may",
+  "a sandbox container's /dev, /proc and /sys get containerd's mount options and Kubernetes' masked paths",
+  onLinux,
+  async (t) => {
+    const { having } = start(t);
+    const devices = ['null', 'zero', 'full', 'random', 'urandom', 'tty'].map(
+      (name) => `mount_bind /dev/${name} /dev/${name} ro`,
+    );
+    t.strictSame(
+      having(/^\S+ (\S+ )?\/dev/).filter((step) => !/ \/(proc|sys)\/\w+ ro$/.test(step)),
+      [
+        'mount_new tmpfs /dev tmpfs nosuid,nodev,strictatime,mode=755,size=64m',
+        ...devices,
+        ...(existsSync('/proc/kcore') ? ['make_link /dev/core /proc/kcore'] : []),
+        'make_link /dev/fd /proc/self/fd',
+        'make_link /dev/ptmx pts/ptmx',
+        ...['stdin', 'stdout', 'stderr'].map((name, fd) => `make_link /dev/${name} /proc/self/fd/${fd}`),
+        'mount_new devpts /dev/pts devpts nosuid,noexec,newinstance,ptmxmode=0666,mode=0620,gid=5',
+        'mount_new mqueue /dev/mqueue mqueue nosuid,nodev,noexec',
+        'mount_new shm /dev/shm tmpfs mode=1777,size=64m,nosuid,nodev,noexec',
+      ],
+    );
+    t.match(start(t, { hasOtherUsers: false }).having(/devpts/), [/mode=0620$/]);
+    t.strictSame(start(t, { pod: { has_several_containers: true } }).having(/shm/), [
+      'mount_bind /run/ipc/p1.shm /dev/shm ',
+    ]);
+    const ofHost = ['/dev/mqueue', '/dev/shm']
+      .filter((path) => existsSync(path))
+      .map((path) => `mount_bind ${realpathSync(path)} ${path} nodev`);
+    t.strictSame(
+      start(t, { pod: { has_several_containers: true, ...withNamespaces({ ipc: 'NODE' }) } }).having(/shm|mqueue/),
+      ofHost,
+    );
+
+    const kernel = /mount_sysfs|joined_proc| \/proc proc|\/proc\/(sys|interrupts)( |$)|firmware/;
+    const unmasked = ['mount_new proc /proc proc nosuid,nodev,noexec', 'mount_sysfs ro,nosuid,nodev,noexec'];
+    const firmware = existsSync('/sys/firmware') ? ['mount_new tmpfs /sys/firmware tmpfs ro'] : [];
+    t.strictSame(having(kernel), [
+      ...unmasked,
+      'make_read_only /proc/sys',
+      'mount_bind /dev/null /proc/interrupts ro',
+      ...firmware,
+    ]);
+    t.strictSame(start(t, { config: secured({ unmasked_proc: true }) }).having(kernel), unmasked);
+    t.equal(start(t, { sharedPids: '/pids' }).having(kernel)[0], 'mount_joined_proc nosuid,nodev,noexec');
+  },
+);
+
+t.test(
+  "a container's /etc/hostname and /etc/resolv.conf are world-readable files in a private host directory",
   onLinux,
   async (t) => {
     const dns = { servers: ['10.96.0.10'], searches: [], options: [] };
@@ -279,7 +294,7 @@ t.test(
 );
 
 t.test(
-  'a volume is mounted without devices, follows the machine if it asks to, and hides the state of the node',
+  "a sandbox volume is mounted nodev, with the requested propagation, and with the node's state directories masked",
   onLinux,
   async (t) => {
     const volume = directoryWith(t, { 'state/keys/': '' });
@@ -335,7 +350,7 @@ t.test(
 );
 
 t.test(
-  "an image's layers lie under a writable one, which may be kept, and are copied where there is no overlay",
+  "mountImage stacks a writable, optionally persistent layer on the image's layers, and falls back to copying them",
   onLinux,
   async (t) => {
     const overlay = 'userxattr,lowerdir=1:0,upperdir=upper,workdir=work';
@@ -379,7 +394,7 @@ t.test(
 );
 
 t.test(
-  "without an image, a container has the machine's programs read-only, and accounts of its own",
+  "a container without an image gets the host's programs read-only, and a generated /etc/passwd and /etc/group",
   onLinux,
   async (t) => {
     const volume = directoryWith(t, { file: '' });
@@ -467,28 +482,32 @@ t.test(
   },
 );
 
-t.test('only the programs that containers see count, and private paths among them are covered', onLinux, async (t) => {
-  const programs = {
-    node: true,
-    sh: true,
-    '/bin/sh': true,
-    '/usr/bin/env': true,
-    missing: false,
-    'bin/sh': false,
-    '/usr/bin': false,
-    '/usr/../etc/passwd': false,
-    '/proc/self/exe': false,
-  };
-  for (const [program, expected] of Object.entries(programs)) t.equal(hasProgram(program), expected, program);
-  const inside = join('/usr/share', readdirSync('/usr/share')[0] ?? '');
-  t.strictSame(
-    pathsToCover([inside, '/usr/share', '/usr/share/.', '/usr', '/usr/bin', '/usr/local', '/etc', '/usr/missing']),
-    ['/usr/share'],
-  );
-});
+t.test(
+  'hasProgram finds only programs that containers can see, and pathsToCover selects the private paths to mask',
+  onLinux,
+  async (t) => {
+    const programs = {
+      node: true,
+      sh: true,
+      '/bin/sh': true,
+      '/usr/bin/env': true,
+      missing: false,
+      'bin/sh': false,
+      '/usr/bin': false,
+      '/usr/../etc/passwd': false,
+      '/proc/self/exe': false,
+    };
+    for (const [program, expected] of Object.entries(programs)) t.equal(hasProgram(program), expected, program);
+    const inside = join('/usr/share', readdirSync('/usr/share')[0] ?? '');
+    t.strictSame(
+      pathsToCover([inside, '/usr/share', '/usr/share/.', '/usr', '/usr/bin', '/usr/local', '/etc', '/usr/missing']),
+      ['/usr/share'],
+    );
+  },
+);
 
 t.test(
-  'a container reads its limits in /sys/fs/cgroup, from plain files where it has no cgroup of its own',
+  "mountCgroups shows a container's limits in /sys/fs/cgroup, using plain files if the container has no cgroup",
   onLinux,
   async (t) => {
     t.strictSame(
@@ -548,7 +567,7 @@ t.test(
   },
 );
 
-t.test('the init program has the subroutines of its steps, and is no longer than they need', onLinux, async (t) => {
+t.test('initArguments includes only the Perl scripts that the given steps need', onLinux, async (t) => {
   const parts = ['enter_root', 'fill_volume', 'continue_on_terminal', 'execute'];
   const defined = (step: string) =>
     parts.filter((name) => new RegExp(`^sub ${name} `, 'm').test(initArguments([['report_to', 3], [step]])[1] ?? ''));

@@ -1,4 +1,7 @@
-/** These tests check what the sandbox does for a pod, with links, images and namespaces that only record their calls. */
+/**
+ * Tests how the sandbox runtime sets up and tears down pods and containers, with fake network links, images and
+ * namespaces that only record their calls.
+ */
 import { spawn } from 'node:child_process';
 import { existsSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
@@ -89,203 +92,241 @@ function openIsolation(t: Test, { hasOtherUsers = true, cgroup = [] as ClusterNa
 
 const sharing = { has_several_containers: true, ...withNamespaces({ pid: 'POD' }) };
 
-t.test('a pod gets what its containers share, and gives all of it back', onLinux, async (t) => {
-  const { isolation, calls } = openIsolation(t);
-  const { epoch } = isolation;
-  t.strictSame([isolation.name, epoch], ['sandbox', 'boot/1073741824/7']);
-  const own = { address: '10.244.1.2', furtherAddresses: [], ownAddress: true };
-  const onNode = { address: '192.0.2.1', furtherAddresses: ['fd00::1'], ownAddress: false };
-  const cases = [
-    [{ linux: {} }, own, epoch, 'create, add link p1, destroy, delete link p1'],
-    [withNamespaces({ network: 'NODE' }), onNode, epoch, 'create, destroy'],
-    [
-      sharing,
-      own,
-      epoch,
-      'create, open pids p1, open ipc /run/ipc/p1.shm, add link p1, destroy, close pids p1, close ipc /run/ipc/p1.shm, delete link p1',
-    ],
-    [
-      sharing,
-      own,
-      'of namespaces that are gone',
-      'create, open pids p1, open ipc /run/ipc/p1.shm, add link p1, destroy',
-    ],
-    [
-      { linux: { security_context: {} }, has_several_containers: true },
-      own,
-      epoch,
-      'create, open ipc /run/ipc/p1.shm, add link p1, destroy, close ipc /run/ipc/p1.shm, delete link p1',
-    ],
-  ] as const;
-  for (const [config, place, openedIn, expected] of cases) {
-    t.strictSame(await isolation.openPod('p1', podConfig(config)), place);
-    await isolation.closePod(podRecord(config, { ...place, epoch: openedIn }));
-    t.equal(calls.splice(0).join(', '), expected);
-  }
-  await isolation.sweepPod?.('p1');
-  t.strictSame(calls, [], 'what does not exist is not swept');
-});
-
-t.test('a pod that fails to open leaves nothing, and a held address is not given out', onLinux, async (t) => {
-  const top = directoryWith(t, emptyFiles('limited/pids.max', 'swept/'));
-  const { isolation, calls, failing } = openIsolation(t, { cgroup: plainCgroup(top, 1) });
-  failing.add('add link');
-  await t.rejects(isolation.openPod('p1', podConfig(sharing)), { message: 'failed to add link' });
-  t.strictSame([calls.slice(-2), existsSync(join(top, 'p1'))], [['close ipc /run/ipc/p1.shm', 'close pids p1'], false]);
-  failing.clear();
-  isolation.holdPod(podRecord({}, { ownAddress: false }));
-  const place = await isolation.openPod('p1', podConfig());
-  t.ok(existsSync(join(top, 'p1')));
-  await isolation.closePod(podRecord({}, place));
-  await isolation.sweepPod?.('swept');
-  t.strictSame(
-    ['p1', 'swept'].filter((name) => existsSync(join(top, name))),
-    [],
-  );
-  isolation.holdPod(podRecord());
-  await t.rejects(isolation.openPod('p2', podConfig()), { code: 'ADDRESSES_EXHAUSTED' });
-  await isolation.openPod('limited', podConfig(withNamespaces({ network: 'NODE' })));
-  t.strictSame(readFiles(join(top, 'limited')), { 'pids.max': '100' });
-  const record = { id: 'c1', sandboxId: 'limited' } as never;
-  isolation.cgroupOf?.(record)?.limit({});
-  t.strictSame([existsSync(join(top, 'limited/c1')), openIsolation(t).isolation.cgroupOf?.(record)], [true, undefined]);
-});
-
-t.test('CNI plugins get an empty network, and are called before it is removed', async (t) => {
-  const { namespaces, calls, record, failing } = openIsolation(t);
-  const links = pluginLinks(namespaces, {
-    add: (pod) => record('ADD', pod.id, pod.metadata.name, pod.namespacePath).then(() => ['10.88.0.2']),
-    remove: (id) => record('DEL', id),
-  });
-  t.strictSame(await links.add('p1', metadata), ['10.88.0.2']);
-  const adding = ['add network p1', 'ADD p1 pod /proc/1073741824/root/run/netns/p1'];
-  t.strictSame(calls.splice(0), adding);
-  for (const hasNamespace of [true, false]) await links.remove({ id: 'p1', address: '10.88.0.2', hasNamespace });
-  t.strictSame(calls.splice(0), ['DEL p1', 'delete network p1', 'DEL p1']);
-  failing.add('ADD');
-  await t.rejects(links.add('p1', metadata), { message: 'failed to ADD' });
-  t.strictSame(calls, [...adding, 'delete network p1']);
-});
-
-t.test("a container's config is completed from its image, and its ids must be mapped", onLinux, async (t) => {
-  const { prepare, calls, notices } = openIsolation(t);
-  const volume = {
-    container_path: '/models',
-    host_path: '',
-    readonly: false,
-    image: { image: 'models' },
-    image_sub_path: 'small',
-  };
-  const plain = { container_path: '/plain', host_path: '/usr', readonly: false };
-  const { config, directory } = await prepare(
-    { image: { image: 'web' }, mounts: [plain, volume], ...secured(runAs(7, 8)) },
-    [],
-  );
-  t.strictSame(
-    [config.working_dir, config.mounts],
-    ['/of-image', [plain, { ...volume, host_path: join(directory, 'volume-1/root'), readonly: true }]],
-  );
-  t.strictSame(
-    [readKeptImage({ directory }), permissions(join(directory, 'volume-1'))],
-    [{ layers: ['/layer'], canOverlay: true, volumes: ['/v'] }, '700'],
-  );
-  await prepare({ image: { image: 'web' } });
-  t.strictSame([calls, notices], [['check 7,8', 'unpack models', 'check 0,0'], []]);
-  await t.rejects(prepare({}, []), { code: 'INVALID_CONTAINER', message: 'the image "none" has no entrypoint' });
-});
-
-t.test('with one uid, a pod whose image starts as root is warned once', onLinux, async (t) => {
-  const { isolation, prepare, calls, notices } = openIsolation(t, { hasOtherUsers: false });
-  const web = { image: { image: 'web' } };
-  for (const config of [{}, { ...web, ...secured(runAs(7, 8)) }]) await prepare(config);
-  t.strictSame([notices, calls], [[], []]);
-  for (const config of [web, web]) await prepare(config);
-  t.match(notices, [
-    { pod: metadata, type: 'Warning', reason: 'OnlyOneUser', message: /^container main cannot switch user, .*uidmap/ },
-  ]);
-  await isolation.closePod(podRecord({}, { ownAddress: false }));
-  await prepare(web);
-  t.equal(notices.length, 2, 'a closed pod is forgotten');
-});
-
-t.test('a volume that asks for propagation gets a warning if its mount is not shared', onLinux, async (t) => {
-  const { prepare, notices } = openIsolation(t);
-  const volume = directoryWith(t);
-  symlinkSync('/missing', join(volume, 'link'));
-  const following = {
-    container_path: '/data',
-    host_path: volume,
-    readonly: false,
-    propagation: 'PROPAGATION_HOST_TO_CONTAINER',
-  } as const;
-  const link = { ...following, host_path: join(volume, 'link') };
-  const mounts: Mount[] = [
-    following,
-    link,
-    { ...link, is_sub_path: true },
-    { ...following, propagation: 'PROPAGATION_PRIVATE' },
-  ];
-  await prepare({ mounts });
-  const warnings = [volume, link.host_path].map((path) => {
-    const message = `mounts below ${path} do not propagate: run "mount --make-rshared /" on the machine before Flotilla starts`;
-    return { pod: metadata, type: 'Warning', reason: 'MountNotShared', message };
-  });
-  t.strictSame(notices, findContainingMount(volume)?.isShared === true ? [] : warnings);
-});
-
-t.test("a container enters its pod's namespaces, or the node's", onLinux, async (t) => {
-  t.intercept(process, 'getuid', { value: () => 0 });
-  const { isolation, prepare, namespaces } = openIsolation(t);
-  const volume = { container_path: '/models', host_path: '', readonly: false, image: { image: 'models' } };
-  const start = async (pod: ReturnType<typeof podRecord>, mounts: readonly Mount[] = []) =>
-    readProgram(isolation.firstProgram({ ...(await prepare({ mounts })), pod }, undefined));
-  const cluster = 'nsenter --mount=P/ns/mnt --pid=P/ns/pid_for_children';
-  const cases = [
-    [podRecord(), `${cluster} --net=P/root/run/netns/p1`],
-    [
-      podRecord(withNamespaces({ pid: 'NODE' }), { ownAddress: false }),
-      `${cluster} --net=/node-network --pid=P/ns/pid_for_children`,
-    ],
-    [
-      podRecord(sharing),
-      `sh -c SCRIPT P/root/run/pids/p1 ${cluster} --net=P/root/run/netns/p1 --ipc=P/root/run/ipc/p1`,
-    ],
-  ] as const;
-  for (const [pod, expected] of cases)
-    t.equal((await start(pod)).wrappers.split(' --no-fork')[0]?.replaceAll('/proc/1073741824', 'P'), expected);
-  const { having } = await start(podRecord(), [
-    volume,
-    { ...volume, image_sub_path: 'small' },
-    { container_path: '/host', host_path: '/', readonly: true },
-  ]);
-  t.strictSame(having(/narrow_root|share tmpfs|host\/etc/), [
-    'narrow_root ',
-    'narrow_root small',
-    'mount_new tmpfs /usr/share tmpfs ro',
-    'mount_new tmpfs /host/etc tmpfs ro',
-  ]);
-  const nodes = [
-    [true, plainCgroup('/')],
-    [true, []],
-    [false, plainCgroup('/')],
-  ] as const;
-  const ofCluster = '--pid=/proc/1073741824/ns/pid_for_children';
-  t.strictSame(
-    nodes.map(([hasMachineNetwork, cgroup]) => enterNodeProcesses({ ...namespaces, hasMachineNetwork, cgroup })),
-    [`--pid=/proc/${process.pid}/ns/pid`, ofCluster, ofCluster],
-  );
-  const context = await prepare({});
-  const exec = () =>
-    isolation.programForExec(
-      context,
-      { argv: ['true'], tty: false },
-      { ...identifyChild(process.pid), pid: identity.pid },
-    );
-  t.throws(exec, { code: 'CONTAINER_NOT_RUNNING', message: 'the container main is not running' });
-});
+t.test(
+  "openPod creates the cgroup, namespaces and network link that a pod's containers share, and closePod removes them",
+  onLinux,
+  async (t) => {
+    const { isolation, calls } = openIsolation(t);
+    const { epoch } = isolation;
+    t.strictSame([isolation.name, epoch], ['sandbox', 'boot/1073741824/7']);
+    const own = { address: '10.244.1.2', furtherAddresses: [], ownAddress: true };
+    const onNode = { address: '192.0.2.1', furtherAddresses: ['fd00::1'], ownAddress: false };
+    const cases = [
+      [{ linux: {} }, own, epoch, 'create, add link p1, destroy, delete link p1'],
+      [withNamespaces({ network: 'NODE' }), onNode, epoch, 'create, destroy'],
+      [
+        sharing,
+        own,
+        epoch,
+        'create, open pids p1, open ipc /run/ipc/p1.shm, add link p1, destroy, close pids p1, close ipc /run/ipc/p1.shm, delete link p1',
+      ],
+      [
+        sharing,
+        own,
+        'of namespaces that are gone',
+        'create, open pids p1, open ipc /run/ipc/p1.shm, add link p1, destroy',
+      ],
+      [
+        { linux: { security_context: {} }, has_several_containers: true },
+        own,
+        epoch,
+        'create, open ipc /run/ipc/p1.shm, add link p1, destroy, close ipc /run/ipc/p1.shm, delete link p1',
+      ],
+    ] as const;
+    for (const [config, place, openedIn, expected] of cases) {
+      t.strictSame(await isolation.openPod('p1', podConfig(config)), place);
+      await isolation.closePod(podRecord(config, { ...place, epoch: openedIn }));
+      t.equal(calls.splice(0).join(', '), expected);
+    }
+    await isolation.sweepPod?.('p1');
+    t.strictSame(calls, [], 'what does not exist is not swept');
+  },
+);
 
 t.test(
-  "a command's user must exist in the container's user namespace, and not in the cluster's",
+  'a failed openPod undoes its completed steps, and an address reserved by holdPod is not allocated again',
+  onLinux,
+  async (t) => {
+    const top = directoryWith(t, emptyFiles('limited/pids.max', 'swept/'));
+    const { isolation, calls, failing } = openIsolation(t, { cgroup: plainCgroup(top, 1) });
+    failing.add('add link');
+    await t.rejects(isolation.openPod('p1', podConfig(sharing)), { message: 'failed to add link' });
+    t.strictSame(
+      [calls.slice(-2), existsSync(join(top, 'p1'))],
+      [['close ipc /run/ipc/p1.shm', 'close pids p1'], false],
+    );
+    failing.clear();
+    isolation.holdPod(podRecord({}, { ownAddress: false }));
+    const place = await isolation.openPod('p1', podConfig());
+    t.ok(existsSync(join(top, 'p1')));
+    await isolation.closePod(podRecord({}, place));
+    await isolation.sweepPod?.('swept');
+    t.strictSame(
+      ['p1', 'swept'].filter((name) => existsSync(join(top, name))),
+      [],
+    );
+    isolation.holdPod(podRecord());
+    await t.rejects(isolation.openPod('p2', podConfig()), { code: 'ADDRESSES_EXHAUSTED' });
+    await isolation.openPod('limited', podConfig(withNamespaces({ network: 'NODE' })));
+    t.strictSame(readFiles(join(top, 'limited')), { 'pids.max': '100' });
+    const record = { id: 'c1', sandboxId: 'limited' } as never;
+    isolation.cgroupOf?.(record)?.limit({});
+    t.strictSame(
+      [existsSync(join(top, 'limited/c1')), openIsolation(t).isolation.cgroupOf?.(record)],
+      [true, undefined],
+    );
+  },
+);
+
+t.test(
+  'pluginLinks calls CNI ADD on a new network namespace, and calls CNI DEL before it deletes the namespace',
+  async (t) => {
+    const { namespaces, calls, record, failing } = openIsolation(t);
+    const links = pluginLinks(namespaces, {
+      add: (pod) => record('ADD', pod.id, pod.metadata.name, pod.namespacePath).then(() => ['10.88.0.2']),
+      remove: (id) => record('DEL', id),
+    });
+    t.strictSame(await links.add('p1', metadata), ['10.88.0.2']);
+    const adding = ['add network p1', 'ADD p1 pod /proc/1073741824/root/run/netns/p1'];
+    t.strictSame(calls.splice(0), adding);
+    for (const hasNamespace of [true, false]) await links.remove({ id: 'p1', address: '10.88.0.2', hasNamespace });
+    t.strictSame(calls.splice(0), ['DEL p1', 'delete network p1', 'DEL p1']);
+    failing.add('ADD');
+    await t.rejects(links.add('p1', metadata), { message: 'failed to ADD' });
+    t.strictSame(calls, [...adding, 'delete network p1']);
+  },
+);
+
+t.test(
+  "the sandbox runtime completes a container's config from its image, and checks that its user and group are mapped",
+  onLinux,
+  async (t) => {
+    const { prepare, calls, notices } = openIsolation(t);
+    const volume = {
+      container_path: '/models',
+      host_path: '',
+      readonly: false,
+      image: { image: 'models' },
+      image_sub_path: 'small',
+    };
+    const plain = { container_path: '/plain', host_path: '/usr', readonly: false };
+    const { config, directory } = await prepare(
+      { image: { image: 'web' }, mounts: [plain, volume], ...secured(runAs(7, 8)) },
+      [],
+    );
+    t.strictSame(
+      [config.working_dir, config.mounts],
+      ['/of-image', [plain, { ...volume, host_path: join(directory, 'volume-1/root'), readonly: true }]],
+    );
+    t.strictSame(
+      [readKeptImage({ directory }), permissions(join(directory, 'volume-1'))],
+      [{ layers: ['/layer'], canOverlay: true, volumes: ['/v'] }, '700'],
+    );
+    await prepare({ image: { image: 'web' } });
+    t.strictSame([calls, notices], [['check 7,8', 'unpack models', 'check 0,0'], []]);
+    await t.rejects(prepare({}, []), { code: 'INVALID_CONTAINER', message: 'the image "none" has no entrypoint' });
+  },
+);
+
+t.test(
+  'if only one uid is mapped, a pod whose image starts as root gets one OnlyOneUser warning',
+  onLinux,
+  async (t) => {
+    const { isolation, prepare, calls, notices } = openIsolation(t, { hasOtherUsers: false });
+    const web = { image: { image: 'web' } };
+    for (const config of [{}, { ...web, ...secured(runAs(7, 8)) }]) await prepare(config);
+    t.strictSame([notices, calls], [[], []]);
+    for (const config of [web, web]) await prepare(config);
+    t.match(notices, [
+      {
+        pod: metadata,
+        type: 'Warning',
+        reason: 'OnlyOneUser',
+        message: /^container main cannot switch user, .*uidmap/,
+      },
+    ]);
+    await isolation.closePod(podRecord({}, { ownAddress: false }));
+    await prepare(web);
+    t.equal(notices.length, 2, 'a closed pod is forgotten');
+  },
+);
+
+t.test(
+  'a volume with mount propagation gets a MountNotShared warning if its host mount is not shared',
+  onLinux,
+  async (t) => {
+    const { prepare, notices } = openIsolation(t);
+    const volume = directoryWith(t);
+    symlinkSync('/missing', join(volume, 'link'));
+    const following = {
+      container_path: '/data',
+      host_path: volume,
+      readonly: false,
+      propagation: 'PROPAGATION_HOST_TO_CONTAINER',
+    } as const;
+    const link = { ...following, host_path: join(volume, 'link') };
+    const mounts: Mount[] = [
+      following,
+      link,
+      { ...link, is_sub_path: true },
+      { ...following, propagation: 'PROPAGATION_PRIVATE' },
+    ];
+    await prepare({ mounts });
+    const warnings = [volume, link.host_path].map((path) => {
+      const message = `mounts below ${path} do not propagate: run "mount --make-rshared /" on the machine before Flotilla starts`;
+      return { pod: metadata, type: 'Warning', reason: 'MountNotShared', message };
+    });
+    t.strictSame(notices, findContainingMount(volume)?.isShared === true ? [] : warnings);
+  },
+);
+
+t.test(
+  "a sandbox container enters its pod's namespaces, or the node's for hostNetwork and hostPID",
+  onLinux,
+  async (t) => {
+    t.intercept(process, 'getuid', { value: () => 0 });
+    const { isolation, prepare, namespaces } = openIsolation(t);
+    const volume = { container_path: '/models', host_path: '', readonly: false, image: { image: 'models' } };
+    const start = async (pod: ReturnType<typeof podRecord>, mounts: readonly Mount[] = []) =>
+      readProgram(isolation.firstProgram({ ...(await prepare({ mounts })), pod }, undefined));
+    const cluster = 'nsenter --mount=P/ns/mnt --pid=P/ns/pid_for_children';
+    const cases = [
+      [podRecord(), `${cluster} --net=P/root/run/netns/p1`],
+      [
+        podRecord(withNamespaces({ pid: 'NODE' }), { ownAddress: false }),
+        `${cluster} --net=/node-network --pid=P/ns/pid_for_children`,
+      ],
+      [
+        podRecord(sharing),
+        `sh -c SCRIPT P/root/run/pids/p1 ${cluster} --net=P/root/run/netns/p1 --ipc=P/root/run/ipc/p1`,
+      ],
+    ] as const;
+    for (const [pod, expected] of cases)
+      t.equal((await start(pod)).wrappers.split(' --no-fork')[0]?.replaceAll('/proc/1073741824', 'P'), expected);
+    const { having } = await start(podRecord(), [
+      volume,
+      { ...volume, image_sub_path: 'small' },
+      { container_path: '/host', host_path: '/', readonly: true },
+    ]);
+    t.strictSame(having(/narrow_root|share tmpfs|host\/etc/), [
+      'narrow_root ',
+      'narrow_root small',
+      'mount_new tmpfs /usr/share tmpfs ro',
+      'mount_new tmpfs /host/etc tmpfs ro',
+    ]);
+    const nodes = [
+      [true, plainCgroup('/')],
+      [true, []],
+      [false, plainCgroup('/')],
+    ] as const;
+    const ofCluster = '--pid=/proc/1073741824/ns/pid_for_children';
+    t.strictSame(
+      nodes.map(([hasMachineNetwork, cgroup]) => enterNodeProcesses({ ...namespaces, hasMachineNetwork, cgroup })),
+      [`--pid=/proc/${process.pid}/ns/pid`, ofCluster, ofCluster],
+    );
+    const context = await prepare({});
+    const exec = () =>
+      isolation.programForExec(
+        context,
+        { argv: ['true'], tty: false },
+        { ...identifyChild(process.pid), pid: identity.pid },
+      );
+    t.throws(exec, { code: 'CONTAINER_NOT_RUNNING', message: 'the container main is not running' });
+  },
+);
+
+t.test(
+  "the user of an exec is checked against the container's user namespace instead of the cluster's",
   onLinux,
   async (t) => {
     const { isolation, calls, prepare } = openIsolation(t);
@@ -294,7 +335,8 @@ t.test(
     const map = [{ container_id: 70_000, host_id: 0, length: 1 }];
     const context = await prepare({});
     const config = withUserNamespace(context.config, { uids: map, gids: map });
-    // With hostPID, the first child of the leader counts as the container's first process.
+    // The pod uses hostPID because the container's first process is then simply the leader's first child, here the
+    // `cat` spawned above.
     const pod = { ...context.pod, config: { ...context.pod.config, ...withNamespaces({ pid: 'NODE' }) } };
     const execAs = (user: string) =>
       isolation.programForExec(

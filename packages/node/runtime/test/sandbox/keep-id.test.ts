@@ -1,4 +1,7 @@
-/** Which containers keep the user's ids. `test/e2e/compose/own-files.ts` runs such containers. */
+/**
+ * Tests how the sandbox runtime decides which containers keep the host user's uid (keep-id).
+ * `test/e2e/compose/own-files.ts` runs such containers.
+ */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { chownSync, mkdirSync, statSync, writeFileSync } from 'node:fs';
@@ -12,44 +15,53 @@ import { effectiveCapabilities, withFileRights } from '../../dist/sandbox/init/c
 import { directoryWith, runAs, secured } from '../support/fixtures.ts';
 import { containerConfig } from '../support/runtime-bench.ts';
 
-t.test('a container runs as the user by its uid, or as root with a variable that names the uid', async (t) => {
-  const cases = [
-    [1000, 'TZ=UTC', true],
-    [0, 'PUID=1000', true],
-    [0, 'USERMAP_UID=1000', true],
-    [0, 'USER_ID=1000', true],
-    [0, 'PUID=911', false],
-    [0, 'LIMIT=1000', false],
-    [0, 'UUID=1000', false],
-    [999, 'PUID=1000', false],
-  ] as const;
-  for (const [uid, variable, expected] of cases) {
-    const [key = '', value = ''] = variable.split('=');
-    const config = containerConfig([], { ...secured(runAs(uid, 0)), envs: [{ key, value }] });
-    t.equal(runsAsUser(config, 1000), expected, `${uid} with ${variable}`);
-  }
-});
-
-t.test('an obstacle counts only while no volume of the container has exchanged owners', async (t) => {
-  const cases = [
-    [{ isWanted: true, hasExchangedVolume: false, hasObstacle: false }, true],
-    [{ isWanted: true, hasExchangedVolume: false, hasObstacle: true }, false],
-    [{ isWanted: true, hasExchangedVolume: true, hasObstacle: true }, true],
-    [{ isWanted: false, hasExchangedVolume: true, hasObstacle: false }, true],
-    [{ isWanted: false, hasExchangedVolume: false, hasObstacle: false }, false],
-  ] as const;
-  for (const [situation, expected] of cases) t.equal(keepsIds(situation), expected, JSON.stringify(situation));
-});
-
-t.test('a hostPath that belongs to the subordinate id has former files, whatever its age', async (t) => {
-  const directory = directoryWith(t);
-  const { uid } = statSync(directory);
-  t.equal(hasFormerFiles(directory, { uid, beforeMs: 0 }), true);
-  t.equal(hasFormerFiles(directory, { uid: uid + 1, beforeMs: Infinity }), false);
-});
+t.test(
+  "runsAsUser is true for a container with the host user's uid, or for root with a variable such as PUID set to it",
+  async (t) => {
+    const cases = [
+      [1000, 'TZ=UTC', true],
+      [0, 'PUID=1000', true],
+      [0, 'USERMAP_UID=1000', true],
+      [0, 'USER_ID=1000', true],
+      [0, 'PUID=911', false],
+      [0, 'LIMIT=1000', false],
+      [0, 'UUID=1000', false],
+      [999, 'PUID=1000', false],
+    ] as const;
+    for (const [uid, variable, expected] of cases) {
+      const [key = '', value = ''] = variable.split('=');
+      const config = containerConfig([], { ...secured(runAs(uid, 0)), envs: [{ key, value }] });
+      t.equal(runsAsUser(config, 1000), expected, `${uid} with ${variable}`);
+    }
+  },
+);
 
 t.test(
-  'below it, only old files outside hidden directories count',
+  'keepsIds is true if a volume is already converted, or if keep-id is wanted and nothing prevents it',
+  async (t) => {
+    const cases = [
+      [{ isWanted: true, hasExchangedVolume: false, hasObstacle: false }, true],
+      [{ isWanted: true, hasExchangedVolume: false, hasObstacle: true }, false],
+      [{ isWanted: true, hasExchangedVolume: true, hasObstacle: true }, true],
+      [{ isWanted: false, hasExchangedVolume: true, hasObstacle: false }, true],
+      [{ isWanted: false, hasExchangedVolume: false, hasObstacle: false }, false],
+    ] as const;
+    for (const [situation, expected] of cases) t.equal(keepsIds(situation), expected, JSON.stringify(situation));
+  },
+);
+
+t.test(
+  'hasFormerFiles is true for a hostPath that itself belongs to the subordinate ID, regardless of its age',
+  async (t) => {
+    const directory = directoryWith(t);
+    const { uid } = statSync(directory);
+    t.equal(hasFormerFiles(directory, { uid, beforeMs: 0 }), true);
+    t.equal(hasFormerFiles(directory, { uid: uid + 1, beforeMs: Infinity }), false);
+  },
+);
+
+t.test(
+  'inside a hostPath, hasFormerFiles counts only files that are old enough and not in a hidden directory',
   { skip: process.getuid?.() !== 0 && 'needs root' },
   async (t) => {
     const directory = directoryWith(t);
@@ -67,10 +79,11 @@ t.test(
 );
 
 t.test(
-  'a protected volume is converted only while it is empty',
+  'keep-id converts the file owners of a protected volume only if the volume is empty',
   { skip: !(process.platform === 'linux' && isRootOfMachine()) && 'needs root' },
   async (t) => {
-    // This process stands for the cluster of the user 1000. It prints a line when it has its namespace, and ends with its input.
+    // This process plays the cluster of the user with uid 1000. It prints a line once its user namespace exists, and
+    // exits when its stdin closes.
     const holder = spawn('unshare', ['--user', 'sh', '-c', 'echo; read -r line']);
     const exited = once(holder, 'exit');
     t.teardown(async () => {
@@ -113,7 +126,7 @@ t.test(
   },
 );
 
-t.test("a command with the rights over files has those beside the container's own capabilities", async (t) => {
+t.test('withFileRights adds the capabilities for file access to those that the container already has', async (t) => {
   const capabilities = { add_capabilities: ['KILL'], drop_capabilities: ['ALL', 'CHOWN'] };
   const config = withFileRights(containerConfig([], secured({ capabilities })));
   t.strictSame(effectiveCapabilities(config), ['CHOWN', 'DAC_OVERRIDE', 'FOWNER', 'FSETID', 'KILL']);

@@ -1,4 +1,7 @@
-/** The decisions about devices and sysctls. The kubelet's `machine-node.long.test.ts` shows that the kernel follows them. */
+/**
+ * Tests how the sandbox runtime decides on devices, host mounts and sysctls. The kubelet's `machine-node.long.test.ts`
+ * checks the results against the real kernel.
+ */
 import { symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import t from 'tap';
@@ -8,28 +11,40 @@ import { fitGroupRange, setPodSysctls } from '../../dist/sandbox/pod/pod-sysctls
 import { directoryWith, onLinux, podConfig } from '../support/fixtures.ts';
 import { containerConfig } from '../support/runtime-bench.ts';
 
-t.test('a device becomes a mount, unless the sandbox could not enforce its permissions', onLinux, async (t) => {
-  const link = join(directoryWith(t), 'by-id');
-  symlinkSync('/dev/zero', link);
-  const mountsOf = (path: string, permissions = 'rwm') =>
-    withDeviceMounts(containerConfig([], { devices: [{ host_path: path, container_path: '/in', permissions }] }))
-      .mounts;
-  t.strictSame(mountsOf(link), [{ host_path: '/dev/zero', container_path: '/in', readonly: true, is_device: true }]);
-  t.ok(mountsOf('/dev').some((mount) => mount.host_path === '/dev/null' && mount.container_path === '/in/null'));
-  t.throws(() => mountsOf('/dev/zero', 'r'), /has the permissions "r"/);
-  t.throws(() => mountsOf('/dev/missing'), /does not exist/);
-  t.throws(() => mountsOf(process.execPath), /is not a device node/);
-});
+t.test(
+  'withDeviceMounts turns a device into a bind mount, and rejects permissions that the sandbox cannot enforce',
+  onLinux,
+  async (t) => {
+    const link = join(directoryWith(t), 'by-id');
+    symlinkSync('/dev/zero', link);
+    const mountsOf = (path: string, permissions = 'rwm') =>
+      withDeviceMounts(containerConfig([], { devices: [{ host_path: path, container_path: '/in', permissions }] }))
+        .mounts;
+    t.strictSame(mountsOf(link), [{ host_path: '/dev/zero', container_path: '/in', readonly: true, is_device: true }]);
+    t.ok(mountsOf('/dev').some((mount) => mount.host_path === '/dev/null' && mount.container_path === '/in/null'));
+    t.throws(() => mountsOf('/dev/zero', 'r'), /has the permissions "r"/);
+    t.throws(() => mountsOf('/dev/missing'), /does not exist/);
+    t.throws(() => mountsOf(process.execPath), /is not a device node/);
+  },
+);
 
-t.test("only a machine's volumes that show /run or /proc are cloned from its mount namespace", onLinux, async (t) => {
-  const cases = { '/': true, '/run': true, '/proc/sys': true, '/usr': false, '/dev': false };
-  for (const [path, isCloned] of Object.entries(cases)) {
-    const mount = { host_path: path, container_path: '/in', readonly: false };
-    t.strictSame([comesFromMachine(mount, { isMachine: true }), comesFromMachine(mount, {})], [isCloned, false], path);
-  }
-});
+t.test(
+  'comesFromMachine is true only for a volume that includes /run or /proc, on a node that is the whole machine',
+  onLinux,
+  async (t) => {
+    const cases = { '/': true, '/run': true, '/proc/sys': true, '/usr': false, '/dev': false };
+    for (const [path, isCloned] of Object.entries(cases)) {
+      const mount = { host_path: path, container_path: '/in', readonly: false };
+      t.strictSame(
+        [comesFromMachine(mount, { isMachine: true }), comesFromMachine(mount, {})],
+        [isCloned, false],
+        path,
+      );
+    }
+  },
+);
 
-t.test('the range of groups that may ping ends at the last mapped group', async (t) => {
+t.test('fitGroupRange clamps net.ipv4.ping_group_range to the last mapped group', async (t) => {
   const [all, subordinate, one] = ['0 0 4294967295\n', '0 1000 1\n1 100000 65535\n', '0 1000 1\n'];
   const cases = [
     ['0 2147483647', all, '0 2147483647'],
@@ -41,16 +56,21 @@ t.test('the range of groups that may ping ends at the last mapped group', async 
   for (const [value, gidMap, fitted] of cases) t.equal(fitGroupRange(value, gidMap), fitted, value);
 });
 
-t.test('the sandbox writes no sysctl of the machine, whatever the kubelet asks for', async (t) => {
-  const cases = [
-    ['vm.swappiness', {}],
-    ['net.ipv4.ip_forward', { network: 'NODE' }],
-    ['kernel.msgmax', { ipc: 'NODE' }],
-  ] as const;
-  for (const [name, shared] of cases) {
-    const config = podConfig({ linux: { sysctls: { [name]: '1' }, security_context: { namespace_options: shared } } });
-    await t.rejects(setPodSysctls({} as never, 'p1', config), {
-      message: `the sysctl ${name} is not in a namespace of the pod`,
-    });
-  }
-});
+t.test(
+  "setPodSysctls rejects a sysctl that would change the host instead of one of the pod's namespaces",
+  async (t) => {
+    const cases = [
+      ['vm.swappiness', {}],
+      ['net.ipv4.ip_forward', { network: 'NODE' }],
+      ['kernel.msgmax', { ipc: 'NODE' }],
+    ] as const;
+    for (const [name, shared] of cases) {
+      const config = podConfig({
+        linux: { sysctls: { [name]: '1' }, security_context: { namespace_options: shared } },
+      });
+      await t.rejects(setPodSysctls({} as never, 'p1', config), {
+        message: `the sysctl ${name} is not in a namespace of the pod`,
+      });
+    }
+  },
+);

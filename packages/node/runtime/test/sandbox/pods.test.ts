@@ -1,4 +1,7 @@
-/** A few real pods and build steps, for the parts of the sandbox that only the kernel can confirm. */
+/**
+ * Runs a few real pods and image build steps, to test the parts of the sandbox runtime that only the kernel can
+ * confirm.
+ */
 import { spawnSync } from 'node:child_process';
 import { existsSync, readFileSync, readdirSync, symlinkSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -71,142 +74,153 @@ async function startPod({ containers }: NodeRuntime, config: Partial<PodSandboxC
 const greeter = (address: string): string =>
   `exec perl -MIO::Socket::INET -e '$s = IO::Socket::INET->new(Listen => 1, LocalAddr => "${address}") or die; print { $s->accept } "hello" while 1'`;
 
-t.test('a dual-stack node runs pods, and reaches their ports from inside', whereAllowed, async (t) => {
-  keepAlive(t);
-  const options = optionsIn(directoryWith(t));
-  const namespaces = await openClusterNamespaces({ cgroupParent: [] });
-  t.teardown(() => namespaces.close());
-  const open = (more = {}) =>
-    openSandboxRuntime({
-      ...options,
-      namespaces,
-      nodeAddress: '192.0.2.1',
-      ipv6: { podCidr: 'fd00:1::/64', nodeAddress: 'fd00::1' },
-      ...more,
+t.test(
+  "the sandbox runtime runs pods on a dual-stack node, and forwards ports even to servers on a pod's loopback",
+  whereAllowed,
+  async (t) => {
+    keepAlive(t);
+    const options = optionsIn(directoryWith(t));
+    const namespaces = await openClusterNamespaces({ cgroupParent: [] });
+    t.teardown(() => namespaces.close());
+    const open = (more = {}) =>
+      openSandboxRuntime({
+        ...options,
+        namespaces,
+        nodeAddress: '192.0.2.1',
+        ipv6: { podCidr: 'fd00:1::/64', nodeAddress: 'fd00::1' },
+        ...more,
+      });
+    const broken = { ...namespaces, run: () => Promise.reject(new Error('no network')) };
+    await t.rejects(open({ namespaces: broken }), { message: 'no network' }, 'a failure frees the directory');
+    const node = await open();
+    t.teardown(() => node.close());
+    await t.rejects(open(), { code: 'DATA_DIR_IN_USE' });
+    t.hasStrict(node, { mountsImages: true, keepsLayers: true, podsHaveOwnPorts: true });
+    const hasOtherUsers = node.fileOwners !== undefined;
+    t.strictSame(
+      [
+        node.ignores.includes('PodSecurityContext.fsGroup'),
+        node.rejects.includes('VolumeMount.mountPropagation'),
+        node.rejects.includes('SecurityContext.seccompProfile'),
+      ],
+      [!hasOtherUsers, !isRootOfMachine(), false],
+    );
+    t.ok(
+      node.ignores.includes('SecurityContext.appArmorProfile') &&
+        node.rejects.includes('PodSpec.resourceClaims') &&
+        [...node.ignores, ...node.rejects].every((field) => field.includes('.')),
+    );
+    t.strictSame(
+      [node.missesMount?.('/usr'), node.missesMount?.('/run'), node.missesMount?.(`/proc/${process.pid}`)],
+      [false, true, true],
+    );
+
+    const { pod, network, start } = await startPod(node, { has_several_containers: true });
+    t.strictSame(network, { ip: '10.244.1.2', additional_ips: [{ ip: 'fd00:1::2' }] });
+    await t.rejects(startPod(node), { code: 'ADDRESSES_EXHAUSTED' });
+    await t.resolves(
+      namespaces.run(
+        'ip route show 10.244.1.2 | grep "dev pod0af40102 .*src 10.244.1.1" && grep 0 /proc/sys/net/ipv6/conf/pod0af40102/disable_ipv6',
+        [],
+      ),
+    );
+    const server = await start(`echo shared > /dev/shm/word; ${greeter('127.0.0.1:80')}`, {
+      linux: { resources: { cpu_quota: 1000 } },
     });
-  const broken = { ...namespaces, run: () => Promise.reject(new Error('no network')) };
-  await t.rejects(open({ namespaces: broken }), { message: 'no network' }, 'a failure frees the directory');
-  const node = await open();
-  t.teardown(() => node.close());
-  await t.rejects(open(), { code: 'DATA_DIR_IN_USE' });
-  t.hasStrict(node, { mountsImages: true, keepsLayers: true, podsHaveOwnPorts: true });
-  const hasOtherUsers = node.fileOwners !== undefined;
-  t.strictSame(
-    [
-      node.ignores.includes('PodSecurityContext.fsGroup'),
-      node.rejects.includes('VolumeMount.mountPropagation'),
-      node.rejects.includes('SecurityContext.seccompProfile'),
-    ],
-    [!hasOtherUsers, !isRootOfMachine(), false],
-  );
-  t.ok(
-    node.ignores.includes('SecurityContext.appArmorProfile') &&
-      node.rejects.includes('PodSpec.resourceClaims') &&
-      [...node.ignores, ...node.rejects].every((field) => field.includes('.')),
-  );
-  t.strictSame(
-    [node.missesMount?.('/usr'), node.missesMount?.('/run'), node.missesMount?.(`/proc/${process.pid}`)],
-    [false, true, true],
-  );
+    const greeting = (target: typeof pod, port: number) =>
+      until(() => node.streaming.dialPod({ ...target, port }).then(text, () => false as const));
+    t.equal(await greeting(pod, 80), 'hello', 'a server on the loopback of the pod');
+    const debug = await start(
+      greeter('10.244.1.2:81'),
+      secured({ namespace_options: { pid: 'TARGET', target_id: server.container_id } }),
+    );
+    t.match(
+      await debug.run('cat /dev/shm/word /proc/1/comm; ip -6 route show default'),
+      /^shared\nperl\ndefault via fd00:1::1 /,
+    );
+    t.equal(await greeting(pod, 81), 'hello');
+    t.strictSame(
+      node.stats
+        .processesOf(server)
+        .map((pid) => readFileSync(`/proc/${pid}/comm`, 'utf8'))
+        .sort(),
+      ['perl\n', 'sh\n'],
+      'the program and its parent',
+    );
+    t.match((await node.stats.listContainerStats({ filter: { id: server.container_id } })).stats, [
+      { interfaces: [{ name: 'eth0' }] },
+    ]);
+    const stop = new AbortController();
+    const notices = collect(node.notices({ signal: stop.signal }));
+    await until(() => notices.items.length > 0);
+    stop.abort();
+    t.strictSame(
+      notices.items.map(({ reason }) => reason),
+      ['CPULimitNotEnforced'],
+    );
 
-  const { pod, network, start } = await startPod(node, { has_several_containers: true });
-  t.strictSame(network, { ip: '10.244.1.2', additional_ips: [{ ip: 'fd00:1::2' }] });
-  await t.rejects(startPod(node), { code: 'ADDRESSES_EXHAUSTED' });
-  await t.resolves(
-    namespaces.run(
-      'ip route show 10.244.1.2 | grep "dev pod0af40102 .*src 10.244.1.1" && grep 0 /proc/sys/net/ipv6/conf/pod0af40102/disable_ipv6',
-      [],
-    ),
-  );
-  const server = await start(`echo shared > /dev/shm/word; ${greeter('127.0.0.1:80')}`, {
-    linux: { resources: { cpu_quota: 1000 } },
-  });
-  const greeting = (target: typeof pod, port: number) =>
-    until(() => node.streaming.dialPod({ ...target, port }).then(text, () => false as const));
-  t.equal(await greeting(pod, 80), 'hello', 'a server on the loopback of the pod');
-  const debug = await start(
-    greeter('10.244.1.2:81'),
-    secured({ namespace_options: { pid: 'TARGET', target_id: server.container_id } }),
-  );
-  t.match(
-    await debug.run('cat /dev/shm/word /proc/1/comm; ip -6 route show default'),
-    /^shared\nperl\ndefault via fd00:1::1 /,
-  );
-  t.equal(await greeting(pod, 81), 'hello');
-  t.strictSame(
-    node.stats
-      .processesOf(server)
-      .map((pid) => readFileSync(`/proc/${pid}/comm`, 'utf8'))
-      .sort(),
-    ['perl\n', 'sh\n'],
-    'the program and its parent',
-  );
-  t.match((await node.stats.listContainerStats({ filter: { id: server.container_id } })).stats, [
-    { interfaces: [{ name: 'eth0' }] },
-  ]);
-  const stop = new AbortController();
-  const notices = collect(node.notices({ signal: stop.signal }));
-  await until(() => notices.items.length > 0);
-  stop.abort();
-  t.strictSame(
-    notices.items.map(({ reason }) => reason),
-    ['CPULimitNotEnforced'],
-  );
+    const onNode = await startPod(node, withNamespaces({ network: 'NODE', pid: 'NODE' }));
+    t.strictSame(onNode.network, { ip: '192.0.2.1', additional_ips: [{ ip: 'fd00::1' }] });
+    const agent = await onNode.start(greeter('127.0.0.1:82'));
+    t.match(await agent.run('cat /proc/1/comm'), /^sh$/m);
+    await node.containers.stopContainer({ container_id: agent.container_id, timeout: 30 });
+    t.equal((await node.containers.containerStatus(agent)).status.exit_code, 143);
 
-  const onNode = await startPod(node, withNamespaces({ network: 'NODE', pid: 'NODE' }));
-  t.strictSame(onNode.network, { ip: '192.0.2.1', additional_ips: [{ ip: 'fd00::1' }] });
-  const agent = await onNode.start(greeter('127.0.0.1:82'));
-  t.match(await agent.run('cat /proc/1/comm'), /^sh$/m);
-  await node.containers.stopContainer({ container_id: agent.container_id, timeout: 30 });
-  t.equal((await node.containers.containerStatus(agent)).status.exit_code, 143);
+    await node.containers.stopPodSandbox(pod);
+    await t.rejects(node.streaming.dialPod({ ...pod, port: 80 }), {
+      code: 'SANDBOX_NOT_FOUND',
+      message: 'the pod is no longer running',
+    });
+    t.strictSame(readdirSync(`/proc/${namespaces.identity.pid}/root/run/ipc`), []);
+    await node.containers.removePodSandbox(onNode.pod);
+  },
+);
 
-  await node.containers.stopPodSandbox(pod);
-  await t.rejects(node.streaming.dialPod({ ...pod, port: 80 }), {
-    code: 'SANDBOX_NOT_FOUND',
-    message: 'the pod is no longer running',
-  });
-  t.strictSame(readdirSync(`/proc/${namespaces.identity.pid}/root/run/ipc`), []);
-  await node.containers.removePodSandbox(onNode.pod);
-});
+t.test(
+  "the pods of a standalone sandbox runtime survive a kubelet restart, unless the node's network options change",
+  whereAllowed,
+  async (t) => {
+    const { logger, lines } = recordingLogger();
+    const options = { ...optionsIn(directoryWith(t)), logger, hasMachineNetwork: false, endsWhenKilled: false };
+    t.teardown(() => endStandaloneSandbox(options.directory, systemClock));
+    const isKept = (): boolean => hasKeptNamespaces(join(options.directory, 'namespaces.json'));
+    const readyPods = async (node: NodeRuntime) =>
+      (await node.containers.listPodSandbox({ filter: { state: 'SANDBOX_READY' } })).items.length;
+    const first = await openStandaloneSandbox(options);
+    await startPod(first);
+    await t.rejects(openStandaloneSandbox({ ...options, podCidr: '10.244.2.0/24' }), { code: 'DATA_DIR_IN_USE' });
+    await first.close();
+    const second = await openStandaloneSandbox(options);
+    t.strictSame([await readyPods(second), lines], [1, []]);
+    await second.close();
 
-t.test("a standalone kubelet's pods outlive it, unless its options change", whereAllowed, async (t) => {
-  const { logger, lines } = recordingLogger();
-  const options = { ...optionsIn(directoryWith(t)), logger, hasMachineNetwork: false, endsWhenKilled: false };
-  t.teardown(() => endStandaloneSandbox(options.directory, systemClock));
-  const isKept = (): boolean => hasKeptNamespaces(join(options.directory, 'namespaces.json'));
-  const readyPods = async (node: NodeRuntime) =>
-    (await node.containers.listPodSandbox({ filter: { state: 'SANDBOX_READY' } })).items.length;
-  const first = await openStandaloneSandbox(options);
-  await startPod(first);
-  await t.rejects(openStandaloneSandbox({ ...options, podCidr: '10.244.2.0/24' }), { code: 'DATA_DIR_IN_USE' });
-  await first.close();
-  const second = await openStandaloneSandbox(options);
-  t.strictSame([await readyPods(second), lines], [1, []]);
-  await second.close();
+    const changed = await openStandaloneSandbox({ ...options, podCidr: '10.244.2.0/24' });
+    t.equal(await readyPods(changed), 0);
+    t.match(lines, [
+      [
+        'warn',
+        'restarting all pods, because the node options have changed',
+        { before: '10.244.1.0/30","hasCni":false', after: '10.244.2.0/24' },
+      ],
+    ]);
+    await changed.close();
+    t.equal(isKept(), false, 'namespaces without pods are not kept');
+    await t.rejects(openStandaloneSandbox({ ...options, podCidr: 'none' }), { code: 'INVALID_POD_CIDR' });
+    t.equal(isKept(), false);
+    const owned = await openStandaloneSandbox({ ...options, endsWhenKilled: true });
+    t.equal(isKept(), false);
+    await owned.close();
+    t.intercept(process, 'arch', { value: 'riscv64' });
+    const message =
+      '--runtime=sandbox: a trial pod did not start: the sandbox does not support riscv64; use an x64 or arm64 machine';
+    await t.rejects(openStandaloneSandbox(options), { code: 'SANDBOX_UNAVAILABLE', message });
+  },
+);
 
-  const changed = await openStandaloneSandbox({ ...options, podCidr: '10.244.2.0/24' });
-  t.equal(await readyPods(changed), 0);
-  t.match(lines, [
-    [
-      'warn',
-      'restarting all pods, because the node options have changed',
-      { before: '10.244.1.0/30","hasCni":false', after: '10.244.2.0/24' },
-    ],
-  ]);
-  await changed.close();
-  t.equal(isKept(), false, 'namespaces without pods are not kept');
-  await t.rejects(openStandaloneSandbox({ ...options, podCidr: 'none' }), { code: 'INVALID_POD_CIDR' });
-  t.equal(isKept(), false);
-  const owned = await openStandaloneSandbox({ ...options, endsWhenKilled: true });
-  t.equal(isKept(), false);
-  await owned.close();
-  t.intercept(process, 'arch', { value: 'riscv64' });
-  const message =
-    '--runtime=sandbox: a trial pod did not start: the sandbox does not support riscv64; use an x64 or arm64 machine';
-  await t.rejects(openStandaloneSandbox(options), { code: 'SANDBOX_UNAVAILABLE', message });
-});
-
-/** Asks the machine itself, because every other test of the sandbox is skipped if the trial fails. */
+/**
+ * Returns true if this machine allows the namespaces that the sandbox needs. It does not use `trySandbox`, because a
+ * bug in that function would otherwise silently skip every sandbox test.
+ */
 function allowsNamespaces(): boolean {
   const namespaces = ['--user', '--map-root-user', '--net', '--mount', '--pid', '--fork', '--mount-proc'];
   const { status } = spawnSync('unshare', [...namespaces, 'ip', 'link', 'add', 'type', 'veth'], {
@@ -216,7 +230,7 @@ function allowsNamespaces(): boolean {
 }
 
 t.test(
-  'the trial pod starts where the machine allows it, and leaves nothing',
+  'trySandbox succeeds on a machine that allows user namespaces, and leaves no files behind',
   { skip: !allowsNamespaces() && 'needs user namespaces' },
   async (t) => {
     const directory = directoryWith(t);
@@ -232,63 +246,74 @@ t.test(
   },
 );
 
-t.test('without a cgroup, files in /dev/shm and System V segments count as memory', whereAllowed, async (t) => {
-  keepAlive(t);
-  const options = optionsIn(directoryWith(t));
-  const namespaces = await openClusterNamespaces({ cgroupParent: [] });
-  t.teardown(() => namespaces.close());
-  const clock: Clock = { ...systemClock, after: (ms, ...rest) => systemClock.after(ms === 1000 ? 50 : ms, ...rest) };
-  const node = await openSandboxRuntime({ ...options, namespaces, clock });
-  t.teardown(() => node.close());
-  const segment = 'perl -e \'$id = shmget 0, 12 << 20, 0600; shmwrite $id, "x" x 4096, $_ << 12, 4096 for 0 .. 3071\'';
-  const script = `head -c ${12 << 20} /dev/zero > /dev/shm/file; ${segment}; exec sleep 3600`;
-  const container = await (
-    await startPod(node)
-  ).start(script, { linux: { resources: { memory_limit_in_bytes: 22 << 20 } } });
-  const ended = await until(async () => {
-    const { status } = await node.containers.containerStatus(container);
-    return status.state === 'CONTAINER_EXITED' && status;
-  });
-  t.match(ended, { reason: 'OOMKilled', message: /^The container used [23]\d MiB of memory; its limit is 22 MiB$/ });
-});
+t.test(
+  "without a cgroup, files in /dev/shm and System V segments count toward a container's memory limit",
+  whereAllowed,
+  async (t) => {
+    keepAlive(t);
+    const options = optionsIn(directoryWith(t));
+    const namespaces = await openClusterNamespaces({ cgroupParent: [] });
+    t.teardown(() => namespaces.close());
+    const clock: Clock = { ...systemClock, after: (ms, ...rest) => systemClock.after(ms === 1000 ? 50 : ms, ...rest) };
+    const node = await openSandboxRuntime({ ...options, namespaces, clock });
+    t.teardown(() => node.close());
+    const segment =
+      'perl -e \'$id = shmget 0, 12 << 20, 0600; shmwrite $id, "x" x 4096, $_ << 12, 4096 for 0 .. 3071\'';
+    const script = `head -c ${12 << 20} /dev/zero > /dev/shm/file; ${segment}; exec sleep 3600`;
+    const container = await (
+      await startPod(node)
+    ).start(script, { linux: { resources: { memory_limit_in_bytes: 22 << 20 } } });
+    const ended = await until(async () => {
+      const { status } = await node.containers.containerStatus(container);
+      return status.state === 'CONTAINER_EXITED' && status;
+    });
+    t.match(ended, { reason: 'OOMKilled', message: /^The container used [23]\d MiB of memory; its limit is 22 MiB$/ });
+  },
+);
 
-t.test('a failed trial names its reason, and the sysctls that forbid user namespaces', async (t) => {
-  const forbidding: Record<string, string> = {
-    'kernel/apparmor_restrict_unprivileged_userns': '1',
-    'kernel/unprivileged_userns_clone': '0',
-    'user/max_user_namespaces': '0',
-  };
-  const assignments =
-    'kernel.apparmor_restrict_unprivileged_userns=0 kernel.unprivileged_userns_clone=1 user.max_user_namespaces=10000';
-  t.equal(
-    remedyFor((path) => forbidding[path]),
-    `run: sudo sysctl -w ${assignments}`,
-  );
-  t.strictSame(
-    missingSysctls(() => '2'),
-    [],
-  );
-  t.match(
-    remedyFor(() => undefined),
-    /^if this is a container, start it with --security-opt /,
-  );
-  t.match(
-    remedyFor(() => undefined, 'Error: Unknown device type.'),
-    /^run: sudo modprobe -a veth bridge /,
-  );
-  t.strictSame(
-    [readSetting('kernel/ostype'), readSetting('kernel/missing')],
-    [process.platform === 'linux' ? 'Linux' : undefined, undefined],
-  );
-  t.intercept(process, 'platform', { value: 'darwin' });
-  t.strictSame(await trySandbox(), {
-    works: false,
-    reason: 'only Linux has namespaces',
-    remedy: 'use a Linux machine',
-  });
-});
+t.test(
+  'a failed sandbox trial reports its reason, and a remedy such as the sysctls that allow user namespaces',
+  async (t) => {
+    const forbidding: Record<string, string> = {
+      'kernel/apparmor_restrict_unprivileged_userns': '1',
+      'kernel/unprivileged_userns_clone': '0',
+      'user/max_user_namespaces': '0',
+    };
+    const assignments =
+      'kernel.apparmor_restrict_unprivileged_userns=0 kernel.unprivileged_userns_clone=1 user.max_user_namespaces=10000';
+    t.equal(
+      remedyFor((path) => forbidding[path]),
+      `run: sudo sysctl -w ${assignments}`,
+    );
+    t.strictSame(
+      missingSysctls(() => '2'),
+      [],
+    );
+    t.match(
+      remedyFor(() => undefined),
+      /^if this is a container, start it with --security-opt /,
+    );
+    t.match(
+      remedyFor(() => undefined, 'Error: Unknown device type.'),
+      /^run: sudo modprobe -a veth bridge /,
+    );
+    t.strictSame(
+      [readSetting('kernel/ostype'), readSetting('kernel/missing')],
+      [process.platform === 'linux' ? 'Linux' : undefined, undefined],
+    );
+    t.intercept(process, 'platform', { value: 'darwin' });
+    t.strictSame(await trySandbox(), {
+      works: false,
+      reason: 'only Linux has namespaces',
+      remedy: 'use a Linux machine',
+    });
+  },
+);
 
-/** A runner whose image is the machine's /usr. */
+/**
+ * Creates a runner for image build steps. The image contains only symlinks into /usr, and each step mounts the host's
+ * /usr.
+ */
 async function openRunner(t: Test) {
   const layer = directoryWith(t);
   const directories = [1, 2, 3, 4, 5].map(() => directoryWith(t));
@@ -324,7 +349,7 @@ async function openRunner(t: Test) {
 }
 
 t.test(
-  'the steps of a build have their mounts and their network, and their changes are a layer',
+  'a RUN step of an image build gets its mounts and its network, and its file changes end up in the upper directory',
   whereAllowed,
   async (t) => {
     const { run, state, hasOtherUsers } = await openRunner(t);

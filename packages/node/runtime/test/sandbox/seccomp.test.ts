@@ -1,4 +1,7 @@
-/** The capabilities of a container, and what its seccomp filter decides. A small interpreter runs the filter as the kernel would. */
+/**
+ * Tests a container's capabilities and the verdicts of its seccomp filter. A small BPF interpreter runs the filter as
+ * the kernel would.
+ */
 import t from 'tap';
 import { effectiveCapabilities, capabilityMask } from '../../dist/sandbox/init/capabilities.js';
 import { defaultFilter, ownerFilter } from '../../dist/sandbox/init/seccomp.js';
@@ -6,7 +9,7 @@ import { abisOfMachine, nativeAbi } from '../../dist/sandbox/init/syscalls.js';
 import { type SecurityContext, onLinux, secured } from '../support/fixtures.ts';
 import { containerConfig } from '../support/runtime-bench.ts';
 
-/** AUDIT_ARCH_* of linux/audit.h */
+/** The AUDIT_ARCH_* values from linux/audit.h, by which a seccomp filter recognizes each ABI. */
 const [x64, ia32, arm64, arm] = [0xc000_003e, 0x4000_0003, 0xc000_00b7, 0x4000_0028];
 const verdicts = new Map([
   [0x7fff_0000, 'allow'],
@@ -43,7 +46,10 @@ const numbersWith = (verdict: string, filter: Buffer, architecture = x64): reado
 
 t.beforeEach((t) => void t.intercept(process, 'arch', { value: 'x64' }));
 
-/** The calls of x64 that containerd's default profile allows only with a capability, by their numbers in asm/unistd_64.h. */
+/**
+ * The x64 system calls that containerd's default profile allows only with a capability, by capability. The numbers are
+ * from asm/unistd_64.h.
+ */
 const gated = {
   BPF: [321],
   DAC_READ_SEARCH: [304],
@@ -62,93 +68,111 @@ const gated = {
   CHOWN: [],
 };
 
-t.test('some calls are always denied, and each capability allows its own', onLinux, async (t) => {
-  const never = [134, 136, 139, 155, 167, 168, 246, 248, 249, 250, 256, 279, 320, 323, 425, 426, 427];
-  t.strictSame(numbersWith('EPERM', defaultFilter(Object.keys(gated))), never);
-  const denied = numbersWith('EPERM', defaultFilter([]));
-  t.strictSame(new Set(denied), new Set([...never, ...Object.values(gated).flat()]));
-  for (const [capability, expected] of Object.entries(gated)) {
-    const filter = defaultFilter([capability]);
-    t.strictSame(
-      denied.filter((number) => decide(filter, [x64, number]) === 'allow'),
-      expected,
-      capability,
-    );
-  }
-});
+t.test(
+  'the default seccomp filter always denies some system calls, and allows others only with the matching capability',
+  onLinux,
+  async (t) => {
+    const never = [134, 136, 139, 155, 167, 168, 246, 248, 249, 250, 256, 279, 320, 323, 425, 426, 427];
+    t.strictSame(numbersWith('EPERM', defaultFilter(Object.keys(gated))), never);
+    const denied = numbersWith('EPERM', defaultFilter([]));
+    t.strictSame(new Set(denied), new Set([...never, ...Object.values(gated).flat()]));
+    for (const [capability, expected] of Object.entries(gated)) {
+      const filter = defaultFilter([capability]);
+      t.strictSame(
+        denied.filter((number) => decide(filter, [x64, number]) === 'allow'),
+        expected,
+        capability,
+      );
+    }
+  },
+);
 
-t.test('namespaces, exotic sockets and personalities, and unknown calls are refused', onLinux, async (t) => {
-  const [socket, clone, personality, clone3] = [41, 56, 135, 435];
-  const cases = [
-    [[x64, 0], 'allow'],
-    [[x64, 466], 'allow'],
-    [[x64, 467], 'ENOSYS'],
-    [[x64, 0x4000_0000], 'ENOSYS'],
-    [[arm64, 0], 'ENOSYS'],
-    [[x64, socket, 2], 'allow'],
-    [[x64, socket, 38], 'EPERM'],
-    [[x64, socket, 39], 'allow'],
-    [[x64, socket, 40], 'EPERM'],
-    [[x64, personality, 8], 'allow'],
-    [[x64, personality, 0xffff_ffff], 'allow'],
-    [[x64, personality, 0x4_0000], 'EPERM'],
-    [[x64, clone, 0x3d_0f00], 'allow'],
-    [[x64, clone, 0x1000_0000], 'EPERM'],
-    [[x64, clone, 0x2_0011], 'EPERM'],
-    [[x64, clone3], 'ENOSYS'],
-    [[ia32, 3], 'allow'],
-    [[ia32, 21], 'EPERM'],
-    [[ia32, 22], 'EPERM'],
-    [[ia32, 25], 'EPERM'],
-    [[ia32, 404], 'EPERM'],
-    [[ia32, 0xf_0005], 'ENOSYS'],
-  ] as const;
-  const filter = defaultFilter([]);
-  for (const [call, verdict] of cases) t.equal(decide(filter, call), verdict, call.join());
-  for (const call of [
-    [x64, clone, 0x1000_0000],
-    [x64, clone3],
-  ] as const)
-    t.equal(decide(defaultFilter(['SYS_ADMIN']), call), 'allow');
-});
+t.test(
+  'the default seccomp filter rejects new namespaces, unusual socket families and personalities, and unknown calls',
+  onLinux,
+  async (t) => {
+    const [socket, clone, personality, clone3] = [41, 56, 135, 435];
+    const cases = [
+      [[x64, 0], 'allow'],
+      [[x64, 466], 'allow'],
+      [[x64, 467], 'ENOSYS'],
+      [[x64, 0x4000_0000], 'ENOSYS'],
+      [[arm64, 0], 'ENOSYS'],
+      [[x64, socket, 2], 'allow'],
+      [[x64, socket, 38], 'EPERM'],
+      [[x64, socket, 39], 'allow'],
+      [[x64, socket, 40], 'EPERM'],
+      [[x64, personality, 8], 'allow'],
+      [[x64, personality, 0xffff_ffff], 'allow'],
+      [[x64, personality, 0x4_0000], 'EPERM'],
+      [[x64, clone, 0x3d_0f00], 'allow'],
+      [[x64, clone, 0x1000_0000], 'EPERM'],
+      [[x64, clone, 0x2_0011], 'EPERM'],
+      [[x64, clone3], 'ENOSYS'],
+      [[ia32, 3], 'allow'],
+      [[ia32, 21], 'EPERM'],
+      [[ia32, 22], 'EPERM'],
+      [[ia32, 25], 'EPERM'],
+      [[ia32, 404], 'EPERM'],
+      [[ia32, 0xf_0005], 'ENOSYS'],
+    ] as const;
+    const filter = defaultFilter([]);
+    for (const [call, verdict] of cases) t.equal(decide(filter, call), verdict, call.join());
+    for (const call of [
+      [x64, clone, 0x1000_0000],
+      [x64, clone3],
+    ] as const)
+      t.equal(decide(defaultFilter(['SYS_ADMIN']), call), 'allow');
+  },
+);
 
-t.test('arm64 has a filter of its own, and other architectures have none', onLinux, async (t) => {
-  t.intercept(process, 'arch', { value: 'arm64' });
-  const cases = [
-    [[arm64, 40], 'EPERM'],
-    [[arm64, 63], 'allow'],
-    [[arm, 21], 'EPERM'],
-    [[arm, 0xf_0005], 'allow'],
-    [[arm64, 0xf_0005], 'ENOSYS'],
-    [[x64, 0], 'ENOSYS'],
-  ] as const;
-  for (const [call, verdict] of cases) t.equal(decide(defaultFilter([]), call), verdict, call.join());
-  t.strictSame(numbersWith('pretend', ownerFilter(), arm64), [54, 55, 143, 144, 145, 146, 147, 149, 151, 152, 159]);
-  t.intercept(process, 'arch', { value: 'riscv64' });
-  t.strictSame(abisOfMachine(), []);
-  t.throws(() => nativeAbi(), { message: 'supported architecture' });
-});
+t.test(
+  'the seccomp filters support arm64 and 32-bit ARM, and an architecture such as riscv64 is unsupported',
+  onLinux,
+  async (t) => {
+    t.intercept(process, 'arch', { value: 'arm64' });
+    const cases = [
+      [[arm64, 40], 'EPERM'],
+      [[arm64, 63], 'allow'],
+      [[arm, 21], 'EPERM'],
+      [[arm, 0xf_0005], 'allow'],
+      [[arm64, 0xf_0005], 'ENOSYS'],
+      [[x64, 0], 'ENOSYS'],
+    ] as const;
+    for (const [call, verdict] of cases) t.equal(decide(defaultFilter([]), call), verdict, call.join());
+    t.strictSame(numbersWith('pretend', ownerFilter(), arm64), [54, 55, 143, 144, 145, 146, 147, 149, 151, 152, 159]);
+    t.intercept(process, 'arch', { value: 'riscv64' });
+    t.strictSame(abisOfMachine(), []);
+    t.throws(() => nativeAbi(), { message: 'supported architecture' });
+  },
+);
 
-t.test('in a build with one uid, the calls that change owners and users only pretend', async (t) => {
-  t.strictSame(numbersWith('pretend', ownerFilter()), [92, 93, 94, 105, 106, 113, 114, 116, 117, 119, 122, 123, 260]);
-  t.strictSame([numbersWith('allow', ownerFilter()).length, decide(ownerFilter(), [ia32, 92])], [467 - 13, 'allow']);
-});
+t.test(
+  'ownerFilter makes the system calls that change file owners or the user succeed without effect, and allows the rest',
+  async (t) => {
+    t.strictSame(numbersWith('pretend', ownerFilter()), [92, 93, 94, 105, 106, 113, 114, 116, 117, 119, 122, 123, 260]);
+    t.strictSame([numbersWith('allow', ownerFilter()).length, decide(ownerFilter(), [ia32, 92])], [467 - 13, 'allow']);
+  },
+);
 
-t.test('capabilities are added to and dropped from the default set, as in containerd', async (t) => {
-  const change = (added: readonly string[], dropped: readonly string[]) => ({
-    capabilities: { add_capabilities: added, drop_capabilities: dropped },
-  });
-  const mask = (security: SecurityContext): string =>
-    capabilityMask(effectiveCapabilities(containerConfig([], secured(security)))).toString(16);
-  const cases = [
-    [{}, 'a80425fb'],
-    [{ privileged: true, ...change([], ['ALL']) }, '1ffffffffff'],
-    [change(['cap_sys_admin'], ['NET_RAW']), 'a82405fb'],
-    [change(['ALL'], ['CHOWN']), '1fffffffffe'],
-    [change(['ALL', 'BPF'], ['all']), '8000000000'],
-    [change(['NET_ADMIN'], ['NET_ADMIN']), 'a80425fb'],
-  ] as const;
-  for (const [security, expected] of cases) t.equal(mask(security), expected, JSON.stringify(security));
-  for (const name of ['', 'KCAP_ILL'])
-    t.throws(() => mask(change([name], [])), { code: 'INVALID_CONTAINER', message: `"${name}" is not the name` });
-});
+t.test(
+  'effectiveCapabilities applies added and dropped capabilities to the default set, as containerd does',
+  async (t) => {
+    const change = (added: readonly string[], dropped: readonly string[]) => ({
+      capabilities: { add_capabilities: added, drop_capabilities: dropped },
+    });
+    const mask = (security: SecurityContext): string =>
+      capabilityMask(effectiveCapabilities(containerConfig([], secured(security)))).toString(16);
+    const cases = [
+      [{}, 'a80425fb'],
+      [{ privileged: true, ...change([], ['ALL']) }, '1ffffffffff'],
+      [change(['cap_sys_admin'], ['NET_RAW']), 'a82405fb'],
+      [change(['ALL'], ['CHOWN']), '1fffffffffe'],
+      [change(['ALL', 'BPF'], ['all']), '8000000000'],
+      [change(['NET_ADMIN'], ['NET_ADMIN']), 'a80425fb'],
+    ] as const;
+    for (const [security, expected] of cases) t.equal(mask(security), expected, JSON.stringify(security));
+    for (const name of ['', 'KCAP_ILL'])
+      t.throws(() => mask(change([name], [])), { code: 'INVALID_CONTAINER', message: `"${name}" is not the name` });
+  },
+);

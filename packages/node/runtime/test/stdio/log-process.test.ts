@@ -1,3 +1,7 @@
+/**
+ * Tests the node's log process with real containers: the CRI log format, rotation, and recovery from crashes, kubelet
+ * restarts and a full disk.
+ */
 import { mkdirSync, readFileSync, readdirSync, rmSync, statSync, symlinkSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import t, { type Test } from 'tap';
@@ -12,7 +16,10 @@ import {
   until,
 } from '../support/runtime-bench.ts';
 
-/** A process runtime with one pod. Its container can wait for `open()` with the shell function `gate`. */
+/**
+ * Opens a process runtime with one pod. A container's script can call the shell function `gate` to block until the test
+ * calls `open()`.
+ */
 async function openPod(t: Test) {
   const bench = openBench();
   t.teardown(() => bench.close());
@@ -51,18 +58,21 @@ function processesWith(argument: string): number[] {
 
 const numbers = (count: number): string => Array.from({ length: count }, (_, i) => i + 1).join();
 
-t.test('lines become entries; pieces of long ones and an unfinished last one are marked', async (t) => {
-  const { start, exitCodeOf, logPath } = await openPod(t);
-  await exitCodeOf(await start(`printf 'one\\n\\n%020000d\\n\\377\\nrest' 0`));
-  const lines = readFileSync(logPath, 'latin1').trimEnd().split('\n');
-  const entries = lines.map((line) => parseEntry(Buffer.from(line, 'latin1')));
-  t.same(
-    entries.map((entry) => `${entry?.full} ${entry?.text.length}`),
-    ['true 3', 'true 0', 'false 16384', 'true 3616', 'true 1', 'false 4'],
-  );
-});
+t.test(
+  'the log process writes one entry per line, and marks pieces of long lines and an unfinished last line as partial',
+  async (t) => {
+    const { start, exitCodeOf, logPath } = await openPod(t);
+    await exitCodeOf(await start(`printf 'one\\n\\n%020000d\\n\\377\\nrest' 0`));
+    const lines = readFileSync(logPath, 'latin1').trimEnd().split('\n');
+    const entries = lines.map((line) => parseEntry(Buffer.from(line, 'latin1')));
+    t.same(
+      entries.map((entry) => `${entry?.full} ${entry?.text.length}`),
+      ['true 3', 'true 0', 'false 16384', 'true 3616', 'true 1', 'false 4'],
+    );
+  },
+);
 
-t.test('no line is lost at full speed, across rotations', async (t) => {
+t.test('the log process loses no line across log rotations while a container writes at full speed', async (t) => {
   const { start, exitCodeOf, logPath } = await openPod(t);
   const count = 500_000;
   await exitCodeOf(await start(`seq ${count}`));
@@ -72,7 +82,7 @@ t.test('no line is lost at full speed, across rotations', async (t) => {
   t.ok(files.flatMap(logTexts).join() === numbers(count));
 });
 
-t.test('a log process that dies is started again, and its containers get no SIGPIPE', async (t) => {
+t.test('a log process that dies is restarted, and its containers get no SIGPIPE and lose no output', async (t) => {
   const { start, exitCodeOf, logPath, logProcesses, open } = await openPod(t);
   const id = await start('set -e; echo 1; gate; seq 2 50000');
   await until(() => logTexts(logPath).length === 1);
@@ -83,36 +93,42 @@ t.test('a log process that dies is started again, and its containers get no SIGP
   t.ok(logTexts(logPath).join() === numbers(50_000));
 });
 
-t.test('without a kubelet and a log process, a container waits for the next ones', async (t) => {
-  const { bench, start, exitCodeOf, logPath, logProcesses, open } = await openPod(t);
-  const wrote = join(bench.directory, 'wrote');
-  const id = await start(`set -e; echo 1; gate; echo 2; : > ${wrote}; seq 3 50000`);
-  await until(() => logTexts(logPath).length === 1);
-  await bench.detach();
-  for (const pid of logProcesses()) process.kill(pid, 'SIGKILL');
-  await until(() => logProcesses().length === 0);
-  writeFileSync(logPath, '2026-11-2', { flag: 'a' });
-  open();
-  await until(() => statSync(wrote, { throwIfNoEntry: false }));
-  bench.reopen();
-  t.equal(await exitCodeOf(id), 0);
-  t.ok(logTexts(logPath).filter(Boolean).join() === numbers(50_000), 'a torn entry does not spoil the next');
-});
+t.test(
+  'while neither a kubelet nor a log process runs, a container blocks on its output and loses no line',
+  async (t) => {
+    const { bench, start, exitCodeOf, logPath, logProcesses, open } = await openPod(t);
+    const wrote = join(bench.directory, 'wrote');
+    const id = await start(`set -e; echo 1; gate; echo 2; : > ${wrote}; seq 3 50000`);
+    await until(() => logTexts(logPath).length === 1);
+    await bench.detach();
+    for (const pid of logProcesses()) process.kill(pid, 'SIGKILL');
+    await until(() => logProcesses().length === 0);
+    writeFileSync(logPath, '2026-11-2', { flag: 'a' });
+    open();
+    await until(() => statSync(wrote, { throwIfNoEntry: false }));
+    bench.reopen();
+    t.equal(await exitCodeOf(id), 0);
+    t.ok(logTexts(logPath).filter(Boolean).join() === numbers(50_000), 'a torn entry does not spoil the next');
+  },
+);
 
-t.test('the log process outlives the kubelet, serves the next one, and exits when it has nothing to do', async (t) => {
-  const { bench, start, logPath, logProcesses, open } = await openPod(t);
-  await start('echo 1; gate; seq 2 50000');
-  await until(() => logTexts(logPath).length === 1);
-  const [pid = 0] = logProcesses();
-  await bench.detach();
-  bench.reopen();
-  await bench.detach();
-  t.same(logProcesses(), [pid]);
-  open();
-  await until(() => !processRuns(pid));
-  t.ok(logTexts(logPath).join() === numbers(50_000));
-  bench.reopen();
-});
+t.test(
+  'the log process outlives the kubelet, serves the next kubelet, and exits when it has no client and no container',
+  async (t) => {
+    const { bench, start, logPath, logProcesses, open } = await openPod(t);
+    await start('echo 1; gate; seq 2 50000');
+    await until(() => logTexts(logPath).length === 1);
+    const [pid = 0] = logProcesses();
+    await bench.detach();
+    bench.reopen();
+    await bench.detach();
+    t.same(logProcesses(), [pid]);
+    open();
+    await until(() => !processRuns(pid));
+    t.ok(logTexts(logPath).join() === numbers(50_000));
+    bench.reopen();
+  },
+);
 
 t.test('a full disk does not block a container, and its log says that lines are missing', async (t) => {
   const { bench, start, exitCodeOf, logPath, open } = await openPod(t);

@@ -1,6 +1,7 @@
 /**
- * A containerd of its own for tests: Debian's containerd, runc and CNI plugins, in PID and mount namespaces that end with the
- * test. Pods get addresses of a range that is routed on this machine for so long.
+ * Runs a private containerd for tests, using Debian's containerd, runc and CNI plugins. It runs in PID and mount
+ * namespaces that are destroyed when the test ends. Pods get addresses from a range that is routed on this machine for
+ * the duration of the test.
  */
 import { execFileSync, spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
@@ -31,7 +32,7 @@ const plugins = '/usr/lib/cni';
 const needed = ['/usr/bin/containerd', '/usr/sbin/runc', `${plugins}/ptp`, '/usr/bin/umoci', '/usr/bin/skopeo'];
 const missing = needed.filter((path) => !existsSync(path));
 
-/** For tests on machines that can't run containerd. CI's can. */
+/** Test options that skip a test if this machine cannot run containerd. CI machines can run it. */
 export const withContainerd = { skip: whyNot() };
 
 function whyNot(): string | false {
@@ -39,10 +40,13 @@ function whyNot(): string | false {
   return missing.length > 0 && process.env['CI'] !== 'true' && `needs ${missing.join(', ')}`;
 }
 
-/** It has a shell, and sleeps by default: pods' networks are held by a container of it, too. */
+/** The name of the test image, which has a shell and sleeps by default. It also serves as containerd's pause image. */
 export const testImage = 'localhost/busybox:test';
 
-/** Programs that `kubectl exec` and `kubectl cp` start without a shell, and a place to write. */
+/**
+ * Extra layer entries for the test image: the programs that `kubectl exec` and `kubectl cp` run without a shell, and a
+ * writable /tmp.
+ */
 const moreEntries: readonly LayerEntry[] = [
   ...['grep', 'hostname', 'tar', 'test', 'true'].map((name): LayerEntry => ({
     name: `bin/${name}`,
@@ -54,25 +58,34 @@ const moreEntries: readonly LayerEntry[] = [
 
 export interface Containerd {
   readonly directory: string;
-  /** An archive of the image. */
+  /** The path of an archive of the test image. */
   readonly archive: string;
   readonly endpoint: string;
   readonly seccompDirectory: string;
-  /** containerd has mounts of its own, and sees later mounts of the machine only here: in the root directory `kubelet`. */
+  /**
+   * The directory for `subPath` bind mounts, below the kubelet's root directory `kubelet`. containerd runs in a
+   * separate mount namespace, and this is the only place where it sees mounts that the host creates later.
+   */
   readonly subPathDirectory: string;
   open(): Promise<NodeRuntime>;
-  /** Returns the name of a new image that runs as this user. The image knows `web`, whose number is 101. */
+  /**
+   * Imports a new image that runs as the given user, and returns its name. The image's /etc/passwd has the user `web`
+   * with uid 101.
+   */
   importImageOf(user: string): Promise<string>;
   importImage(image: RawImage): Promise<void>;
-  /** Ends containerd as a crash does, and starts it again. */
+  /** Kills containerd to simulate a crash, and starts it again. */
   restart(): void;
-  /** Ends everything. */
+  /** Stops containerd and its pods, and removes their state. */
   close(): Promise<void>;
 }
 
 const forwarding = '/proc/sys/net/ipv4/ip_forward';
 
-/** Awaits orphans while it awaits the end of its input, and begins containerd anew when that ends. */
+/**
+ * The init script of containerd's PID namespace. It restarts containerd whenever containerd exits, reaps orphans, and
+ * exits when its own stdin closes.
+ */
 const firstProcess = `exec 2>>"$1/log"
 mount -t tmpfs none /run
 while :; do sh -c 'echo $$ >"$1/pid"; exec containerd --config "$1/config.toml"' sh "$1"; done &
@@ -80,15 +93,22 @@ cat
 exit`;
 
 /**
- * Executes its arguments without ignoring any real-time signal, as systemd starts containerd. `make` ignores one, and containerd would
- * pass that on to its containers. Only the system call rt_sigaction itself can reset it.
+ * A Perl script that resets all real-time signals to their default action, as systemd does for containerd, and then
+ * executes its arguments. `make` ignores one such signal, and containerd would pass that on to its containers. Only the
+ * raw rt_sigaction system call can reset it.
  */
 const resetSignals = `my $default = "\\0" x 32; syscall(${process.arch === 'arm64' ? 134 : 13}, $_, $default, 0, 8) for 32 .. 64; exec @ARGV`;
 
-/** runc passes process IDs to systemd, so both need the same PID namespace. */
+/**
+ * A script that runs containerd in the caller's namespaces until stdin closes. The systemd cgroup driver needs this,
+ * because runc passes PIDs to systemd and so must share its PID namespace.
+ */
 const besideSystemd = 'containerd --config "$1/config.toml" 2>>"$1/log" & cat; kill $!; wait';
 
-/** Writes containerd's settings into `directory`, which also gets its state, and an archive of {@link testImage}. */
+/**
+ * Writes containerd's configuration and an archive of {@link testImage} into `directory`, where containerd will also
+ * store its state.
+ */
 export async function prepareContainerd(
   directory: string,
   { systemdCgroup }: { readonly systemdCgroup: boolean },
@@ -103,10 +123,15 @@ export async function prepareContainerd(
   return { archive, configFile: join(directory, 'config.toml'), socket: join(directory, 'containerd.sock') };
 }
 
-/** @param sharesNamespaces containerd runs in the caller's namespaces, which must be the test's own */
+/**
+ * Starts a private containerd, and imports the test image into it.
+ * @param sharesNamespaces true to run containerd in the caller's namespaces, which the test must have created for
+ *   itself
+ */
 export async function startContainerd({ systemdCgroup = false, sharesNamespaces = false } = {}): Promise<Containerd> {
   const directory = mkdtempSync(join(tmpdir(), 'flotilla-containerd-'));
-  // The root of a pod with its own users must be able to reach its root file system.
+  // The directory must be traversable by other users, so that the root user of a pod with `hostUsers: false` can reach
+  // its root file system.
   chmodSync(directory, 0o711);
   const couldForward = readFileSync(forwarding, 'utf8');
   const { archive, socket } = await prepareContainerd(directory, { systemdCgroup });
@@ -211,8 +236,9 @@ state = "${directory}/state"
 }
 
 /**
- * Removes the cgroups of the pods that were left running, and their parent if it has no others. The containerd of another test file
- * shares that parent, and its start of a container would fail if a new and still empty cgroup were removed.
+ * Removes the cgroups of the pods that this containerd left running, and the parent cgroup if it is then empty. Other
+ * cgroups are left alone, because the containerd of another test file shares the parent, and would fail to start a
+ * container if its new, still empty cgroup were removed.
  */
 function removeGroups(stateRoot: string): void {
   const tasks = join(stateRoot, 'state/io.containerd.runtime.v2.task/k8s.io');

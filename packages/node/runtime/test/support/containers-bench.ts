@@ -1,4 +1,7 @@
-/** Real processes as containers, on a clock that the test advances, and with an isolation whose parts the test may replace. */
+/**
+ * A test fixture for `ProcessContainers`. Containers are real processes, the test advances the clock, and the test can
+ * replace individual methods of the `Isolation`.
+ */
 import { join } from 'node:path';
 import type { Test } from 'tap';
 import { type Clock, createManualClock, systemClock } from '@flotilla/base';
@@ -15,7 +18,8 @@ export async function openContainers(t: Test, parts: Partial<Isolation> = {}, po
   keepAlive(t);
   const directory = directoryWith(t);
   const manual = createManualClock(1000);
-  // Waits of less than a second poll for real processes, so they pass by themselves.
+  // Timers of less than a second use the real clock, because they poll real processes. Longer timers use the manual
+  // clock.
   const [after, every] = (['after', 'every'] as const).map(
     (name): Clock['after'] =>
       (ms, callback) =>
@@ -35,7 +39,10 @@ export async function openContainers(t: Test, parts: Partial<Isolation> = {}, po
   const config = podConfig({ log_directory: join(directory, 'logs'), ...pod });
   const { pod_sandbox_id: podId } = await current.runPodSandbox({ config });
   const status = async (id: string) => (await current.containerStatus({ container_id: id })).status;
-  /** Unless a test asks for a log, a container has none, which saves the log process. */
+  /**
+   * Creates a container that runs a shell script, and returns its ID. It has no log unless `more` sets `log_path`,
+   * which avoids starting the log process.
+   */
   const create = async (script: string, more: Partial<ContainerConfig> = {}, sandbox = podId): Promise<string> => {
     const request = {
       pod_sandbox_id: sandbox,
@@ -64,7 +71,10 @@ export async function openContainers(t: Test, parts: Partial<Isolation> = {}, po
     ended: (id: string) => current.find(id).ended.then(() => status(id)),
     logged: (id: string, count = 1) =>
       until(() => logTexts(current.find(id).logPath).length >= count && logTexts(current.find(id).logPath)),
-    /** Replaces the runtime, as a restart of the kubelet does. */
+    /**
+     * Replaces the runtime with a new one on the same directory, as a kubelet restart does. `between` runs while no
+     * runtime is open.
+     */
     async reopen(between = (): unknown => undefined): Promise<void> {
       await current.detach();
       await between();

@@ -1,4 +1,7 @@
-/** A CRI server on a Unix socket, which records its requests and gives the answers that a test sets. */
+/**
+ * A fake CRI server on a Unix socket. It records the requests that it receives, and returns the responses that the test
+ * configures.
+ */
 import { once } from 'node:events';
 import { createServer } from 'node:net';
 import { join } from 'node:path';
@@ -23,7 +26,7 @@ export function refusal(status: keyof typeof StatusCode, message: string): () =>
   };
 }
 
-/** Returns a decoded message as plain data. As on the wire, a field with a zero value is absent. */
+/** Converts a decoded protobuf message to plain data. As on the wire, fields with a zero value are omitted. */
 function plain(value: unknown): unknown {
   if (typeof value !== 'object' || value === null) return value;
   if (Array.isArray(value)) return value.map(plain);
@@ -37,7 +40,10 @@ function plain(value: unknown): unknown {
   return Object.fromEntries(fields.map(([name, field]) => [name, plain(field)]).filter(([, field]) => field !== 0));
 }
 
-/** Until a test sets an answer, a call succeeds with an empty message, and every pod is ready. */
+/**
+ * Starts the fake CRI server. Unless the test overrides a method in `answers`, a call succeeds with a minimal response,
+ * and every pod is ready.
+ */
 export async function startCriServer(t: Test) {
   const directory = directoryWith(t);
   const calls: (readonly [Method, unknown])[] = [];
@@ -79,11 +85,13 @@ export async function startCriServer(t: Test) {
     requests,
     /** Resolves when no client is connected. */
     abandoned: () => until(() => connections === 0),
-    /** Answers a verbose Status with this configuration of containerd's CRI plugin. */
+    /** Makes the verbose `Status` call report `config` as the configuration of containerd's CRI plugin. */
     configure(config: unknown): void {
       answers.Status = ({ verbose }) => ({ info: verbose ? { config: JSON.stringify(config) } : {} });
     },
-    /** Opens a runtime, whose background work then waits for the manual clock. */
+    /**
+     * Opens a containerd runtime on this server, and waits until its background loops are sleeping on the manual clock.
+     */
     async open(more: Partial<ContainerdRuntimeOptions> = {}) {
       const node = await openContainerdRuntime({
         endpoint,

@@ -20,7 +20,10 @@ import { sandboxConfig } from './runtime-bench.ts';
 
 export const onLinux = { skip: process.platform !== 'linux' && 'needs Linux' };
 
-/** Returns a directory with these files, by relative path. It is removed after the test's other teardowns. */
+/**
+ * Creates a temporary directory with the given files (relative path → content), and returns its path. It is removed
+ * after the test's other teardowns.
+ */
 export function directoryWith(t: Test, files: Readonly<Record<string, string>> = {}): string {
   const directory = realpathSync(mkdtempSync(join(tmpdir(), 'flotilla-unit-')));
   t.teardown(() => removeTree(directory));
@@ -28,7 +31,7 @@ export function directoryWith(t: Test, files: Readonly<Record<string, string>> =
   return directory;
 }
 
-/** A path that ends with a slash becomes a directory. */
+/** Writes files (relative path → content) into a directory. A path that ends with a slash becomes a directory. */
 export function writeFiles(directory: string, files: Readonly<Record<string, string>>): void {
   for (const [name, text] of Object.entries(files)) {
     mkdirSync(dirname(join(directory, `${name}x`)), { recursive: true });
@@ -36,7 +39,7 @@ export function writeFiles(directory: string, files: Readonly<Record<string, str
   }
 }
 
-/** Returns the files that lie directly in a directory, with their texts. */
+/** Returns the content of each regular file in a directory, by name. Subdirectories are not read. */
 export function readFiles(directory: string): Record<string, string> {
   const files = readdirSync(directory, { withFileTypes: true }).filter((entry) => entry.isFile());
   return Object.fromEntries(files.map(({ name }) => [name, readFileSync(join(directory, name), 'utf8')]));
@@ -46,7 +49,10 @@ export const emptyFiles = (...names: readonly string[]) => Object.fromEntries(na
 
 export const permissions = (path: string): string => (statSync(path).mode & 0o7777).toString(8);
 
-/** A plain directory that stands for a cgroup: the files that exist in it are its control files. */
+/**
+ * Returns a fake cgroup that is backed by a plain directory. The files that exist in the directory act as its control
+ * files.
+ */
 export function plainCgroup(path: string, version: 1 | 2 = 2, controllers = ['cpu', 'memory', 'pids']): Cgroup {
   return [{ version, controllers, mountPoint: path, path }];
 }
@@ -78,13 +84,16 @@ export function collect<T>(iterable: AsyncIterable<T>): { readonly items: T[]; r
   return { items, ended: read() };
 }
 
-/** Containers and a manual clock do not keep a process alive. */
+/**
+ * Keeps the test process alive until the test ends. Neither running containers nor the timers of a manual clock do
+ * that.
+ */
 export function keepAlive(t: Test): void {
   const timer = setInterval(() => undefined, 1 << 30);
   t.teardown(() => clearInterval(timer));
 }
 
-/** Lists what the descriptors of a process refer to, such as `pipe:[123]`. */
+/** Lists the targets of a process's open file descriptors, such as `pipe:[123]`. */
 export function openDescriptors(pid: number | 'self' = 'self'): readonly string[] {
   return readdirSync(`/proc/${pid}/fd`).flatMap((fd) => {
     try {

@@ -1,12 +1,15 @@
-/** Reads a command of the sandbox runtime back into the words before the init program, and the steps of that program. */
+/**
+ * Parses a command line that the sandbox runtime generated, so that tests can inspect it. The result has the wrapper
+ * commands that precede the Perl init program, and the steps of that program.
+ */
 import type { Program } from '../../dist/process/isolation.js';
 
 export interface ReadProgram {
-  /** The words of the command up to Perl's arguments, with `SCRIPT` for each shell script. */
+  /** The command line up to and including the Perl executable, with each inline shell script replaced by `SCRIPT`. */
   readonly wrappers: string;
-  /** Each step as its words, joined by blanks. */
+  /** The steps of the init program, each as its name and arguments joined by spaces. */
   readonly steps: readonly string[];
-  /** The steps whose text matches. */
+  /** Returns the steps that match the pattern. */
   having(pattern: RegExp): readonly string[];
 }
 

@@ -1,4 +1,7 @@
-/** Gives a test the descriptors that the default cluster has: LevelDB's, which lack O_CLOEXEC. */
+/**
+ * Opens a LevelDB database for the duration of a test. Like the default cluster, the test process then has file
+ * descriptors without O_CLOEXEC, which containers must not inherit.
+ */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';

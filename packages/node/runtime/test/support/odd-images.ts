@@ -1,4 +1,7 @@
-/** Images that builders rarely write, and that containerd starts. Each has a script that prints what is odd about it. */
+/**
+ * Defines unusual images that builders rarely produce but that containerd can start. Each comes with a script that
+ * prints its unusual properties, so that two runtimes can be compared.
+ */
 import { execFileSync } from 'node:child_process';
 import { closeSync, mkdirSync, openSync, writeFileSync, writeSync } from 'node:fs';
 import { join } from 'node:path';
@@ -13,7 +16,10 @@ const link = (name: string, linkname: string): LayerEntry => ({ name, type: 'sym
 const hardLink = (name: string, linkname: string): LayerEntry => ({ name, type: 'link', linkname });
 const passwd = 'root:x:0:0::/root:/bin/sh\nweb:x:101:102::/srv:/bin/sh\n';
 const listing = `cd /odd && find . | busybox sort | busybox xargs stat -c '%N %F %a %u %g %t,%T' && find . -type f | busybox sort | busybox xargs stat -c '%n %s %h %Y'`;
-/** CAP_SETUID and CAP_NET_RAW, effective: not valid UTF-8. */
+/**
+ * A `security.capability` attribute value that grants CAP_SETUID and CAP_NET_RAW as effective capabilities. Its bytes
+ * are not valid UTF-8.
+ */
 const fileCapabilities = Buffer.from('0100000280200000000000000000000000000000', 'hex').toString('latin1');
 
 export async function oddImages(directory: string): Promise<readonly OddImage[]> {
@@ -101,7 +107,10 @@ export async function oddImages(directory: string): Promise<readonly OddImage[]>
   ]);
 }
 
-/** A layer that GNU tar wrote: a sparse file, a long name, and a name that is not UTF-8. */
+/**
+ * Builds a layer with GNU tar in the given format. It contains a sparse file, and a file with a long name that is not
+ * valid UTF-8.
+ */
 function gnuLayer(directory: string, format: string): Buffer {
   const root = join(directory, format);
   mkdirSync(join(root, 'odd'), { recursive: true });
@@ -109,7 +118,7 @@ function gnuLayer(directory: string, format: string): Buffer {
   for (let part = 1; part <= 3; part += 1) writeSync(file, 'data', part << 16);
   closeSync(file);
   writeFileSync(Buffer.from(join(root, 'odd', `${format}-\xe4${'x'.repeat(120)}`), 'latin1'), 'text');
-  // containerd rejects GNU's own format of sparse files.
+  // `--sparse` is used only with the POSIX format, because containerd rejects GNU's own format for sparse files.
   const sparse = format === 'posix' ? ['--sparse'] : [];
   return execFileSync('tar', ['--create', ...sparse, `--format=${format}`, `--directory=${root}`, 'odd']);
 }

@@ -1,6 +1,6 @@
 /**
- * Runs a test file in a mount namespace of its own, in which it may mount things and replace programs. The runtime calls the machine's
- * programs by a fixed PATH, so a stand-in must lie in one of those directories.
+ * Runs a test file in a private mount namespace, in which it can create mounts and replace programs. The runtime finds
+ * the host's programs through a fixed PATH, so a fake program must be placed in one of that PATH's directories.
  */
 import { execFileSync, spawnSync } from 'node:child_process';
 import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
@@ -10,8 +10,9 @@ const programs = '/usr/local/sbin';
 const marker = 'FLOTILLA_TEST_PRIVATE_MOUNTS';
 
 /**
- * Call this before the file's first test. It starts the file again in the namespace, and exits with it.
- * @returns tap's options for the tests, which skip them on a machine that allows no such namespace
+ * Re-executes the current test file in a private mount namespace, and exits with that process's exit code. Call this
+ * before the file's first test.
+ * @returns tap options for the tests, which skip them on a machine that does not allow a mount namespace
  */
 export function enterPrivateMounts(): { readonly skip: string | false } {
   if (process.env[marker] === 'yes') {
@@ -26,15 +27,15 @@ export function enterPrivateMounts(): { readonly skip: string | false } {
   return process.exit(status ?? 1);
 }
 
-/** Covers a directory with an empty one until the test ends. */
+/** Mounts an empty tmpfs over a directory until the test ends. */
 export function coverDirectory(t: Test, directory: string): void {
   execFileSync('mount', ['--no-mtab', '-t', 'tmpfs', 'none', directory]);
   t.teardown(() => void execFileSync('umount', ['--no-mtab', '--lazy', directory]));
 }
 
 /**
- * Replaces a program with a shell script until the test ends.
- * @returns a function that gives the arguments of each call since it was last asked
+ * Replaces a host program with a shell script until the test ends.
+ * @returns a function that returns the arguments of each invocation of the program since the function was last called
  */
 export function replaceProgram(t: Test, name: string, script: string): () => readonly string[] {
   const [path, calls] = [`${programs}/${name}`, `${programs}/${name}.calls`];

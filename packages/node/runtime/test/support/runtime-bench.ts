@@ -1,4 +1,7 @@
-/** The tests of the process runtime share this: a runtime on a directory of its own, and small containers. */
+/**
+ * Shared fixtures for the tests of the process runtime: a runtime in a temporary directory, and minimal pod and
+ * container configs.
+ */
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -10,16 +13,19 @@ export interface RuntimeBench {
   readonly directory: string;
   readonly logDirectory: string;
   readonly node: NodeRuntime;
-  /** The containers of `node`. */
+  /** The CRI RuntimeService of `node`. */
   readonly runtime: RuntimeService;
-  /** A second runtime on the same directory, as after a restart of the kubelet. */
+  /** Opens a new runtime on the same directory, as a restarted kubelet does. */
   reopen(): RuntimeService;
-  /** Lets go of the containers, as a kubelet that ends. */
+  /** Closes the runtime and leaves its containers running, as a kubelet does when it exits. */
   detach(): Promise<void>;
   close(): Promise<void>;
 }
 
-/** Each process of the test run gets ranges of its own, so that test files may run at the same time. */
+/**
+ * Returns a pod CIDR in 127.0.0.0/8 that is derived from the process ID, so that test files can run in parallel without
+ * sharing addresses.
+ */
 export function podCidrOfTest(index = 0): string {
   return `127.${100 + (process.pid % 100)}.${(process.pid >>> 7) % 200}.${(index % 4) * 64}/26`;
 }
@@ -86,7 +92,10 @@ export function containerConfig(command: readonly string[], more: Partial<Contai
   };
 }
 
-/** The id of a new container. The process runtime knows the config of its sandboxes, so any will do here. */
+/**
+ * Creates a container and returns its ID. It passes a placeholder `sandbox_config`, because the runtime uses the config
+ * that it stored for the sandbox.
+ */
 export async function createContainer(
   runtime: RuntimeService,
   sandboxId: string,
@@ -96,7 +105,7 @@ export async function createContainer(
   return (await runtime.createContainer(request)).container_id;
 }
 
-/** Awaits a condition that nothing announces. */
+/** Polls `probe` every 10 ms until it returns something other than undefined or false, and returns that value. */
 export async function until<T>(probe: () => T | undefined | false | Promise<T | undefined | false>): Promise<T> {
   for (;;) {
     const result = await probe();
@@ -105,19 +114,19 @@ export async function until<T>(probe: () => T | undefined | false | Promise<T | 
   }
 }
 
-/** The texts of a CRI log, without time and tag. */
+/** Returns the text of each entry in a CRI log file, without the timestamp, stream and tag. */
 export function logTexts(path: string): string[] {
   const lines = readFileSync(path, 'utf8').split('\n');
   return lines.filter((line) => line !== '').map((line) => line.split(' ').slice(3).join(' '));
 }
 
-/** True while a process of this pid runs. */
+/** Returns true if a process with this PID exists and is not a zombie. */
 export function processRuns(pid: number): boolean {
   try {
     const stat = readFileSync(`/proc/${pid}/stat`, 'latin1');
     return !/^[ZX]/.test(stat.slice(stat.lastIndexOf(')') + 2));
   } catch {
-    // No such file: no such process.
+    // If the file cannot be read, the process does not exist.
     return false;
   }
 }

@@ -1,4 +1,7 @@
-/** A runtime in a process of its own, for tests that kill it: starts three containers and says their ids. */
+/**
+ * A program that runs a process runtime, for tests that kill it. It starts three containers and prints their IDs as
+ * JSON.
+ */
 import { join } from 'node:path';
 import { silentLogger, systemClock } from '@flotilla/base';
 import { openProcessRuntime } from '@flotilla/runtime';
@@ -28,5 +31,6 @@ for (const name of ['runs', 'ends', 'unrecorded']) {
   ids[name] = id;
 }
 process.stdout.write(JSON.stringify(ids));
-// Containers are no handles of ours: without one the process would end in good order.
+// Keep the process alive until it is killed. Running containers hold no event loop handles, so it would otherwise exit
+// normally.
 setInterval(() => undefined, 1 << 30);

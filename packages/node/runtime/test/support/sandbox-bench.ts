@@ -1,4 +1,7 @@
-/** Fixtures of the sandbox runtime's tests: cluster namespaces, and a runtime in them with a directory of its own. */
+/**
+ * Fixtures for the tests of the sandbox runtime: the Linux namespaces of a cluster, and a runtime in them with a
+ * temporary directory.
+ */
 import { mkdtempSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -8,7 +11,7 @@ import { type Cgroup, removeTree } from '@flotilla/linux';
 import { openClusterNamespaces, openSandboxRuntime, type OwnedNamespaces, trySandbox } from '@flotilla/runtime';
 
 const trial = await trySandbox();
-/** For tests on systems that allow no sandbox: why not. */
+/** Test options that skip a test, with the reason, if the sandbox runtime does not work on this machine. */
 export const whereAllowed = { skip: trial.works ? false : `${trial.reason}; ${trial.remedy}` };
 
 export interface SandboxBench {
@@ -16,9 +19,9 @@ export interface SandboxBench {
   readonly logDirectory: string;
   readonly namespaces: OwnedNamespaces;
   readonly node: NodeRuntime;
-  /** A second runtime in the same namespaces, as after a restart of the kubelet. */
+  /** Opens a new runtime in the same namespaces and directory, as a restarted kubelet does. */
   reopen(): Promise<NodeRuntime>;
-  /** Ends everything. */
+  /** Closes the runtime, destroys the namespaces with all their pods, and removes the directory. */
   close(): Promise<void>;
 }
 
@@ -27,7 +30,10 @@ interface BenchOptions {
   readonly cgroupParent?: Cgroup | undefined;
 }
 
-/** The directory's name has a space and a comma, as a user's may. */
+/**
+ * Creates cluster namespaces and opens a sandbox runtime in them. The default directory name contains a space and a
+ * comma on purpose, because a user's directory may too.
+ */
 export async function openSandboxBench({
   directory = mkdtempSync(join(tmpdir(), 'flotilla, sandbox-')),
   cgroupParent,

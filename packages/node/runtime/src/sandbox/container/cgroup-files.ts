@@ -1,9 +1,9 @@
 /**
- * A container's /sys/fs/cgroup, where the JVM, Go and Node read their limits.
+ * Builds a container's /sys/fs/cgroup, from which the JVM, Go and Node.js read their resource limits.
  *
- * They look for a hierarchy in /proc/self/cgroup and /proc/self/mountinfo, so the host's hierarchies are always mounted. If
- * the container has no cgroup of its own in one, the mount would show the kubelet's. It is then covered with a directory
- * of plain files that state the container's limits.
+ * These runtimes look for a cgroup hierarchy in /proc/self/cgroup and /proc/self/mountinfo, so the host's hierarchies
+ * are always mounted. If the container has no cgroup in a hierarchy, the mount would show the kubelet's cgroup. In that
+ * case the mount is covered with a directory of plain files that contain the container's limits.
  */
 import { chmodSync, mkdirSync, readFileSync, realpathSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -14,19 +14,30 @@ import { controlsMachine } from './devices.ts';
 import { kernelOptions } from './kernel-mounts.ts';
 
 const top = '/sys/fs/cgroup';
-/** The controllers whose files programs read. The JVM ignores cgroup v1 unless it finds the first four. */
+/**
+ * The cgroup v1 controllers that are mounted in a container, because programs read their files. The JVM ignores cgroup
+ * v1 unless it finds the first four.
+ */
 const shownControllers = ['cpu', 'cpuacct', 'cpuset', 'memory', 'pids'];
-/** cgroup v1 reports no limit as the largest multiple of the page size. */
+/**
+ * The value with which cgroup v1 reports an unlimited amount of memory: the largest 64-bit multiple of the page size.
+ */
 const unlimitedBytes = '9223372036854771712';
 
-/** As under containerd, a privileged container on cgroup v2 has no cgroup namespace, and sees the machine's whole hierarchy. */
+/**
+ * Returns true if the container gets no cgroup namespace and sees the machine's whole hierarchy. As under containerd,
+ * this applies to a privileged container on cgroup v2.
+ */
 export function sharesCgroups(config: ContainerConfig, hierarchies = v1Hierarchies()): boolean {
   return hierarchies.length === 0 && controlsMachine(config);
 }
 
-/** @param own the controllers for which the container has a cgroup of its own */
+/**
+ * Returns the setup steps that mount /sys/fs/cgroup in a container.
+ * @param own the controllers for which the container has a dedicated cgroup
+ */
 export function mountCgroups(context: ContainerContext, own: readonly string[], hierarchies = v1Hierarchies()): Step[] {
-  // A new mount would reset the options of the machine's hierarchy.
+  // The host's hierarchy is bind-mounted, because a new cgroup mount would reset the mount options of that hierarchy.
   if (sharesCgroups(context.config, hierarchies)) return [['mount_bind', top, top, kernelOptions]];
   const isWritable = controlsMachine(context.config);
   const options = isWritable ? kernelOptions : `ro,${kernelOptions}`;
@@ -56,7 +67,10 @@ export function mountCgroups(context: ContainerContext, own: readonly string[], 
   ];
 }
 
-/** Writes the plain files, at the container's start and when it is resized. */
+/**
+ * Writes the plain files that imitate cgroup control files with the container's limits. It is called when the container
+ * starts and when it is resized.
+ */
 export function writeCgroupFiles(context: ContainerContext, hierarchies = v1Hierarchies()): void {
   const { v1, v2 } = limitFiles(context.config.linux?.resources ?? {});
   if (hierarchies.length === 0) writeFiles(directoryOf(context, ''), Object.entries(v2));
@@ -93,7 +107,10 @@ function limitFiles(resources: LinuxContainerResources) {
   };
 }
 
-/** Names such as `memory` and `cpu,cpuacct`. Empty on a host with cgroup v2. */
+/**
+ * Returns the names of the host's cgroup v1 hierarchies that containers get, such as `memory` and `cpu,cpuacct`. The
+ * list is empty on a host with cgroup v2.
+ */
 export function v1Hierarchies(memberships = readFileSync('/proc/self/cgroup', 'utf8')): readonly string[] {
   const names = memberships.split('\n').map((line) => line.split(':')[1] ?? '');
   return names.filter((name) => name.split(',').some((controller) => shownControllers.includes(controller)));
@@ -103,7 +120,7 @@ function directoryOf({ directory }: ContainerContext, hierarchy: string): string
   return join(directory, 'sandbox/cgroup', hierarchy);
 }
 
-/** World-readable, whatever the kubelet's umask is. */
+/** Writes files into a directory, and makes both world-readable regardless of the kubelet's umask. */
 function writeFiles(directory: string, files: readonly (readonly [name: string, value: string | number])[]): void {
   mkdirSync(directory, { recursive: true });
   chmodSync(directory, 0o755);

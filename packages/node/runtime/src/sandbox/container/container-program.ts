@@ -1,4 +1,7 @@
-/** Builds the commands that start a container's init process in new namespaces, and that exec into the container. */
+/**
+ * Builds the command lines that start a container's init process in new namespaces, and that run a command in an
+ * existing container.
+ */
 import type { ContainerConfig } from '@flotilla/cri';
 import { type ProcessIdentity, toolEnvironment } from '@flotilla/linux';
 import { readOnlyPerl, userNamespaceToEnter } from '../../namespaces/cluster-namespaces.ts';
@@ -27,23 +30,33 @@ import { enterUsers, prepareUsers } from './user-steps.ts';
 import { comesFromMachine, followsMachine } from './volume-mounts.ts';
 
 /**
- * The first child is init of the new PID namespace. `unshare --fork` would wait for it too, but loses the exit code of
- * a killed child. The shell's own "Killed" message is discarded.
+ * A shell script that runs its arguments as a child, which becomes init of the new PID namespace, and exits with the
+ * child's exit code. `unshare --fork` is not used because it loses the exit code of a killed child. The shell's own
+ * "Killed" message is discarded.
  */
 const awaitFirst = 'exec 5>&2 2>/dev/null; (exec "$@" 2>&5 5>&-); exit $?';
 
-/** Gives the init program the machine's mount namespace as descriptor 4. */
+/**
+ * A shell script that opens the host's mount namespace as descriptor 4 and then executes its arguments, so that the
+ * container's setup program inherits the descriptor.
+ */
 const passMachineMounts = 'exec "$@" 4</proc/self/ns/mnt';
 
-/** Opens the namespace of its first argument as descriptor 5. The path is the host's, so this comes before `nsenter`. */
+/**
+ * A shell script that opens the namespace file in `$0` as descriptor 5 and then executes its arguments. It must run
+ * before `nsenter`, because the path is valid only on the host.
+ */
 const openNamespace = 'exec "$@" 5<"$0"';
 
 export interface StartOptions extends Omit<RootOptions, 'joinsPids'> {
-  /** `nsenter` arguments that enter the pod's namespaces. With `hostPID` they lead to the node's PID namespace. */
+  /**
+   * The `nsenter` arguments that enter the pod's namespaces. For a `hostPID` pod, they enter the node's PID namespace.
+   */
   readonly enter: readonly string[];
   /**
-   * Path of a PID namespace that other containers are in. It is entered only once the host's mounts are gone, because
-   * they can read every process's mount table. Default: none.
+   * The path of a PID namespace that this container shares with other containers, if any. It is joined only after the
+   * host's mounts have been removed, because the other containers can read the mount table of every process in that
+   * namespace.
    */
   readonly sharedPids: string | undefined;
 }
@@ -65,7 +78,8 @@ export function firstProgram(context: RootContext, options: StartOptions): Progr
     ...(config.network?.type === 'loopback' ? [['isolate_network'] as const] : []),
     ...prepareUsers(context),
     ...root.begin,
-    // The process that relays the terminal stays outside a new PID namespace, so that the program is its init.
+    // The process that relays the terminal stays outside the new PID namespace, so that the container's program becomes
+    // PID 1.
     ...(tty && !sharesProcesses ? ([['unshare_pids'], ['continue_on_terminal']] as const) : []),
     ...(joinsPids ? [['join_pids', 5] as const] : []),
     ...root.finish,
@@ -80,7 +94,8 @@ export function firstProgram(context: RootContext, options: StartOptions): Progr
     ...(config.has_init === true ? [['continue_below_init'] as const] : []),
     execute(context, [...config.command, ...config.args]),
   ];
-  // Only the init process of a new PID namespace needs a parent that waits for it.
+  // This wrapper is used only if the container gets a new PID namespace, whose init process needs a parent that waits
+  // for it.
   const parent = [...(tty ? [] : ['--pid']), 'sh', '-c', awaitFirst, 'sh'];
   const [file, ...prefix] = [
     ...(sharesMounts ? ['sh', '-c', passMachineMounts, 'sh'] : []),
@@ -92,7 +107,8 @@ export function firstProgram(context: RootContext, options: StartOptions): Progr
     args: [
       ...prefix,
       ...enter,
-      // The waiter stays in this process's PID namespace; its child is in the one that `enter` names.
+      // With `--no-fork`, the waiter stays in the kubelet's PID namespace, and only its child runs in the PID namespace
+      // that `enter` specifies.
       '--no-fork',
       ...waiter,
       'unshare',
@@ -100,7 +116,8 @@ export function firstProgram(context: RootContext, options: StartOptions): Progr
       `--propagation=${config.mounts.some(followsMachine) ? 'slave' : 'private'}`,
       '--uts',
       ...(sharesIpc(pod.config) || hasHostIpc(pod.config) ? [] : ['--ipc']),
-      // The steps need /proc/self, which the cluster's /proc lacks for a process of the machine.
+      // A `hostPID` pod gets a fresh /proc, because the setup steps need /proc/self, and the cluster's /proc does not
+      // show processes of the host's PID namespace.
       ...(hasHostPid(pod.config) ? ['--mount-proc'] : []),
       ...(sharesCgroups(config) ? [] : ['--cgroup']),
       ...(sharesProcesses ? [] : parent),
@@ -120,7 +137,8 @@ export interface ExecOptions extends Users {
 export function programForExec(context: ContainerContext, { argv, tty }: Command, options: ExecOptions): Program {
   const { config } = context;
   const { cluster, first } = options;
-  // The mount namespace is opened first: if that one is the container's already, so are the others.
+  // The mount namespace is opened first: if the process is already in the container's mount namespace, it is in all the
+  // container's other namespaces too.
   const kinds = [
     'mnt',
     'uts',
@@ -149,7 +167,10 @@ export function programForExec(context: ContainerContext, { argv, tty }: Command
   };
 }
 
-/** With only one uid mapped, another user needs a user namespace of its own. */
+/**
+ * Returns true if the container needs a nested user namespace. That is the case if it runs as a non-root user or group
+ * while only one uid is mapped in the cluster.
+ */
 function hasOwnUserNamespace(config: ContainerConfig, { hasOtherUsers }: Users): boolean {
   const { uid, gid } = containerUserOf(config);
   return !hasOtherUsers && (uid !== 0 || gid !== 0);
@@ -165,8 +186,9 @@ function searchPathOf(context: ContainerContext): string {
 }
 
 /**
- * The container's environment variables are passed as `V0`, `V1` and so on, and get their real names at the last
- * moment. That way they cannot affect the host programs that set up the container, and do not show in a process list.
+ * Returns the environment for the programs that set up a container. The container's own variables are passed as `V0`,
+ * `V1` and so on, and get their real names just before the container's program starts. That way they cannot affect the
+ * setup programs, and do not appear in a process list.
  */
 function environment(context: ContainerContext, tty: boolean): NodeJS.ProcessEnv {
   const carriers = variablesOf(context, tty).map((variable, index) => [`V${index}`, variable] as const);
@@ -176,7 +198,8 @@ function environment(context: ContainerContext, tty: boolean): NodeJS.ProcessEnv
 function variablesOf(context: ContainerContext, tty: boolean): string[] {
   const { config, marker, pod } = context;
   const variables = new Map([
-    // It comes first, where `findMarked` looks, and again last, so that the pod can't override it.
+    // The marker variable is listed first because `findMarked` looks for it there, and again last so that the pod
+    // cannot override its value.
     [markerVariable, marker],
     ['PATH', searchPathOf(context)],
     ...(tty || config.tty === true ? [['TERM', terminalType] as const] : []),

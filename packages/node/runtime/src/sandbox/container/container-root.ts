@@ -1,4 +1,7 @@
-/** The steps that build a container's file system, in the order of runc: root, kernel file systems, volumes, pivot_root. */
+/**
+ * Produces the setup steps that build a container's file system, in the same order as runc: the root, the kernel file
+ * systems, the volumes, and finally pivot_root.
+ */
 import { chmodSync, mkdirSync, realpathSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { formatResolverFile } from '@flotilla/base';
@@ -15,37 +18,45 @@ import { giveRootToContainer } from './user-steps.ts';
 import { fillVolume, mountVolume } from './volume-mounts.ts';
 
 export interface RootOptions extends Users {
-  /** The controllers for which the container has a cgroup of its own. */
+  /** The cgroup controllers for which the container has a dedicated cgroup. */
   readonly controllers: readonly string[];
-  /** True if the steps run outside the container's PID namespace, after `join_pids`. */
+  /**
+   * True if the container joins an existing PID namespace. The setup steps after `join_pids` then still run outside
+   * that namespace.
+   */
   readonly joinsPids: boolean;
   /**
-   * The root of a build step must be an overlay, whose upper directory becomes a layer. With only one uid mapped, its
-   * calls to change owners and users succeed without effect. Default: false.
+   * True if the container runs a step of an image build. Its root must then be an overlay, whose upper directory
+   * becomes an image layer. If only one uid is mapped, its calls to change file owners or the user succeed without
+   * effect. Default: false.
    */
   readonly isBuildStep?: boolean;
 }
 
 export interface RootSteps {
-  /** Mounts the root and its /dev at `./root`. */
+  /** The steps that mount the root file system and its /dev at `./root`. */
   readonly begin: readonly Step[];
-  /** Mounts the rest and enters the root. Must run in the container's PID namespace, unless `joinsPids` is set. */
+  /**
+   * The steps that mount everything else and pivot into the root. They must run in the container's PID namespace,
+   * unless `joinsPids` is set.
+   */
   readonly finish: readonly Step[];
 }
 
 /**
- * Creates the files of a new container.
- * @throws OperatingError `INVALID_CONTAINER`
+ * Creates the directories and files for a new container's root, and returns the steps that mount it.
+ * @throws OperatingError `INVALID_CONTAINER` if the container's config cannot be applied
  */
 export function prepareRoot(context: RootContext, options: RootOptions): RootSteps {
   const { config } = context;
   const directory = join(realpathSync(context.directory), 'sandbox');
-  // Setuid programs that a container's root creates must be unreachable for host users.
+  // Mode 0700 keeps host users from reaching any setuid programs that the container's root user creates.
   mkdirSync(directory, { mode: 0o700 });
   for (const name of ['root', 'stage']) mkdirSync(join(directory, name));
   writeFileSync(join(directory, 'stage-file'), '');
   const image = readKeptImage(context);
-  // The programs that copy an image could not write to an idmapped mount.
+  // The image cannot be copied as a fallback for overlayfs in a build step, or in a pod with a separate user namespace,
+  // where the copying programs could not write to the idmapped mount.
   const mayCopy = options.isBuildStep !== true && !ownUsersOf(context.pod.config);
   const volumes = config.mounts.flatMap((mount) => mountVolume(mount, context));
   return {
@@ -78,7 +89,10 @@ function isReadOnly({ config }: ContainerContext): boolean {
   return config.linux?.security_context?.readonly_rootfs === true;
 }
 
-/** /etc/hosts is one of the kubelet's volumes. */
+/**
+ * Returns the steps that mount /etc/hostname and /etc/resolv.conf. /etc/hosts is not included, because the kubelet
+ * passes it as a volume.
+ */
 function mountSettings(directory: string, context: ContainerContext): Step[] {
   const { hostname, dns_config: dns } = context.pod.config;
   const files = { hostname: `${hostname}\n`, ...(dns && { 'resolv.conf': formatResolverFile(dns) }) };

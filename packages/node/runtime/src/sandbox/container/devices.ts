@@ -1,26 +1,35 @@
-/** The devices of a container. The sandbox has no device cgroup: a container can open exactly the nodes on its mounts without `nodev`. */
+/**
+ * Determines which device nodes a container gets. The sandbox runtime has no device cgroup, so a container can open
+ * exactly those device nodes that are on a mount without `nodev`.
+ */
 import { existsSync, readdirSync, realpathSync, statSync } from 'node:fs';
 import { join, relative } from 'node:path';
 import { OperatingError } from '@flotilla/base';
 import type { ContainerConfig, Device, Mount } from '@flotilla/cri';
 import { isRootOfMachine } from '@flotilla/linux';
 
-/** Every container has these in its /dev. */
+/** The devices that every container has in /dev. */
 export const standardDevices = ['null', 'zero', 'full', 'random', 'urandom', 'tty'];
 
-/** The entries of /dev that a container has its own of, and those that containerd leaves out too. */
+/**
+ * The entries of the host's /dev that are not passed to a container, either because the container gets its own version
+ * or because containerd omits them too.
+ */
 const skippedNames = new Set(['console', 'fd', 'mqueue', 'ptmx', 'pts', 'shm', '.lxc', '.lxd-mounts', '.udev']);
 
 export function isPrivileged({ linux }: ContainerConfig): boolean {
   return linux?.security_context?.privileged === true;
 }
 
-/** True if the container gets the machine's devices and a writable /sys. Only the machine's root can give them. */
+/**
+ * Returns true if the container gets the host's devices and a writable /sys. This requires a privileged container and a
+ * runtime that runs as real root.
+ */
 export function controlsMachine(config: ContainerConfig): boolean {
   return isPrivileged(config) && isRootOfMachine();
 }
 
-/** The paths of the device nodes below a directory. Symlinks are not followed. */
+/** Returns the paths of all device nodes below a directory. Symlinks are not followed. */
 export function listDevices(directory: string): readonly string[] {
   return readdirSync(directory, { withFileTypes: true })
     .filter(({ name }) => !skippedNames.has(name))
@@ -32,8 +41,10 @@ export function listDevices(directory: string): readonly string[] {
 }
 
 /**
- * Adds a mount for each of the container's `devices`. It is read-only, which protects the node's owner and mode but not the device.
- * @throws OperatingError `INVALID_CONTAINER`
+ * Returns the config with a bind mount for each of the container's `devices`. The mount is read-only, which protects
+ * the owner and mode of the device node but still allows writing to the device.
+ * @throws OperatingError `INVALID_CONTAINER` if a path is not a device, or its permissions do not include both reading
+ *   and writing
  */
 export function withDeviceMounts(config: ContainerConfig): ContainerConfig {
   return { ...config, mounts: [...config.mounts, ...(config.devices ?? []).flatMap(toMounts)] };

@@ -1,4 +1,4 @@
-/** The config of a command that runs in a container as another user, as with `docker exec --user`. */
+/** Derives the config for a command that runs in a container as a different user, as with `docker exec --user`. */
 import { closeSync, constants, fstatSync, openSync, readSync } from 'node:fs';
 import { OperatingError, errorCodeOf } from '@flotilla/base';
 import type { ContainerConfig } from '@flotilla/cri';
@@ -8,9 +8,9 @@ import { type Users, containerUserOf } from '../init/process-steps.ts';
 import { readKeptImage } from './image-root.ts';
 
 /**
- * Returns the container's config with another user, and with that user's groups and home.
- * @param user `USER[:GROUP]`, each a name or a number
- * @throws OperatingError `INVALID_CONTAINER`
+ * Returns the container's config with a different user, and with that user's groups and home directory.
+ * @param user `USER[:GROUP]`, where each part is a name or a number
+ * @throws OperatingError `INVALID_CONTAINER` if the user is unknown, or cannot be used without subordinate IDs
  */
 export function withExecUser(
   config: ContainerConfig,
@@ -25,13 +25,15 @@ export function withExecUser(
       "without subordinate ids a command can run only as root or as the container's user: see `flotilla doctor`",
     );
   }
-  // The groups that the pod has added stay. Those of the container's own user do not.
+  // Keep the supplemental groups that the pod spec added, but drop the groups that belong to the container's original
+  // user.
   const { groups: ofOwnUser } = resolveUser({ image: '', uid: own.uid, gid: own.gid }, accounts);
   const security = config.linux?.security_context;
   const added = (security?.supplemental_groups ?? []).filter((id) => !ofOwnUser.includes(id));
   return {
     ...config,
-    // The first variable is the home of the container's user. A HOME of the image or the pod comes later, and wins.
+    // Only a HOME in the first position is replaced, because that is the default for the container's user. A HOME set
+    // by the image or the pod comes later and still wins.
     envs: config.envs.map((one, index) => (index === 0 && one.key === 'HOME' ? { key: 'HOME', value: home } : one)),
     linux: {
       ...config.linux,
@@ -46,9 +48,9 @@ export function withExecUser(
 }
 
 /**
- * Reads the accounts that a running container has now, because entrypoints add and renumber users. Where its file is a symbolic link
- * or unreadable, the image's file counts.
- * @param pid a process of the container
+ * Reads the current /etc/passwd and /etc/group of a running container, because entrypoints often add or renumber users.
+ * If a file is a symlink or unreadable, the image's version is used.
+ * @param pid the PID of any process in the container
  */
 export function readAccounts(context: ContainerContext, pid: number): Accounts {
   const read = (name: string): string =>
@@ -56,11 +58,17 @@ export function readAccounts(context: ContainerContext, pid: number): Accounts {
   return { passwd: read('passwd'), group: read('group') };
 }
 
-/** O_PATH, which Node does not name. Such a descriptor opens no device, and does not wait for a FIFO. */
+/**
+ * The value of Linux's `O_PATH` flag, for which Node.js has no constant. Opening a file with it does not open a device
+ * or block on a FIFO.
+ */
 const pathOnly = 0o10000000;
 const accountsMaxBytes = 4 << 20;
 
-/** The container may be hostile, so no link is followed: an absolute one would lead to the machine's files. */
+/**
+ * Reads a regular file from a running container's /etc, or returns undefined. Symlinks are not followed, because a
+ * hostile container could point one at the host's files.
+ */
 function readEtcFile(pid: number, name: string): string | undefined {
   const opened: number[] = [];
   const open = (path: string, flags: number): number => {

@@ -1,4 +1,7 @@
-/** The root file system of a container with an image: the image's shared layers under a writable upper directory. */
+/**
+ * Builds the root file system of a container that has an image: an overlay of the image's shared layers and a writable
+ * upper directory.
+ */
 import { chmodSync, existsSync, mkdirSync, realpathSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { isRecord } from '@flotilla/base';
@@ -8,7 +11,7 @@ import { type PreparedImage, whiteoutsName } from '@flotilla/oci';
 import type { ContainerContext } from '../../process/isolation.ts';
 import type { Step } from '../init/init.ts';
 
-/** The record of the image in the container's directory. */
+/** The description of a container's image that is saved in the container's state directory. */
 export type KeptImage = Omit<PreparedImage, 'config'>;
 
 const copyLayers = readScript(new URL('./copy-layers.sh', import.meta.url));
@@ -17,7 +20,10 @@ export function keepImage(directory: string, { layers, canOverlay, volumes }: Ke
   writeJson(imagePath(directory), { layers, canOverlay, volumes });
 }
 
-/** Undefined for a container that runs host programs. */
+/**
+ * Reads the image description from a container's state directory. Returns undefined for a container that has no image
+ * and runs the host's programs.
+ */
 export function readKeptImage({ directory }: Pick<ContainerContext, 'directory'>): KeptImage | undefined {
   return readJson(
     imagePath(directory),
@@ -26,13 +32,19 @@ export function readKeptImage({ directory }: Pick<ContainerContext, 'directory'>
 }
 
 interface MountOptions {
-  /** Whether the layers may be copied where there is no overlayfs. Default: true. */
+  /** True if the image's layers may be copied when overlayfs is not available. Default: true. */
   readonly mayCopy?: boolean;
-  /** The directory of a writable layer that outlives the container. It may hold the files of an earlier one. */
+  /**
+   * The directory of a writable layer that outlives the container. It may already contain the files of an earlier
+   * container.
+   */
   readonly keptLayer?: string | undefined;
 }
 
-/** Prepares a directory that has an empty `root`, and returns the step that mounts the image there. */
+/**
+ * Prepares the overlay directories in `directory`, which must contain an empty `root`, and returns the step that mounts
+ * the image at `root`.
+ */
 export function mountImage(
   directory: string,
   { layers, canOverlay }: KeptImage,
@@ -41,16 +53,17 @@ export function mountImage(
   const writable = keptLayer === undefined ? directory : realpathSync(keptLayer);
   if (!existsSync(join(writable, 'work'))) {
     mkdirSync(join(writable, 'upper'), { recursive: true });
-    // World-readable, whatever the kubelet's umask is.
+    // The upper directory becomes the container's `/`, so it must be world-readable regardless of the kubelet's umask.
     chmodSync(join(writable, 'upper'), 0o755);
     mkdirSync(join(writable, 'work'));
   }
   if (keptLayer !== undefined)
     for (const name of ['upper', 'work']) symlinkSync(join(writable, name), join(directory, name));
-  // Use short names: the kernel accepts only one page of mount options.
+  // Each layer gets a symlink with a short name, because the kernel accepts only one page of mount options.
   for (const [index, layer] of layers.entries()) symlinkSync(layer, join(directory, String(index)));
   const names = [...layers.keys()];
-  // An image may have no layers, but an overlay needs at least one.
+  // For an image without layers, the empty `root` directory is used, because an overlay needs at least one lower
+  // directory.
   const lower = names.toReversed().join(':') || 'root';
   const overlay = canOverlay ? `userxattr,lowerdir=${lower},upperdir=upper,workdir=work` : '';
   if (!mayCopy) return ['mount_overlay', directory, overlay];
@@ -59,7 +72,7 @@ export function mountImage(
   return ['mount_kept_root', directory, overlay, writable, ...copy];
 }
 
-/** The upper directory of a container's overlay. */
+/** Returns the path of the upper (writable) directory of a container's overlay. */
 export function overlayUpperDirectory(containerDirectory: string): string {
   return join(containerDirectory, 'sandbox/upper');
 }

@@ -1,6 +1,7 @@
 /**
- * Image volumes. Each has a directory in the container's directory, where its layers are mounted like those of a
- * container image. The mounts are made in the container's mount namespace, so they go away with the container.
+ * Implements image volumes. Each volume gets a subdirectory of the container's state directory, where its layers are
+ * mounted like those of a container image. The mounts are created in the container's mount namespace, so they disappear
+ * when the container exits.
  */
 import { mkdirSync } from 'node:fs';
 import { dirname, join } from 'node:path';
@@ -11,8 +12,9 @@ import type { Step } from '../init/init.ts';
 import { readKeptImage, keepImage, mountImage } from './image-root.ts';
 
 /**
- * Sets the `host_path` at which each image volume will be mounted.
- * @throws OperatingError `INVALID_CONTAINER`
+ * Prepares the layers of each image volume, and returns the config with `host_path` set to where the volume will be
+ * mounted.
+ * @throws OperatingError `INVALID_CONTAINER` if a volume's image cannot be prepared
  */
 export async function prepareImageVolumes(
   config: ContainerConfig,
@@ -24,7 +26,7 @@ export async function prepareImageVolumes(
   for (const [index, mount] of mounts.entries()) {
     if (!mount.image) continue;
     const directory = join(container, `volume-${index}`);
-    // The image's setuid programs must be unreachable for host users.
+    // Mode 0700 keeps host users from reaching the image's setuid programs.
     mkdirSync(directory, { mode: 0o700 });
     const { layers, canOverlay } = await images.layersOf(mount.image.image, directory, { keepsIds });
     keepImage(directory, { layers, canOverlay, volumes: [] });
@@ -34,7 +36,7 @@ export async function prepareImageVolumes(
   return { ...config, mounts };
 }
 
-/** The steps that mount an image volume at its `host_path`. None for other volumes. */
+/** Returns the steps that mount an image volume at its `host_path`, or no steps for any other kind of volume. */
 export function mountImageVolume({ image, host_path: path, image_sub_path: subPath = '' }: Mount): Step[] {
   if (!image) return [];
   const directory = dirname(path);

@@ -1,6 +1,8 @@
 /**
- * Decides which containers of an ordinary user's cluster keep the user's ids, and prepares their volumes
- * (docs/decisions/the-users-own-files.md). The files of a hostPath are never changed.
+ * Implements keep-id for a cluster that an unprivileged user runs (docs/decisions/the-users-own-files.md). Normally the
+ * user's uid is root in a container. With keep-id, a nested user namespace swaps the two, so that the user has the same
+ * uid in the container as on the host. This file decides which containers get keep-id, and swaps the file owners in
+ * their volumes to match. The files of a hostPath are never changed.
  */
 import { accessSync, constants, existsSync, readFileSync, readdirSync, statSync } from 'node:fs';
 import { join } from 'node:path';
@@ -23,28 +25,38 @@ import { hasFormerFiles, readOrRecordFirstUse } from './former-files.ts';
 
 export interface KeepId {
   readonly ids: KeptIds;
-  /** The user namespace of the containers that keep the ids. */
+  /** The uid and gid mappings of the user namespace for keep-id containers. */
   readonly users: UserNamespaceOption;
   /**
-   * Returns the config with that user namespace, once the container's volumes are ready for it. Undefined for any other container.
-   * @param config completed from the image
-   * @throws OperatingError `INVALID_CONTAINER`
+   * Decides whether the container keeps the host user's uid (keep-id). If so, converts the file owners in its volumes
+   * and returns the config with the keep-id user namespace. Otherwise returns undefined.
+   * @param config the container's config, already completed from its image
+   * @throws OperatingError `INVALID_CONTAINER` if converting a volume fails
    */
   prepare(config: ContainerConfig, pod: PodSandboxMetadata): Promise<ContainerConfig | undefined>;
 }
 
 interface KeepIdOptions {
   readonly cluster: ProcessIdentity;
-  /** Records when a container first kept the user's ids. It should outlive the cluster, as the user's files do. */
+  /**
+   * A file whose modification time records when a container first used the keep-id mapping. Like the user's files, it
+   * should outlive the cluster.
+   */
   readonly firstUseFile: string;
   readonly clock: Clock;
   tell(notice: RuntimeNotice): void;
 }
 
-/** The variables that tell an entrypoint which user to become: PUID, UID, USER_ID, USERMAP_UID, HOST_UID and so on. */
+/**
+ * Matches the environment variables that tell an entrypoint which user to switch to: PUID, UID, USER_ID, USERMAP_UID,
+ * HOST_UID and so on.
+ */
 const userVariable = /(?:^|_)(?:P?UID|USER_?ID)$/i;
 
-/** Compose replaces the services that share a volume at the same time, so the old pod of one may still be stopping. */
+/**
+ * Maximum wait for another container to stop using a volume whose owners must be converted. Compose replaces all
+ * services that share a volume at the same time, so an old pod may still be stopping.
+ */
 const busyTimeoutMs = 30_000;
 const busyPollMs = 500;
 
@@ -55,11 +67,17 @@ export function runsAsUser(config: ContainerConfig, uid: number): boolean {
 }
 
 interface KeepIdSituation {
-  /** The container runs as the user beside a hostPath of the user's, or its pod has the annotation. */
+  /**
+   * True if the container runs under the host user's uid and mounts a hostPath that the user can write to, or if its
+   * pod requests keep-id with an annotation.
+   */
   readonly isWanted: boolean;
-  /** The owners of one of its volumes are exchanged already, and would look wrong without kept ids. */
+  /**
+   * True if the file owners in one of the container's volumes have already been swapped for keep-id, so that they would
+   * look wrong without keep-id.
+   */
   readonly hasExchangedVolume: boolean;
-  /** Keeping the ids would take files away from it, or from a running container. */
+  /** True if keep-id would make existing files inaccessible to this container or to another running container. */
   readonly hasObstacle: boolean;
 }
 
@@ -67,14 +85,20 @@ export function keepsIds({ isWanted, hasExchangedVolume, hasObstacle }: KeepIdSi
   return hasExchangedVolume || (isWanted && !hasObstacle);
 }
 
-/** Undefined for root, and for a user without a full subordinate range. */
+/**
+ * Sets up keep-id for a cluster. Returns undefined if the cluster runs as root, or if the user lacks a full range of
+ * subordinate IDs.
+ */
 export function openKeepId({ cluster, firstUseFile, clock, tell }: KeepIdOptions): KeepId | undefined {
   const readMap = (name: string): string => readFileSync(`/proc/${cluster.pid}/${name}`, 'utf8');
   const ids = findKeptIds({ uidMap: readMap('uid_map'), gidMap: readMap('gid_map') });
   if (!ids) return undefined;
   const users = { uids: toMappings(ids.user), gids: toMappings(ids.group) };
   const { own: uid, partner } = ids.user;
-  /** Without kept ids, no process or file can have a uid that the cluster does not map. */
+  /**
+   * The host uid that containers without keep-id use when they run under the user's uid. It is undefined if the cluster
+   * does not map that uid, because no process or file can then have it.
+   */
   const formerUid = uid === partner ? toVisibleUid(cluster, uid) : undefined;
 
   const findBusy = async (volumes: readonly string[], timeoutMs: number): Promise<readonly string[]> => {
@@ -107,7 +131,8 @@ export function openKeepId({ cluster, firstUseFile, clock, tell }: KeepIdOptions
       const isFormer = (path: string) => formerUid !== undefined && hasFormerFiles(path, { uid: formerUid, beforeMs });
       const former = isUser ? hostPaths.filter(isFormer) : [];
       const unexchanged = volumes.filter((path) => !isExchanged(path));
-      // A one-off container has no reason to expect that a service will stop.
+      // A one-off container does not wait for a busy volume, because the service that uses the volume is not expected
+      // to stop.
       const busy = await findBusy(unexchanged, isRequested && guarded.length === 0 ? busyTimeoutMs : 0);
       const spared = unexchanged.filter(
         (path) =>
@@ -131,11 +156,13 @@ export function openKeepId({ cluster, firstUseFile, clock, tell }: KeepIdOptions
         tell({ pod, type: 'Warning', reason: 'OwnersDiffer', message });
       if (!keeps) return undefined;
 
-      // The image's files would get the wrong owners in a volume that is not converted.
+      // Volumes whose owners were not converted are not filled from the image, because the copied files would get the
+      // wrong owners.
       const mounts = config.mounts.map((mount) =>
         spared.includes(mount.host_path) ? { ...mount, fills_from_image: false } : mount,
       );
-      // The kubelet has given the pod's Secrets to the cluster's id of this group, which is 0 in the container.
+      // The kubelet has made the pod's Secrets readable for `fsGroup`. If keep-id maps that group to 0 in the
+      // container, group 0 is added so that the Secrets stay readable.
       const groups = [...containerUserOf(config).groups, ...(fsGroup === ids.group.partner ? [0] : [])];
       return withUserNamespace({ ...config, mounts }, users, { supplemental_groups: groups });
     },
@@ -148,7 +175,7 @@ function hasFiles(directory: string): boolean {
   try {
     return readdirSync(directory).length > 0;
   } catch (error) {
-    // A container has closed the directory, as databases do.
+    // A directory that cannot be read counts as non-empty: a container has restricted its permissions, as databases do.
     if (errorCodeOf(error) === 'EACCES') return true;
     throw error;
   }
@@ -158,15 +185,22 @@ function toMappings(id: KeptId): UserNamespaceOption['uids'] {
   return keptIdMap(id).map(({ inside, outside, count }) => ({ container_id: inside, host_id: outside, length: count }));
 }
 
-/** A kept writable layer has its files in one of these: the upper directory of an overlay, or a copy of the image. */
+/**
+ * Returns the directories that may hold the files of a container's persistent writable layer: `upper` for an overlay,
+ * and `root` for a copy of the image.
+ */
 function layerDirectories({ kept_layer: layer }: ContainerConfig): readonly string[] {
   return layer === undefined ? [] : [join(layer, 'upper'), join(layer, 'root')];
 }
 
-/** Returns the reason if the file system has refused, and the owners are as they were. */
+/**
+ * Swaps the file owners in a directory for keep-id. If the file system rejects the change, the owners stay unchanged
+ * and the reason is returned.
+ */
 async function exchange(directory: string, ids: KeptIds): Promise<string | undefined> {
   try {
-    // The directories of a new writable layer need their record too, because the container will write to them.
+    // A directory of a new writable layer does not exist yet, but is still recorded as converted, because the container
+    // will write to it under keep-id.
     if (!existsSync(directory)) recordNewDirectory(directory, ids);
     else await exchangeOwners(directory, ids);
     return undefined;
@@ -177,7 +211,10 @@ async function exchange(directory: string, ids: KeptIds): Promise<string | undef
   }
 }
 
-/** False for the system's files, such as /etc/localtime and /dev/null. */
+/**
+ * Returns true if the host user owns the path or can write to it. Returns false for system files such as /etc/localtime
+ * and /dev/null.
+ */
 function isOpenToUser(path: string): boolean {
   const stats = statSync(path, { throwIfNoEntry: false });
   if (!stats || stats.isCharacterDevice()) return false;
@@ -185,7 +222,7 @@ function isOpenToUser(path: string): boolean {
     if (stats.uid !== process.getuid?.()) accessSync(path, constants.W_OK);
     return true;
   } catch {
-    // The user may not write there, and then neither may the container.
+    // The host user cannot write to this path, so the container could not write to it either.
     return false;
   }
 }
@@ -194,13 +231,15 @@ interface Obstacles {
   readonly container: string;
   readonly uid: number;
   readonly keeps: boolean;
-  /** The hostPaths for which `hasFormerFiles` holds. */
+  /**
+   * The hostPaths that contain files which an earlier container wrote under a subordinate ID (see `hasFormerFiles`).
+   */
   readonly former: readonly string[];
-  /** The volumes that a container without kept ids is using with the user's uid. */
+  /** The volumes that a running container without keep-id is using under the user's uid. */
   readonly busy: readonly string[];
-  /** The protected volumes that are not converted. */
+  /** The volumes from `protected_volumes` whose file owners were left unconverted. */
   readonly spared: readonly string[];
-  /** Directory → why its owners could not be converted. */
+  /** Maps each directory whose file owners could not be converted to the reason. */
   readonly refusals: ReadonlyMap<string, string>;
 }
 
@@ -221,10 +260,10 @@ function describeObstacles({ container, uid, keeps, former, busy, spared, refusa
     ),
     ...spared.map(
       (path) =>
-        `the volume ${path} keeps its owners for other containers, so container ${container} sees uid ${uid} and root exchanged in it`,
+        `the volume ${path} keeps its owners for other containers, so container ${container} sees the owners uid ${uid} and root swapped in it`,
     ),
     ...[...refusals].map(([path, reason]) => {
-      const effect = keeps ? `container ${container} sees uid ${uid} and root exchanged in it` : outcome;
+      const effect = keeps ? `container ${container} sees the owners uid ${uid} and root swapped in it` : outcome;
       return `the owners in ${path} can't be converted, so ${effect}: ${reason}`;
     }),
   ];

@@ -1,4 +1,7 @@
-/** A container's /dev, /proc and /sys, with containerd's mount options and Kubernetes' masks. */
+/**
+ * Produces the setup steps that mount a container's /dev, /proc and /sys, with the same mount options as containerd and
+ * the same masked paths as Kubernetes.
+ */
 import { existsSync, realpathSync, statSync } from 'node:fs';
 import type { ContainerConfig } from '@flotilla/cri';
 import { maskedPaths, readOnlyPaths } from '../../masked-paths.ts';
@@ -21,9 +24,10 @@ const ttyGroup = 5;
 export const kernelOptions = 'nosuid,nodev,noexec';
 
 /**
- * No device cgroup protects the host's disks, so nodes that a container creates must not work. The usual devices are the
- * host's own nodes, mounted read-only so that their owner and mode can't be changed. As under containerd, a privileged container
- * has copies of all the machine's nodes, and those that it creates work.
+ * Returns the steps that mount a container's /dev. It is mounted `nodev`, because no device cgroup stops a container
+ * from creating a device node for a host disk. The standard devices are bind mounts of the host's nodes, read-only so
+ * that their owner and mode cannot be changed. As under containerd, a privileged container instead gets copies of all
+ * the host's device nodes, and can create more.
  */
 export function mountDev({ config, pod }: ContainerContext, { hasOtherUsers }: Users): Step[] {
   const { gid } = toNodeIds(config, { uid: 0, gid: ttyGroup });
@@ -58,17 +62,26 @@ function mountIpc({ id, config }: ContainerContext['pod']): Step[] {
   ];
 }
 
-/** @param root the path of the container's root when the step runs */
+/**
+ * Returns the step that allocates a pseudo-terminal in the container's /dev/pts.
+ * @param root the path of the container's root directory at the time when the step runs
+ */
 export function openTerminal(root: string, config: ContainerConfig, { hasOtherUsers }: Users): Step {
   return ['open_terminal', `${root}/dev/pts`, hasOtherUsers ? toNodeIds(config, containerUserOf(config)).uid : ''];
 }
 
-/** The first terminal of a new devpts is the container's. */
+/**
+ * Returns the steps that allocate the container's terminal and mount it as /dev/console. It is always `pts/0`, because
+ * it is the first terminal of a new devpts.
+ */
 export function mountConsole(root: string, config: ContainerConfig, users: Users): Step[] {
   return [openTerminal(root, config, users), ['mount_bind', `${root}/dev/pts/0`, '/dev/console', '']];
 }
 
-/** /proc shows the PID namespace of the process that mounts it. */
+/**
+ * Returns the steps that mount /proc and /sys and mask their sensitive paths. A container that joins another PID
+ * namespace needs a special step, because /proc shows the PID namespace of the process that mounts it.
+ */
 export function mountProcAndSys(
   { config, pod }: ContainerContext,
   { joinsPids }: { readonly joinsPids: boolean },
@@ -85,7 +98,10 @@ export function mountProcAndSys(
   ];
 }
 
-/** Covers a path that the host has too with an empty directory or file. */
+/**
+ * Returns the step that masks a path in the container with an empty directory or /dev/null. The path must also exist on
+ * the host, where its type is checked.
+ */
 export function maskPathStep(path: string): Step {
   return statSync(path).isDirectory()
     ? ['mount_new', 'tmpfs', path, 'tmpfs', 'ro']

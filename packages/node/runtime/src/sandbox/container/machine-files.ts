@@ -1,11 +1,15 @@
-/** Which host files containers see, and which are masked. */
+/**
+ * Determines which of the host's programs and files are visible to containers without an image, and which paths must be
+ * masked.
+ */
 import { existsSync, realpathSync, statSync } from 'node:fs';
 import { isAbsolute, join, relative } from 'node:path';
 import { isBelow } from '@flotilla/linux';
 import { defaultPath, isSeenByContainers } from './machine-root.ts';
 
 export function hasProgram(program: string): boolean {
-  // Containers always have the Node that runs this process, wherever it is installed.
+  // `node` is always available, because the Node.js binary that runs this process is mounted into containers wherever
+  // it is installed.
   if (program === 'node') return true;
   if (program.includes('/')) return isAbsolute(program) && isSeenByContainers(program) && isProgram(program);
   return defaultPath.split(':').some((directory) => isProgram(join(directory, program)));
@@ -17,14 +21,18 @@ function isProgram(path: string): boolean {
 }
 
 /**
- * Containers see the host's /usr and /opt, where some people keep a home or a cluster's state (`/usr/src/app`). Returns
- * the private paths that must therefore be masked, with symlinks resolved and nested paths left out.
+ * Returns the private paths that must be masked in containers, with symlinks resolved and nested paths omitted.
+ * Containers see the host's /usr and /opt, where some people keep a home directory or a cluster's state (such as
+ * `/usr/src/app`).
  */
 export function pathsToCover(privatePaths: readonly string[]): readonly string[] {
   return outermost(realPaths(privatePaths).filter((path) => isSeenByContainers(path) && !holdsPrograms(path)));
 }
 
-/** The paths that lie strictly below a directory, relative to it, with nested paths left out. The directory has no symlinks. */
+/**
+ * Returns those of `paths` that are strictly below `directory`, as relative paths and with nested paths omitted. The
+ * path `directory` must not contain symlinks.
+ */
 export function pathsWithin(directory: string, paths: readonly string[]): readonly string[] {
   const below = realPaths(paths).filter((path) => path !== directory && isBelow(path, directory));
   return outermost(below).map((path) => relative(directory, path));
@@ -38,7 +46,10 @@ function outermost(paths: readonly string[]): readonly string[] {
   return paths.filter((path) => !paths.some((other) => path.startsWith(`${other}/`)));
 }
 
-/** The homes of system accounts are directories such as /usr/sbin. */
+/**
+ * Returns true if the path is or contains a directory of the default PATH. Such a path must not be masked even if it is
+ * a home directory: some system accounts have a home such as /usr/sbin.
+ */
 function holdsPrograms(path: string): boolean {
   return defaultPath.split(':').some((directory) => `${directory}/`.startsWith(`${path}/`));
 }

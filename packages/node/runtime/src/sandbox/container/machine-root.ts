@@ -1,6 +1,7 @@
 /**
- * The root file system of a container without an image: a writable directory with the host's programs mounted read-only.
- * Its /etc has only the public host files that programs need. Home directories, /var and the rest of the host are absent.
+ * Builds the root file system of a container without an image: a writable directory into which the host's programs are
+ * mounted read-only. Its /etc contains only the public host files that programs need. Home directories, /var and the
+ * rest of the host are not visible.
  */
 import {
   chmodSync,
@@ -21,15 +22,21 @@ import type { Step } from '../init/init.ts';
 import { containerUserOf } from '../init/process-steps.ts';
 import { maskPathStep } from './kernel-mounts.ts';
 
-/** The directory in which containers find the running Node binary, unless it is on their PATH anyway. */
+/**
+ * The directory at which the kubelet's Node.js binary is mounted in a container, unless the binary is already on the
+ * container's PATH.
+ */
 const nodeDirectory = '/node';
-/** The PATH of an image that sets none. */
+/** The PATH for a container whose image does not set one. */
 export const standardPath = '/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin';
 /** The default PATH of a container without an image. */
 export const defaultPath = `${standardPath}:${nodeDirectory}`;
 
 const programDirectories = ['/usr', '/opt'];
-/** Symlinks into /usr, or real directories on some systems. */
+/**
+ * Top-level directories for programs and libraries. They are symlinks into /usr on most systems, and real directories
+ * on some.
+ */
 const programLinks = ['/bin', '/sbin', '/lib', '/lib32', '/lib64'];
 const publicSettings = [
   'alternatives',
@@ -47,7 +54,10 @@ const ownDirectories = ['/etc', '/home', '/run', '/var/lib', '/var/log'];
 const sharedDirectories = ['/tmp', '/var/tmp'];
 const readOnly = 'ro,nosuid,nodev';
 
-/** Containers see the host files below the program directories. */
+/**
+ * Returns true if a host path is visible to containers without an image, which is the case below program directories
+ * such as /usr and /opt.
+ */
 export function isSeenByContainers(path: string): boolean {
   return [...programDirectories, ...programLinks].some((directory) => normalize(path).startsWith(`${directory}/`));
 }
@@ -55,13 +65,18 @@ export function isSeenByContainers(path: string): boolean {
 export interface RootContext extends ContainerContext {
   /** Paths below the host's program directories that are masked in the container (`machine-files.ts`). */
   readonly covered: readonly string[];
-  /** Host directories that are masked in the volumes that contain them. Default: none. */
+  /** Host directories that are masked in any volume that contains them. Default: none. */
   readonly statePaths?: readonly string[];
-  /** True if the node is the machine, whose /run and /proc its volumes then show. Default: false. */
+  /**
+   * True if the node is the whole machine, so that hostPath volumes show the machine's /run and /proc. Default: false.
+   */
   readonly isMachine?: boolean;
 }
 
-/** Fills the empty `root` of a directory, and returns the steps that mount it. */
+/**
+ * Fills the empty `root` subdirectory of `directory` with a minimal file system, and returns the steps that mount it
+ * together with the host's programs.
+ */
 export function mountMachineRoot(directory: string, { config, covered }: RootContext): Step[] {
   const root = join(directory, 'root');
   for (const name of ownDirectories) mkdirSync(join(root, name), { recursive: true });
@@ -83,7 +98,10 @@ export function mountMachineRoot(directory: string, { config, covered }: RootCon
   ];
 }
 
-/** If a volume below the path needs a mount point that the host lacks, an overlay adds it. */
+/**
+ * Returns the step that mounts a host path read-only in the container. If a volume below that path needs a mount point
+ * that the host lacks, an overlay is used to add the mount point.
+ */
 function mountHostPath(path: string, root: string, volumes: readonly Mount[]): Step {
   const missing = volumes
     .map((mount) => ({ source: mount.host_path, target: normalize(mount.container_path) }))
@@ -94,11 +112,15 @@ function mountHostPath(path: string, root: string, volumes: readonly Mount[]): S
     if (statSync(source).isDirectory()) mkdirSync(join(root, target), { recursive: true });
     else writeFileSync(join(root, target), '');
   }
-  // A relative path, because the kubelet's directory may contain a comma, which separates mount options.
+  // `lowerdir` uses a relative path, because the kubelet's directory may contain a comma, which separates mount
+  // options.
   return ['mount_new', 'overlay', path, 'overlay', `${readOnly},lowerdir=root${path}:${path}`];
 }
 
-/** Mounts only the program file: its directory may be a user's home. */
+/**
+ * Returns the step that mounts the kubelet's Node.js binary in the container, unless it is already on the default PATH.
+ * Only the binary is mounted, because its directory may be a user's home.
+ */
 function mountRunningNode(): Step[] {
   const source = findNodeProgram();
   if (defaultPath.split(':').some((directory) => source === join(directory, 'node'))) return [];

@@ -1,4 +1,4 @@
-/** The steps that prepare a container for its pod's user namespace (`../pod/pod-users.ts`). */
+/** Produces the setup steps that prepare a container for its pod's user namespace (see `../pod/pod-users.ts`). */
 import { realpathSync } from 'node:fs';
 import { dirname } from 'node:path';
 import type { ContainerContext } from '../../process/isolation.ts';
@@ -8,8 +8,9 @@ import { ownUsersOf, podUsersPath } from '../pod/pod-users.ts';
 import { readKeptImage } from './image-root.ts';
 
 /**
- * Must come before the container's root is mounted. With `hostUsers: false`, its image and its writable layer get idmapped mounts, so
- * the files on the disk have the same owners as those of any other container.
+ * Returns the steps that open the pod's user namespace. They must run before the container's root is mounted. With
+ * `hostUsers: false`, they also create idmapped mounts for the image and the writable layer, so that the files on disk
+ * have the same owners as those of any other container.
  */
 export function prepareUsers(context: ContainerContext): Step[] {
   const { config, pod, directory } = context;
@@ -27,14 +28,18 @@ export function prepareUsers(context: ContainerContext): Step[] {
   ];
 }
 
-/** With kept ids, the root directory and /dev, which the node has made, would belong to the container's user. Must come before any volume is mounted. */
+/**
+ * Returns the steps that make the container's root user the owner of `/` and /dev. With the keep-id mapping, these
+ * directories would otherwise belong to the container's non-root user, because the node created them. The steps must
+ * run before any volume is mounted.
+ */
 export function giveRootToContainer({ config, pod }: ContainerContext): Step[] {
   if (!userNamespaceOptionOf(config) || ownUsersOf(pod.config)) return [];
   const { uid, gid } = toNodeIds(config, { uid: 0, gid: 0 });
   return ['root', 'root/dev'].map((path) => ['set_owner', uid, gid, path]);
 }
 
-/** Must come after `enter_root`. */
+/** Returns the steps that enter the pod's user namespace, if it has one. They must run after the `enter_root` step. */
 export function enterUsers({ config }: ContainerContext): Step[] {
   return userNamespaceOptionOf(config) ? [['enter_users'], ['own_namespaces']] : [];
 }

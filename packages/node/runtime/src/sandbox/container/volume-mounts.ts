@@ -1,4 +1,4 @@
-/** The steps that mount a container's volumes. */
+/** Produces the setup steps that mount a container's volumes. */
 import { existsSync, realpathSync } from 'node:fs';
 import { join, relative } from 'node:path';
 import { OperatingError } from '@flotilla/base';
@@ -10,23 +10,29 @@ import { isPrivileged, standardDevices } from './devices.ts';
 import { pathsWithin } from './machine-files.ts';
 import type { RootContext } from './machine-root.ts';
 
-/** The cluster namespaces cover these directories of the machine with their own. */
+/** The host directories that the cluster's mount namespace hides behind its own mounts. */
 const coveredDirectories = ['/run', '/proc'];
 
-/** The devices that containerd's device cgroup lets every container open. */
+/** The devices that every container may open, as under containerd's device cgroup. */
 const openDevices = [...standardDevices, 'pts'].map((name) => `/dev/${name}`);
 
-/** True if the container's mounts in the volume propagate to the host, as those of a CSI driver must. */
+/**
+ * Returns true if mounts that the container creates in the volume propagate to the host (`Bidirectional`), as a CSI
+ * driver requires.
+ */
 function sharesWithMachine({ propagation }: Mount): boolean {
   return propagation === 'PROPAGATION_BIDIRECTIONAL';
 }
 
-/** True if host mounts propagate into the volume. */
+/** Returns true if mounts that the host creates below the volume's path propagate into the container. */
 export function followsMachine({ propagation = 'PROPAGATION_PRIVATE' }: Mount): boolean {
   return propagation !== 'PROPAGATION_PRIVATE';
 }
 
-/** True if the volume is cloned from the machine's mount namespace, because the cluster's has something else at its path. */
+/**
+ * Returns true if the volume must be cloned from the host's mount namespace instead of the cluster's. That is the case
+ * for `Bidirectional` propagation, and for paths such as /run that the cluster's mount namespace hides.
+ */
 export function comesFromMachine(mount: Mount, { isMachine = false }: Pick<RootContext, 'isMachine'>): boolean {
   if (sharesWithMachine(mount)) return true;
   if (!isMachine) return false;
@@ -41,21 +47,27 @@ export function fillVolume(mount: Mount, { pod }: RootContext): Step[] {
   ];
 }
 
-/** @throws OperatingError `INVALID_CONTAINER` */
+/**
+ * Returns the setup steps that mount one volume in a container.
+ * @throws OperatingError `INVALID_CONTAINER` if the host path does not exist, or if it needs `Bidirectional`
+ *   propagation but is not on a shared mount
+ */
 export function mountVolume(mount: Mount, context: RootContext): Step[] {
   const { host_path: hostPath, container_path: path } = mount;
   const source = sourceOf(mount);
   const idmap = isIdmapped(source, mount, context) ? ['idmap'] : [];
   const options = [volumeOptions(source, mount, context), ...(mount.flags ?? []), ...idmap].filter(Boolean).join();
   if (sharesWithMachine(mount)) {
-    // A mask in this volume would propagate to the machine. Only a privileged container can have such a volume.
+    // No paths are masked in a `Bidirectional` volume, because the masking mounts would propagate to the host. Only a
+    // privileged container can have such a volume.
     if (findContainingMount(source)?.isShared === true) return [['mount_from_machine', source, path, options]];
     const message = `${hostPath} is not on a shared mount: run "mount --make-rshared /" on the machine before Flotilla starts`;
     throw new OperatingError('INVALID_CONTAINER', message);
   }
   const follows = followsMachine(mount);
   const masked = pathsWithin(source, context.statePaths ?? []);
-  // As under containerd, a container that may not open the machine's devices can still open the standard ones.
+  // If an unprivileged container mounts a volume that contains /dev, the standard devices in it stay usable, as under
+  // containerd.
   const opened = isBelow('/dev', source) && !isPrivileged(context.config) ? openDevices.filter(existsSync) : [];
   return [
     comesFromMachine(mount, context)
@@ -67,14 +79,19 @@ export function mountVolume(mount: Mount, context: RootContext): Step[] {
 }
 
 function sourceOf({ host_path: hostPath, is_sub_path: isSubPath = false }: Mount): string {
-  // The kubelet has resolved a subPath. If it has a symlink now, a container put it there, and the step fails.
+  // A subPath is not resolved again, because the kubelet has already resolved it. Any symlink in it now was planted by
+  // a container, and makes the mount step fail.
   if (!isSubPath && !existsSync(hostPath)) {
     throw new OperatingError('INVALID_CONTAINER', `the volume at ${hostPath} does not exist`);
   }
   return isSubPath ? hostPath : realpathSync(hostPath);
 }
 
-/** An image volume is an overlay of layers that are idmapped already, and the file system of /dev does not support it. */
+/**
+ * Returns true if the volume needs an idmapped mount, which is the case in a pod with `hostUsers: false`. Image volumes
+ * are excluded because their layers are already idmapped, and devices because the file system of /dev does not support
+ * idmapping.
+ */
 function isIdmapped(source: string, { image, is_device: isDevice }: Mount, { pod }: RootContext): boolean {
   return ownUsersOf(pod.config) !== undefined && !image && isDevice !== true && !isInDev(source);
 }
@@ -84,8 +101,9 @@ function isInDev(source: string): boolean {
 }
 
 /**
- * Only a privileged container may open the device nodes in a volume: nothing else protects the host's disks. An ordinary user's container
- * may also open a path in /dev that its pod names, because it has no more rights there than the user.
+ * Returns the mount options of a volume. Volumes are `nodev` unless the container is privileged, because nothing else
+ * protects the host's disks. In a cluster without root, a path below /dev that the pod mounts explicitly is also
+ * usable, because the container has no more access to it than the host user.
  */
 function volumeOptions(
   source: string,

@@ -1,8 +1,8 @@
-/** The capabilities of a container, computed as containerd does. */
+/** Computes the Linux capabilities of a container in the same way as containerd. */
 import { OperatingError } from '@flotilla/base';
 import type { ContainerConfig } from '@flotilla/cri';
 
-/** In the order of their numbers in linux/capability.h. */
+/** The names of all capabilities, in the order of their numbers in linux/capability.h. */
 const all =
   `CHOWN DAC_OVERRIDE DAC_READ_SEARCH FOWNER FSETID KILL SETGID SETUID SETPCAP LINUX_IMMUTABLE NET_BIND_SERVICE
   NET_BROADCAST NET_ADMIN NET_RAW IPC_LOCK IPC_OWNER SYS_MODULE SYS_RAWIO SYS_CHROOT SYS_PTRACE SYS_PACCT SYS_ADMIN
@@ -14,8 +14,8 @@ const defaults =
   SETUID SYS_CHROOT`.split(/\s+/);
 
 /**
- * Returns names such as `NET_ADMIN`.
- * @throws OperatingError `INVALID_CONTAINER`
+ * Returns the capabilities that a container gets, as names such as `NET_ADMIN`.
+ * @throws OperatingError `INVALID_CONTAINER` if the config names an unknown capability
  */
 export function effectiveCapabilities({ linux }: ContainerConfig): readonly string[] {
   const { privileged = false, capabilities } = linux?.security_context ?? {};
@@ -26,7 +26,10 @@ export function effectiveCapabilities({ linux }: ContainerConfig): readonly stri
   return all.filter((name) => (initial.includes(name) || added.includes(name)) && !dropped.includes(name));
 }
 
-/** Returns the config with the default capabilities that let root read and change all files, even if it drops them. */
+/**
+ * Returns the config with the capabilities added that let root read and change any file, even if the container's spec
+ * drops them.
+ */
 export function withFileRights(config: ContainerConfig): ContainerConfig {
   const added = [...effectiveCapabilities(config), 'CHOWN', 'DAC_OVERRIDE', 'FOWNER', 'FSETID'];
   const capabilities = { add_capabilities: added, drop_capabilities: ['ALL'] };
@@ -40,7 +43,10 @@ export function capabilityMask(names: readonly string[]): bigint {
   return names.reduce((mask, name) => mask | (1n << BigInt(all.indexOf(name))), 0n);
 }
 
-/** The API server accepts any string here. */
+/**
+ * Normalizes a capability name to upper case without `CAP_`, and rejects unknown names. The API server accepts any
+ * string as a capability.
+ */
 function plainName(name: string): string {
   const plain = name.toUpperCase().replace(/^CAP_/, '');
   if (plain === 'ALL' || all.includes(plain)) return plain;

@@ -1,7 +1,8 @@
 /**
- * The init program, which does for a container what `runc init` does: it mounts the file system, loads the seccomp filter,
- * drops privileges and executes the container's program. Node can't make these system calls, so it is written in Perl.
- * It decides nothing: it runs a list of steps, each of which names a subroutine of the scripts in this folder.
+ * Builds the command line of the init program, which does for a container what `runc init` does: it mounts the file
+ * system, loads the seccomp filter, drops privileges and executes the container's program. It is written in Perl
+ * because Node.js cannot make these system calls. The program makes no decisions: it runs a list of steps, each of
+ * which names a subroutine in the Perl scripts of this folder.
  */
 import { constants } from 'node:fs';
 import { readScript } from '@flotilla/base/child-process';
@@ -51,7 +52,7 @@ const syscalls: readonly Syscall[] = [
   'unshare',
 ];
 
-/** The arguments with which Perl runs the steps. */
+/** Returns the arguments for `perl` that run the given steps. Only the scripts that the steps need are included. */
 export function initArguments(steps: readonly Step[]): string[] {
   const uses = (subroutine: string): boolean => steps.some(([name]) => name === subroutine);
   const script = [
@@ -60,7 +61,8 @@ export function initArguments(steps: readonly Step[]): string[] {
     uses('continue_on_terminal') ? scripts.terminal : '',
     uses('create_users') || uses('hold_users') ? scripts.users : '',
     scripts.process,
-    // It uses a variable of the script before it. Perl compiles all subroutines before it runs the first step.
+    // `scripts.docker` must come after `scripts.process`, because it uses a variable that is declared there. Its
+    // subroutines are still available, because Perl compiles them all before it runs the first step.
     ['set_limit', 'isolate_network', 'continue_below_init'].some(uses) ? scripts.docker : '',
   ].join('');
   const numbers = syscalls.flatMap((name) => [name, syscallNumber(name, nativeAbi()) ?? -1]);

@@ -1,11 +1,14 @@
-/** The steps that give a process the user, the privileges and the program of a container. */
+/** Produces the setup steps that give a process a container's user, resource limits and privileges. */
 import type { ContainerConfig, IDMapping, UserNamespaceOption } from '@flotilla/cri';
 import { effectiveCapabilities, capabilityMask } from './capabilities.ts';
 import type { Step } from './init.ts';
 import { canLoadFilter, defaultFilter, ownerFilter } from './seccomp.ts';
 
 export interface Users {
-  /** True if more than one uid is mapped. Otherwise a process has its user before it drops its privileges. */
+  /**
+   * True if the cluster's user namespace maps more than one uid. If not, the process cannot switch users, and already
+   * has its final uid before it drops privileges.
+   */
   readonly hasOtherUsers: boolean;
 }
 
@@ -22,7 +25,10 @@ export function containerUserOf({ linux }: ContainerConfig): User {
   return { uid: user?.value ?? 0, gid, groups: [...new Set([gid, ...groups])] };
 }
 
-/** The container's user namespace. Undefined if it runs in the cluster's. */
+/**
+ * Returns the ID mappings of the container's user namespace, or undefined if the container runs in the cluster's user
+ * namespace.
+ */
 export function userNamespaceOptionOf({ linux }: ContainerConfig): UserNamespaceOption | undefined {
   return linux?.security_context?.namespace_options?.userns_options;
 }
@@ -40,13 +46,19 @@ export function withUserNamespace(
   };
 }
 
-/** The node's id for one of a user namespace. Undefined if it has no such id. */
+/**
+ * Translates a uid or gid inside a user namespace to the corresponding ID on the node. Returns undefined if the ID is
+ * not mapped.
+ */
 export function toNodeId(map: readonly IDMapping[], id: number): number | undefined {
   const range = map.find(({ container_id: first, length }) => id >= first && id < first + length);
   return range && range.host_id + id - range.container_id;
 }
 
-/** The ids that a container's user and group have for the steps before `enter_users`. */
+/**
+ * Translates a container's uid and gid to the IDs on the node. The setup steps that run before `enter_users` need the
+ * node's IDs.
+ */
 export function toNodeIds(config: ContainerConfig, { uid, gid }: Omit<User, 'groups'>): Omit<User, 'groups'> {
   const { uids = [], gids = [] } = userNamespaceOptionOf(config) ?? {};
   return { uid: toNodeId(uids, uid) ?? uid, gid: toNodeId(gids, gid) ?? gid };
@@ -57,21 +69,29 @@ export function firstSteps({ linux }: ContainerConfig): Step[] {
   return [...(score === undefined ? [] : [['adjust_oom_score', score] as const]), ['forbid_tracing']];
 }
 
-/** Raising a hard limit takes the node's privileges, so these steps come before any other user namespace is entered. */
+/**
+ * Returns the steps that set the container's rlimits. They must run before a nested user namespace is entered, because
+ * raising a hard limit needs the node's privileges.
+ */
 export function limitSteps({ rlimits = [] }: ContainerConfig): Step[] {
   return rlimits.map(({ type, resource, soft, hard }) => ['set_limit', type, resource, soft, hard]);
 }
 
-/** @throws OperatingError `INVALID_CONTAINER` */
+/**
+ * Returns the steps that load the seccomp filter, switch to the container's user and drop capabilities.
+ * @throws OperatingError `INVALID_CONTAINER` if the config names an unknown capability
+ */
 export function dropPrivileges(config: ContainerConfig, { hasOtherUsers }: Users): Step[] {
   const { privileged = false, seccomp, no_new_privs: noNewPrivileges = false } = config.linux?.security_context ?? {};
   const capabilities = effectiveCapabilities(config);
   const mask = capabilityMask(capabilities);
   const { uid, gid, groups } = containerUserOf(config);
-  // The kubelet starts no container that asks for a filter which the sandbox can't load (`missing-fields.ts`).
+  // Running without a filter on a kernel that lacks seccomp is safe, because the kubelet rejects a container that
+  // explicitly requests a seccomp profile there (see `missing-fields.ts`).
   const isFiltered = !privileged && seccomp?.profile_type !== 'Unconfined' && canLoadFilter();
   return [
-    // The filter denies access to keyrings, and a new one for each container would count against the user's quota.
+    // A container with the seccomp filter needs no new keyring, because the filter denies access to keyrings. Creating
+    // one for each container would count against the user's quota.
     isFiltered ? ['load_filter', defaultFilter(capabilities).toString('hex')] : ['leave_keyring'],
     ['bound_capabilities', mask],
     ...(hasOtherUsers ? [['set_user', uid, gid, ...groups] as const] : []),
@@ -80,7 +100,10 @@ export function dropPrivileges(config: ContainerConfig, { hasOtherUsers }: Users
   ];
 }
 
-/** Must come before `dropPrivileges`. */
+/**
+ * Returns the step that loads a seccomp filter under which calls such as `chown` and `setuid` succeed without effect.
+ * It must run before the steps of `dropPrivileges`.
+ */
 export function pretendOtherUsers(): Step[] {
   return canLoadFilter() ? [['load_filter', ownerFilter().toString('hex')]] : [];
 }

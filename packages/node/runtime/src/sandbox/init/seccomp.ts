@@ -1,8 +1,9 @@
 /**
- * A seccomp filter with the effect of containerd 2's default profile, as a classic BPF program.
+ * Builds a seccomp filter, as a classic BPF program, that has the same effect as containerd 2's default profile.
  *
- * containerd lists the system calls that it allows. Here are the others, which are far fewer. A call that is newer than
- * the list fails with ENOSYS, as under runc, so that the C library falls back to an older one.
+ * containerd lists the system calls that it allows. This file lists the denied ones, which are far fewer. As under
+ * runc, a system call that is newer than this list fails with ENOSYS, so that the C library falls back to an older
+ * call.
  */
 import { existsSync } from 'node:fs';
 import { constants } from 'node:os';
@@ -28,7 +29,10 @@ const alwaysDenied: readonly Syscall[] = [
   'ustat',
 ];
 
-/** Capability → the calls that only a container with it may make. Some are listed twice: either capability will do. */
+/**
+ * Maps each capability to the system calls that are denied to containers without it. A call that is listed under two
+ * capabilities needs either one.
+ */
 const allowedBy: Readonly<Record<string, readonly Syscall[]>> = {
   BPF: ['bpf'],
   DAC_READ_SEARCH: ['open_by_handle_at'],
@@ -68,23 +72,34 @@ const allowedBy: Readonly<Record<string, readonly Syscall[]>> = {
   SYSLOG: ['syslog'],
 };
 
-/** `removexattrat`, of Linux 6.13. From 424 on, all architectures use the same numbers. */
+/**
+ * The number of the newest system call that the filter knows: `removexattrat`, from Linux 6.13. Numbers from 424 on are
+ * the same on all architectures.
+ */
 const newestSyscall = 466;
-/** `breakpoint`, `cacheflush` and `set_tls`, which 32-bit ARM numbers apart from the others. */
+/**
+ * The numbers of the system calls `breakpoint`, `cacheflush` and `set_tls`, which 32-bit ARM places in a separate
+ * private range.
+ */
 const armPrivateSyscalls = [0xf_0001, 0xf_0002, 0xf_0005];
-/** AF_ALG and AF_VSOCK */
+/** The socket address families that containers may not use: AF_ALG and AF_VSOCK. */
 const deniedSocketFamilies = [38, 40];
-/** PER_LINUX and PER_LINUX32, each also with UNAME26, and the query. */
+/**
+ * The allowed arguments of `personality`: PER_LINUX and PER_LINUX32, each with and without UNAME26, and the value that
+ * only queries the current personality.
+ */
 const allowedPersonalities = [0, 8, 0x2_0000, 0x2_0008, 0xffff_ffff];
-/** The CLONE_NEW* flags. */
+/** The mask of the CLONE_NEW* flags, with which `clone` creates new namespaces. */
 const namespaceFlags = 0x7e02_0000;
 
-/** False on a kernel without CONFIG_SECCOMP_FILTER. */
+/** Returns true if the kernel supports seccomp filters (CONFIG_SECCOMP_FILTER). */
 export function canLoadFilter(): boolean {
   return existsSync('/proc/sys/kernel/seccomp/actions_avail');
 }
 
-/** Returns the `struct sock_filter` array for a container with these capabilities. */
+/**
+ * Returns the default seccomp filter for a container with the given capabilities, as an array of `struct sock_filter`.
+ */
 export function defaultFilter(capabilities: readonly string[]): Buffer {
   return assemble([
     load(offsets.architecture),
@@ -110,8 +125,9 @@ const ownerSyscalls: readonly Syscall[] = [
 ];
 
 /**
- * A filter under which the calls that change owners and users do nothing and succeed, so that package managers work with
- * one uid. It allows all others: the default filter is loaded too.
+ * Returns a seccomp filter under which the system calls that change file owners or the user succeed without doing
+ * anything. This lets package managers work when only one uid is mapped. The filter allows all other calls, and is
+ * loaded in addition to the default filter.
  */
 export function ownerFilter(): Buffer {
   const abi = nativeAbi();
@@ -144,13 +160,14 @@ function rulesFor(abi: Abi, capabilities: readonly string[]): Instruction[] {
   const firstArgument = load(offsets.firstArgument);
   const withoutNamespaces = [
     ...on(['clone'], [firstArgument, { code: codes.jumpIfAnyBit, operand: namespaceFlags, ifFalse: 1 }, deny, allow]),
-    // Its flags are in memory, where a filter can't read them.
+    // `clone3` fails with ENOSYS so that programs fall back to `clone`. Its flags are passed in memory, where a seccomp
+    // filter cannot inspect them.
     ...on(['clone3'], [failWith('ENOSYS')]),
   ];
   return [
     load(offsets.syscall),
     ...(abi.name === 'arm' ? ifAnyOf(armPrivateSyscalls, [allow]) : []),
-    // This also covers the x32 ABI, whose numbers have bit 30 set.
+    // Unknown system calls fail with ENOSYS. This also blocks the x32 ABI, whose call numbers have bit 30 set.
     { code: codes.jumpIfGreater, operand: newestSyscall, ifFalse: 1 },
     failWith('ENOSYS'),
     ...on([...denied], [deny]),
@@ -164,13 +181,13 @@ function rulesFor(abi: Abi, capabilities: readonly string[]): Instruction[] {
 interface Instruction {
   readonly code: number;
   readonly operand: number;
-  /** The number of instructions that a jump skips. Default: 0. */
+  /** The number of instructions to skip if a jump's condition is true; `ifFalse` applies if it is false. Default: 0. */
   readonly ifTrue?: number;
   readonly ifFalse?: number;
 }
 
 const codes = { load: 0x20, jumpIfEqual: 0x15, jumpIfGreater: 0x25, jumpIfAnyBit: 0x45, return: 0x06 };
-/** In `struct seccomp_data`. Only the low half of an argument is read. */
+/** Byte offsets of fields in `struct seccomp_data`. Only the low 32 bits of an argument are read. */
 const offsets = { syscall: 0, architecture: 4, firstArgument: 16 };
 const allow: Instruction = { code: codes.return, operand: 0x7fff_0000 };
 
@@ -182,7 +199,10 @@ function load(offset: number): Instruction {
   return { code: codes.load, operand: offset };
 }
 
-/** Runs `body`, which must return, if the loaded word is one of `values`. */
+/**
+ * Returns BPF instructions that run `body` if the loaded word equals one of `values`, and skip it otherwise. `body`
+ * must end with a return instruction.
+ */
 function ifAnyOf(values: readonly number[], body: readonly Instruction[]): Instruction[] {
   const tests = values.map((operand, index) => {
     const remaining = values.length - 1 - index;

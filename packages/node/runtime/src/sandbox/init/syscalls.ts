@@ -1,13 +1,16 @@
-/** The numbers of the Linux system calls that the init program makes or that its seccomp filter names. */
+/**
+ * Lists, for each supported architecture, the numbers of the Linux system calls that the init program makes or that the
+ * seccomp filter refers to.
+ */
 import { assert } from '@flotilla/base';
 
 export interface Abi {
   readonly name: (typeof columns)[number];
-  /** AUDIT_ARCH_* of linux/audit.h */
+  /** The ABI's AUDIT_ARCH_* value from linux/audit.h, which a seccomp filter uses to recognize the ABI. */
   readonly auditArchitecture: number;
 }
 
-/** Node's name of an architecture → its own ABI, and that of the 32-bit programs that it runs. */
+/** Maps each `process.arch` to its ABIs: first the native ABI, then the ABI of the 32-bit programs that it can run. */
 const abis: Readonly<Record<string, readonly Abi[]>> = {
   x64: [
     { name: 'x64', auditArchitecture: 0xc000_003e },
@@ -19,7 +22,10 @@ const abis: Readonly<Record<string, readonly Abi[]>> = {
   ],
 };
 
-/** Empty on an architecture that the sandbox does not support. */
+/**
+ * Returns the system call ABIs of this machine. The list is empty on an architecture that the sandbox runtime does not
+ * support.
+ */
 export function abisOfMachine(): readonly Abi[] {
   return abis[process.arch] ?? [];
 }
@@ -30,7 +36,7 @@ export function nativeAbi(): Abi {
   return abi;
 }
 
-/** Undefined if the ABI has no such call. */
+/** Returns the number of a system call in the given ABI, or undefined if the ABI does not have that call. */
 export function syscallNumber(syscall: Syscall, { name }: Abi): number | undefined {
   return numbers[syscall][columns.indexOf(name)];
 }

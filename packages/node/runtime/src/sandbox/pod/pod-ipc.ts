@@ -1,6 +1,7 @@
 /**
- * The IPC namespace and the `/dev/shm` that the containers of a pod share. A pod with one container needs neither, unless it sets
- * their sysctls: its container has its own, and the pod starts sooner.
+ * Manages the IPC namespace and the `/dev/shm` that the containers of a pod share. They are not created for a pod with
+ * a single container, unless the pod sets IPC sysctls. That container gets private ones instead, which makes the pod
+ * start faster.
  */
 import { existsSync } from 'node:fs';
 import { type PodSandboxConfig, sysctlNamespaceOf } from '@flotilla/cri';
@@ -9,13 +10,19 @@ import type { ClusterNamespaces } from '../../namespaces/cluster-namespaces.ts';
 /** Mount options of `/dev/shm`, as in containerd. */
 export const sharedMemoryOptions = 'mode=1777,size=64m,nosuid,nodev,noexec';
 
-/** `unshare` bind-mounts the namespace on a file, as `ip netns` does. */
+/**
+ * A shell script that mounts the pod's `/dev/shm` at `$1` and creates its IPC namespace. `unshare` keeps the namespace
+ * alive by bind-mounting it on the file `$2`, as `ip netns` does.
+ */
 const openScript = `set -e
 mkdir -p "$1"
 : > "$2"
 exec unshare --ipc="$2" mount -t tmpfs -o ${sharedMemoryOptions} shm "$1"`;
 
-/** A kubelet that was killed may have made only one of the mounts. */
+/**
+ * A shell script that removes the pod's `/dev/shm` and IPC namespace. It tolerates a missing mount, because a kubelet
+ * that was killed may have created only one of them.
+ */
 const closeScript = 'umount -q "$1" "$2"; rm -df "$1" "$2"';
 
 export function sharesIpc(config: PodSandboxConfig): boolean {
@@ -23,7 +30,10 @@ export function sharesIpc(config: PodSandboxConfig): boolean {
   return (config.has_several_containers === true || hasSysctls) && !hasHostIpc(config);
 }
 
-/** The cluster namespaces have the machine's IPC namespace. */
+/**
+ * Returns true if the pod sets `hostIPC`. Such a pod needs no setup, because the cluster already uses the host's IPC
+ * namespace.
+ */
 export function hasHostIpc({ linux }: PodSandboxConfig): boolean {
   return linux?.security_context?.namespace_options?.ipc === 'NODE';
 }
@@ -36,7 +46,7 @@ export function closePodIpc(namespaces: ClusterNamespaces, id: string): Promise<
   return namespaces.run(closeScript, [sharedMemoryPath(id), podIpcPath(id)]);
 }
 
-/** The `nsenter` argument that enters the namespace. */
+/** Returns the `nsenter` argument that enters the pod's IPC namespace. */
 export function enterPodIpc(namespaces: ClusterNamespaces, id: string): string {
   return `--ipc=${fromOutside(namespaces, id)}`;
 }
@@ -45,12 +55,12 @@ export function hasPodIpc(namespaces: ClusterNamespaces, id: string): boolean {
   return existsSync(fromOutside(namespaces, id));
 }
 
-/** The path of the pod's `/dev/shm` inside the cluster namespaces. */
+/** Returns the path of the pod's `/dev/shm`, as seen in the cluster's mount namespace. */
 export function sharedMemoryPath(id: string): string {
   return `/run/ipc/${id}.shm`;
 }
 
-/** The path of the pod's IPC namespace inside the cluster namespaces. */
+/** Returns the path of the pod's IPC namespace file, as seen in the cluster's mount namespace. */
 export function podIpcPath(id: string): string {
   return `/run/ipc/${id}`;
 }

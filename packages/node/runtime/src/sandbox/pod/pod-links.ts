@@ -1,4 +1,7 @@
-/** The two ways to connect a pod: the runtime's own routed veth pairs, or the host's CNI plugins. */
+/**
+ * Connects pods to the network in one of two ways: with veth pairs that the runtime routes itself, or with the host's
+ * CNI plugins.
+ */
 import { endAfter, endAll } from '@flotilla/base';
 import type { PodSandboxMetadata } from '@flotilla/cri';
 import type { Cni } from '@flotilla/network';
@@ -8,29 +11,32 @@ import { type ClusterNamespaces, podNetwork } from '../../namespaces/cluster-nam
 
 export interface PodLinks {
   /**
-   * Connects the pod's network namespace, and creates it unless it exists.
+   * Connects the pod's network namespace to the node, and creates the namespace first if it does not exist.
    * @returns the pod's IPs
    */
   add(id: string, metadata: PodSandboxMetadata): Promise<readonly [string, ...string[]]>;
   /** Reserves the IP of a pod that an earlier runtime created. */
   hold(address: string): void;
-  /** `hasNamespace` is false if the pod's network namespace went away with the cluster namespaces. */
+  /**
+   * Removes the pod's network and releases its IP. `hasNamespace` is false if the pod's network namespace was already
+   * destroyed together with the cluster's namespaces.
+   */
   remove(pod: { readonly id: string; readonly address: string; readonly hasNamespace: boolean }): Promise<void>;
-  /** Removes the network namespace of a pod that holds no address. */
+  /** Removes the network namespace of a pod that has no IP address allocated. */
   discard(id: string): Promise<void>;
 }
 
 export interface Ipv6Links {
   readonly router: string;
-  /** The IPv6 address that corresponds to a pod's IPv4 address. */
+  /** Returns the IPv6 address that corresponds to a pod's IPv4 address. */
   addressFor(address: string): string;
 }
 
 interface RoutedLinksOptions {
   readonly addresses: AddressPool;
-  /** The node's address on its pods' veth pairs. */
+  /** The node's IP address on the veth pairs, which pods use as their gateway. */
   readonly router: string;
-  /** Present in a dual-stack cluster. */
+  /** The IPv6 gateway and address mapping. Set only in a dual-stack cluster. */
   readonly ipv6: Ipv6Links | undefined;
 }
 
@@ -68,7 +74,7 @@ export function pluginLinks(namespaces: ClusterNamespaces, cni: Cni): PodLinks {
       const pod = { id, metadata, namespacePath: podNetwork(namespaces, id) };
       return cni.add(pod).catch((error: unknown) => endAfter(error, [() => removePodNetwork(namespaces, id)]));
     },
-    // The plugins track the addresses themselves.
+    // Nothing has to be reserved, because the CNI plugins track allocated addresses themselves.
     hold: () => undefined,
     remove: ({ id, hasNamespace }) => (hasNamespace ? discard(id) : cni.remove(id)),
     discard,

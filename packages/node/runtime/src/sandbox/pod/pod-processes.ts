@@ -1,16 +1,22 @@
-/** The PID namespaces that containers share: the pod's (`shareProcessNamespace`) and the node's (`hostPID`). */
+/**
+ * Manages the PID namespaces that containers can share: the pod's (`shareProcessNamespace`) and the node's (`hostPID`).
+ */
 import { existsSync } from 'node:fs';
 import type { PodSandboxConfig } from '@flotilla/cri';
 import { type ClusterNamespaces, readOnlyPerl } from '../../namespaces/cluster-namespaces.ts';
 
 /**
- * The init process of the pod's namespace, which reaps orphans. Every container can read its /proc/1/mountinfo and
- * /proc/1/net, so it has an empty root and an empty network.
+ * The Perl source of the pause process, which is PID 1 of the pod's shared PID namespace and reaps orphans. It runs
+ * with an empty root and an empty network namespace, because every container can read its /proc/1/mountinfo and
+ * /proc/1/net.
  */
 const pause =
   '$0 = "/pause"; $SIG{CHLD} = "IGNORE"; chroot "/run/empty" or die; print "ready"; close STDOUT; sleep while 1';
 
-/** `unshare` bind-mounts the namespace on a file, as `ip netns` does. */
+/**
+ * A shell script that creates a pod's PID namespace and starts the pause process in it. `unshare` bind-mounts the
+ * namespace on a file, as `ip netns` does.
+ */
 const openScript = `set -e
 mkdir -p /run/pids /run/empty
 : > "/run/pids/$1"
@@ -31,8 +37,9 @@ export function hasHostPid({ linux }: PodSandboxConfig): boolean {
 }
 
 /**
- * The `nsenter` argument for `hostPID`. A node that uses the machine's network is that machine, and its cgroup ends the
- * containers together with the cluster namespaces. Any other node has the processes of those namespaces.
+ * Returns the `nsenter` argument that enters the PID namespace of a `hostPID` pod. That is the host's PID namespace if
+ * the node uses the host network and has a cgroup, which is needed to kill such containers when the cluster stops. On
+ * any other node it is the cluster's PID namespace.
  */
 export function enterNodeProcesses({ identity, hasMachineNetwork, cgroup }: ClusterNamespaces): string {
   const isMachine = hasMachineNetwork && cgroup.length > 0;
@@ -43,7 +50,7 @@ export function openPodProcesses(namespaces: ClusterNamespaces, id: string): Pro
   return namespaces.run(openScript, [id]);
 }
 
-/** Kills every process in the namespace. */
+/** Destroys the pod's shared PID namespace, which kills every process in it. */
 export function closePodProcesses(namespaces: ClusterNamespaces, id: string): Promise<void> {
   return namespaces.run(closeScript, [id]);
 }
@@ -52,7 +59,7 @@ export function hasPodProcesses(namespaces: ClusterNamespaces, id: string): bool
   return existsSync(podProcesses(namespaces, id));
 }
 
-/** Path of the pod's PID namespace, as seen from the host. */
+/** Returns the path of the pod's PID namespace, as seen from the host. */
 export function podProcesses({ identity }: ClusterNamespaces, id: string): string {
   return `/proc/${identity.pid}/root/run/pids/${id}`;
 }

@@ -6,14 +6,21 @@ import { type ClusterNamespaces, readOnlyPerl } from '../../namespaces/cluster-n
 import { hasHostIpc, podIpcPath, sharesIpc } from './pod-ipc.ts';
 import { ownUsersOf } from './pod-users.ts';
 
-/** Arguments: names and values in turn. In a name, a dot separates directories and a slash stands for a dot. */
+/**
+ * A Perl script that writes sysctls. Its arguments are alternating names and values. In a name, a dot separates
+ * directories and a slash represents a literal dot.
+ */
 const writeSysctls = `while (my ($name, $value) = splice @ARGV, 0, 2) {
   my $file;
   open($file, "+<", "/proc/sys/" . $name =~ tr{./}{/.}r) && defined syswrite $file, $value
     or die "failed to set the sysctl $name: $!\\n";
 }`;
 
-/** @throws OperatingError `SANDBOX_FAILED`, `NAMESPACE_COMMAND_FAILED` */
+/**
+ * Writes the pod's sysctls in its network and IPC namespaces.
+ * @throws OperatingError `SANDBOX_FAILED` if a sysctl does not belong to one of the pod's namespaces, or
+ *   `NAMESPACE_COMMAND_FAILED` if a write fails
+ */
 export async function setPodSysctls(
   namespaces: ClusterNamespaces,
   id: string,
@@ -46,9 +53,10 @@ export async function setPodSysctls(
 }
 
 /**
- * The kernel refuses a range of groups whose ends the user namespace does not map, such as the usual `0 2147483647` without root. No
- * process has such a group, so the range ends at the last mapped one. Undefined for an empty range, which a new namespace has anyway.
- * @param offset the node's gid for the group 0 of a pod with `hostUsers: false`
+ * Clamps a value of `net.ipv4.ping_group_range` to the groups that the user namespace maps. The kernel rejects a range
+ * with an unmapped end, such as the common `0 2147483647` without root, and no process can have an unmapped group
+ * anyway. Returns undefined for an empty range, which is already the default in a new namespace.
+ * @param offset the node's gid for group 0 of a pod with `hostUsers: false`
  */
 export function fitGroupRange(value: string, gidMap: string, offset = 0): string | undefined {
   const [, first, last] = /^\s*(\d+)\s+(\d+)\s*$/.exec(value) ?? [];

@@ -1,6 +1,7 @@
 /**
- * The user namespace of a pod. With `hostUsers: false` it has the range that the kubelet chose, and all containers run in it. Otherwise
- * it exists only for the containers that keep the user's ids (`../container/keep-id.ts`).
+ * Manages the user namespace of a pod. With `hostUsers: false`, it maps the ID range that the kubelet chose, and all
+ * the pod's containers run in it. Otherwise it exists only for containers that run under the host user's own uid
+ * (`../container/keep-id.ts`).
  */
 import { existsSync } from 'node:fs';
 import { runProgramSync } from '@flotilla/base/child-process';
@@ -9,19 +10,20 @@ import { isRootOfMachine, toolEnvironment, userName } from '@flotilla/linux';
 import { type ClusterNamespaces, readOnlyPerl } from '../../namespaces/cluster-namespaces.ts';
 import { type Step, initArguments } from '../init/init.ts';
 
-/** Undefined unless the pod has `hostUsers: false`. */
+/** Returns the ID mappings of a pod with `hostUsers: false`, or undefined for any other pod. */
 export function ownUsersOf({ linux }: PodSandboxConfig): UserNamespaceOption | undefined {
   return linux?.security_context?.namespace_options?.userns_options;
 }
 
-/** The path of the pod's user namespace inside the cluster namespaces. */
+/** Returns the path of the pod's user namespace file, as seen in the cluster's mount namespace. */
 export function podUsersPath(id: string): string {
   return `/run/users/${id}`;
 }
 
 /**
- * Creates the pod's user namespace, unless it exists.
- * @param ownsNetwork also creates the pod's network namespace, so that NET_RAW and NET_ADMIN count in it
+ * Creates the pod's user namespace if it does not exist yet.
+ * @param ownsNetwork true to create the pod's network namespace inside the user namespace, so that NET_RAW and
+ *   NET_ADMIN take effect in it
  */
 export function openPodUsers(
   namespaces: ClusterNamespaces,
@@ -32,7 +34,7 @@ export function openPodUsers(
   return namespaces.run('mkdir -p /run/users && exec "$@"', perl);
 }
 
-/** Does nothing for a pod without a user namespace. */
+/** Removes the pod's user namespace. Does nothing if the pod has none. */
 export async function closePodUsers(namespaces: ClusterNamespaces, id: string): Promise<void> {
   if (!existsSync(`/proc/${namespaces.identity.pid}/root${podUsersPath(id)}`)) return;
   await namespaces.run('umount -ql "$1"; rm -f "$1"', [podUsersPath(id)]);
@@ -45,8 +47,9 @@ function createUsers(file: string, { uids, gids }: UserNamespaceOption, network:
 }
 
 /**
- * Says why pods can't have `hostUsers: false`; undefined if they can. Tries idmapped mounts in a mount namespace of its own.
- * @param directories those that hold images, containers and volumes
+ * Returns the reason why this node cannot run pods with `hostUsers: false`, or undefined if it can. It checks by
+ * creating idmapped mounts in a temporary mount namespace.
+ * @param directories the directories to check, which hold images, containers and volumes
  */
 export function findUserNamespaceProblem(directories: readonly string[]): string | undefined {
   if (!isRootOfMachine()) {
