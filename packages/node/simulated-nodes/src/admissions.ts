@@ -3,10 +3,13 @@ import { type Node, type Pod, type FitRejection, isFinished, fitRejection } from
 import { reduceToAdmissionFields } from './cached-pods.ts';
 
 export class Admissions {
-  /** Node → uid → the pod's demand. */
+  /** The admitted pods: node name → pod UID → the pod, reduced to the fields that admission reads. */
   readonly #holders = new Map<string | undefined, Map<string | undefined, Pod>>();
 
-  /** Reserves resources for the pod. Idempotent. @returns the rejection if the pod does not fit */
+  /**
+   * Reserves resources for the pod on its node. It is safe to call more than once for the same pod.
+   * @returns the rejection if the pod does not fit, and otherwise undefined
+   */
   admit(pod: Pod, { status }: Node): FitRejection | undefined {
     const holders = this.#holdersBeside(pod);
     if (holders.has(pod.metadata.uid)) return undefined;
@@ -20,7 +23,10 @@ export class Admissions {
     return rejection;
   }
 
-  /** Takes notice of a pod's state. An earlier process may have started the pod. */
+  /**
+   * Updates the reservations from an observed pod: a finished pod releases its resources, and a started pod holds them,
+   * even if an earlier process admitted it.
+   */
   seen(pod: Pod): void {
     if (isFinished(pod)) this.release(pod);
     else if (pod.status?.startTime !== undefined)

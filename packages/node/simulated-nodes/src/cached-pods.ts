@@ -1,4 +1,4 @@
-/** The little that is kept of a pod, so that one process can hold 150,000. */
+/** Reduces cached pods to the few fields that simulated nodes need, so that one process can cache 150,000 pods. */
 import type { Container, Pod } from '@flotilla/api';
 import { withoutManagedFields } from '@flotilla/api-client';
 import { nextStage } from './pod-stages.ts';
@@ -8,7 +8,10 @@ const demands = new Map<string, Pod>();
 
 const containerDemandOf = ({ resources, ports, restartPolicy }: Container) => ({ resources, ports, restartPolicy });
 
-/** A pod with only the fields that admission reads. Equal pods share one, so its quantities are parsed once. */
+/**
+ * Returns a pod with only the fields that admission reads. Pods with equal fields share one result object, so that its
+ * quantities are parsed only once.
+ */
 export function reduceToAdmissionFields({ spec }: Pod): Pod {
   const text = JSON.stringify({
     containers: spec.containers.map(containerDemandOf),
@@ -24,7 +27,10 @@ export function reduceToAdmissionFields({ spec }: Pod): Pod {
 
 const settled = [{ type: 'Ready', status: 'True' }];
 
-/** A pod with a stage ahead stays whole, because it is written back. Any other only holds resources until its next event. */
+/**
+ * Returns the form in which a pod is cached. A pod with a pending status change is kept whole, because it will be
+ * written back. For any other pod, only its identity, phase and resource requests are kept.
+ */
 export function toCachedPod(pod: Pod): Pod {
   if (nextStage(pod)) return withoutManagedFields(pod);
   const { apiVersion, kind, metadata, spec, status } = pod;

@@ -1,4 +1,7 @@
-/** Heartbeats of many nodes: each renews its Lease every quarter of its duration, spread evenly over that time. */
+/**
+ * Sends the heartbeats of many simulated nodes. Each node renews its Lease after a quarter of the Lease's duration, and
+ * the renewals of all nodes are spread evenly over that period.
+ */
 import { type Lease, type Node, leases, microTimestamp } from '@flotilla/api';
 import { type ApiClient, type WorkQueue, isConflict, isNotFound } from '@flotilla/api-client';
 import type { Clock } from '@flotilla/base';
@@ -6,7 +9,10 @@ import type { Clock } from '@flotilla/base';
 const namespace = 'kube-node-lease';
 
 export interface LeaseKeeper {
-  /** Renews the Lease of a node. @returns when the next renewal is due, milliseconds from now. */
+  /**
+   * Creates or renews the Lease of a node.
+   * @returns the delay until the next renewal, in milliseconds
+   */
   renew(node: Node, signal: AbortSignal): Promise<number>;
   forget(name: string): void;
 }
@@ -36,7 +42,7 @@ export function createLeaseKeeper(
         held.set(name, await (known ? resource.update(lease, { signal }) : resource.create(lease, { signal })));
       } catch (error) {
         held.delete(name);
-        // Somebody else wrote it: it is read again.
+        // Another client has changed or deleted the Lease, so retry in 100 ms with a fresh read.
         if (isConflict(error) || isNotFound(error)) return 100;
         throw error;
       }
@@ -50,7 +56,10 @@ function undefinedIfAbsent(error: unknown): undefined {
   if (!isNotFound(error)) throw error;
 }
 
-/** Puts the nodes' first renewals evenly over the period, so that their writes come in a steady stream. */
+/**
+ * Schedules the nodes' first Lease renewals evenly over the period, so that the API server gets a steady stream of
+ * writes.
+ */
 export function spreadFirstRenewals(queue: WorkQueue, names: readonly string[], periodMs: number): void {
   for (const [i, name] of names.entries()) queue.addAfter(name, (i * periodMs) / names.length);
 }

@@ -1,4 +1,4 @@
-/** The Node object of a simulated node. */
+/** Builds the Node object of a simulated node. */
 import { type Node, type NodeCondition, gitVersion, timestamp } from '@flotilla/api';
 
 export interface Machine {
@@ -10,7 +10,10 @@ export interface Machine {
   readonly pods: number;
 }
 
-/** Each node has its own address in 10.128.0.0/10, where no program answers. */
+/**
+ * Returns the IP address of the simulated node with the given number. Each node gets a distinct address in
+ * 10.128.0.0/10, on which nothing listens.
+ */
 export function simulatedHostIp(ordinal: number): string {
   return `10.${128 + ((ordinal >> 16) & 63)}.${(ordinal >> 8) & 255}.${ordinal & 255}`;
 }
@@ -22,7 +25,10 @@ const fine: readonly (readonly [type: string, status: string, reason: string, me
   ['Ready', 'True', 'KubeletReady', 'kubelet is posting ready status'],
 ];
 
-/** The conditions of a node. Unchanged ones keep their times from `known`. */
+/**
+ * Returns the conditions of a healthy node. A condition whose status equals that in `known` keeps its
+ * `lastTransitionTime`.
+ */
 export function nodeConditions(known: readonly NodeCondition[], nowMs: number): readonly NodeCondition[] {
   const now = timestamp(nowMs);
   return fine.map(([type, status, reason, message]) => {

@@ -1,4 +1,7 @@
-/** The options of `flotilla nodes`: flags, environment, help and defaults in one table. */
+/**
+ * Defines the options of `flotilla nodes` in one table, which provides the flags, environment variables, help texts and
+ * defaults.
+ */
 import type { OptionTable } from '@flotilla/base';
 
 export const defaults = {
@@ -19,7 +22,8 @@ export const simulatedNodesOptions = {
   'name-prefix': {
     kind: 'string',
     placeholder: 'TEXT',
-    // The command joins a cluster that may have real nodes, and those of `flotilla up` are called `node-N`.
+    // The default prefix is not `node-`, because the command may join a cluster with real nodes, and `flotilla up`
+    // names those `node-N`.
     default: 'simulated-',
     help: 'Prefix of the node names, which are numbered from 0',
   },
@@ -29,7 +33,7 @@ export const simulatedNodesOptions = {
     placeholder: 'SECONDS',
     default: defaults.leaseDurationSeconds,
     min: 4,
-    help: 'Duration of the node Leases, which are renewed at a quarter of it',
+    help: 'Duration of the node Leases, which are renewed after a quarter of that time',
   },
   cpu: { kind: 'string', placeholder: 'QUANTITY', default: defaults.cpu, help: 'CPU of each node' },
   memory: { kind: 'string', placeholder: 'QUANTITY', default: defaults.memory, help: 'Memory of each node' },

@@ -1,14 +1,15 @@
 /**
- * The life of a simulated pod: what its status is next, and when. Pure, and in kwok's terms, so that manifests made for it
- * mean the same here:
+ * Pure functions that compute the next status of a simulated pod, and when it is reached. They use kwok's annotations
+ * and labels, so that manifests written for kwok behave the same here:
  *
- * - A bound pod becomes Running and ready at once, or after `pod-ready.stage.kwok.x-k8s.io/delay`.
- * - A pod of a Job succeeds after a second, and any pod with `pod-complete.stage.kwok.x-k8s.io/delay` after that time.
- * - With the label `pod-container-running-failed.stage.kwok.x-k8s.io: "true"` it fails instead, after the `delay` of the annotation of
- *   that name, with its `exit-code`, `reason` and `message`.
- * - A pod that is deleted ends at once, or after `pod-delete.stage.kwok.x-k8s.io/delay`.
+ * - A bound pod becomes Running and ready immediately, or after `pod-ready.stage.kwok.x-k8s.io/delay`.
+ * - A pod of a Job succeeds after a second. Any pod with `pod-complete.stage.kwok.x-k8s.io/delay` succeeds after that
+ *   delay.
+ * - A pod with the label `pod-container-running-failed.stage.kwok.x-k8s.io: "true"` fails instead. The annotations
+ *   `delay`, `exit-code`, `reason` and `message` with that same prefix describe the failure.
+ * - A deleted pod is removed immediately, or after `pod-delete.stage.kwok.x-k8s.io/delay`.
  *
- * `jitter-delay` beside a `delay` makes it a time drawn between the two.
+ * If a stage has both `delay` and `jitter-delay`, its delay is chosen at random between the two.
  */
 import {
   type ContainerStatus,
@@ -26,13 +27,14 @@ const failedStage = 'pod-container-running-failed.stage.kwok.x-k8s.io';
 
 export type Stage = 'ready' | 'complete' | 'failed' | 'delete';
 
-/** The next stage of a pod that is bound; undefined when it stays as it is. */
+/** Returns the next lifecycle stage of a pod that is bound to a node, or undefined if its status will not change. */
 export function nextStage(pod: Pod): Stage | undefined {
   const { deletionTimestamp, deletionGracePeriodSeconds, finalizers = [], labels } = pod.metadata;
   if (deletionTimestamp !== undefined) {
-    // The owner of the finalizer waits for the end of the pod, so the pod must end first.
+    // A deleted pod with finalizers must reach a terminal phase first, because the controller that owns the finalizer
+    // waits for that.
     if (finalizers.length > 0 && !isFinished(pod)) return 'failed';
-    // A pod without grace period has already ended on its node, and only waits for its finalizers.
+    // A pod with a grace period of 0 has already been terminated on its node, and is only waiting for its finalizers.
     return deletionGracePeriodSeconds === 0 ? undefined : 'delete';
   }
   if (isFinished(pod)) return undefined;
@@ -42,7 +44,7 @@ export function nextStage(pod: Pod): Stage | undefined {
   return ends ? 'complete' : undefined;
 }
 
-/** How long the stage takes, milliseconds. `random` gives a number in [0, 1). */
+/** Returns the delay before a pod enters the stage, in milliseconds. `random` must return a number in [0, 1). */
 export function stageDelayMs(pod: Pod, stage: Stage, random: () => number): number {
   const least = durationMs(delayText(pod, stage) ?? '') ?? (stage === 'complete' ? 1000 : 0);
   const most = durationMs(pod.metadata.annotations?.[`${stageName(stage)}/jitter-delay`] ?? '');
@@ -59,12 +61,12 @@ function delayText({ metadata }: Pod, stage: Stage): string | undefined {
 
 export interface StageContext {
   readonly hostIP: string;
-  /** The pod's address, if it has none yet. */
+  /** The IP to assign to the pod if it does not have one yet. */
   readonly podIP: string;
   readonly nowMs: number;
 }
 
-/** The pod's status after the stage. */
+/** Returns the status that the pod has once it has entered the stage. */
 export function statusAfter(
   pod: Pod,
   stage: Exclude<Stage, 'delete'>,

@@ -1,7 +1,8 @@
 /**
- * Many nodes from one process. They register, renew their leases and let pods run, without a container, a port or a program: what
- * is bound to them counts as running, if it fits. One watch of pods and one of nodes serve them all. A single node watches only
- * its own objects, so a kubelet's credential is enough for it.
+ * Simulates many nodes in one process. The nodes register themselves and renew their Leases. A pod that is bound to one
+ * of them is reported as running if it fits, but no container, port or program exists. All nodes share one watch of
+ * pods and one of Nodes. If only one node is simulated, it watches only its own objects, so a kubelet's credential is
+ * sufficient.
  */
 import { type Node, type Pod, type PodStatus, isReady, nodes, pods as podKind } from '@flotilla/api';
 import {
@@ -38,7 +39,7 @@ import { type Stage, statusAfter } from './pod-stages.ts';
 import { createTimetable } from './timetable.ts';
 
 export interface SimulatedNodesOptions {
-  /** The caller owns the client, and must close it. */
+  /** The client for the API server. The caller owns it and must close it. */
   readonly client: ApiClient;
   readonly count: number;
   readonly namePrefix?: string;
@@ -63,10 +64,13 @@ export interface SimulatedNodes extends Running {
   resume(name: string): void;
 }
 
-/** How many writes are under way at a time, of each sort. */
+/** Maximum number of concurrent writes for each kind of object: Nodes, Leases and pods. */
 const workers = 64;
 
-/** Without the model, the client does not search each pod for lists that are null. None of those is read here. */
+/**
+ * The Pod resource without its `model`, which saves the client from scanning each pod for null lists. The simulation
+ * reads none of those lists.
+ */
 const pods: ResourceType<Pod> = { ...podKind, model: undefined };
 
 export function startSimulatedNodes(options: SimulatedNodesOptions): SimulatedNodes {
@@ -166,7 +170,10 @@ export function startSimulatedNodes(options: SimulatedNodesOptions): SimulatedNo
   };
 }
 
-/** Creates the machine's Node, or makes it Ready again. @param node as cached */
+/**
+ * Creates the Node of a simulated machine, or restores its Ready status.
+ * @param node the cached Node, or undefined if it does not exist
+ */
 async function registerNode(
   { client, clock }: Pick<Simulation, 'client' | 'clock'>,
   machine: Machine,
@@ -181,7 +188,8 @@ async function registerNode(
     }
     return;
   }
-  // Another writer, such as a controller that missed heartbeats, may have overwritten this node's status.
+  // The status is rewritten if the Node is not Ready, because another writer, such as a controller that missed
+  // heartbeats, may have changed it.
   if (isReady(node)) return;
   const { status } = nodeObject(machine, clock.wallMs());
   const conditions = nodeConditions(node.status?.conditions ?? [], clock.wallMs());
@@ -192,7 +200,7 @@ interface Simulation {
   readonly client: ApiClient;
   readonly clock: Clock;
   readonly machines: ReadonlyMap<string, Machine>;
-  /** True for a node of this simulation that is not paused. */
+  /** Returns true if the named node belongs to this simulation and is not paused. */
   readonly lives: (name: string) => boolean;
   readonly nodeCache: Informer<Node>;
   readonly podCache: Informer<Pod>;
@@ -200,7 +208,7 @@ interface Simulation {
   readonly admissions: Admissions;
 }
 
-/** Returns the reconciler that takes a pod to its next stage, once that is due. */
+/** Returns a reconcile function that moves a pod to its next lifecycle stage once that stage is due. */
 function podAdvancer({ client, clock, machines, lives, nodeCache, podCache, timetable, admissions }: Simulation) {
   let addresses = 0;
 
@@ -231,7 +239,7 @@ function podAdvancer({ client, clock, machines, lives, nodeCache, podCache, time
       const status = statusOn(machine, pod, stage);
       await client.resource(pods).updateStatus({ ...pod, status }, { signal });
     } catch (error) {
-      // The pod has changed or is gone. Its event will queue it again.
+      // A conflict or a missing pod is ignored, because the watch event for that change will queue the pod again.
       if (!isConflict(error) && !isNotFound(error)) throw error;
     }
   };

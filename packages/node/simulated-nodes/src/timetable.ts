@@ -1,10 +1,16 @@
-/** The time of each pod's next stage. The delay of a stage begins when the stage is first seen to be the next, and is drawn once. */
+/**
+ * Tracks when each simulated pod reaches its next lifecycle stage. The delay is chosen once, and starts when that stage
+ * is first seen to be the pod's next one.
+ */
 import type { Pod } from '@flotilla/api';
 import type { Clock, Randomness } from '@flotilla/base';
 import { type Stage, nextStage, stageDelayMs } from './pod-stages.ts';
 
 export interface Timetable {
-  /** Undefined for a pod that stays as it is. A stage is due when `inMs` is 0 or less. */
+  /**
+   * Returns the pod's next stage and the milliseconds until it is due; 0 or less means that it is due now. Returns
+   * undefined if the pod's status will not change.
+   */
   nextOf(pod: Pod): { readonly stage: Stage; readonly inMs: number } | undefined;
   readonly forget: (pod: Pod) => void;
 }

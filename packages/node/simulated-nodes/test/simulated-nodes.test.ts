@@ -1,105 +1,120 @@
+/**
+ * Tests simulated nodes against the in-memory API server with a manual clock: registration, heartbeats, the pod
+ * lifecycle and admission.
+ */
 import { type Pod, leases, nodes, pods } from '@flotilla/api';
 import { createMemoryServer } from '@flotilla/api-client';
 import { createManualClock } from '@flotilla/base';
 import { startSimulatedNodes } from '@flotilla/simulated-nodes';
 import t from 'tap';
 
-t.test('simulated nodes register, beat, and let pods run and end as their annotations say', async (t) => {
-  const clock = createManualClock();
-  const client = createMemoryServer({ clock }).client();
-  const simulated = startSimulatedNodes({ client, count: 3, zones: ['a', 'b'], clock });
-  await clock.advance(10_000);
-  await simulated.ready;
-  const { items } = await client.resource(nodes).list();
-  t.same(
-    items.map(({ metadata }) => metadata.labels?.['topology.kubernetes.io/zone']),
-    ['a', 'b', 'a'],
-  );
-  const create = (name: string, nodeName: string, metadata: object = {}): Promise<Pod> =>
-    client.resource(pods).create({
-      apiVersion: 'v1',
-      kind: 'Pod',
-      metadata: { name, namespace: 'default', ...metadata },
-      spec: { nodeName, restartPolicy: 'Never', containers: [{ name: 'a', image: 'a' }] },
+t.test(
+  'simulated nodes register, renew their Leases, and start and finish pods according to kwok annotations',
+  async (t) => {
+    const clock = createManualClock();
+    const client = createMemoryServer({ clock }).client();
+    const simulated = startSimulatedNodes({ client, count: 3, zones: ['a', 'b'], clock });
+    await clock.advance(10_000);
+    await simulated.ready;
+    const { items } = await client.resource(nodes).list();
+    t.same(
+      items.map(({ metadata }) => metadata.labels?.['topology.kubernetes.io/zone']),
+      ['a', 'b', 'a'],
+    );
+    const create = (name: string, nodeName: string, metadata: object = {}): Promise<Pod> =>
+      client.resource(pods).create({
+        apiVersion: 'v1',
+        kind: 'Pod',
+        metadata: { name, namespace: 'default', ...metadata },
+        spec: { nodeName, restartPolicy: 'Never', containers: [{ name: 'a', image: 'a' }] },
+      });
+    const stage = (name: string, values: Readonly<Record<string, string>>): object =>
+      Object.fromEntries(Object.entries(values).map(([key, value]) => [`${name}.stage.kwok.x-k8s.io/${key}`, value]));
+    await create('runs', 'node-0');
+    await create('slow', 'node-1', { annotations: stage('pod-ready', { delay: '30s' }) });
+    await create('ends', 'node-1', { annotations: stage('pod-complete', { delay: '5s' }) });
+    await create('fails', 'node-2', {
+      labels: { 'pod-container-running-failed.stage.kwok.x-k8s.io': 'true' },
+      annotations: stage('pod-container-running-failed', { delay: '5s', 'exit-code': '7' }),
     });
-  const stage = (name: string, values: Readonly<Record<string, string>>): object =>
-    Object.fromEntries(Object.entries(values).map(([key, value]) => [`${name}.stage.kwok.x-k8s.io/${key}`, value]));
-  await create('runs', 'node-0');
-  await create('slow', 'node-1', { annotations: stage('pod-ready', { delay: '30s' }) });
-  await create('ends', 'node-1', { annotations: stage('pod-complete', { delay: '5s' }) });
-  await create('fails', 'node-2', {
-    labels: { 'pod-container-running-failed.stage.kwok.x-k8s.io': 'true' },
-    annotations: stage('pod-container-running-failed', { delay: '5s', 'exit-code': '7' }),
-  });
-  await create('elsewhere', 'another');
-  const phases = async (): Promise<object> =>
-    Object.fromEntries((await client.resource(pods).list()).items.map((pod) => [pod.metadata.name, pod.status?.phase]));
-  await clock.advance(1000);
-  const others = { elsewhere: 'Pending', slow: 'Pending' };
-  t.same(await phases(), { ...others, runs: 'Running', ends: 'Running', fails: 'Running' });
-  await clock.advance(10_000);
-  t.same(await phases(), { ...others, runs: 'Running', ends: 'Succeeded', fails: 'Failed' });
-  const failed = await client.resource(pods).get({ namespace: 'default', name: 'fails' });
-  t.equal(failed.status?.containerStatuses?.[0]?.state?.terminated?.exitCode, 7);
+    await create('elsewhere', 'another');
+    const phases = async (): Promise<object> =>
+      Object.fromEntries(
+        (await client.resource(pods).list()).items.map((pod) => [pod.metadata.name, pod.status?.phase]),
+      );
+    await clock.advance(1000);
+    const others = { elsewhere: 'Pending', slow: 'Pending' };
+    t.same(await phases(), { ...others, runs: 'Running', ends: 'Running', fails: 'Running' });
+    await clock.advance(10_000);
+    t.same(await phases(), { ...others, runs: 'Running', ends: 'Succeeded', fails: 'Failed' });
+    const failed = await client.resource(pods).get({ namespace: 'default', name: 'fails' });
+    t.equal(failed.status?.containerStatuses?.[0]?.state?.terminated?.exitCode, 7);
 
-  await client.resource(pods).delete({ namespace: 'default', name: 'runs' });
-  simulated.pause('node-1');
-  await clock.advance(60_000);
-  t.same(await phases(), { ...others, ends: 'Succeeded', fails: 'Failed' });
-  const renewals = (await client.resource(leases).list()).items.map(({ spec }) => Date.parse(spec?.renewTime ?? ''));
-  t.same(
-    renewals.map((atMs) => clock.wallMs() - atMs < 15_000),
-    [true, false, true],
-  );
-  simulated.resume('node-1');
-  await clock.advance(31_000);
-  t.match(await phases(), { slow: 'Running' });
-  await simulated.close();
-});
+    await client.resource(pods).delete({ namespace: 'default', name: 'runs' });
+    simulated.pause('node-1');
+    await clock.advance(60_000);
+    t.same(await phases(), { ...others, ends: 'Succeeded', fails: 'Failed' });
+    const renewals = (await client.resource(leases).list()).items.map(({ spec }) => Date.parse(spec?.renewTime ?? ''));
+    t.same(
+      renewals.map((atMs) => clock.wallMs() - atMs < 15_000),
+      [true, false, true],
+    );
+    simulated.resume('node-1');
+    await clock.advance(31_000);
+    t.match(await phases(), { slow: 'Running' });
+    await simulated.close();
+  },
+);
 
-t.test('a stage takes its own time, although the time of the stage before it ends sooner', async (t) => {
-  const clock = createManualClock();
-  const client = createMemoryServer({ clock }).client();
-  const simulated = startSimulatedNodes({ client, count: 1, clock });
-  t.teardown(() => simulated.close());
-  const annotations = { 'pod-ready.stage.kwok.x-k8s.io/delay': '5s', 'pod-delete.stage.kwok.x-k8s.io/delay': '20s' };
-  const resource = client.resource(pods);
-  const { metadata } = await resource.create({
-    apiVersion: 'v1',
-    kind: 'Pod',
-    metadata: { name: 'slow', namespace: 'default', annotations },
-    spec: { nodeName: 'node-0', containers: [{ name: 'a', image: 'a' }] },
-  });
-  await clock.advance(1000);
-  await resource.delete(metadata);
-  await clock.advance(19_000);
-  t.equal((await resource.list()).items.length, 1);
-  await clock.advance(2000);
-  t.equal((await resource.list()).items.length, 0);
-});
-
-t.test('a node refuses a pod for which it has no room, also after a restart, until another pod is gone', async (t) => {
-  const clock = createManualClock();
-  const client = createMemoryServer({ clock }).client();
-  const start = () => startSimulatedNodes({ client, count: 1, cpu: '1', clock });
-  const outcomeOf = async (name: string): Promise<string | undefined> => {
-    const { metadata } = await client.resource(pods).create({
+t.test(
+  'a simulated pod that is deleted while starting waits for the full delete delay, not the shorter ready delay',
+  async (t) => {
+    const clock = createManualClock();
+    const client = createMemoryServer({ clock }).client();
+    const simulated = startSimulatedNodes({ client, count: 1, clock });
+    t.teardown(() => simulated.close());
+    const annotations = { 'pod-ready.stage.kwok.x-k8s.io/delay': '5s', 'pod-delete.stage.kwok.x-k8s.io/delay': '20s' };
+    const resource = client.resource(pods);
+    const { metadata } = await resource.create({
       apiVersion: 'v1',
       kind: 'Pod',
-      metadata: { name, namespace: 'default' },
-      spec: { nodeName: 'node-0', containers: [{ name: 'a', image: 'a', resources: { requests: { cpu: '600m' } } }] },
+      metadata: { name: 'slow', namespace: 'default', annotations },
+      spec: { nodeName: 'node-0', containers: [{ name: 'a', image: 'a' }] },
     });
     await clock.advance(1000);
-    const { status } = await client.resource(pods).get(metadata);
-    return status?.reason ?? status?.phase;
-  };
-  const first = start();
-  t.equal(await outcomeOf('one'), 'Running');
-  t.equal(await outcomeOf('two'), 'OutOfcpu');
-  await first.close();
-  const second = start();
-  t.teardown(() => second.close());
-  t.equal(await outcomeOf('three'), 'OutOfcpu');
-  await client.resource(pods).delete({ namespace: 'default', name: 'one' }, { gracePeriodSeconds: 0 });
-  t.equal(await outcomeOf('four'), 'Running');
-});
+    await resource.delete(metadata);
+    await clock.advance(19_000);
+    t.equal((await resource.list()).items.length, 1);
+    await clock.advance(2000);
+    t.equal((await resource.list()).items.length, 0);
+  },
+);
+
+t.test(
+  'a simulated node rejects a pod that does not fit, also after a restart, until another pod is deleted',
+  async (t) => {
+    const clock = createManualClock();
+    const client = createMemoryServer({ clock }).client();
+    const start = () => startSimulatedNodes({ client, count: 1, cpu: '1', clock });
+    const outcomeOf = async (name: string): Promise<string | undefined> => {
+      const { metadata } = await client.resource(pods).create({
+        apiVersion: 'v1',
+        kind: 'Pod',
+        metadata: { name, namespace: 'default' },
+        spec: { nodeName: 'node-0', containers: [{ name: 'a', image: 'a', resources: { requests: { cpu: '600m' } } }] },
+      });
+      await clock.advance(1000);
+      const { status } = await client.resource(pods).get(metadata);
+      return status?.reason ?? status?.phase;
+    };
+    const first = start();
+    t.equal(await outcomeOf('one'), 'Running');
+    t.equal(await outcomeOf('two'), 'OutOfcpu');
+    await first.close();
+    const second = start();
+    t.teardown(() => second.close());
+    t.equal(await outcomeOf('three'), 'OutOfcpu');
+    await client.resource(pods).delete({ namespace: 'default', name: 'one' }, { gracePeriodSeconds: 0 });
+    t.equal(await outcomeOf('four'), 'Running');
+  },
+);
