@@ -1,6 +1,7 @@
 /**
- * The typed client of any Kubernetes API server, and `runController`, which runs a controller in one call. The parts of a controller
- * (informers, a work queue, leader election, Events) and the types of scheduler plugins are here too.
+ * The entry point `flotilla/client`. It exports a typed client for any Kubernetes API server, and `runController`,
+ * which runs a controller with one call. It also exports the building blocks of a controller (informers, a work queue,
+ * leader election, Events) and the types for scheduler plugins.
  */
 export * from './client/built-in-kinds.ts';
 export {

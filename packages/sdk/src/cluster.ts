@@ -1,4 +1,7 @@
-/** `flotilla/cluster`: a cluster inside a test. It runs in a worker thread, or in a process if its pods are real or it is replicated. */
+/**
+ * The entry point `flotilla/cluster`, which starts a cluster from within a test. The cluster runs in a worker thread,
+ * or in a separate process if it has real pods or is replicated.
+ */
 import { OperatingError } from '@flotilla/base';
 import type { Cluster, StartClusterOptions } from './test-cluster/api.ts';
 import { startProcess } from './test-cluster/process-host.ts';
@@ -16,8 +19,8 @@ export type {
 const hosts = { simulated: startThread, real: startProcess };
 
 /**
- * Starts a cluster: store, API server, scheduler, controllers and nodes. Resolves when pods can be created.
- * @throws OperatingError `INVALID_OPTIONS`, or with the code and the message of the component that did not start
+ * Starts a cluster with a store, an API server, a scheduler, controllers and nodes. Resolves when pods can be created.
+ * @throws OperatingError `INVALID_OPTIONS` if an option is invalid, or the error of a component that fails to start
  */
 export async function startCluster(options: StartClusterOptions = {}): Promise<Cluster> {
   const { nodes = 1, pods = 'simulated', imageFallback = false, replicated = false } = options;
@@ -27,7 +30,8 @@ export async function startCluster(options: StartClusterOptions = {}): Promise<C
   if (!Object.hasOwn(hosts, pods)) {
     throw new OperatingError('INVALID_OPTIONS', `pods: ${pods} is neither 'simulated' nor 'real'`);
   }
-  // The methods need the typed client. Its code loads while the cluster starts in another thread.
+  // `methods.ts` depends on the large typed client, so it is loaded in parallel while the cluster starts in another
+  // thread or process.
   const [host, { buildClusterHandle }] = await Promise.all([
     (replicated ? startProcess : hosts[pods])({ nodes, pods, imageFallback, replicated }),
     import('./test-cluster/methods.ts'),

@@ -1,10 +1,11 @@
 /**
- * `flotilla envtest`: the kube-apiserver that controller-runtime's envtest starts, with the flags that it passes.
+ * Implements `flotilla envtest`, a replacement for the kube-apiserver that controller-runtime's envtest starts. It
+ * accepts the flags that envtest passes.
  *
- * An API server alone never finishes deleting a namespace, so this one runs the namespace controller, and
- * `FLOTILLA_CONTROLLERS` adds more. They form an ephemeral cluster with a second API server on the same store, because
- * only the test knows the CA of the first one. Many suites delete no namespace, so if the namespace controller is the
- * only one, it starts when it is first needed.
+ * An API server alone never finishes deleting a namespace, so this command also runs the namespace controller, plus any
+ * controllers named in `FLOTILLA_CONTROLLERS`. The controllers run as an ephemeral cluster with a second API server on
+ * the same store, because only the test knows the CA of the first API server. Many test suites never delete a
+ * namespace, so if the namespace controller is the only one, it is started only when it is first needed.
  */
 import { join } from 'node:path';
 import { namespaces } from '@flotilla/api';
@@ -52,7 +53,7 @@ export const envtest: Daemon<typeof table> = {
     };
     const server = await apiServer.start({ ...flags, ...serving }, context);
     const closing = new AbortController();
-    // The tests do not wait for these components.
+    // The controllers start in the background, so that the tests do not have to wait for them.
     const starting = startWhenNeeded(flags, { ...enabled, logger: context.logger('warn'), signal: closing.signal });
     const stopped = Promise.race([server.stopped, starting.then((cluster) => cluster?.failed ?? server.stopped)]);
     markHandled(stopped);
@@ -60,7 +61,7 @@ export const envtest: Daemon<typeof table> = {
       stopped,
       async close() {
         closing.abort();
-        // `stopped` reports a failed start.
+        // A failed start is ignored here, because `stopped` reports it.
         const [result] = await Promise.allSettled([starting]);
         await endAll([() => (result.status === 'fulfilled' ? result.value?.close() : undefined), () => server.close()]);
       },
@@ -70,18 +71,22 @@ export const envtest: Daemon<typeof table> = {
 
 type Enabled = Pick<EphemeralClusterOptions, 'controllers' | 'nodes'>;
 
-/** Short names for the controllers that users ask for most. */
+/** Short names that `FLOTILLA_CONTROLLERS` accepts for the most commonly requested controllers. */
 const aliases: Readonly<Record<string, readonly string[]>> = {
   all: ['*'],
   gc: ['garbagecollector'],
   deployment: ['deployment', 'replicaset'],
-  // This controller removes the taint that each new node has.
+  // Simulated nodes need the node lifecycle controller, because it removes the taint that every new node has.
   nodes: ['nodelifecycle'],
 };
 
 const simulatedNodes = 3;
 
-/** @param words of `FLOTILLA_CONTROLLERS`: names of controllers, `gc`, `nodes`, `all` */
+/**
+ * Returns the controllers and the number of simulated nodes to start.
+ * @param words the value of `FLOTILLA_CONTROLLERS`: a comma-separated list of controller names and aliases such as
+ *   `gc`, `nodes` and `all`
+ */
 function enabledComponents(words: string): Enabled {
   const given = words.split(',').flatMap((word) => word.trim() || []);
   const controllers = ['namespace', ...given.flatMap((word) => aliases[word] ?? [word])];
@@ -96,7 +101,11 @@ function enabledComponents(words: string): Enabled {
   };
 }
 
-/** Resolves to undefined if the signal is aborted first. @throws OperatingError `COMPONENT_FAILED` */
+/**
+ * Starts the controllers and simulated nodes. If only the namespace controller is enabled, first waits until a
+ * namespace changes. Resolves to undefined if the signal is aborted before that.
+ * @throws OperatingError `COMPONENT_FAILED` if the controllers fail to start
+ */
 async function startWhenNeeded(
   flags: OptionValues<typeof table>,
   { signal, ...options }: Enabled & { readonly logger: Logger; readonly signal: AbortSignal },
@@ -129,8 +138,8 @@ async function startWhenNeeded(
 }
 
 /**
- * Resolves when a namespace may have been written more than once, as every terminating one has. It reads no values,
- * because they may be encrypted. Rejects when the signal is aborted.
+ * Resolves once any namespace may have been modified after its creation, which is true of every terminating namespace.
+ * It checks only key versions in the store, because the values may be encrypted. Rejects when the signal is aborted.
  */
 export async function untilNamespaceChanges(store: EtcdClient, signal: AbortSignal): Promise<void> {
   const range = prefixRange(namespaces.resource.storagePrefix);
@@ -141,7 +150,8 @@ export async function untilNamespaceChanges(store: EtcdClient, signal: AbortSign
       if (batch.type === 'events' && batch.events.some(({ kv }) => kv.version > 1)) return;
     }
   } catch (error) {
-    // The controller lists all namespaces, so it finds any change that the watch missed.
+    // If the watch has missed changes because of compaction, resolve anyway. The namespace controller lists all
+    // namespaces when it starts, so it finds those changes.
     if (!(error instanceof CompactedError)) throw error;
   }
   signal.throwIfAborted();

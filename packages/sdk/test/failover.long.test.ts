@@ -1,4 +1,7 @@
-/** `startCluster({ replicated: true })`: leaders and members are killed and restarted. */
+/**
+ * Tests failover in `startCluster({ replicated: true })` by killing and restarting the leaders of the store and the
+ * scheduler.
+ */
 import { createRequire } from 'node:module';
 import { fileURLToPath } from 'node:url';
 import type { startCluster as StartCluster } from '@flotilla/sdk/cluster';
@@ -7,24 +10,27 @@ import t from 'tap';
 const entryPoint = fileURLToPath(new URL('../../cli/dist/bundle/cluster.cjs', import.meta.url));
 const { startCluster } = createRequire(import.meta.url)(entryPoint) as { readonly startCluster: typeof StartCluster };
 
-t.test('a test kills the leaders of a replicated cluster, and restarts them', async (t) => {
-  const cluster = await startCluster({ replicated: true });
-  t.teardown(() => cluster.close());
-  const killed: string[] = [];
-  for (const election of ['store', 'scheduler']) {
-    const leader = await cluster.leader(election);
-    await cluster.kill(leader);
-    t.not(await cluster.leader(election), leader, `another process leads the ${election}`);
-    killed.push(leader);
-  }
-  const spec = { containers: [{ name: 'main', image: 'example' }] };
-  await cluster.apply({ apiVersion: 'v1', kind: 'Pod', metadata: { name: 'after' }, spec });
-  await t.resolves(cluster.ready('pod/after', { timeoutMs: 120_000 }), 'a pod is scheduled meanwhile');
+t.test(
+  'a replicated test cluster keeps scheduling after its store and scheduler leaders are killed, and they can be restarted',
+  async (t) => {
+    const cluster = await startCluster({ replicated: true });
+    t.teardown(() => cluster.close());
+    const killed: string[] = [];
+    for (const election of ['store', 'scheduler']) {
+      const leader = await cluster.leader(election);
+      await cluster.kill(leader);
+      t.not(await cluster.leader(election), leader, `another process leads the ${election}`);
+      killed.push(leader);
+    }
+    const spec = { containers: [{ name: 'main', image: 'example' }] };
+    await cluster.apply({ apiVersion: 'v1', kind: 'Pod', metadata: { name: 'after' }, spec });
+    await t.resolves(cluster.ready('pod/after', { timeoutMs: 120_000 }), 'a pod is scheduled meanwhile');
 
-  await Promise.all(killed.map((name) => cluster.restart(name)));
-  await cluster.kill(await cluster.leader('store'));
-  t.match(await cluster.leader('store'), /^brain-\d$/, 'the restarted member is part of the quorum');
+    await Promise.all(killed.map((name) => cluster.restart(name)));
+    await cluster.kill(await cluster.leader('store'));
+    t.match(await cluster.leader('store'), /^brain-\d$/, 'the restarted member is part of the quorum');
 
-  await t.rejects(cluster.restart('apiserver-1'), { code: 'COMPONENT_RUNNING' });
-  await t.rejects(cluster.kill('brain-9'), { code: 'NO_SUCH_PROCESS', message: /it has .*brain-1/ });
-});
+    await t.rejects(cluster.restart('apiserver-1'), { code: 'COMPONENT_RUNNING' });
+    await t.rejects(cluster.kill('brain-9'), { code: 'NO_SUCH_PROCESS', message: /it has .*brain-1/ });
+  },
+);

@@ -1,4 +1,4 @@
-/** `flotilla/cluster`: a cluster in a thread of this process. */
+/** Tests `flotilla/cluster` with simulated pods, where the cluster runs in a worker thread of the test process. */
 import { once } from 'node:events';
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import type { IncomingMessage } from 'node:http';
@@ -10,7 +10,8 @@ import { configMaps, deployments, nodes, pods } from '@flotilla/api';
 import type { Cluster, startCluster as StartCluster } from '@flotilla/sdk/cluster';
 import t from 'tap';
 
-// As the package has it: the thread's file lies beside it.
+// Load the bundled build, as the npm package ships it, because it expects the worker thread's file in the same
+// directory.
 const { startCluster } = createRequire(import.meta.url)('../../cli/dist/bundle/cluster.cjs') as {
   readonly startCluster: typeof StartCluster;
 };
@@ -28,11 +29,11 @@ function pod(name: string, spec: object = {}): object {
   return { apiVersion: 'v1', kind: 'Pod', metadata: { name }, spec: { containers: [container], ...spec } };
 }
 
-t.test('a cluster in a test', async (t) => {
+t.test('startCluster starts a working cluster with simulated pods inside the test process', async (t) => {
   const cluster: Cluster = await startCluster({ nodes: 2 });
   t.teardown(() => cluster.close());
 
-  await t.test('has nodes that tests can name', async (t) => {
+  await t.test("the test cluster's nodes have the predictable names node-0 and node-1", async (t) => {
     const { items } = await cluster.client.resource(nodes).list({});
     t.same(
       items.map(({ metadata }) => metadata.name),
@@ -40,36 +41,42 @@ t.test('a cluster in a test', async (t) => {
     );
   });
 
-  await t.test('runs what files, patterns and objects say', async (t) => {
-    const directory = mkdtempSync(join(tmpdir(), 'flotilla-manifests-'));
-    t.teardown(() => rmSync(directory, { recursive: true }));
-    mkdirSync(join(directory, 'one'));
-    writeFileSync(join(directory, 'one', 'a.yaml'), JSON.stringify(deployment('a', 2)));
-    writeFileSync(join(directory, 'one', 'b.json'), JSON.stringify(deployment('b', 1)));
-    writeFileSync(join(directory, 'one', 'notes.txt'), 'no manifest');
-    const place = await cluster.namespace();
-    await place.apply(`${directory}/*/a.y?ml`, join(directory, 'one'), deployment('c', 1));
-    await place.ready('deployment/a', 'deploy/b', 'deployments.apps/c');
-    const { items } = await cluster.client.resource(pods).list({ namespace: place.name });
-    t.equal(items.length, 4);
-    await t.rejects(place.apply(`${directory}/*.yaml`), { code: 'MANIFEST_INVALID' });
-    await t.rejects(place.apply('nowhere.yaml'), { code: 'MANIFEST_INVALID', message: /^cannot read nowhere\.yaml/ });
-    await place.delete();
-  });
+  await t.test(
+    'apply() accepts glob patterns, directories and objects, and rejects paths that match no manifest',
+    async (t) => {
+      const directory = mkdtempSync(join(tmpdir(), 'flotilla-manifests-'));
+      t.teardown(() => rmSync(directory, { recursive: true }));
+      mkdirSync(join(directory, 'one'));
+      writeFileSync(join(directory, 'one', 'a.yaml'), JSON.stringify(deployment('a', 2)));
+      writeFileSync(join(directory, 'one', 'b.json'), JSON.stringify(deployment('b', 1)));
+      writeFileSync(join(directory, 'one', 'notes.txt'), 'no manifest');
+      const place = await cluster.namespace();
+      await place.apply(`${directory}/*/a.y?ml`, join(directory, 'one'), deployment('c', 1));
+      await place.ready('deployment/a', 'deploy/b', 'deployments.apps/c');
+      const { items } = await cluster.client.resource(pods).list({ namespace: place.name });
+      t.equal(items.length, 4);
+      await t.rejects(place.apply(`${directory}/*.yaml`), { code: 'MANIFEST_INVALID' });
+      await t.rejects(place.apply('nowhere.yaml'), { code: 'MANIFEST_INVALID', message: /^cannot read nowhere\.yaml/ });
+      await place.delete();
+    },
+  );
 
-  await t.test('serves the kinds that a manifest defines', async (t) => {
-    const names = { kind: 'Boat', plural: 'boats', singular: 'boat' };
-    const schema = { openAPIV3Schema: { type: 'object', 'x-kubernetes-preserve-unknown-fields': true } };
-    const versions = [{ name: 'v1', served: true, storage: true, schema }];
-    const spec = { group: 'example.com', scope: 'Namespaced', names, versions };
-    const boat = { apiVersion: 'example.com/v1', kind: 'Boat', metadata: { name: 'one' } };
-    const definition = { kind: 'CustomResourceDefinition', metadata: { name: 'boats.example.com' }, spec };
-    // The definition comes last, and is needed first.
-    await cluster.apply(boat, { apiVersion: 'apiextensions.k8s.io/v1', ...definition });
-    await t.resolves(cluster.ready('boat/one'));
-  });
+  await t.test(
+    'apply() accepts a custom resource together with its CustomResourceDefinition, in any order',
+    async (t) => {
+      const names = { kind: 'Boat', plural: 'boats', singular: 'boat' };
+      const schema = { openAPIV3Schema: { type: 'object', 'x-kubernetes-preserve-unknown-fields': true } };
+      const versions = [{ name: 'v1', served: true, storage: true, schema }];
+      const spec = { group: 'example.com', scope: 'Namespaced', names, versions };
+      const boat = { apiVersion: 'example.com/v1', kind: 'Boat', metadata: { name: 'one' } };
+      const definition = { kind: 'CustomResourceDefinition', metadata: { name: 'boats.example.com' }, spec };
+      // The CustomResourceDefinition is passed last on purpose: apply() must reorder it before the custom resource.
+      await cluster.apply(boat, { apiVersion: 'apiextensions.k8s.io/v1', ...definition });
+      await t.resolves(cluster.ready('boat/one'));
+    },
+  );
 
-  await t.test('says what is not ready, and why', async (t) => {
+  await t.test('when ready() times out, its error names the object and the reason it is not ready', async (t) => {
     const place = await cluster.namespace('late');
     await place.apply(pod('large', { containers: [{ ...container, resources: { requests: { cpu: '1000' } } }] }));
     const isTried = async (): Promise<boolean> => {
@@ -87,32 +94,38 @@ t.test('a cluster in a test', async (t) => {
     t.match(await place.report(), /Warning pod\/large FailedScheduling/);
   });
 
-  await t.test('waits and gives up while a test has replaced timers and the clock', async (t) => {
-    const stopped = [t.capture(globalThis, 'setTimeout'), t.capture(performance, 'now', () => 0)];
-    const waiting = cluster.ready('pod/never', { timeoutMs: 100 }).finally(() => {
-      for (const one of stopped) one.restore();
-    });
-    await t.rejects(waiting, { code: 'NOT_READY' });
-  });
+  await t.test(
+    'ready() still times out when the test has replaced setTimeout and performance.now with fakes',
+    async (t) => {
+      const stopped = [t.capture(globalThis, 'setTimeout'), t.capture(performance, 'now', () => 0)];
+      const waiting = cluster.ready('pod/never', { timeoutMs: 100 }).finally(() => {
+        for (const one of stopped) one.restore();
+      });
+      await t.rejects(waiting, { code: 'NOT_READY' });
+    },
+  );
 
-  await t.test('goes back to a snapshot', async (t) => {
-    const settings = cluster.client.resource(configMaps);
-    const workloads = cluster.client.resource(deployments);
-    await cluster.apply(deployment('kept', 2));
-    await cluster.ready('deployment/kept');
-    const before = await cluster.snapshot();
-    await workloads.delete({ namespace: 'default', name: 'kept' });
-    await settings.create({ apiVersion: 'v1', kind: 'ConfigMap', metadata: { namespace: 'default', name: 'new' } });
-    await cluster.restore(before);
-    await cluster.ready('deployment/kept');
-    await t.rejects(settings.get({ namespace: 'default', name: 'new' }), { message: /not found/ });
-    // The controllers know of it too.
-    await cluster.apply(deployment('kept', 3));
-    await cluster.ready('deployment/kept');
-    await t.rejects(cluster.restore({ id: 7 }), { message: /no snapshot 7/ });
-  });
+  await t.test(
+    'restore() brings back objects deleted since the snapshot, and removes objects created since',
+    async (t) => {
+      const settings = cluster.client.resource(configMaps);
+      const workloads = cluster.client.resource(deployments);
+      await cluster.apply(deployment('kept', 2));
+      await cluster.ready('deployment/kept');
+      const before = await cluster.snapshot();
+      await workloads.delete({ namespace: 'default', name: 'kept' });
+      await settings.create({ apiVersion: 'v1', kind: 'ConfigMap', metadata: { namespace: 'default', name: 'new' } });
+      await cluster.restore(before);
+      await cluster.ready('deployment/kept');
+      await t.rejects(settings.get({ namespace: 'default', name: 'new' }), { message: /not found/ });
+      // Scaling the restored Deployment shows that the controllers have seen the restore too.
+      await cluster.apply(deployment('kept', 3));
+      await cluster.ready('deployment/kept');
+      await t.rejects(cluster.restore({ id: 7 }), { message: /no snapshot 7/ });
+    },
+  );
 
-  await t.test('refuses whoever shows no credential', async (t) => {
+  await t.test("the test cluster's API server rejects a request without credentials with 403", async (t) => {
     const secrets = `${cluster.server}/api/v1/namespaces/default/secrets`;
     const [response] = (await once(get(secrets, { rejectUnauthorized: false }), 'response')) as [IncomingMessage];
     response.resume();
@@ -120,6 +133,6 @@ t.test('a cluster in a test', async (t) => {
   });
 });
 
-t.test('a number of nodes that makes no sense is refused', async (t) => {
+t.test('startCluster rejects a negative number of nodes', async (t) => {
   await t.rejects(startCluster({ nodes: -1 }), { code: 'INVALID_OPTIONS' });
 });

@@ -1,4 +1,7 @@
-/** The built-in kinds as clients see them. Their declared type hides the rules that only the API server uses. */
+/**
+ * Exports the built-in kinds for use with the client. They are declared as `ResourceType`, which hides the rules that
+ * only the API server uses.
+ */
 import * as api from '@flotilla/api';
 import type {
   ClusterRole,

@@ -1,6 +1,6 @@
 /**
- * Types for custom resources, derived from their definition. `json-schema-to-ts` turns a JSON Schema into a type; this file first turns
- * Kubernetes' structural schema into the JSON Schema that says the same.
+ * Derives TypeScript types for custom resources from their CustomResourceDefinition. `json-schema-to-ts` turns a JSON
+ * Schema into a type, so this file first translates Kubernetes' structural schema into an equivalent JSON Schema.
  */
 import type { KubeObject } from '@flotilla/api';
 import type { ResourceType } from '@flotilla/api-client';
@@ -24,18 +24,22 @@ export interface DefinitionManifest {
   };
 }
 
-/** A custom kind, which the client and `runController` take like a built-in one. */
+/** Describes a custom kind. The client and `runController` accept it wherever they accept a built-in kind. */
 export interface CustomResource<T extends KubeObject, Definition> extends ResourceType<T> {
-  /** The definition, ready for `client.resource(customResourceDefinitions).apply`. */
+  /**
+   * The CustomResourceDefinition of this kind. To install it, pass it to
+   * `client.resource(customResourceDefinitions).apply`.
+   */
   readonly definition: Definition;
 }
 
-/** The type of a kind's objects: `ResourceObject<typeof greetings>`. */
+/** The TypeScript type of the objects of a kind, such as `ResourceObject<typeof greetings>`. */
 export type ResourceObject<Kind> = Kind extends ResourceType<infer T> ? T : never;
 
 /**
- * Translates a structural schema into JSON Schema. The API server prunes the fields that a schema does not name, so objects are closed
- * unless they preserve unknown fields. `anyOf`, `oneOf`, `allOf` and `not` only validate values there, and are left out.
+ * Translates a structural schema into JSON Schema. The API server prunes fields that the schema does not declare, so
+ * objects allow no additional properties unless they preserve unknown fields. `anyOf`, `oneOf`, `allOf` and `not` are
+ * omitted, because in a structural schema they only validate values.
  */
 export type PrunedSchema<Schema> = Pick<
   Schema,
@@ -58,7 +62,10 @@ export type PrunedSchema<Schema> = Pick<
             }
           : unknown);
 
-/** An object with this `openAPIV3Schema`, as the API server returns it: a field that is required or has a default is always present. */
+/**
+ * The type of an object with the given `openAPIV3Schema`, as the API server returns it. A field that is required or has
+ * a default is always present.
+ */
 export type CustomObject<Schema> =
   PrunedSchema<Schema> extends infer Pruned extends JSONSchema
     ? FromSchema<Pruned> extends infer Fields
@@ -73,9 +80,9 @@ export type VersionSchema<Definition extends DefinitionManifest, Version> = Extr
 >['schema']['openAPIV3Schema'];
 
 /**
- * Returns the kind that a CustomResourceDefinition defines, with the types of its schema. It does not install the definition. Write the
- * definition inside the call, or declare it `as const`.
- * @param version Default: the storage version.
+ * Returns the kind that a CustomResourceDefinition defines, typed according to its schema. It does not install the
+ * definition. For the types to be inferred, write the definition inside the call, or declare it `as const`.
+ * @param version the API version to use. Default: the storage version.
  * @throws OperatingError code `INVALID_OPTIONS` if the definition has no such version
  */
 export function customResource<

@@ -1,94 +1,117 @@
-/** The options of `flotilla/cluster`, and the cluster that it returns. */
+/**
+ * Defines the public types of `flotilla/cluster`: the options of `startCluster`, and the cluster object that it
+ * returns.
+ */
 import type { ApiClient } from '@flotilla/api-client';
 
 export interface StartClusterOptions {
-  /** How many nodes. Default: 1. */
+  /** The number of nodes. Default: 1. */
   readonly nodes?: number;
   /**
-   * `simulated`: a pod runs nothing and is ready as soon as it has a node; the cluster is a thread, in memory. `real`: pods run their programs
-   * as with `flotilla up`; the cluster is a few processes on a temporary directory, and has no snapshots. Default: `simulated`.
+   * How pods run. With `simulated`, a pod runs no program and is ready as soon as it is scheduled, and the cluster runs
+   * in memory in a thread. With `real`, pods run their programs as with `flotilla up`; the cluster then consists of a
+   * few processes with a temporary directory, and does not support snapshots. Default: `simulated`.
    */
   readonly pods?: 'simulated' | 'real';
   /**
-   * With real pods: a container whose image is unavailable runs the host program that its `command` names. Default:
-   * only the image `none` does, and other pods wait in `ImagePullBackOff`.
+   * With real pods, set this to let a container whose image is unavailable run the host program that its `command`
+   * names. By default, only containers with the image `none` run host programs, and a pod with an unavailable image
+   * stays in `ImagePullBackOff`.
    */
   readonly imageFallback?: boolean;
   /**
-   * For tests of a failover: runs three members of the store (`brain-1` to `brain-3`) and two each of `apiserver-N`,
-   * `scheduler-N` and `controllers-N`, all as processes that `kill` can end. Such a cluster has no snapshots. Default: false.
+   * Set this to test failover. The cluster then runs three store members (`brain-1` to `brain-3`) and two each of
+   * `apiserver-N`, `scheduler-N` and `controllers-N`, as separate processes that `kill` can terminate. Such a cluster
+   * does not support snapshots. Default: false.
    */
   readonly replicated?: boolean;
 }
 
 export interface ReadyOptions {
-  /** Default: 30,000. */
+  /** How long `ready` waits, in milliseconds. Default: 30,000. */
   readonly timeoutMs?: number;
 }
 
-/** One namespace, and what tests do in it. */
+/** The operations that a test can perform in one namespace. */
 export interface Scope {
   /** The namespace's name. */
   readonly name: string;
   /**
-   * Creates objects, or changes them to what the manifests say. Each argument is a file, a directory, a pattern such as `deploy/*.yaml`, or an
-   * object. An object that names no namespace goes to this one.
+   * Creates objects, or updates them to match the manifests. Each argument is a file, a directory, a glob such as
+   * `deploy/*.yaml`, or an object. An object without a namespace is created in this scope's namespace.
    */
   apply(...manifests: readonly (string | object)[]): Promise<void>;
   /**
-   * Resolves when all of these are ready: `ready('deployment/web', 'job/load', { timeoutMs: 5000
-   * })`. Rejects with the code `NOT_READY` at the timeout, or when one of them has failed for good; the message says
-   * what is missing, and has the report below.
+   * Waits until all the named objects are ready, for example
+   * `ready('deployment/web', 'job/load', { timeoutMs: 5000 })`. Rejects with the code `NOT_READY` on timeout, or when
+   * one of the objects has failed permanently. The error message names what is not ready, and includes the output of
+   * `report()`.
    */
   ready(...of: readonly (string | ReadyOptions)[]): Promise<void>;
-  /** Pods and why they don't run, events and the last lines of logs: the text to print when a test has failed. */
+  /**
+   * Returns a diagnostic report to print when a test fails: the pods and why they are not running, the Events, and the
+   * last lines of the logs.
+   */
   report(): Promise<string>;
 }
 
-/** A namespace of its own for a test. */
+/** A namespace that was created for one test. */
 export interface TestNamespace extends Scope {
-  /** Deletes the namespace with all that it holds, and waits until it is gone. */
+  /** Deletes the namespace with all its objects, and waits until the deletion is complete. */
   delete(): Promise<void>;
   /** Like `delete`, for `await using`. */
   [Symbol.asyncDispose](): Promise<void>;
 }
 
-/** All objects of a cluster at one moment. */
+/** Identifies a snapshot of all objects in a cluster. Pass it to `restore` to return to that state. */
 export interface ClusterSnapshot {
   readonly id: number;
 }
 
-/** A cluster that ends with this process at the latest. Its methods work in the namespace `default`. */
+/**
+ * A running test cluster. If it is not closed earlier, it stops when this process exits. The methods from `Scope`
+ * operate in the namespace `default`.
+ */
 export interface Cluster extends Scope {
-  /** `https://127.0.0.1:PORT` */
+  /** The URL of the API server, as `https://127.0.0.1:PORT`. */
   readonly server: string;
-  /** The content of a kubeconfig for the cluster's administrator: kubectl and every client of Kubernetes take it. */
+  /**
+   * The content of a kubeconfig file with administrator credentials, for use with kubectl or any other Kubernetes
+   * client.
+   */
   readonly kubeconfig: string;
-  /** The typed client (`flotilla/client`). */
+  /** A typed client for the cluster, as exported by `flotilla/client`. */
   readonly client: ApiClient;
-  /** Makes a namespace, in which pods can be created at once. Default name: `test-` and a random text. */
+  /**
+   * Creates a namespace, and waits until pods can be created in it. The default name is `test-` followed by a random
+   * suffix.
+   */
   namespace(name?: string): Promise<TestNamespace>;
-  /** Remembers all objects. Rejects with the code `NOT_SUPPORTED` where pods are real, or the cluster is replicated. */
+  /**
+   * Takes a snapshot of all objects, for a later `restore`. Rejects with the code `NOT_SUPPORTED` if the cluster has
+   * real pods or is replicated.
+   */
   snapshot(): Promise<ClusterSnapshot>;
   /** Restores all objects to their state in the snapshot. */
   restore(snapshot: ClusterSnapshot): Promise<void>;
   /**
-   * Waits until an election has a working leader, and returns its name. `election` is `store`, `scheduler`, `controllers`, or
-   * the name of an election of your own. Rejects with the code `NO_LEADER` after two minutes, and with `NOT_SUPPORTED`
-   * unless the cluster is `replicated`.
+   * Waits until an election has a working leader, and returns the leader's name. `election` is `store`, `scheduler`,
+   * `controllers`, or the name of your own election. Rejects with the code `NO_LEADER` after two minutes, and with
+   * `NOT_SUPPORTED` unless the cluster is `replicated`.
    */
   leader(election: string): Promise<string>;
   /**
-   * Ends a process, such as `brain-2` or `apiserver-1`, with SIGKILL. It stays down until `restart`. Rejects with the code
-   * `NO_SUCH_PROCESS`, and with `NOT_SUPPORTED` unless the cluster is `replicated`.
+   * Kills one of the cluster's processes, such as `brain-2` or `apiserver-1`, with SIGKILL. It stays down until
+   * `restart` is called. Rejects with the code `NO_SUCH_PROCESS` if the name is unknown, and with `NOT_SUPPORTED`
+   * unless the cluster is `replicated`.
    */
   kill(name: string): Promise<void>;
   /**
-   * Starts a killed process again with its data and its ports, and resolves when it is ready. A member is ready only once
-   * the store has a quorum. Rejects with the code `COMPONENT_RUNNING` if the process is not down.
+   * Restarts a killed process with its previous data and ports, and resolves when it is ready. A store member becomes
+   * ready only once the store has a quorum. Rejects with the code `COMPONENT_RUNNING` if the process is still running.
    */
   restart(name: string): Promise<void>;
-  /** Stops the cluster; nothing of it is left. Idempotent. */
+  /** Stops the cluster and removes all its data. It is safe to call more than once. */
   close(): Promise<void>;
   /** Like `close`, for `await using`. */
   [Symbol.asyncDispose](): Promise<void>;

@@ -1,4 +1,7 @@
-/** The script of a test cluster's thread. It starts the cluster at once, and serves the program's requests until `close`. */
+/**
+ * The script that runs in the worker thread of a test cluster. It starts the cluster immediately, and handles requests
+ * from the test's thread until it receives `close`.
+ */
 import { parentPort, workerData } from 'node:worker_threads';
 import { errorCodeOf, errorMessageOf } from '@flotilla/base';
 import { saveCodeCache } from '@flotilla/cluster/code-cache';
@@ -13,7 +16,7 @@ export interface ThreadData {
   readonly nodes: number;
 }
 
-/** Each request is answered once, under its id. */
+/** A request from the test to the cluster's thread. It gets exactly one `done` reply with the same `id`. */
 export type ThreadRequest =
   | { readonly id: number; readonly type: 'snapshot' | 'close' }
   | { readonly id: number; readonly type: 'restore'; readonly snapshot: number };

@@ -1,6 +1,6 @@
 /**
- * The thread in which a test cluster runs: a test that computes for long, or that has replaced its timers, does
- * not hold the cluster up. Its script is run from V8's code cache.
+ * The entry point of the worker thread in which a test cluster runs. A separate thread keeps the cluster responsive
+ * when a test blocks its event loop or uses fake timers. The cluster's script is loaded through V8's code cache.
  */
 import { fileURLToPath } from 'node:url';
 import { runScript } from '@flotilla/cluster/code-cache';

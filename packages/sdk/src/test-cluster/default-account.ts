@@ -1,9 +1,12 @@
-/** Waits for the ServiceAccount of the namespace `default`. */
+/** Lets a starting test cluster wait until pods can be created in the namespace `default`. */
 import { serviceAccounts } from '@flotilla/api';
 import { type ApiClient, createInformer } from '@flotilla/api-client';
 import { createTaskGroup } from '@flotilla/base';
 
-/** A pod that names no ServiceAccount is rejected until the namespace has its default one. */
+/**
+ * Waits until the ServiceAccount `default` exists in the namespace `default`. Until then, a pod that names no
+ * ServiceAccount is rejected.
+ */
 export async function untilAccountExists(client: ApiClient): Promise<void> {
   const tasks = createTaskGroup();
   const accounts = createInformer(client, serviceAccounts, { namespace: 'default' });

@@ -1,4 +1,7 @@
-/** Serves `leader`, `kill` and `restart` of a replicated test cluster, in the process of its supervisor. */
+/**
+ * Implements the `leader`, `kill` and `restart` methods of a replicated test cluster. This code runs in the cluster's
+ * supervisor process.
+ */
 import { OperatingError, errorMessageOf, sleep, systemClock, timeoutSignal } from '@flotilla/base';
 import { openElectionReader } from '@flotilla/cluster/observe';
 import type { LocalCluster } from '@flotilla/local-cluster';
@@ -6,14 +9,17 @@ import { findLeader, leaderRoles } from '@flotilla/local-cluster/leaders';
 
 export interface FailoverRequest {
   readonly type: 'leader' | 'kill' | 'restart';
-  /** An election for `leader`, and a process for the others. */
+  /** The name of an election for a `leader` request, or the name of a process for `kill` and `restart`. */
   readonly name: string;
 }
 
 const leaderTimeoutMs = 120_000;
 const pollMs = 50;
 
-/** @returns the leader's name, or the empty string for the other requests */
+/**
+ * Handles one `leader`, `kill` or `restart` request.
+ * @returns the leader's name for `leader`, and an empty string for the other requests
+ */
 export async function serveFailover(cluster: LocalCluster, { type, name }: FailoverRequest): Promise<string> {
   if (type === 'leader') return await untilLeader(cluster, name);
   const control = cluster.control(name);
@@ -28,11 +34,12 @@ async function untilLeader({ admin, processes }: LocalCluster, election: string)
   const ask = async (): Promise<string | undefined> => {
     if (!role)
       return (await elections.read(signal)).find((one) => one.name === election && one.state === 'leading')?.holder;
-    // The API server may not have noticed yet that a leader was killed.
+    // The leader counts only if its process is ready, because the API server may not have noticed yet that the process
+    // was killed.
     const leader = await findLeader(role, { admin, elections, processes: processes(), signal });
     return processes().find(({ name, state }) => name === leader?.name && state === 'ready')?.name;
   };
-  let reason = 'no candidate leads';
+  let reason = 'no candidate is the leader';
   try {
     while (!signal.aborted) {
       const leader = await ask().catch((error: unknown) => void (signal.aborted || (reason = errorMessageOf(error))));

@@ -1,4 +1,4 @@
-/** The methods that a program calls on its test cluster. */
+/** Builds the `Cluster` object that `startCluster` returns, with the methods that a test calls. */
 import { randomBytes } from 'node:crypto';
 import { type ApiClientOptions, createApiClient } from '@flotilla/api-client';
 import { OperatingError } from '@flotilla/base';
@@ -7,11 +7,14 @@ import type { Cluster, TestNamespace } from './api.ts';
 import type { FailoverRequest } from './failover.ts';
 import { pause, createScope } from './scope.ts';
 
-/** The host of a test cluster: a thread for simulated pods, a process for real pods or replicas. */
+/**
+ * The connection to wherever a test cluster runs: a worker thread for simulated pods, or a separate process for real
+ * pods or a replicated cluster.
+ */
 export interface ClusterHost extends Pick<Cluster, 'kubeconfig' | 'snapshot' | 'restore'> {
-  /** The address and the credential of the cluster's administrator. */
+  /** The API server's address and the administrator's credentials. */
   readonly access: Pick<ApiClientOptions, 'server' | 'tls' | 'token'>;
-  /** Absent unless the cluster is replicated. */
+  /** Sends a `leader`, `kill` or `restart` request to the cluster. It is absent unless the cluster is replicated. */
   readonly failover?: ((request: FailoverRequest) => Promise<string>) | undefined;
   end(): Promise<void>;
 }

@@ -1,4 +1,7 @@
-/** Starts the process that runs a cluster with real pods or with replicas (`real-cluster.ts`). That process outlives a killed program, and cleans up after it. */
+/**
+ * Starts and controls the child process that runs a test cluster with real pods or replicas (`real-cluster.ts`). If the
+ * test process is killed, the child survives it and cleans up the cluster.
+ */
 import { fileURLToPath } from 'node:url';
 import { OperatingError } from '@flotilla/base';
 import { spawn } from '@flotilla/base/child-process';
@@ -16,14 +19,16 @@ export type ProcessMessage =
   | { readonly type: 'done'; readonly id: number; readonly result: string }
   | { readonly type: 'rejected'; readonly id: number; readonly code: string; readonly message: string };
 
-/** Each failover request is answered once, under its id. */
+/**
+ * A message from the test to the cluster's process. Each failover request gets exactly one reply with the same `id`.
+ */
 export type ProcessRequest = 'close' | (FailoverRequest & { readonly id: number });
 
 export async function startProcess(options: RealClusterOptions): Promise<ClusterHost> {
   const start = fileURLToPath(new URL('./start.cjs', import.meta.url));
   const child = spawn(process.execPath, [start, 'real-cluster', JSON.stringify(options)], {
-    // The cluster must not get a test runner's loaders and debuggers, nor signals that are sent to the runner's process
-    // group.
+    // NODE_OPTIONS is cleared so that the cluster does not inherit a test runner's loaders and debuggers. The process
+    // is detached so that it does not receive signals sent to the runner's process group.
     env: { ...process.env, NODE_OPTIONS: undefined },
     detached: true,
     stdio: ['ignore', 'ignore', 'inherit', 'ipc'],
@@ -50,14 +55,14 @@ export async function startProcess(options: RealClusterOptions): Promise<Cluster
   });
   const ready = await Promise.race([started, ended]);
   if (!ready) throw failure ?? new OperatingError('CLUSTER_ENDED', 'the cluster was stopped before it was ready');
-  // A program that forgets to close its cluster still ends, and the cluster ends with it.
+  // The child is unreferenced so that a test that forgets to close its cluster still exits. The cluster then stops too.
   child.unref();
   child.channel?.unref();
   let isEnding = false;
   const failover = async (request: FailoverRequest): Promise<string> => {
     const id = requests++;
     const answered = new Promise<string>((resolve, reject) => waiting.set(id, { resolve, reject }));
-    // A program that only waits for an answer must not end before it.
+    // Reference the child while a request is pending, so that the test process does not exit before the reply arrives.
     child.ref();
     if (child.connected) child.send({ ...request, id } satisfies ProcessRequest);
     const result = await Promise.race([answered, ended]).finally(() => {

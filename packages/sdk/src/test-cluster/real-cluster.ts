@@ -1,6 +1,6 @@
 /**
- * The process of `startCluster` with real pods or with replicas: the supervisor of `flotilla up` on a temporary directory. It stops the cluster and
- * removes the directory when its parent sends `close` or is gone.
+ * The child process that `startCluster` uses for real pods or replicas. It runs the supervisor of `flotilla up` in a
+ * temporary directory. It stops the cluster and removes the directory when its parent sends `close` or exits.
  */
 import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
@@ -24,7 +24,10 @@ import { untilAccountExists } from './default-account.ts';
 import { serveFailover } from './failover.ts';
 import type { ProcessMessage, ProcessRequest, RealClusterOptions } from './process-host.ts';
 
-/** Name, ports and loopback addresses are chosen at random, so that test files can run side by side. */
+/**
+ * Returns the config of a test cluster. Its name, ports and loopback addresses are chosen at random, so that test files
+ * can run in parallel.
+ */
 function drawConfig({ nodes, pods, imageFallback, replicated }: RealClusterOptions): object {
   const named = (prefix: string, length: number) => Array.from({ length }, (_, i) => ({ name: `${prefix}-${i + 1}` }));
   const replicas = replicated ? 2 : 1;
@@ -38,12 +41,15 @@ function drawConfig({ nodes, pods, imageFallback, replicated }: RealClusterOptio
     controllers: replicas,
     images: { fallback: imageFallback },
     ...(pods === 'real' ? { dns: 1, kubelets: named('node', nodes) } : { runtime: 'process', kubelets: [] }),
-    // A busy test machine must not make a node look dead.
+    // The timeouts are generous so that a node is not considered dead just because the test machine is busy.
     nodes: { monitorGraceSeconds: 50, podEvictionSeconds: 300 },
   };
 }
 
-/** Resolves when the message has left, or when the parent is gone. */
+/**
+ * Sends a message to the parent process. Resolves when it has been sent, or when sending fails because the parent has
+ * exited.
+ */
 function tell(message: ProcessMessage): Promise<unknown> {
   return new Promise((resolve) => process.send?.(message, undefined, {}, resolve));
 }
@@ -69,7 +75,7 @@ async function run(wanted: RealClusterOptions, signal: AbortSignal): Promise<voi
     const remedy = 'set TMPDIR to another directory';
     await requireUsableFileSystem(stateBase, { mayUseSandbox: wanted.pods === 'real', remedy });
     const system = { clock: systemClock, randomness: systemRandomness, env: process.env };
-    // The cluster is thrown away with all its data, so a test does not wait for its pods.
+    // Pods are killed without a grace period at shutdown, because the cluster is discarded with all its data.
     const killPods = AbortSignal.abort();
     const simulatedNodes = wanted.pods === 'simulated' ? wanted.nodes : 0;
     const options = {
@@ -92,14 +98,19 @@ async function run(wanted: RealClusterOptions, signal: AbortSignal): Promise<voi
       await once(signal, 'abort');
     });
   } finally {
-    // Volumes may have files of subordinate ids, which only `destroyState` can remove.
+    // `destroyState` runs first, because volumes may contain files that belong to subordinate IDs, which a plain `rm`
+    // cannot remove.
     for (const entry of await readdir(stateBase, { withFileTypes: true }))
       if (entry.isDirectory()) await destroyState(stateDirectory(entry.name, stateBase), systemClock);
     await rm(stateBase, { recursive: true, force: true, maxRetries: 3 });
   }
 }
 
-/** @param options `RealClusterOptions` as JSON @returns the exit code */
+/**
+ * Runs a test cluster in this process until the parent sends `close` or disconnects.
+ * @param options `RealClusterOptions` as JSON
+ * @returns the exit code
+ */
 export async function runRealCluster(options: string): Promise<number> {
   const stopping = new AbortController();
   for (const event of ['disconnect', 'SIGINT', 'SIGTERM']) process.on(event, () => stopping.abort());

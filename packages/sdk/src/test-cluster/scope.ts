@@ -1,4 +1,7 @@
-/** One namespace of a test cluster, with the methods that tests need. */
+/**
+ * Implements a Scope: one namespace of a test cluster, with methods to apply manifests, wait until objects are ready,
+ * and report problems.
+ */
 import { performance } from 'node:perf_hooks';
 import timers from 'node:timers/promises';
 import { type Readiness, assessReadiness } from '@flotilla/api/readiness';
@@ -18,7 +21,7 @@ import {
 import { type Manifest, parseManifests, readManifests } from '@flotilla/cluster/manifests';
 import type { ReadyOptions, Scope } from './api.ts';
 
-// A test may fake timers and clocks, so these are captured when the module loads.
+// The timer and the clock are captured when the module loads, because a test may later replace them with fakes.
 export const pause: (delayMs: number) => Promise<void> = timers.setTimeout;
 const monotonicMs = performance.now.bind(performance);
 
@@ -43,7 +46,7 @@ export function createScope(connection: KubeConnection, namespace: string): Scop
 }
 
 function readAll(manifest: string | object): readonly Manifest[] {
-  // JSON is YAML too.
+  // An object is serialized and passed to the YAML parser, which works because JSON is valid YAML.
   if (typeof manifest !== 'string') return parseManifests(JSON.stringify(manifest), 'the given object');
   return readManifests(manifest);
 }
@@ -54,7 +57,10 @@ async function applyOne(connection: KubeConnection, manifest: Manifest, namespac
   if (manifest.kind === 'CustomResourceDefinition') await untilServed(connection, manifest.object);
 }
 
-/** A kind can be used as soon as its definition was applied. */
+/**
+ * Waits until API discovery lists the kind that a CustomResourceDefinition defines, so that the caller can use the kind
+ * right after applying the definition.
+ */
 async function untilServed(connection: KubeConnection, { spec }: Fields): Promise<void> {
   const { group, names } = isRecord(spec) ? spec : {};
   const kind = isRecord(names) ? names['kind'] : undefined;
@@ -64,7 +70,7 @@ async function untilServed(connection: KubeConnection, { spec }: Fields): Promis
       const seconds = defaultTimeoutMs / 1000;
       throw new OperatingError(
         'NOT_READY',
-        `the kind ${stringOrEmpty(kind)} is not served after ${seconds} s: is its definition right?`,
+        `the kind ${stringOrEmpty(kind)} is not served after ${seconds} s: check its CustomResourceDefinition`,
       );
     }
     await pause(pollMs);
@@ -72,14 +78,18 @@ async function untilServed(connection: KubeConnection, { spec }: Fields): Promis
 }
 
 interface Awaited {
-  /** `deployment/web` */
+  /** The object to wait for, as RESOURCE/NAME, such as `deployment/web`. */
   readonly name: string;
   readonly namespace: string;
   readonly deadlineMs: number;
   readonly timeoutMs: number;
 }
 
-/** @throws OperatingError `NOT_READY`, saying what is missing and why */
+/**
+ * Polls an object until it is ready.
+ * @throws OperatingError `NOT_READY` if the object fails or the deadline passes. The message gives the reason and a
+ *   report on the namespace.
+ */
 async function untilReady(
   connection: KubeConnection,
   { name: of, namespace, deadlineMs, timeoutMs }: Awaited,
@@ -105,7 +115,10 @@ async function untilReady(
   }
 }
 
-/** Describes the troubles in a namespace: pods that don't run, warnings, and the last lines of the logs. */
+/**
+ * Returns a text report for debugging a namespace: the readiness of each pod, the Events, and the last lines of the
+ * container logs.
+ */
 async function reportOf(connection: KubeConnection, namespace: string): Promise<string> {
   const items = async (resource: string): Promise<readonly Fields[]> => {
     const list = bodyOrThrow(
@@ -139,7 +152,10 @@ async function reportOf(connection: KubeConnection, namespace: string): Promise<
 interface LogSource {
   readonly pod: string;
   readonly container: string;
-  /** The prefix of each line: the pod's name, and the container's where the pod has several. */
+  /**
+   * The prefix of each log line in the report: the pod name, followed by the container name if the pod has several
+   * containers.
+   */
   readonly label: string;
 }
 
@@ -152,7 +168,10 @@ function logSources(object: Fields): readonly LogSource[] {
   return names.map((container) => ({ pod, container, label: names.length === 1 ? pod : `${pod}/${container}` }));
 }
 
-/** The last lines of a container. A container that runs nothing has none. */
+/**
+ * Returns the last 20 lines of a container's log, each prefixed with the label. Returns no lines if the container has
+ * no log.
+ */
 async function logOf(
   connection: KubeConnection,
   namespace: string,
@@ -165,7 +184,8 @@ async function logOf(
     const lines = text.split('\n').filter((line) => line !== '');
     return lines.map((line) => `  ${label}: ${line}`);
   } catch (error) {
-    // A simulated node, or a pod that has not started: the report says so above.
+    // There is no log if the node is simulated or the pod has not started. The report already shows the pod's state in
+    // an earlier section.
     if (error instanceof OperatingError) return [];
     throw error;
   }

@@ -1,7 +1,8 @@
 /**
- * All objects of a cluster at one moment, and the way back to it. A restore is one transaction that writes what
- * differs: watchers see ordinary changes, and resource versions go on rising. Node heartbeats, leases of leaders and
- * events stay as they are: they describe the present.
+ * Takes a snapshot of all API objects in the store of a test cluster, and restores it. A restore is one transaction
+ * that writes only the differences, so watchers see ordinary changes and resource versions keep increasing. Node
+ * heartbeats, leader election Leases and Events are neither saved nor restored, because they describe the running
+ * cluster.
  */
 import { decodeUtf8 } from '@flotilla/base';
 import { type EtcdClient, type KeyValue, type Operation, prefixRange } from '@flotilla/etcd-client';
@@ -9,7 +10,7 @@ import { type EtcdClient, type KeyValue, type Operation, prefixRange } from '@fl
 const objects = prefixRange('/registry/');
 const ofThePresent = /^[/]registry[/](events[/]|leases[/]kube-)/;
 
-/** Key → value, both as the store has them. */
+/** The saved objects: a map from store key to the raw stored value. */
 export type StoreSnapshot = ReadonlyMap<string, Uint8Array>;
 
 export async function takeSnapshot({ kv }: EtcdClient): Promise<StoreSnapshot> {

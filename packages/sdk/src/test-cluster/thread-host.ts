@@ -1,4 +1,6 @@
-/** Starts the thread that runs a cluster with simulated pods, and talks to it. */
+/**
+ * Starts the worker thread that runs a cluster with simulated pods, and sends it snapshot, restore and close requests.
+ */
 import { createSecureContext } from 'node:tls';
 import { fileURLToPath } from 'node:url';
 import { Worker } from 'node:worker_threads';
@@ -11,8 +13,8 @@ type Asked = { readonly type: 'snapshot' | 'close' } | { readonly type: 'restore
 export async function startThread(workerData: ThreadData): Promise<ClusterHost> {
   const file = fileURLToPath(new URL('./cluster-thread.cjs', import.meta.url));
   const worker = new Worker(file, { workerData, execArgv: [] });
-  // Node reads its root certificates once in a process, needed or not. This thread is idle now, so it reads them and
-  // the cluster's thread need not.
+  // Node.js loads its root certificates once per process, even if they are not needed. The main thread is idle now, so
+  // it triggers the load and saves the cluster's thread that time.
   createSecureContext();
   const waiting = new Map<number, { resolve(snapshot?: number): void; reject(error: Error): void }>();
   let requests = 0;
@@ -40,7 +42,8 @@ export async function startThread(workerData: ThreadData): Promise<ClusterHost> 
     const id = requests++;
     const answered = new Promise<number | undefined>((resolve, reject) => waiting.set(id, { resolve, reject }));
     const message: ThreadRequest = { id, ...asked };
-    // A program that only waits for an answer must not end before it.
+    // Keep the process alive while a request is pending. Otherwise a program that only awaits the response would exit
+    // early.
     worker.ref();
     worker.postMessage(message);
     return Promise.race([answered, ended]).finally(() => {
@@ -49,7 +52,7 @@ export async function startThread(workerData: ThreadData): Promise<ClusterHost> 
   };
   try {
     const { access, kubeconfig } = await Promise.race([started, ended]);
-    // A program that forgets to close its cluster still ends, and the cluster ends with it.
+    // The worker must not keep the process alive, so that a program that forgets to close its cluster still exits.
     worker.unref();
     return {
       access,
