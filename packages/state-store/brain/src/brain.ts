@@ -1,10 +1,10 @@
 /**
- * A member with its ports. `startBrain` works in this order:
- * 1. It binds the ports, so that a second start with the same flags fails before it touches a file. Only missing
- *    self-signed certificates are made earlier.
+ * Starts a store member together with its network ports. `startBrain` works in this order:
+ * 1. It binds the ports, so that a second start with the same flags fails before it touches a file. The only earlier
+ *    step is to generate missing self-signed certificates.
  * 2. It opens the data directory.
- * 3. It answers the other members.
- * 4. It answers clients, once it has caught up.
+ * 3. It starts serving the other members.
+ * 4. It starts serving clients, once the member has caught up.
  */
 import { type Running, endAfter, endAll, markHandled, silentLogger, systemClock } from '@flotilla/base';
 import { discoverMembers } from './bootstrap/discovery.ts';
@@ -27,10 +27,10 @@ import { type BrainOptions, createSystemEnvironment } from './system-environment
 import { openMemberTls } from './tls/member-tls.ts';
 import { askMembers } from './bootstrap/members-query.ts';
 
-/** Calls that are under way when a member closes may finish within this time. */
+/** Milliseconds that in-flight client calls get to finish when the member shuts down. */
 const closeGraceMs = 500;
 
-/** How long a joining member waits for the others, which may still be starting too. */
+/** Milliseconds that a joining member waits for the other members, which may also still be starting. */
 const joinTimeoutMs = 5_000;
 
 export interface Brain extends Running {
@@ -38,12 +38,15 @@ export interface Brain extends Running {
   readonly clientUrls: readonly string[];
   readonly peerUrls: readonly string[];
   /**
-   * Resolves when this member has had its first write acknowledged (its own URLs, published to the cluster), and so has
-   * applied whatever was committed when it started. It serves clients from then on.
+   * Resolves when the member starts serving clients. That happens once its first write, which publishes its URLs to the
+   * cluster, is acknowledged. By then it has applied all entries that were committed when it started.
    */
   readonly ready: Promise<void>;
   status(): BrainStatus;
-  /** Like `close`, but as others see a crash: leadership is not handed over, and calls that are under way are cut off. */
+  /**
+   * Stops the member so that clients and peers see a crash: unlike `close`, it does not transfer leadership, and it
+   * aborts in-flight calls.
+   */
   kill(): Promise<void>;
 }
 
@@ -117,8 +120,8 @@ export async function startBrain(given: BrainOptions): Promise<Brain> {
         : endAll([
             () => stopping.abort(),
             () => member.handOver(),
-            // Only watches are closed here: they never end by themselves. Calls that wait for the new leader may still be
-            // answered.
+            // Close the watches now, because they never end by themselves. Other calls stay open, since those that wait
+            // for the new leader may still complete.
             () => member.machine.watchHub.close(),
             () => ports.closeToClients(closeGraceMs),
             () => member.close(),

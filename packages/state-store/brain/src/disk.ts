@@ -1,9 +1,9 @@
 /**
- * The machine's disk, for all that a member writes: log, witness and applied state. Whether it is synced is decided
- * here, once.
+ * Opens the disk access for everything that a member writes: the log, the witness file and the applied state. This is
+ * the only place that decides whether writes are synced.
  *
- * `--unsafe-no-fsync` is for tests: a write then counts as durable as soon as the operating system has it. A process
- * that is killed loses nothing; a machine that stops may lose what was acknowledged, and a vote that was given.
+ * `--unsafe-no-fsync` is for tests: a write then counts as durable as soon as the operating system has accepted it.
+ * Killing the process loses nothing, but a machine crash may lose acknowledged writes and Raft votes.
  */
 import { type Clock, type Logger, systemClock } from '@flotilla/base';
 import { type OpenDatabase, type StateDirectory, openDiskDatabase, openStateDirectory } from '@flotilla/store';

@@ -1,6 +1,6 @@
 /**
- * One member of the replicated store. It drives raft and the store, talks to the other members, and serves etcd v3,
- * health and metrics.
+ * The public API of the package that implements one member of the replicated store. A member drives Raft and the
+ * key-value store, talks to the other members, and serves the etcd v3 API, health checks and metrics.
  */
 export { Authentication, type AuthenticationOptions } from './auth/authentication.ts';
 export {

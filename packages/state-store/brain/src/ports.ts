@@ -1,6 +1,6 @@
 /**
- * A member's ports: bound before anything else is touched. Other members and requests for metrics are answered once the
- * member runs; clients once it has caught up. A client that connects earlier waits.
+ * Binds a member's ports, which is the first step of its startup. Peer and metrics requests are served once the member
+ * runs. Client requests are served once it has caught up; a client that connects earlier waits until then.
  */
 import type { RequestListener } from 'node:http';
 import type { Server } from 'node:net';
@@ -17,11 +17,17 @@ import type { ServerTls } from './tls/server-tls.ts';
 export interface Ports {
   /** The member's URLs for clients: the advertised URLs, with the ports that were really bound. */
   readonly clientUrls: readonly string[];
-  /** Starts to answer other members and requests for metrics. @param onRequest handles requests that are not gRPC */
+  /**
+   * Starts serving the peer and metrics ports.
+   * @param onRequest handles the HTTP/1.1 requests on those ports
+   */
   serve(onRequest: RequestListener): void;
-  /** Begins to answer clients. @param requests answers those that do not speak gRPC */
+  /**
+   * Starts serving the client ports.
+   * @param requests handles the HTTP/1.1 requests on those ports
+   */
   serveClients(requests: ClientRequests): void;
-  /** Clients' calls that are under way may finish within this time. */
+  /** Closes the client ports, after giving in-flight calls up to `graceMs` to finish. */
   closeToClients(graceMs: number): Promise<void>;
   close(): Promise<void>;
 }
@@ -35,7 +41,10 @@ interface Behind {
   readonly peerListeners?: readonly Server[] | undefined;
 }
 
-/** @throws OperatingError `LISTEN_FAILED` for a port in use; then none is bound. */
+/**
+ * Binds all peer, client and metrics ports of a member.
+ * @throws OperatingError `LISTEN_FAILED` if a port is in use. No port stays bound in that case.
+ */
 export async function openPorts(settings: BrainSettings, { servers, tls, peerListeners = [] }: Behind): Promise<Ports> {
   const { client, peer } = servers;
   const { listenClientUrls, listenClientHttpUrls, listenPeerUrls, listenMetricsUrls } = settings;
@@ -92,7 +101,10 @@ export async function openPorts(settings: BrainSettings, { servers, tls, peerLis
 
 type Listen = Pick<PortMuxOptions, 'place' | 'tls' | 'clearTextToo'>;
 
-/** Returns the addresses to listen on, with their schemes. An address that is named with both schemes serves both, as etcd's does. */
+/**
+ * Returns the distinct addresses to listen on, with their TLS settings. An address that is listed with both http and
+ * https serves both, as in etcd.
+ */
 function listensOf(urls: readonly string[], tls: ServerTls | undefined): readonly Listen[] {
   const listens = new Map<string, { place: ListenPlace; secure: boolean; clear: boolean }>();
   for (const [i, url] of urls.entries()) {
@@ -114,11 +126,11 @@ function placeOf(
   const socket = parseUnixSocketUrl(url);
   if (socket) return { key: resolve(socket.path), place: { path: socket.path }, isTls: socket.tls };
   const { host, port, tls } = urlToListenAddress(url);
-  // Each port 0 is a different port.
+  // URLs with port 0 get distinct keys, because each one binds a different port.
   return { key: port === 0 ? `${i}` : `${host}:${port}`, place: { host, port }, isTls: tls };
 }
 
-/** Port 0 in a URL stands for whatever was bound. */
+/** Returns the URLs with port 0 replaced by the port that was actually bound. */
 function boundUrls(urls: readonly string[], fronts: readonly PortMux[]): readonly string[] {
   return urls.map((url, i) => {
     const front = fronts[i] ?? fronts[0];

@@ -1,10 +1,10 @@
-/** A member's first write: its name and client URLs, for all to know. */
+/** Publishes a member's name and client URLs to the cluster. This is the member's first write after it starts. */
 import { errorMessageOf, sleep } from '@flotilla/base';
 import { etcdserverpb, fromUnsignedId } from '@flotilla/wire';
 import type { Member } from './member/member.ts';
 import type { MemberEnvironment } from './member/environment.ts';
 
-/** A member that could not publish its URLs tries again after this time. */
+/** Milliseconds before a failed attempt to publish the member's URLs is retried. */
 const publishRetryMs = 200;
 
 /** Publishes this member's name and client URLs; resolves when that is committed and applied locally. */

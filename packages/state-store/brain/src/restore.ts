@@ -1,8 +1,9 @@
 /**
- * Disaster recovery, on members that are not running.
+ * Disaster recovery operations, which work on members that are not running.
  *
- * `restoreMember` makes the data directory of a new cluster's member from a snapshot file, as `etcdctl snapshot save` or the Snapshot call
- * got it from a member or from etcd. Every member of the new cluster is made from the same file, with the flags that it will be started with.
+ * `restoreMember` creates the data directory for a member of a new cluster from a snapshot file. The file comes from
+ * `etcdctl snapshot save` or the Snapshot call, against either a Flotilla member or etcd. Every member of the new
+ * cluster is restored from the same file, with the flags that it will later be started with.
  */
 import {
   type Logger,
@@ -39,14 +40,20 @@ function fail(error: unknown): never {
 }
 
 export interface RestoreMemberOptions {
-  /** The snapshot. */
+  /** The path of the snapshot file. */
   readonly file: string;
   readonly logger: Logger;
-  /** Raises the revision by so much and compacts up to there, for the sake of watchers. Default: 0. */
+  /**
+   * Increases the restored revision by this amount and compacts up to the new revision, so that existing watchers have
+   * to relist. Default: 0.
+   */
   readonly bumpRevisionBy?: number;
 }
 
-/** @throws OperatingError if the file is not a complete snapshot, or the data directory is not empty. */
+/**
+ * Creates a member's data directory from a snapshot file.
+ * @throws OperatingError if the file is not a complete snapshot, or the data directory is not empty.
+ */
 export async function restoreMember(
   settings: BrainSettings,
   { file, logger, bumpRevisionBy = 0 }: RestoreMemberOptions,
@@ -81,9 +88,10 @@ export async function restoreMember(
 }
 
 /**
- * Writes a snapshot of all that a member of a lost cluster has, including entries that it does not know to be
- * committed. It changes the data directory as `--force-new-cluster` does, so give it a copy.
- * @throws OperatingError `FORCE_REFUSED` if the member has no data or was removed; the errors of a damaged directory
+ * Writes a snapshot file from the data directory of a member that survived the loss of its cluster, including entries
+ * that are not known to be committed. It modifies the data directory as `--force-new-cluster` does, so pass it a copy.
+ * @throws OperatingError `FORCE_REFUSED` if the member has no data or was removed, or a startup error if the directory
+ *   is corrupt.
  */
 export async function saveSurvivor(
   given: BrainSettings,
@@ -111,8 +119,8 @@ export async function saveSurvivor(
 }
 
 /**
- * Writes a snapshot that has only these keys, such as a part of those of a running etcd.
- * @param options.directory an empty one, for the state on its way; the caller removes it
+ * Writes a snapshot file that contains only the given keys, such as a subset of the keys of a running etcd.
+ * @param options.directory an empty scratch directory for the temporary state; the caller removes it
  */
 export async function saveKeys(
   pages: AsyncIterable<readonly { readonly key: Uint8Array; readonly value: Uint8Array }[]>,

@@ -1,4 +1,4 @@
-/** The gRPC servers of a member, one for clients and one for the other members, and what is mounted on them. */
+/** Creates a member's two gRPC servers, one for clients and one for peers, and registers the services on them. */
 import type { Logger } from '@flotilla/base';
 import {
   type Handlers,
@@ -78,7 +78,7 @@ interface Serving {
   readonly servers: Servers;
 }
 
-/** Mounts all services for clients. Returns the same handlers for callers that do not use gRPC. */
+/** Registers all client services on the client server. Returns the same handlers for the JSON gateway. */
 export function serveClients({ member, stopping, environment, servers }: Serving): HandlerMap {
   const mounted = new HandlerMap();
   const tables: ServiceTable[] = [];
@@ -99,14 +99,14 @@ export function serveClients({ member, stopping, environment, servers }: Serving
   add(lockService, lockHandlers(member, clientOf));
   add(electionService, electionHandlers(member, clientOf));
   add(healthService, healthHandlers(stopping));
-  // Reflection has no path in the JSON gateway, and learners answer it too.
+  // Reflection is registered without `add`, because it has no route in the JSON gateway and learners must serve it too.
   const handlers = { ServerReflectionInfo: createReflectionHandler(tables) };
   for (const table of reflectionServices)
     servers.client.add(table, guardHandlers(member, { table, handlers, guards: reflectionGuards }));
   return mounted;
 }
 
-/** Mounts what the other members may ask. */
+/** Registers the service that other members call on the peer server. */
 export function servePeers({ peer }: Servers, handlers: Handlers<typeof peerService>): void {
   peer.add(peerService, handlers);
 }

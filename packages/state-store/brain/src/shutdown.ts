@@ -4,7 +4,7 @@ import { type Logger, markHandled, errorMessageOf } from '@flotilla/base';
 export interface Shutdown {
   /** Resolves when the member was closed. Rejects when a failure stopped it, or closing failed. */
   readonly stopped: Promise<void>;
-  /** The member can't go on. */
+  /** Reports a fatal error: stops the member and rejects `stopped`. */
   fail(error: Error): void;
   /** Sets the function that stops the member. If the member has already failed, it is called at once. */
   begin(stop: () => Promise<void>): void;
@@ -16,7 +16,7 @@ export function createShutdown(logger: Logger): Shutdown {
   const stopped = new Promise<void>((resolve, reject) => {
     settle = { resolve, reject };
   });
-  // A caller that does not look at the promise still finds the failure in the log.
+  // Avoid an unhandled rejection if the caller ignores `stopped`. The failure is logged anyway.
   markHandled(stopped);
   let stop: (() => Promise<void>) | undefined;
   let stopping: Promise<void> | undefined;

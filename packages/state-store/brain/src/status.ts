@@ -1,16 +1,16 @@
-/** A member's status, for programs that embed it and for its metrics. */
+/** Reads a member's current status, for programs that embed the member and for its metrics. */
 import type { Member } from './member/member.ts';
 import type { MemberGauges } from './metrics/member-gauges.ts';
 import { isLearner } from './services/learner-rules.ts';
 
-/** A member's status. */
+/** A member's identity, and its current view of leadership and progress. */
 export interface BrainStatus {
   readonly clusterId: bigint;
   readonly memberId: bigint;
   readonly name: string;
   /** Number of known cluster members, including learners. */
   readonly memberCount: number;
-  /** 0n when none is known. */
+  /** The id of the current leader, or 0n if no leader is known. */
   readonly leaderId: bigint;
   readonly isLeader: boolean;
   readonly term: number;

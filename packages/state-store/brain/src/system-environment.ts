@@ -1,4 +1,7 @@
-/** The environment of a real member: this machine's clock, randomness and files, and gRPC between the members. */
+/**
+ * Builds the environment of a real (not simulated) member: the system clock, randomness and file system, and gRPC
+ * between members.
+ */
 import type { Server } from 'node:net';
 import {
   type Clock,
@@ -26,15 +29,15 @@ import type { PeerReceiver } from './transport/transport.ts';
 
 export interface BrainOptions {
   readonly settings: BrainSettings;
-  /** Default: silent. */
+  /** The member's logger. Default: nothing is logged. */
   readonly logger?: Logger;
   /** Default: the system clock. */
   readonly clock?: Clock;
   readonly randomness?: Randomness;
   readonly files?: Files;
-  /** Default: LevelDB. */
+  /** Opens the database of the applied state. Default: LevelDB. */
   readonly openDatabase?: OpenDatabase;
-  /** Default: the state directory on the local disk. */
+  /** Opens the directory that holds the applied state. Default: a directory on the local disk. */
   readonly openStateDirectory?: (path: string) => StateDirectory;
   /** Size at which the log rolls over to a new segment, in bytes. Default: 64 MiB. */
   readonly segmentBytes?: number;
@@ -95,7 +98,7 @@ export function createSystemEnvironment(
   };
 }
 
-/** A tally for each of the other members, made when it is first needed. */
+/** Returns a function that looks up a peer's metric series by member id, creating the series on first use. */
 function talliesOf(tallyOf: (id: string) => Tally): (id: bigint) => Tally {
   const tallies = new Map<bigint, Tally>();
   return (id) => {

@@ -1,11 +1,14 @@
-/** Members that can't be closed in good order: whatever fails, everything else ends, and who closes them hears of it. */
+/**
+ * Tests closing a member when a step of the shutdown fails: all other resources must still be released, and the caller
+ * must get the error.
+ */
 import { connect as connectSocket } from 'node:net';
 import { type Brain, type BrainOptions, type Files, createSystemFiles } from '@flotilla/brain';
 import { openDiskDatabase } from '@flotilla/store';
 import t, { type Test } from 'tap';
 import { type MemberPlan, planCluster, startMember } from './support/cluster.ts';
 
-/** The operations that fail from now on, and how many files are open. */
+/** Controls a fake disk: `fails` selects the file that fails from now on, and `open` counts the open files. */
 interface Disk {
   fails: 'witness' | 'state' | 'nothing';
   open: number;
@@ -64,7 +67,7 @@ async function serving(member: MemberPlan, disk: Disk): Promise<Brain> {
   return brain;
 }
 
-/** Whether somebody listens there. */
+/** Resolves to true if something accepts connections on the port. */
 function answers(port: number): Promise<boolean> {
   return new Promise((resolve) => {
     const socket = connectSocket({ host: '127.0.0.1', port });
@@ -77,19 +80,22 @@ function answers(port: number): Promise<boolean> {
 }
 
 for (const what of ['witness', 'state'] as const) {
-  t.test(`a member whose ${what} fails as it closes leaves no port and no file open, and says so`, async (t) => {
-    const member = await plannedMember(t);
-    const disk: Disk = { fails: 'nothing', open: 0 };
-    const brain = await serving(member, disk);
-    const stopped = t.rejects(brain.stopped, { code: 'EIO', message: `EIO: the ${what}` });
-    t.ok(disk.open > 0);
-    disk.fails = what;
-    await t.rejects(brain.close(), { code: 'EIO', message: `EIO: the ${what}` });
-    await stopped;
-    for (const port of [member.clientPort, member.peerPort]) t.notOk(await answers(port), `port ${port}`);
-    t.equal(disk.open, 0);
-    // The same ports and the same directory.
-    const again = await serving(member, { fails: 'nothing', open: 0 });
-    await again.close();
-  });
+  t.test(
+    `when its ${what} fails during close, a member still closes all ports and files, and close() rejects with the error`,
+    async (t) => {
+      const member = await plannedMember(t);
+      const disk: Disk = { fails: 'nothing', open: 0 };
+      const brain = await serving(member, disk);
+      const stopped = t.rejects(brain.stopped, { code: 'EIO', message: `EIO: the ${what}` });
+      t.ok(disk.open > 0);
+      disk.fails = what;
+      await t.rejects(brain.close(), { code: 'EIO', message: `EIO: the ${what}` });
+      await stopped;
+      for (const port of [member.clientPort, member.peerPort]) t.notOk(await answers(port), `port ${port}`);
+      t.equal(disk.open, 0);
+      // Starting again on the same ports and directory proves that they were released.
+      const again = await serving(member, { fails: 'nothing', open: 0 });
+      await again.close();
+    },
+  );
 }

@@ -1,3 +1,6 @@
+/**
+ * Tests the corruption checks (periodic, after compaction, and at startup) with a database that returns altered data.
+ */
 import { crc32 } from 'node:zlib';
 import t, { type Test } from 'tap';
 import type { Brain } from '@flotilla/brain';
@@ -8,9 +11,12 @@ import { type ClusterPlan, type TestClient, connect, planCluster, startMember, u
 const { CORRUPT } = etcdserverpb.AlarmType;
 const bytes = (text: string): Uint8Array => Buffer.from(text);
 
-/** LevelDB whose iterators show another last value in each page of history, under a right checksum. */
+/**
+ * A LevelDB wrapper that simulates silent corruption: its scans can alter the last value in each page of history, with
+ * a valid checksum.
+ */
 interface LyingDatabase {
-  /** So many scans of all rows are right from now on. */
+  /** Number of further full scans that return the true data. Later scans return altered data. */
   honestScans: number;
   readonly open: OpenDatabase;
 }
@@ -61,7 +67,7 @@ interface Setting {
   readonly liars: readonly LyingDatabase[];
 }
 
-/** Three members, each on a database that can be told to lie. */
+/** Starts three members, each on a database that can be made to return altered data. */
 async function withCluster(t: Test, options: Parameters<typeof planCluster>[1]): Promise<Setting> {
   const plan = await planCluster(3, { 'initial-cluster-token': 'checked', ...options });
   const liars = plan.members.map(() => createLyingDatabase());
@@ -85,54 +91,63 @@ async function corruptMembers({ maintenance }: TestClient): Promise<bigint[]> {
   return alarms.map(({ memberID }) => BigInt.asUintN(64, toId(memberID)));
 }
 
-t.test('periodic: who has stored something else gets the alarm, and nothing changes any more', async (t) => {
-  const { brains, clients, liars } = await withCluster(t, { 'corrupt-check-time': '100ms' });
-  const [client] = clients;
-  if (!client) throw new Error('no client');
-  await fill(client);
-  await clients[1]?.kv.Compact({ revision: 20 });
-  const { leader } = await client.maintenance.Status({});
-  const follower = brains.findIndex((brain) => idOf(brain) !== BigInt.asUintN(64, toId(leader)));
-  await new Promise((resolve) => setTimeout(resolve, 500));
-  t.strictSame(await corruptMembers(client), [], 'healthy members raise nothing');
+t.test(
+  'the periodic corruption check raises CORRUPT for the member whose data differs, and writes are then rejected',
+  async (t) => {
+    const { brains, clients, liars } = await withCluster(t, { 'corrupt-check-time': '100ms' });
+    const [client] = clients;
+    if (!client) throw new Error('no client');
+    await fill(client);
+    await clients[1]?.kv.Compact({ revision: 20 });
+    const { leader } = await client.maintenance.Status({});
+    const follower = brains.findIndex((brain) => idOf(brain) !== BigInt.asUintN(64, toId(leader)));
+    await new Promise((resolve) => setTimeout(resolve, 500));
+    t.strictSame(await corruptMembers(client), [], 'healthy members raise nothing');
 
-  const liar = liars[follower];
-  if (liar) liar.honestScans = 0;
-  await until(async () => (await corruptMembers(client)).length > 0);
-  t.strictSame(await corruptMembers(client), [idOf(brains[follower])]);
-  await t.rejects(client.kv.Put({ key: bytes('k') }), { message: /corrupt cluster/ });
-  t.ok((await client.kv.Range({ key: bytes('k1') })).kvs.length, 'reads are answered');
-});
+    const liar = liars[follower];
+    if (liar) liar.honestScans = 0;
+    await until(async () => (await corruptMembers(client)).length > 0);
+    t.strictSame(await corruptMembers(client), [idOf(brains[follower])]);
+    await t.rejects(client.kv.Put({ key: bytes('k') }), { message: /corrupt cluster/ });
+    t.ok((await client.kv.Range({ key: bytes('k1') })).kvs.length, 'reads are answered');
+  },
+);
 
-t.test('after a compaction: the minority gets the alarm, also when it leads', async (t) => {
-  const options = { 'feature-gates': 'CompactHashCheck=true', 'compact-hash-check-time': '100ms' };
-  const { brains, clients, liars } = await withCluster(t, options);
-  const [client] = clients;
-  if (!client) throw new Error('no client');
-  await fill(client);
-  const { leader } = await client.maintenance.Status({});
-  const leading = brains.findIndex((brain) => idOf(brain) === BigInt.asUintN(64, toId(leader)));
-  const liar = liars[leading];
-  if (liar) liar.honestScans = 0;
-  await client.kv.Compact({ revision: 51 });
-  await until(async () => (await corruptMembers(client)).length > 0);
-  t.strictSame(await corruptMembers(client), [idOf(brains[leading])]);
-});
+t.test(
+  'the compaction hash check raises CORRUPT for the member in the minority, even if it is the leader',
+  async (t) => {
+    const options = { 'feature-gates': 'CompactHashCheck=true', 'compact-hash-check-time': '100ms' };
+    const { brains, clients, liars } = await withCluster(t, options);
+    const [client] = clients;
+    if (!client) throw new Error('no client');
+    await fill(client);
+    const { leader } = await client.maintenance.Status({});
+    const leading = brains.findIndex((brain) => idOf(brain) === BigInt.asUintN(64, toId(leader)));
+    const liar = liars[leading];
+    if (liar) liar.honestScans = 0;
+    await client.kv.Compact({ revision: 51 });
+    await until(async () => (await corruptMembers(client)).length > 0);
+    t.strictSame(await corruptMembers(client), [idOf(brains[leading])]);
+  },
+);
 
-t.test('at the start: a member that has stored something else refuses to serve, a whole one serves', async (t) => {
-  const { plan, brains, clients, liars } = await withCluster(t, { 'feature-gates': 'InitialCorruptCheck=true' });
-  const [client] = clients;
-  const [member] = plan.members;
-  const [liar] = liars;
-  if (!client || !member || !liar) throw new Error('no member');
-  await fill(client);
-  await brains[0]?.close();
-  // The member loads the right data, and then hashes wrong data.
-  liar.honestScans = 1;
-  await t.rejects(startMember(member, { openDatabase: liar.open }), { code: 'STATE_DIFFERS', message: /HashKV/ });
-  liar.honestScans = Number.POSITIVE_INFINITY;
-  const again = await startMember(member, { openDatabase: liar.open });
-  brains[0] = again;
-  await again.ready;
-  t.ok((await client.kv.Range({ key: bytes('k1') })).kvs.length);
-});
+t.test(
+  "with InitialCorruptCheck, a member whose data differs from its peers' refuses to start, and an intact one starts",
+  async (t) => {
+    const { plan, brains, clients, liars } = await withCluster(t, { 'feature-gates': 'InitialCorruptCheck=true' });
+    const [client] = clients;
+    const [member] = plan.members;
+    const [liar] = liars;
+    if (!client || !member || !liar) throw new Error('no member');
+    await fill(client);
+    await brains[0]?.close();
+    // The first scan, which loads the state, sees the true data. The second, which computes the hash, sees altered data.
+    liar.honestScans = 1;
+    await t.rejects(startMember(member, { openDatabase: liar.open }), { code: 'STATE_DIFFERS', message: /HashKV/ });
+    liar.honestScans = Number.POSITIVE_INFINITY;
+    const again = await startMember(member, { openDatabase: liar.open });
+    brains[0] = again;
+    await again.ready;
+    t.ok((await client.kv.Range({ key: bytes('k1') })).kvs.length);
+  },
+);

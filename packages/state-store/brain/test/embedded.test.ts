@@ -1,4 +1,4 @@
-/** A brain inside this process: `flotilla/brain` of the npm package. */
+/** Tests the embedded store, which the npm package exports as `flotilla/brain`. */
 import { existsSync } from 'node:fs';
 import { createServer } from 'node:net';
 import t from 'tap';
@@ -27,30 +27,36 @@ async function write({ endpoints }: Brain, member: number, key: string, value: s
 }
 
 for (const members of [1, 3]) {
-  t.test(`${members} in memory: what one member is given, all have, and no file is made`, async (t) => {
-    const brain = await startBrain({ members });
-    t.teardown(() => brain.close());
-    t.equal(brain.members.length, members);
-    t.equal(brain.members.filter(({ leads }) => leads).length, 1, 'it is ready: one leads');
-    await write(brain, 0, 'a', '1');
-    for (const i of brain.members.keys()) t.equal(await read(brain, i, 'a'), '1');
-    t.notOk(existsSync('/memory'));
-    const { dbSize } = await withClient(brain.endpoints[0], ({ maintenance }) => maintenance.Status({}));
-    t.ok(Number(dbSize) >= 0);
-  });
+  t.test(
+    `an embedded in-memory store of ${members} member(s) serves a write from every member, and creates no files`,
+    async (t) => {
+      const brain = await startBrain({ members });
+      t.teardown(() => brain.close());
+      t.equal(brain.members.length, members);
+      t.equal(brain.members.filter(({ leads }) => leads).length, 1, 'it is ready: one leads');
+      await write(brain, 0, 'a', '1');
+      for (const i of brain.members.keys()) t.equal(await read(brain, i, 'a'), '1');
+      t.notOk(existsSync('/memory'));
+      const { dbSize } = await withClient(brain.endpoints[0], ({ maintenance }) => maintenance.Status({}));
+      t.ok(Number(dbSize) >= 0);
+    },
+  );
 
-  t.test(`${members} on a directory: everything is there again after a close`, async (t) => {
-    const dataDir = t.testdir();
-    const first = await startBrain({ members, dataDir });
-    await write(first, 0, 'a', '1');
-    await first.close();
-    const second = await startBrain({ members, dataDir });
-    t.teardown(() => second.close());
-    for (const i of second.members.keys()) t.equal(await read(second, i, 'a'), '1');
-  });
+  t.test(
+    `an embedded store of ${members} member(s) with a dataDir keeps its data across a close and a new start`,
+    async (t) => {
+      const dataDir = t.testdir();
+      const first = await startBrain({ members, dataDir });
+      await write(first, 0, 'a', '1');
+      await first.close();
+      const second = await startBrain({ members, dataDir });
+      t.teardown(() => second.close());
+      for (const i of second.members.keys()) t.equal(await read(second, i, 'a'), '1');
+    },
+  );
 }
 
-t.test('many writes, deletes and a compaction in memory', async (t) => {
+t.test('an embedded in-memory store handles many large writes, a delete and a compaction', async (t) => {
   const brain = await startBrain({ flags: { 'snapshot-count': 100, 'snapshot-catchup-entries': 10 } });
   t.teardown(() => brain.close());
   await withClient(brain.endpoints[0], async ({ kv }) => {
@@ -63,22 +69,25 @@ t.test('many writes, deletes and a compaction in memory', async (t) => {
   });
 });
 
-t.test('one of three may be closed: the others lead and serve', async (t) => {
-  const brain = await startBrain({ members: 3 });
-  t.teardown(() => brain.close());
-  await write(brain, 0, 'a', '1');
-  const leader = brain.members.findIndex(({ leads }) => leads);
-  const member = brain.members[leader];
-  if (!member) throw new Error('nobody leads');
-  await member.close();
-  await t.resolves(member.stopped);
-  const other = (leader + 1) % 3;
-  await until(() => brain.members.some(({ leads }, i) => leads && i !== leader));
-  await write(brain, other, 'b', '2');
-  t.equal(await read(brain, other, 'a'), '1');
-});
+t.test(
+  'an embedded store of three members elects a new leader and keeps serving after its leader is closed',
+  async (t) => {
+    const brain = await startBrain({ members: 3 });
+    t.teardown(() => brain.close());
+    await write(brain, 0, 'a', '1');
+    const leader = brain.members.findIndex(({ leads }) => leads);
+    const member = brain.members[leader];
+    if (!member) throw new Error('nobody leads');
+    await member.close();
+    await t.resolves(member.stopped);
+    const other = (leader + 1) % 3;
+    await until(() => brain.members.some(({ leads }, i) => leads && i !== leader));
+    await write(brain, other, 'b', '2');
+    t.equal(await read(brain, other, 'a'), '1');
+  },
+);
 
-t.test('brains stand side by side, and close by themselves with `await using`', async (t) => {
+t.test('two embedded stores in one process have separate data, and Symbol.asyncDispose closes a store', async (t) => {
   const [a, b] = await Promise.all([startBrain(), startBrain()]);
   t.teardown(() => b.close());
   await write(a, 0, 'a', 'of a');
@@ -87,7 +96,7 @@ t.test('brains stand side by side, and close by themselves with `await using`', 
   await t.resolves(a.close(), 'once more does nothing');
 });
 
-t.test('whatever is wrong with the options is said at once, and nothing runs', async (t) => {
+t.test('startBrain rejects invalid options with one error that lists all the problems', async (t) => {
   const flags = { 'max-txn-ops': 'many', 'no-such-flag': 1 };
   await t.rejects(startBrain({ flags }), {
     code: 'INVALID_OPTIONS',
@@ -100,7 +109,7 @@ t.test('whatever is wrong with the options is said at once, and nothing runs', a
   });
 });
 
-t.test('a directory is refused by another number of members, and while a brain is on it', async (t) => {
+t.test('startBrain rejects a dataDir that is in use or was created for a different number of members', async (t) => {
   const dataDir = t.testdir();
   const brain = await startBrain({ dataDir });
   await t.rejects(startBrain({ dataDir }), { code: 'LISTEN_FAILED' });
@@ -110,43 +119,49 @@ t.test('a directory is refused by another number of members, and while a brain i
   await again.close();
 });
 
-t.test('a port that a directory remembers and another program has is named', async (t) => {
-  const dataDir = t.testdir();
-  const server = createServer();
-  await new Promise<void>((resolve) => void server.listen(0, '127.0.0.1', resolve));
-  t.teardown(() => new Promise((resolve) => void server.close(resolve)));
-  const { port } = server.address() as { port: number };
-  t.testdir({ 'peer-ports.json': `[${port}]` });
-  await t.rejects(startBrain({ dataDir }), { code: 'LISTEN_FAILED', message: new RegExp(`127.0.0.1:${port}`) });
-});
+t.test(
+  'startBrain fails and names the port if a peer port recorded in the dataDir is used by another program',
+  async (t) => {
+    const dataDir = t.testdir();
+    const server = createServer();
+    await new Promise<void>((resolve) => void server.listen(0, '127.0.0.1', resolve));
+    t.teardown(() => new Promise((resolve) => void server.close(resolve)));
+    const { port } = server.address() as { port: number };
+    t.testdir({ 'peer-ports.json': `[${port}]` });
+    await t.rejects(startBrain({ dataDir }), { code: 'LISTEN_FAILED', message: new RegExp(`127.0.0.1:${port}`) });
+  },
+);
 
 for (const place of ['in memory', 'on a directory']) {
-  t.test(`${place}, a killed leader is replaced, and has its address and all data after a restart`, async (t) => {
-    const brain = await startBrain({ members: 3, ...(place === 'on a directory' && { dataDir: t.testdir() }) });
-    t.teardown(() => brain.close());
-    const first = await brain.leader();
-    const index = brain.members.indexOf(first);
-    await write(brain, index, 'before', '1');
-    await t.rejects(first.restart(), { code: 'MEMBER_RUNNING' });
+  t.test(
+    `in an embedded store ${place}, a killed leader is replaced, and restarts with the same address and all data`,
+    async (t) => {
+      const brain = await startBrain({ members: 3, ...(place === 'on a directory' && { dataDir: t.testdir() }) });
+      t.teardown(() => brain.close());
+      const first = await brain.leader();
+      const index = brain.members.indexOf(first);
+      await write(brain, index, 'before', '1');
+      await t.rejects(first.restart(), { code: 'MEMBER_RUNNING' });
 
-    await first.kill();
-    t.notOk(first.leads);
-    await t.rejects(
-      read(brain, index, 'before'),
-      { name: 'RpcError', status: StatusCode.UNAVAILABLE },
-      'it is unavailable',
-    );
-    const second = await brain.leader();
-    t.not(second, first);
-    await write(brain, brain.members.indexOf(second), 'during', '2');
-    await first.restart();
-    t.same([await read(brain, index, 'before'), await read(brain, index, 'during')], ['1', '2']);
+      await first.kill();
+      t.notOk(first.leads);
+      await t.rejects(
+        read(brain, index, 'before'),
+        { name: 'RpcError', status: StatusCode.UNAVAILABLE },
+        'it is unavailable',
+      );
+      const second = await brain.leader();
+      t.not(second, first);
+      await write(brain, brain.members.indexOf(second), 'during', '2');
+      await first.restart();
+      t.same([await read(brain, index, 'before'), await read(brain, index, 'during')], ['1', '2']);
 
-    await Promise.all(brain.members.map((member) => member.kill()));
-    await Promise.all(brain.members.map((member) => member.restart()));
-    t.equal(await read(brain, index, 'during'), '2', 'the data outlives all members');
-    await brain.close();
-    await t.rejects(first.restart(), { code: 'BRAIN_CLOSED' });
-    await t.rejects(brain.leader(), { code: 'NO_LEADER' });
-  });
+      await Promise.all(brain.members.map((member) => member.kill()));
+      await Promise.all(brain.members.map((member) => member.restart()));
+      t.equal(await read(brain, index, 'during'), '2', 'the data outlives all members');
+      await brain.close();
+      await t.rejects(first.restart(), { code: 'BRAIN_CLOSED' });
+      await t.rejects(brain.leader(), { code: 'NO_LEADER' });
+    },
+  );
 }

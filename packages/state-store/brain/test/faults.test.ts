@@ -1,3 +1,7 @@
+/**
+ * Tests members under faults: stalled disks, paused leaders, lost quorum, rolled-back disks and a locked data
+ * directory.
+ */
 import fs from 'node:fs/promises';
 import path from 'node:path';
 import { markHandled } from '@flotilla/base';
@@ -14,7 +18,7 @@ async function closeAll(brains: readonly (Brain | undefined)[]): Promise<void> {
   await Promise.all(brains.map((brain) => brain?.close() ?? Promise.resolve()));
 }
 
-t.test('a leader whose disk hangs hands leadership over, and writes go on', async (t) => {
+t.test('a leader whose disk stalls transfers leadership, and writes continue', async (t) => {
   const plan = await planCluster(3);
   const files = plan.members.map(() => stallingFiles());
   const brains = await Promise.all(
@@ -24,7 +28,7 @@ t.test('a leader whose disk hangs hands leadership over, and writes go on', asyn
   const sick = brains.findIndex((brain) => brain.status().isLeader);
   const client = connect(plan.endpoints[(sick + 1) % 3] ?? '');
   files[sick]?.stall();
-  // The others are a quorum; the sick leader has a write to sync now.
+  // This write commits through the two healthy members, and gives the stalled leader a write to hang on.
   await client.kv.Put({ key: key('a') });
   await until(() => brains.some((brain, i) => i !== sick && brain.status().isLeader));
   await client.kv.Put({ key: key('b') });
@@ -37,7 +41,7 @@ t.test('a leader whose disk hangs hands leadership over, and writes go on', asyn
   await plan.clean();
 });
 
-t.test('only followers may be held up by their disk', async (t) => {
+t.test('followers may write their log synchronously, but the leader never does', async (t) => {
   const plan = await planCluster(3);
   let heldUp = [0, 0, 0];
   const recording = (i: number): Files => {
@@ -58,7 +62,7 @@ t.test('only followers may be held up by their disk', async (t) => {
   await Promise.all(brains.map((brain) => brain.ready));
   const client = connect(plan.endpoints[0] ?? '');
   const leaderIndex = (): number => brains.findIndex((brain) => brain.status().isLeader);
-  // A try counts only when the leader stays the same.
+  // Repeats `act` until the leader is the same before and after it, and returns the leader's index.
   const whileOneLeads = async (act: () => Promise<unknown>): Promise<number> => {
     for (;;) {
       const before = leaderIndex();
@@ -76,7 +80,7 @@ t.test('only followers may be held up by their disk', async (t) => {
   await plan.clean();
 });
 
-t.test('a leader that slept through an election answers no stale read when it wakes', async (t) => {
+t.test('a leader that was paused during an election serves no stale read when it resumes', async (t) => {
   const plan = await planCluster(3);
   const members = plan.members.map((member) => spawnMember(member));
   const clients = plan.endpoints.map(connect);
@@ -91,7 +95,7 @@ t.test('a leader that slept through an election answers no stale read when it wa
   const other = clients[(leader + 1) % 3];
   await other?.kv.Put({ key: key('n'), value: key('old') });
   members[leader]?.child.kill('SIGSTOP');
-  // No reset, no refused port: only time tells that this leader is gone.
+  // A paused process keeps its connections and port open, so only the election timeout can detect it. Retry until then.
   await until(async () => {
     const written = await other?.kv
       .Put({ key: key('n'), value: key('new') }, { timeoutMs: 2000 })
@@ -103,65 +107,71 @@ t.test('a leader that slept through an election answers no stale read when it wa
   for (const read of reads) t.equal(Buffer.from((await read)?.kvs[0]?.value ?? []).toString(), 'new');
 });
 
-t.test('without a quorum, calls that ask for a leader are refused and streams that do end', async (t) => {
-  // Short timeouts, because this test waits for them.
-  const plan = await planCluster(3, { 'heartbeat-interval': 20, 'election-timeout': 200 });
-  const brains = await startAll(plan);
-  const client = connect(plan.endpoints[0] ?? '');
-  const ended = (async (): Promise<unknown> => {
-    async function* requests(): AsyncGenerator<etcdserverpb.WatchRequest.$Properties, void> {
-      yield { create_request: { key: key('a') } };
-      await new Promise(() => undefined);
-    }
-    for await (const _ of client.watch.Watch(requests(), hasLeader)) continue;
-    return undefined;
-  })();
-  markHandled(ended);
-  await closeAll(brains.slice(1));
-  await until(() => brains[0]?.status().leaderId === 0n);
-  await t.rejects(client.kv.Put({ key: key('a') }, hasLeader), { message: 'etcdserver: no leader', status: 14 });
-  await t.rejects(ended, { message: 'etcdserver: no leader', status: 14 });
-  t.equal((await client.kv.Range({ key: key('a'), serializable: true })).kvs.length, 0, 'local reads need nobody');
-  await t.rejects(client.kv.Put({ key: key('a') }), { message: 'context deadline exceeded', status: 4 });
-  const health = await fetch(`http://${plan.endpoints[0]}/health`, { headers: { connection: 'close' } });
-  t.equal(health.status, 503);
-  t.equal(await health.text(), '{"health":"false","reason":"RAFT NO LEADER"}\n');
-  client.close();
-  await closeAll(brains);
-  await plan.clean();
-});
+t.test(
+  'without a quorum, a member rejects calls and ends watch streams that have the hasleader metadata',
+  async (t) => {
+    // Short timeouts, because this test waits for them.
+    const plan = await planCluster(3, { 'heartbeat-interval': 20, 'election-timeout': 200 });
+    const brains = await startAll(plan);
+    const client = connect(plan.endpoints[0] ?? '');
+    const ended = (async (): Promise<unknown> => {
+      async function* requests(): AsyncGenerator<etcdserverpb.WatchRequest.$Properties, void> {
+        yield { create_request: { key: key('a') } };
+        await new Promise(() => undefined);
+      }
+      for await (const _ of client.watch.Watch(requests(), hasLeader)) continue;
+      return undefined;
+    })();
+    markHandled(ended);
+    await closeAll(brains.slice(1));
+    await until(() => brains[0]?.status().leaderId === 0n);
+    await t.rejects(client.kv.Put({ key: key('a') }, hasLeader), { message: 'etcdserver: no leader', status: 14 });
+    await t.rejects(ended, { message: 'etcdserver: no leader', status: 14 });
+    t.equal((await client.kv.Range({ key: key('a'), serializable: true })).kvs.length, 0, 'local reads need nobody');
+    await t.rejects(client.kv.Put({ key: key('a') }), { message: 'context deadline exceeded', status: 4 });
+    const health = await fetch(`http://${plan.endpoints[0]}/health`, { headers: { connection: 'close' } });
+    t.equal(health.status, 503);
+    t.equal(await health.text(), '{"health":"false","reason":"RAFT NO LEADER"}\n');
+    client.close();
+    await closeAll(brains);
+    await plan.clean();
+  },
+);
 
-t.test('a member whose disk was rolled back stops and says what to do', async (t) => {
-  const plan = await planCluster(3);
-  const brains: (Brain | undefined)[] = [...(await startAll(plan))];
-  const leader = brains.findIndex((brain) => brain?.status().isLeader);
-  const victim = (leader + 1) % 3;
-  const planned = plan.members[victim];
-  if (!planned) throw new Error('no member');
-  await brains[victim]?.close();
-  const copy = path.join(plan.directory, 'yesterday');
-  await fs.cp(planned.dataDir, copy, { recursive: true });
-  const restarted = await startMember(planned);
-  brains[victim] = restarted;
-  await restarted.ready;
-  const client = connect(plan.endpoints[leader] ?? '');
-  for (let i = 0; i < 20; i++) await client.kv.Put({ key: key(`k${i}`) });
-  await until(() => new Set(brains.map((brain) => brain?.status().revision)).size === 1);
-  await restarted.close();
-  await fs.rm(planned.dataDir, { recursive: true });
-  await fs.rename(copy, planned.dataDir);
-  const rolledBack = await startMember(planned);
-  await t.rejects(rolledBack.stopped, {
-    code: 'DISK_ROLLED_BACK',
-    message: /its disk was rolled back\. Remove it from the cluster/,
-  });
-  brains[victim] = undefined;
-  client.close();
-  await closeAll(brains);
-  await plan.clean();
-});
+t.test(
+  'a member whose data directory was rolled back to an older copy stops with DISK_ROLLED_BACK and a remedy',
+  async (t) => {
+    const plan = await planCluster(3);
+    const brains: (Brain | undefined)[] = [...(await startAll(plan))];
+    const leader = brains.findIndex((brain) => brain?.status().isLeader);
+    const victim = (leader + 1) % 3;
+    const planned = plan.members[victim];
+    if (!planned) throw new Error('no member');
+    await brains[victim]?.close();
+    const copy = path.join(plan.directory, 'yesterday');
+    await fs.cp(planned.dataDir, copy, { recursive: true });
+    const restarted = await startMember(planned);
+    brains[victim] = restarted;
+    await restarted.ready;
+    const client = connect(plan.endpoints[leader] ?? '');
+    for (let i = 0; i < 20; i++) await client.kv.Put({ key: key(`k${i}`) });
+    await until(() => new Set(brains.map((brain) => brain?.status().revision)).size === 1);
+    await restarted.close();
+    await fs.rm(planned.dataDir, { recursive: true });
+    await fs.rename(copy, planned.dataDir);
+    const rolledBack = await startMember(planned);
+    await t.rejects(rolledBack.stopped, {
+      code: 'DISK_ROLLED_BACK',
+      message: /its disk was rolled back\. Remove it from the cluster/,
+    });
+    brains[victim] = undefined;
+    client.close();
+    await closeAll(brains);
+    await plan.clean();
+  },
+);
 
-t.test('a second process on the same directory is refused', async (t) => {
+t.test('a second member on a data directory that is in use fails with STATE_LOCKED', async (t) => {
   const plan = await planCluster(1);
   const [member] = plan.members;
   const spare = await planCluster(1);

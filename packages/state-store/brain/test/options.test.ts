@@ -1,10 +1,11 @@
+/** Tests parsing and validation of a member's flags and environment variables. */
 import t from 'tap';
 import { brainSettings, deriveMemberId } from '@flotilla/brain';
 import { parseBrainSettings } from './support/parse-settings.ts';
 
 const parse = (...argv: string[]): ReturnType<typeof parseBrainSettings> => parseBrainSettings({ argv, env: {} });
 
-t.test("defaults are etcd's", (t) => {
+t.test("a member's default settings match etcd's defaults", (t) => {
   const settings = parse();
   t.match(settings, {
     name: 'default',
@@ -24,14 +25,14 @@ t.test("defaults are etcd's", (t) => {
   t.end();
 });
 
-t.test('ids are those of a real etcd with the same flags', (t) => {
-  // As etcd 3.4 prints them for these URLs and this token.
+t.test('the derived member id and cluster id equal those of a real etcd with the same flags', (t) => {
+  // The expected ids are those that etcd 3.4 prints for this peer URL and cluster token.
   t.equal(deriveMemberId(['http://localhost:2380'], 'etcd-cluster').toString(16), '8e9e05c52164694d');
   t.equal(parse().membership.clusterId.toString(16), 'cdf818194e3a8c32');
   t.end();
 });
 
-t.test('flags win over the environment, and the environment over defaults', (t) => {
+t.test("a member's flags override ETCD_* environment variables, which override the defaults", (t) => {
   const env = {
     ETCD_NAME: 'a',
     ETCD_SNAPSHOT_COUNT: '7',
@@ -43,7 +44,7 @@ t.test('flags win over the environment, and the environment over defaults', (t) 
   t.end();
 });
 
-t.test('corruption checks are off unless flags turn them on', (t) => {
+t.test("a member's corruption checks are off by default, and are enabled by flags and feature gates", (t) => {
   t.strictSame(parse().corruption, { atStart: false, everythingMs: 0, compactedMs: 0 });
   const gates = '--feature-gates=InitialCorruptCheck=true,CompactHashCheck=true';
   t.strictSame(parse(gates, '--corrupt-check-time=2h').corruption, {
@@ -75,7 +76,7 @@ t.test('corruption checks are off unless flags turn them on', (t) => {
   t.end();
 });
 
-t.test('all problems are reported at once, each with its flag', (t) => {
+t.test('parseBrainSettings reports all invalid options in one error, naming the flag for each', (t) => {
   const argv = [
     '--listen-client-urls=http://0.0.0.0:2379,ftp://x:1',
     '--heartbeat-interval=0',
@@ -115,7 +116,7 @@ const [client, peer] = [
   ],
 ];
 
-t.test('TLS, and what its flags say together', (t) => {
+t.test('parseBrainSettings combines the TLS flags into client and peer TLS settings', (t) => {
   t.match(parse(...client, '--trusted-ca-file=a', '--client-cert-auth'), {
     clientTls: { pair: { cert: 'c', key: 'k' }, ca: 'a', protocol: { minVersion: 'TLSv1.2' } },
     peerTls: undefined,
@@ -136,7 +137,7 @@ t.test('TLS, and what its flags say together', (t) => {
   t.end();
 });
 
-t.test('flags of TLS that do not go together are refused', (t) => {
+t.test('parseBrainSettings rejects incomplete or conflicting TLS flags', (t) => {
   const rejected = (argv: readonly string[], message: RegExp): void => void t.throws(() => parse(...argv), { message });
   rejected(
     ['--listen-client-urls=https://127.0.0.1:1'],
@@ -161,7 +162,7 @@ t.test('flags of TLS that do not go together are refused', (t) => {
   t.end();
 });
 
-t.test('certificates that a member makes for itself', (t) => {
+t.test('--auto-tls and --peer-auto-tls configure self-signed certificates unless certificate files are given', (t) => {
   const clientUrls = '--listen-client-urls=https://localhost:2379,https://10.1.2.3:2379,https://10.1.2.3:2378';
   const automatic = parse('--data-dir=d', clientUrls, '--listen-client-http-urls=https://[::1]:1', '--auto-tls');
   t.match(automatic, {
@@ -195,7 +196,7 @@ t.test('certificates that a member makes for itself', (t) => {
   t.end();
 });
 
-t.test('URLs of clients may be Unix sockets, those of members not', (t) => {
+t.test('a member accepts Unix sockets as client URLs, but not as peer URLs', (t) => {
   const urls = ['unix://localhost:2379', 'unixs:///run/x.sock', 'unix:/run/y.sock'];
   const metrics = '--listen-metrics-urls=unix:///run/m.sock';
   const argv = [`--listen-client-urls=${urls.join(',')}`, `--advertise-client-urls=${urls.join(',')}`, metrics];
@@ -217,7 +218,7 @@ t.test('URLs of clients may be Unix sockets, those of members not', (t) => {
   t.end();
 });
 
-t.test('flags that tune what is built otherwise here are taken, and told', (t) => {
+t.test('etcd flags that have no effect on a member are validated, accepted and listed in idleFlags', (t) => {
   t.strictSame(parse().idleFlags, []);
   const given = [
     '--logger=zap',
@@ -236,7 +237,7 @@ t.test('flags that tune what is built otherwise here are taken, and told', (t) =
   t.end();
 });
 
-t.test('a negative retention of history is refused', async (t) => {
+t.test('parseBrainSettings rejects a negative --auto-compaction-retention', async (t) => {
   for (const [mode, retention] of [
     ['revision', '-1'],
     ['periodic', '-1'],

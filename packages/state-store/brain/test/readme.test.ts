@@ -1,13 +1,14 @@
+/** Runs the example in this package's README. */
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import t from 'tap';
 
-t.test('the example of the README does what it says', async (t) => {
+t.test("the example in the brain package's README runs and its assertions hold", async (t) => {
   const readme = readFileSync(new URL('../README.md', import.meta.url), 'utf8');
   const [, example] = /```js\n([\s\S]*?)```/.exec(readme) ?? [];
   t.ok(example);
-  // Beside the tests, so that the packages are found by their names.
+  // Write the example inside the test directory, so that its imports resolve to the workspace packages.
   const folder = mkdtempSync(join(fileURLToPath(new URL('.', import.meta.url)), 'readme-'));
   t.teardown(() => rmSync(folder, { recursive: true }));
   const file = join(folder, 'example.js');

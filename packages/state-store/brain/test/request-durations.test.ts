@@ -1,10 +1,10 @@
-/** How long requests take, as `/metrics` tells it under etcd's names. */
+/** Tests the request latency histograms that `/metrics` exports under etcd's names. */
 import t from 'tap';
 import { connect, planCluster, startAll } from './support/cluster.ts';
 
 const key = Buffer.from('k');
 
-t.test('requests are timed by type, from the first answer on', async (t) => {
+t.test("a member's /metrics has request, apply and range latency histograms by request type and success", async (t) => {
   const plan = await planCluster(1);
   t.teardown(plan.clean);
   const [brain] = await startAll(plan);

@@ -1,6 +1,6 @@
 /**
- * Identifies the caller from the token that a call carries, or from the client's certificate. While authentication is
- * off, this only checks one flag.
+ * Identifies the caller of a gRPC call from its auth token or its client certificate. While authentication is disabled,
+ * the only cost per call is the check of one flag.
  */
 import { type AuthView, type Caller, toRpcError } from '@flotilla/store';
 import type { CallContext } from '@flotilla/wire';
@@ -12,9 +12,9 @@ export interface Tokens {
   /** Returns the user of a token, or undefined when the token is not valid. */
   callerOf(token: string): Promise<Caller | undefined>;
   /**
-   * A token for a user whose password was found right.
+   * Issues a token for a user whose password has been verified.
    * @param session.authRevision the auth revision at which the password was checked
-   * @throws RpcError when the user is gone, or no token can be issued.
+   * @throws RpcError if the user no longer exists, or no token can be issued.
    */
   issue(session: { readonly user: string; readonly authRevision: number }): Promise<string>;
 }
@@ -23,7 +23,7 @@ export interface AuthenticationOptions {
   readonly machine: Pick<StateMachine, 'store'>;
   readonly tokens: Tokens;
   readonly passwords: Pick<Passwords, 'hash' | 'fits' | 'close'>;
-  /** If a client sends no token, the common name of its certificate is its user. */
+  /** If true, a client that sends no token is authenticated as the user named by the common name of its certificate. */
   readonly clientCertAuth: boolean;
 }
 
@@ -40,15 +40,15 @@ export class Authentication {
     this.#clientCertAuth = clientCertAuth;
   }
 
-  /** The current view of users and roles. Do not hold it across an await. */
+  /** The current users and roles. The view can become stale, so read it again after each await. */
   get state(): AuthView {
     return this.#machine.store.auth;
   }
 
   /**
-   * Returns the caller. Returns undefined synchronously while authentication is disabled. The promise resolves to
-   * undefined for a call without credentials.
-   * @throws RpcError (as a rejection) `invalid auth token`.
+   * Identifies the user who made a call. Returns undefined synchronously while authentication is disabled. Otherwise
+   * returns a promise, which resolves to undefined for a call without credentials.
+   * @throws RpcError `invalid auth token` (as a rejection) if the token is not valid.
    */
   callerOf(context: CallContext): Promise<Caller | undefined> | undefined {
     return this.state.enabled ? this.#find(context) : undefined;
@@ -62,7 +62,10 @@ export class Authentication {
     return caller;
   }
 
-  /** Identifies the caller by its certificate. A gateway's certificate does not identify the gateway's callers. */
+  /**
+   * Identifies the caller by its client certificate. Returns undefined for a call through a gRPC gateway, because the
+   * certificate then belongs to the gateway and not to the caller.
+   */
   #certified(context: CallContext): Caller | undefined {
     if (!this.#clientCertAuth || context.metadata('grpcgateway-accept') !== undefined) return undefined;
     const certificate = context.clientCertificate;
@@ -70,7 +73,10 @@ export class Authentication {
   }
 }
 
-/** `token`, or `authorization` with or without the word Bearer. */
+/**
+ * Returns the auth token of a call, from the `token` metadata or else from `authorization`, where the `Bearer` prefix
+ * is optional.
+ */
 function tokenOf(context: CallContext): string | undefined {
   return context.metadata('token') ?? context.metadata('authorization')?.replace(/^Bearer /i, '');
 }

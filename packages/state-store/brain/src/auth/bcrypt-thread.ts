@@ -1,6 +1,6 @@
 /**
- * The thread that hashes and compares passwords: an entry point of its own, started by `passwords.ts`. It answers one request
- * after the other, in their order.
+ * The entry point of the worker thread that hashes and compares passwords with bcrypt. `passwords.ts` starts the
+ * thread. Requests are answered one at a time, in the order in which they arrive.
  */
 import { parentPort } from 'node:worker_threads';
 import { compareSync, hashSync } from 'bcryptjs';
@@ -9,7 +9,7 @@ export type PasswordRequest =
   | { readonly kind: 'hash'; readonly password: string; readonly cost: number }
   | { readonly kind: 'compare'; readonly password: string; readonly hash: string };
 
-/** The hash, or whether the password fits. */
+/** The thread's reply: the hash for a `hash` request, or whether the password matches for a `compare` request. */
 export type PasswordReply = string | boolean;
 
 const port = parentPort;
@@ -21,7 +21,7 @@ function answer(request: PasswordRequest): PasswordReply {
   try {
     return compareSync(request.password, request.hash);
   } catch {
-    // A text that is no hash matches no password.
+    // compareSync throws on a malformed hash. Treat that as a password mismatch.
     return false;
   }
 }

@@ -1,6 +1,7 @@
 /**
- * JSON web tokens: signed claims of user and auth revision, so that no member has to remember them. A token of an older
- * auth revision is valid, but requests for keys refuse it.
+ * Issues and verifies JSON Web Tokens. A token carries the user name and the auth revision as signed claims, so members
+ * do not have to store tokens. A token from an older auth revision still verifies, but key-value requests that carry it
+ * are rejected.
  */
 import { type KeyObject, createPrivateKey, createPublicKey } from 'node:crypto';
 import { readFileSync } from 'node:fs';
@@ -14,12 +15,16 @@ import type { Tokens } from './authentication.ts';
 type Key = KeyObject | Uint8Array;
 
 export interface JwtKeys {
-  /** Absent: tokens of others are verified, none are issued. */
+  /** The key that signs new tokens. If undefined, this member only verifies tokens and issues none. */
   readonly sign: Key | undefined;
   readonly verify: Key;
 }
 
-/** @throws OperatingError code `INVALID_OPTIONS` for keys that are missing, can't be read, or don't belong together. */
+/**
+ * Loads the keys that sign and verify tokens from the configured files.
+ * @throws OperatingError `INVALID_OPTIONS` if a key is missing or unreadable, or the public and private keys do not
+ *   match.
+ */
 export function loadJwtKeys({ signMethod, privateKeyFile, publicKeyFile }: JwtSettings): JwtKeys {
   const privateKey = privateKeyFile === undefined ? undefined : read('priv-key', privateKeyFile);
   if (signMethod.startsWith('HS')) {

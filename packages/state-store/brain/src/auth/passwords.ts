@@ -1,16 +1,16 @@
 /**
- * Hashes of passwords, by bcrypt. One hash takes about 0.1 s of CPU, so a thread computes it and heartbeats are not
- * delayed. The thread is started by the first password.
+ * Hashes and verifies passwords with bcrypt. One hash takes about 0.1 s of CPU, so a worker thread computes it to avoid
+ * delaying Raft heartbeats. The thread starts on first use.
  *
- * Invariant: waiting calls are answered in order, because the thread answers in order.
+ * Invariant: the thread replies in request order, so each reply belongs to the oldest waiting call.
  */
 import { Worker } from 'node:worker_threads';
 import { toRpcError } from '@flotilla/store';
 import type { PasswordReply, PasswordRequest } from './bcrypt-thread.ts';
 
-/** Passwords that may wait; more are refused. */
+/** Maximum number of password requests queued for the thread. Further requests are rejected. */
 const maxWaiting = 256;
-/** bcrypt ignores any further bytes. */
+/** Maximum length of a password in bytes. bcrypt would ignore any bytes beyond it. */
 const maxPasswordBytes = 72;
 
 interface Waiting {
@@ -24,18 +24,24 @@ export class Passwords {
   #waiting: Waiting[] = [];
   #isClosed = false;
 
-  /** @param cost the binary logarithm of the rounds, 4 to 31 */
+  /** @param cost the bcrypt cost, from 4 to 31: the base-2 logarithm of the number of rounds */
   constructor(cost: number) {
     this.#cost = cost;
   }
 
-  /** @throws RpcError for a password that is too long, and when too many wait. */
+  /**
+   * Returns the bcrypt hash of a password.
+   * @throws RpcError if the password is too long, or too many requests are queued.
+   */
   async hash(password: string): Promise<Uint8Array> {
     if (Buffer.byteLength(password) > maxPasswordBytes) throw toRpcError('passwordTooLong');
     return Buffer.from(String(await this.#ask({ kind: 'hash', password, cost: this.#cost })));
   }
 
-  /** Whether the password is the one that was hashed. @throws RpcError when too many wait. */
+  /**
+   * Returns true if the password matches the hash.
+   * @throws RpcError if too many requests are queued.
+   */
   async fits(password: string, hash: Uint8Array): Promise<boolean> {
     if (hash.length === 0) return false;
     return (await this.#ask({ kind: 'compare', password, hash: Buffer.from(hash).toString() })) === true;
@@ -59,7 +65,8 @@ export class Passwords {
 
   #start(): Worker {
     const worker = new Worker(new URL('./bcrypt-thread.js', import.meta.url));
-    // A caller that waits has a call open, which keeps the process alive.
+    // The worker need not keep the process alive, because any caller that awaits a hash has an open gRPC call that
+    // does.
     worker.unref();
     worker.on('message', (reply: PasswordReply) => this.#waiting.shift()?.resolve(reply));
     worker.on('error', (error) => {

@@ -1,6 +1,6 @@
 /**
- * Simple tokens: 16 random letters, a dot, and the index of the entry that gave them out. A member that has not applied that
- * entry yet catches up before it looks the token up.
+ * Issues and verifies etcd's "simple" auth tokens. A token is 16 random letters, a dot, and the index of the Raft entry
+ * that issued it. A member that has not yet applied that entry catches up before it looks up the token.
  */
 import type { Randomness } from '@flotilla/base';
 import { type EntryResponse, toRpcError } from '@flotilla/store';

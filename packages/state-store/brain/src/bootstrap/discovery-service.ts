@@ -1,7 +1,7 @@
 /**
- * How the members of a new cluster meet through another etcd cluster, with the keys of etcd's discovery (v3). The
- * operator of the new cluster writes its size; each member writes its name and URLs under its id and waits until so
- * many are there. When more come, those that came first are the members.
+ * Lets the members of a new cluster find each other through another etcd cluster, using the keys of etcd's v3 discovery
+ * protocol. The operator writes the size of the new cluster. Each member writes its name and peer URLs under its id,
+ * and waits until that many members have registered. If more register, the earliest ones form the cluster.
  *
  *     /_etcd/registry/TOKEN/_config/size    3
  *     /_etcd/registry/TOKEN/members/ID      m1=http://10.0.0.1:2380
@@ -35,7 +35,8 @@ interface Registered {
 }
 
 /**
- * Returns all members in the format of `--initial-cluster`.
+ * Registers this member with the discovery service, waits until all members have registered, and returns them in the
+ * format of `--initial-cluster`.
  * @throws OperatingError `DISCOVERY_FAILED` if no cluster size is registered, or the cluster is full.
  */
 export async function meetThrough(
@@ -71,7 +72,7 @@ function sizeOf(text: string | undefined): number {
   if (text === undefined) throw discoveryFailed('the cluster size is not registered in the discovery service');
   const size = Number(text);
   if (!Number.isSafeInteger(size) || size < 1)
-    throw discoveryFailed(`the cluster size in the discovery service is "${text}"`);
+    throw discoveryFailed(`the cluster size in the discovery service is "${text}", which is not a positive integer`);
   return size;
 }
 
@@ -94,7 +95,7 @@ class Registry {
     return kvs[0] && decodeUtf8(kvs[0].value).trim();
   }
 
-  /** All keys with a prefix, oldest first. */
+  /** Returns the member registrations under a key prefix, oldest first. */
   async readAll(prefix: string): Promise<readonly Registered[]> {
     const key = Buffer.from(prefix);
     const range_end = Buffer.from(key);

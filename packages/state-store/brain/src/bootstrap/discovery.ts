@@ -1,7 +1,7 @@
 /**
- * The members of a new cluster find each other: through another etcd cluster, where each registers itself and waits for
- * the others, or by the SRV records of a domain. A member that has a data directory knows them already, and needs no
- * discovery.
+ * Discovers the members of a new cluster, either through another etcd cluster, where each member registers and waits
+ * for the rest, or from the DNS SRV records of a domain. A member that already has a data directory skips discovery,
+ * because its data lists the members.
  */
 import type { Clock, Logger } from '@flotilla/base';
 import { directoryOwner } from '../log/data-directory.ts';
@@ -28,7 +28,7 @@ export async function discoverMembers(
 ): Promise<BrainSettings> {
   const { discovery, dataDir, name, initialClusterToken } = settings;
   if (!discovery || settings.forceNewCluster) return settings;
-  // The directory says who the member is.
+  // An existing data directory already records this member's identity, so discovery is not needed.
   if (await directoryOwner(files, dataDir)) return { ...settings, initialClusterState: 'existing' };
   const { self } = settings.membership;
   const found =
@@ -38,7 +38,9 @@ export async function discoverMembers(
   logger.info('discovered the cluster members', { members: found });
   const problems: string[] = [];
   const initialCluster = parseInitialCluster(found, problems);
-  if (problems.length > 0) throw discoveryFailed(`it lists "${found}" as members: ${problems.join('; ')}`);
-  if (!initialCluster.has(name)) throw discoveryFailed(`it lists "${found}" as members, but not this one (${name})`);
+  if (problems.length > 0)
+    throw discoveryFailed(`the discovered member list "${found}" is invalid: ${problems.join('; ')}`);
+  if (!initialCluster.has(name))
+    throw discoveryFailed(`the discovered member list "${found}" does not include this member (${name})`);
   return { ...settings, membership: buildMembership({ name, initialCluster, token: initialClusterToken }) };
 }

@@ -1,15 +1,16 @@
 /**
- * `--force-new-cluster`: the last member of a cluster that is dead for good goes on alone, with the data it has. Its
- * own id and the cluster's stay, and so do keys, revisions, leases and users.
+ * Implements `--force-new-cluster`: the surviving member of a cluster that has permanently lost its quorum continues as
+ * a single-member cluster with its own data. The member id, cluster id, keys, revisions, leases and users are
+ * preserved.
  *
- * Entries that are not known to be committed are kept: the commit index on disk is only a hint, and a write that was
- * acknowledged may lie behind it. Then follow conf changes that give this member a vote and remove all others, in a
- * term that no other member has had, and all of it counts as committed. It is as if this member had been elected in
- * that term, and all the others had agreed.
+ * Log entries that are not known to be committed are kept, because the commit index on disk is only a hint and an
+ * acknowledged write may come after it. The member then appends conf changes that make it a voter and remove all other
+ * members, in a term that no other member has had, and marks the whole log as committed. The result is the same as if
+ * this member had been elected in that term and all other members had accepted the entries.
  *
- * None of this may reach the state on disk before it is durable in the log. An interrupted start leaves either a member
- * of the old cluster, or a member with uncommitted conf changes that it cannot commit alone. The next start with the
- * flag commits them.
+ * The conf changes must be durable in the log before they reach the state on disk. An interrupted start then leaves
+ * either a member of the old cluster, or a member with uncommitted conf changes that it cannot commit alone. The next
+ * start with the flag commits those changes.
  */
 import { type Logger, OperatingError, type Randomness, assert } from '@flotilla/base';
 import {
@@ -34,7 +35,10 @@ import type { RecoveredLog } from '../log/recovery.ts';
 import { idText } from '../log/startup-errors.ts';
 import type { BrainSettings } from '../config/options.ts';
 
-/** @throws OperatingError `FORCE_REFUSED` if the member has no data. */
+/**
+ * Returns the settings with this member as the only member, using the member id and cluster id from its data directory.
+ * @throws OperatingError `FORCE_REFUSED` if the member has no data.
+ */
 export async function settleAlone(settings: BrainSettings, files: Files): Promise<BrainSettings> {
   const { dataDir, membership } = settings;
   const owner = await directoryOwner(files, dataDir);
@@ -43,7 +47,7 @@ export async function settleAlone(settings: BrainSettings, files: Files): Promis
   return { ...settings, membership: { clusterId: owner.clusterId, members: [self], self, isInitial: false } };
 }
 
-/** The content of a log, as far as it continues the state. */
+/** The part of a recovered Raft log that is consistent with the applied state and continues it. */
 export type FittingLog = Pick<RecoveredLog, 'hardState' | 'base' | 'entries'>;
 
 export interface ForcedMember {
@@ -56,9 +60,9 @@ export interface ForcedMember {
 }
 
 /**
- * Makes this member the only one, in log and state. Idempotent.
- * @returns the resulting log, all of it committed and applied
- * @throws OperatingError `FORCE_REFUSED` if the member was removed, or does not know the membership yet.
+ * Makes this member the only member of its cluster, both in the Raft log and in the applied state. Idempotent.
+ * @returns the resulting log, with all entries committed and applied
+ * @throws OperatingError `FORCE_REFUSED` if the member was removed, or has not yet received the membership.
  */
 export async function forceNewCluster(found: FittingLog, member: ForcedMember): Promise<FittingLog> {
   const { self, directory, store, log, logger } = member;
@@ -80,15 +84,15 @@ export async function forceNewCluster(found: FittingLog, member: ForcedMember): 
       'flag on later starts',
     { directory, member: idText(self), removed: others.map(idText), lastIndex: last },
   );
-  // This write may be torn by a crash, so it must not yet mark the old entries as committed. No batch marks its own
-  // entries as committed.
+  // The commit index advances in a second append, because a crash may tear the first one. The first append must
+  // therefore mark neither the old entries nor its own entries as committed.
   await log.append({ hardState: { term, vote: self, commit: hardState.commit }, entries: forced });
   await log.append({ hardState: { term, vote: self, commit: log.synced.index } });
   applyAll(store, forced);
   return { base, entries: [...entries, ...forced], hardState: log.hardState };
 }
 
-/** The conf changes that lead from the applied configuration to one of this member alone. */
+/** Returns the conf changes that turn the applied Raft configuration into one with this member as the only voter. */
 function changesTo({ self, store, randomness }: ForcedMember): readonly ConfChange[] {
   const source = buildEntrySource({ memberId: self, run: Buffer.from(randomness.bytes(4)).readUInt32BE() });
   const change = (type: MembershipEntryType, body: Uint8Array, member: MemberChange): ConfChange => {
@@ -112,7 +116,7 @@ function changesTo({ self, store, randomness }: ForcedMember): readonly ConfChan
   return changes;
 }
 
-/** Applies entries as a running member does, except that no call waits for them. */
+/** Applies entries to the store as a running member does, but without responding to any client. */
 function applyAll(store: Store, entries: readonly Entry[]): void {
   for (const entry of entries) {
     if (entry.type === 'normal') {
@@ -133,7 +137,10 @@ function following(config: Config, change: ConfChange): Config {
   return next.config;
 }
 
-/** @throws OperatingError `FORCE_REFUSED` */
+/**
+ * Returns the Raft configuration recorded in the applied state.
+ * @throws OperatingError `FORCE_REFUSED` if the state has none yet.
+ */
 function configOf({ membership }: Store): Config {
   if (!membership.config) throw rejected("the member never received its cluster's data");
   return decodeConfig(membership.config);

@@ -1,15 +1,16 @@
 /**
- * Finds this member's identity before the member starts. An existing data directory has it. Otherwise a member of a new
- * cluster takes it from the flags, and a joining member asks the others. They find it by its peer URLs, which is all
- * that both sides know.
+ * Determines this member's id and its cluster's id before the member starts. An existing data directory records them.
+ * Without one, a member of a new cluster derives them from the flags, and a joining member queries the other members.
+ * It finds itself in their responses by its peer URLs, the only thing that both sides know.
  *
- * One answer is not enough. A removed member may have had these URLs before, and a member that is behind may know
- * neither that it was removed nor that it ever started. A new member that took the old id with an empty log could vote
- * a second time, and would lack entries that the old member had confirmed.
+ * One response is not enough. A removed member may have had the same URLs, and a lagging member may know neither that
+ * the old member was removed nor that it ever started. A new member that reused the old id with an empty log could vote
+ * twice in a term, and would lack entries that the old member had acknowledged.
  *
- * So half of the voters (rounded up) must give the same answer, with no change pending in their logs. Any majority that
- * committed the removal includes, beside the removed member, at least one of any half of the voters. So nothing was
- * committed that these voters do not know. Adding this member took the same number of voters.
+ * Therefore half of the voters (rounded up) must report the same membership, with no conf change pending in their logs.
+ * Any majority that committed the removal includes, apart from the removed member, at least one voter from any such
+ * half. So no change was committed that these voters do not know about. Adding this member required the same number of
+ * voters.
  */
 import { type Clock, OperatingError, errorMessageOf } from '@flotilla/base';
 import type { Files } from '../log/files.ts';
@@ -19,18 +20,18 @@ import type { KnownMember } from '../transport/transport.ts';
 import { settleAlone } from './force-new-cluster.ts';
 import { type ClusterMember, type Membership, byId } from '../cluster/membership.ts';
 
-/** A cluster as one of its members describes it. */
+/** A member's response to a membership query: the cluster id and the members, as that member knows them. */
 export interface KnownCluster {
   /** The member that sent this response. */
   readonly from: bigint;
   readonly clusterId: bigint;
-  /** Empty when that member is itself joining, and has no state yet. */
+  /** The cluster's members. Empty if the responding member is itself joining and has no state yet. */
   readonly members: readonly KnownMember[];
-  /** True if its log has a conf change that is not applied yet. */
+  /** True if the responding member's log has a conf change that is not applied yet. */
   readonly isChanging: boolean;
 }
 
-/** A group of answers that are equal except for the members' names. */
+/** A group of responses that report the same membership, ignoring member names. */
 interface Agreement {
   readonly membership: Membership;
   readonly answers: readonly KnownCluster[];
@@ -38,13 +39,13 @@ interface Agreement {
 
 export interface JoiningOptions {
   readonly files: Files;
-  /** Asks whoever listens at a peer URL. */
+  /** Queries the member at a peer URL for its view of the cluster. */
   readonly ask: (peerUrl: string) => Promise<KnownCluster>;
-  /** How long to keep asking while no other member knows this one. Default: the others are asked once. */
+  /** How long to keep retrying until enough other members confirm this member. Default: no retries. */
   readonly timeout?: { readonly clock: Clock; readonly ms: number };
 }
 
-/** The pause before the others are asked again. */
+/** Milliseconds to wait before querying the other members again. */
 const pauseMs = 250;
 
 /**
@@ -54,7 +55,8 @@ const pauseMs = 250;
  */
 export async function settleMembership(settings: BrainSettings, options: JoiningOptions): Promise<BrainSettings> {
   if (settings.forceNewCluster) return await settleAlone(settings, options.files);
-  // The flags of a new cluster are compared with the directory when it is opened.
+  // Nothing to check here for a new cluster: its flags are compared with the data directory when the directory is
+  // opened.
   if (settings.initialClusterState === 'new') return settings;
   const { membership, dataDir } = settings;
   const owner = await directoryOwner(options.files, dataDir);
@@ -65,8 +67,8 @@ export async function settleMembership(settings: BrainSettings, options: Joining
 }
 
 /**
- * All members may be starting at the same time: then the others do not answer, or have not applied their logs yet. So
- * they are asked again for a while.
+ * Queries the other members for the membership, and retries until the timeout. Retries are needed because all members
+ * may be starting at the same time, and then do not respond or have not applied their logs yet.
  */
 async function join(flags: Membership, { ask, timeout }: JoiningOptions): Promise<Membership> {
   const urls = flags.members.filter(({ id }) => id !== flags.self.id).flatMap(({ peerUrls }) => peerUrls);
@@ -80,7 +82,10 @@ async function join(flags: Membership, { ask, timeout }: JoiningOptions): Promis
   }
 }
 
-/** The membership on which enough of the others agree, or why there is none. */
+/**
+ * Queries each peer URL once. Returns the membership on which enough voters agree, or else a string that describes the
+ * problems.
+ */
 async function askEach(
   flags: Membership,
   urls: readonly string[],
@@ -111,15 +116,15 @@ function agree(agreements: Map<string, Agreement>, membership: Membership, answe
   agreements.set(text, { membership, answers: [...answers, answer] });
 }
 
-/** Says why the answers are not enough to trust a membership yet. */
+/** Returns the reason why the responses are not yet sufficient to trust a membership, or undefined if they are. */
 function problemOf(
   { membership: { members, self }, answers }: Agreement,
   heard: readonly KnownCluster[],
 ): string | undefined {
   const known = heard.flatMap((answer) => answer.members);
   if (known.some(({ id, name }) => id === self.id && name !== '')) {
-    // The member lost its log, and with it its votes and acknowledgements. Under its old id it could break what the
-    // others rely on.
+    // A member has a name only after it has started once, so this member has lost its log, including its votes and
+    // acknowledgements. Rejoining under its old id could violate Raft's safety guarantees.
     return `this member (${self.id.toString(16)}) has already been started, and has lost its data directory: remove it, add it again`;
   }
   const voters = new Set(members.filter(({ isLearner }) => !isLearner).map(({ id }) => id));
@@ -127,13 +132,14 @@ function problemOf(
   const agreeing = votersOf(voters, answers);
   if (agreeing < needed)
     return `${agreeing} of ${voters.size} voters agree with the member list in the flags, but ${needed} must`;
-  // With fewer voters answering, the pending change may need this member's vote, so the member must not wait for it.
+  // Wait for a pending conf change only if a majority of the voters responded. Otherwise the change may need this
+  // member's vote to commit, and waiting would deadlock.
   const canDecide = 2 * votersOf(voters, heard) > voters.size;
   if (canDecide && answers.some(({ isChanging }) => isChanging)) return 'a membership change is in progress';
   return undefined;
 }
 
-/** How many of the voters are among those that answered. */
+/** Returns the number of distinct voters that sent one of the given responses. */
 function votersOf(voters: ReadonlySet<bigint>, answers: readonly KnownCluster[]): number {
   return new Set(answers.map(({ from }) => from).filter((id) => voters.has(id))).size;
 }
@@ -146,7 +152,10 @@ function joinFailed(why: string): OperatingError {
   );
 }
 
-/** The membership as the others know it, or why it is not the one of the flags. */
+/**
+ * Matches the members in a response to the members in the flags by peer URL. Returns the membership with the cluster's
+ * ids, or a string that describes the mismatch.
+ */
 function match(flags: Membership, { clusterId, members }: KnownCluster): Membership | string {
   if (members.length === 0) return 'it has not learned the member list yet';
   if (members.length !== flags.members.length) {

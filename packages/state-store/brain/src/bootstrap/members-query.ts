@@ -1,4 +1,7 @@
-/** Asks a peer port who the members of its cluster are: for a member that is about to join them and has no id yet. */
+/**
+ * Queries another member's peer port for the members of its cluster. A member uses this when it is about to join and
+ * has no id yet.
+ */
 import { connectService } from '@flotilla/wire';
 import type { KnownCluster } from './joining.ts';
 import { urlToAddress } from '../cluster/urls.ts';
@@ -7,10 +10,11 @@ import { decodeValue } from '../transport/frame.ts';
 import { PeerDialer } from '../transport/peer-dialer.ts';
 import { peerService } from '../transport/peer-service.ts';
 
-/** A member that has not answered after this time counts as gone. */
+/** Timeout of the query in milliseconds. A member that does not respond in time is treated as unreachable. */
 const timeoutMs = 5000;
 
 /**
+ * Returns the cluster id and the members, as reported by the member at `peerUrl`.
  * @param tls required for an https URL
  * @throws Error if the peer is unreachable or its response is malformed.
  */
@@ -33,11 +37,13 @@ export async function askMembers(peerUrl: string, tls: CallerTls | undefined): P
 
 function memberOf(value: unknown): KnownCluster['members'][number] {
   const { id, name, peerUrls, isLearner } = value as Readonly<Record<string, unknown>>;
-  if (typeof name !== 'string' || !Array.isArray(peerUrls)) throw new Error('a member without a name or URLs');
+  if (typeof name !== 'string' || !Array.isArray(peerUrls))
+    throw new Error('the response lists a member without a name or peer URLs');
   return { id: idOf(id), name, peerUrls: peerUrls.map(String), isLearner: isLearner === true };
 }
 
 function idOf(value: unknown): bigint {
-  if (typeof value !== 'string' || !/^[0-9a-f]{1,16}$/.test(value)) throw new Error('expected an id');
+  if (typeof value !== 'string' || !/^[0-9a-f]{1,16}$/.test(value))
+    throw new Error('the response contains a malformed id');
   return BigInt(`0x${value}`);
 }

@@ -1,10 +1,11 @@
 /**
- * The members that the SRV records of a domain name, as etcd reads them: `_etcd-server-ssl._tcp.DOMAIN` those that speak TLS,
- * `_etcd-server._tcp.DOMAIN` the others.
+ * Discovers the members of a new cluster from DNS SRV records, as etcd does. `_etcd-server-ssl._tcp.DOMAIN` lists the
+ * members that use TLS, and `_etcd-server._tcp.DOMAIN` lists those that do not.
  *
- * Worked example. `_etcd-server._tcp.example.com` names a.example.com:2380 and b.example.com:2380. The member `m2`, which advertises
- * http://10.0.0.2:2380, where b.example.com is, reads `0=http://a.example.com:2380,m2=http://b.example.com:2380`. Ids are made of the
- * URLs alone, so the members need not know each other's names.
+ * Worked example: `_etcd-server._tcp.example.com` lists a.example.com:2380 and b.example.com:2380. The member `m2`
+ * advertises http://10.0.0.2:2380, the address of b.example.com. Its result is
+ * `0=http://a.example.com:2380,m2=http://b.example.com:2380`. Member ids are derived from the URLs and not from the
+ * names, so the members need not know each other's names.
  */
 import { type SrvRecord, promises as dns } from 'node:dns';
 import { errorMessageOf } from '@flotilla/base';
@@ -13,7 +14,7 @@ import type { DiscoveryDomain } from '../config/discovery-options.ts';
 import type { ClusterMember } from '../cluster/membership.ts';
 import { urlToAddress } from '../cluster/urls.ts';
 
-/** Resolves names. Default: the machine's resolver. */
+/** The DNS lookups that SRV discovery needs. Default: the system resolver. */
 export interface Resolver {
   srv(name: string): Promise<readonly SrvRecord[]>;
   /** Returns the first address of a host. */
@@ -31,8 +32,8 @@ const services = [
 ] as const;
 
 /**
- * Returns all members in the format of `--initial-cluster`.
- * @throws OperatingError `DISCOVERY_FAILED` if no record names this member.
+ * Looks up the SRV records of a domain, and returns all members in the format of `--initial-cluster`.
+ * @throws OperatingError `DISCOVERY_FAILED` if there are no records, or a host name cannot be resolved.
  */
 export async function membersOfDomain(
   { domain, serviceName }: DiscoveryDomain,

@@ -1,7 +1,7 @@
 /**
- * The list of members, from `--initial-cluster`, and their ids, computed as etcd computes them: `etcdctl member list`
- * shows the ids that an etcd with the same flags would have. Once a member runs, its state says who the members are;
- * this is what it starts with.
+ * Builds the member list from `--initial-cluster`, and derives the member and cluster ids as etcd does, so
+ * `etcdctl member list` shows the same ids as for an etcd with the same flags. This list is only the starting point:
+ * once a member runs, its replicated state defines the membership.
  */
 import { createHash } from 'node:crypto';
 import { OperatingError } from '@flotilla/base';
@@ -12,17 +12,17 @@ import { urlProblem } from './urls.ts';
 export interface ClusterMember {
   readonly id: bigint;
   readonly name: string;
-  /** Sorted. */
+  /** The member's peer URLs, sorted. */
   readonly peerUrls: readonly string[];
   readonly isLearner: boolean;
 }
 
 export interface Membership {
   readonly clusterId: bigint;
-  /** The members known before the state is available, sorted by id. */
+  /** The members, sorted by id, as known at startup before the replicated state is available. */
   readonly members: readonly ClusterMember[];
   readonly self: ClusterMember;
-  /** True if these are the cluster's initial members; false if this member joined a running cluster. */
+  /** True if `members` are the founding members of a new cluster; false if this member joined a running cluster. */
   readonly isInitial: boolean;
 }
 
@@ -47,7 +47,7 @@ export function parseInitialCluster(
   return urlsByName;
 }
 
-/** The first 8 bytes of SHA-1 over the sorted peer URLs and the cluster token. */
+/** Returns a member's id: the first 8 bytes of the SHA-1 hash of its sorted peer URLs and the cluster token. */
 export function deriveMemberId(peerUrls: readonly string[], token: string): bigint {
   const hash = createHash('sha1');
   hash.update([...peerUrls].sort().join(''));
@@ -55,12 +55,15 @@ export function deriveMemberId(peerUrls: readonly string[], token: string): bigi
   return hash.digest().readBigUInt64BE(0);
 }
 
-/** The id of a member that joins a running cluster. The time of the addition, in seconds, replaces the token. */
+/**
+ * Returns the id of a member that is added to a running cluster. The Unix time of the addition, in seconds, is hashed
+ * in place of the cluster token.
+ */
 export function addedMemberId(peerUrls: readonly string[], wallMs: number): bigint {
   return deriveMemberId(peerUrls, String(Math.floor(wallMs / 1000)));
 }
 
-/** The first 8 bytes of SHA-1 over the sorted member ids. */
+/** Returns a cluster's id: the first 8 bytes of the SHA-1 hash of the sorted member ids. */
 function clusterIdOf(ids: readonly bigint[]): bigint {
   const bytes = Buffer.alloc(8 * ids.length);
   for (const [i, id] of [...ids].sort(byId).entries()) bytes.writeBigUInt64BE(id, 8 * i);
@@ -71,7 +74,10 @@ export function byId(a: bigint, b: bigint): number {
   return a < b ? -1 : a > b ? 1 : 0;
 }
 
-/** @throws OperatingError when `name` is not a member. */
+/**
+ * Builds the membership of a new cluster from the parsed `--initial-cluster` flag.
+ * @throws OperatingError `INVALID_OPTIONS` if the flag does not list `name`.
+ */
 export function buildMembership(options: {
   readonly name: string;
   readonly initialCluster: ReadonlyMap<string, readonly string[]>;
@@ -92,7 +98,10 @@ export function buildMembership(options: {
   return { clusterId: clusterIdOf(members.map((member) => member.id)), members, self, isInitial: true };
 }
 
-/** Returns the members with which the state begins. A member that joins a running cluster gets them from a snapshot instead. */
+/**
+ * Returns the members and Raft configuration with which a new store is initialized. Returns undefined for a member that
+ * joins a running cluster, because it receives them in a snapshot.
+ */
 export function toInitialMembership({ isInitial, members }: Membership): InitialMembership | undefined {
   if (!isInitial) return undefined;
   const voters = members.map(({ id }) => id);

@@ -1,4 +1,4 @@
-/** Flags for client connections, under etcd's names. */
+/** Defines the flags that configure client connections (stream limit and keepalive), with the same names as in etcd. */
 import { durationMs, durationProblem } from '@flotilla/base';
 import type { OptionTable, OptionValues } from '@flotilla/base';
 import type { RpcServerOptions } from '@flotilla/wire';
@@ -34,10 +34,16 @@ export type ConnectionSettings = Pick<
   'maxConcurrentStreams' | 'minPingIntervalMs' | 'keepaliveMs' | 'keepaliveTimeoutMs'
 >;
 
-/** Longer than any process runs. */
+/**
+ * The largest delay that a Node.js timer accepts, in milliseconds. It stands for "never" when keepalive pings are
+ * disabled.
+ */
 const neverMs = 2 ** 31 - 1;
 
-/** @param values checked */
+/**
+ * Converts the connection flags to options of the gRPC server.
+ * @param values flag values that have already been validated
+ */
 export function connectionSettings(values: OptionValues<typeof connectionOptionTable>): ConnectionSettings {
   const ms = (name: 'grpc-keepalive-interval' | 'grpc-keepalive-timeout'): number => durationMs(values[name]) ?? 0;
   // As in etcd, pings are off if either value is 0.

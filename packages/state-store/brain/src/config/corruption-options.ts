@@ -1,4 +1,4 @@
-/** The flags that turn corruption checks on: etcd's names and defaults. */
+/** Defines the flags that enable corruption checks, with the same names and defaults as in etcd. */
 import { durationMs, durationProblem } from '@flotilla/base';
 import type { OptionTable, OptionValues } from '@flotilla/base';
 import { type Gate, gatesHelp, parseGates } from './feature-gates.ts';
@@ -30,7 +30,7 @@ export const corruptionOptionTable = {
   },
 } as const satisfies OptionTable;
 
-/** Milliseconds between checks; 0 is never. */
+/** Which corruption checks run. The `…Ms` fields are intervals in milliseconds, where 0 disables the check. */
 export interface CorruptionSettings {
   readonly atStart: boolean;
   readonly everythingMs: number;

@@ -1,4 +1,4 @@
-/** Flags for cluster discovery, under etcd's names. */
+/** Defines and validates the flags for cluster discovery, with the same names as in etcd. */
 import { durationMs, durationProblem } from '@flotilla/base';
 import type { OptionTable, OptionValues } from '@flotilla/base';
 
@@ -47,14 +47,14 @@ export const discoveryOptionTable = {
 /** An etcd cluster through which the members find each other. */
 export interface DiscoveryService {
   readonly kind: 'service';
-  /** `host:port`, with `http://` or `https://` in front or nothing. */
+  /** The endpoints of the discovery service, each as `host:port` with an optional `http://` or `https://` prefix. */
   readonly endpoints: readonly string[];
   readonly token: string;
   readonly dialTimeoutMs: number;
   readonly requestTimeoutMs: number;
   readonly keepaliveMs: number;
   readonly keepaliveTimeoutMs: number;
-  /** Defaults for endpoints whose URL does not say it. */
+  /** Whether to use TLS for endpoints that have no `http://` or `https://` prefix. */
   readonly isSecure: boolean;
   readonly verifies: boolean;
   readonly certFile: string | undefined;
@@ -74,7 +74,10 @@ export type Discovery = DiscoveryService | DiscoveryDomain;
 
 type Values = OptionValues<typeof discoveryOptionTable>;
 
-/** Undefined when the flags list the members. Also undefined when the flags are wrong; then a problem is added. */
+/**
+ * Returns the discovery method that the flags select, or undefined if they select none. If the flags are invalid, adds
+ * the errors to `problems` and returns undefined.
+ */
 export function parseDiscoveryOptions(
   values: Values & { readonly 'initial-cluster': string | undefined },
   problems: string[],

@@ -1,13 +1,13 @@
-/** `--feature-gates`: those of etcd 3.7 are known, and some of them change something here. */
+/** Parses `--feature-gates`. All gates of etcd 3.7 are accepted, but only some of them have an effect in Flotilla. */
 
-/** Features that are off unless their gate is on. All of them are alpha. */
+/** The feature gates that have an effect. All are alpha and off by default. */
 export const gates = ['InitialCorruptCheck', 'CompactHashCheck'] as const;
 export type Gate = (typeof gates)[number];
 
 /**
- * These gates change nothing here: members checkpoint leases and answer renewals at once, a defragmentation blocks no
- * request, there is one kind of write transaction and of request, and peers are called from the address that the system
- * picks.
+ * The etcd feature gates that are accepted but have no effect. In Flotilla, members always checkpoint leases and answer
+ * lease renewals immediately, defragmentation blocks no request, there is only one write transaction mode and one
+ * request priority, and the operating system picks the source address of peer connections.
  */
 const idleGates: readonly string[] = [
   'FastLeaseKeepAlive',
@@ -17,11 +17,14 @@ const idleGates: readonly string[] = [
   'SetMemberLocalAddr',
   'StopGRPCServiceOnDefrag',
   'TxnModeWriteWithSharedBuffer',
-  // Both beta features are among these.
+  // AllBeta has no effect either, because both of etcd's beta gates are in this list.
   'AllBeta',
 ];
 
-/** Sets every alpha gate that the flag does not name itself, whatever the order. */
+/**
+ * The name of the pseudo-gate that sets all alpha gates. A gate that the flag names explicitly overrides it, in any
+ * order.
+ */
 const allAlpha = 'AllAlpha';
 
 const booleans: ReadonlyMap<string, boolean> = new Map([
@@ -37,11 +40,14 @@ export const gatesHelp =
 
 export interface FeatureGates {
   readonly on: ReadonlySet<Gate>;
-  /** The gates that the flag named and that have no effect here. */
+  /** The gates that were given in the flag but have no effect in Flotilla. */
   readonly idle: readonly string[];
 }
 
-/** Reads `NAME=true,NAME=false,…`, or returns its problem. When a gate is named twice, the last value counts. */
+/**
+ * Parses `NAME=true,NAME=false,…`. Returns an error message if the text is invalid. If a gate is given twice, the last
+ * value wins.
+ */
 export function parseGates(text: string): FeatureGates | string {
   const given = new Map<string, boolean>();
   for (const pair of text.split(',').filter((part) => part !== '')) {

@@ -1,6 +1,6 @@
 /**
- * etcd's flags for parts that are built differently here. They are accepted, so that an etcd command line also starts a
- * member. They have no effect, and the member logs that.
+ * Defines the etcd flags that configure parts which Flotilla implements differently. They are accepted so that an
+ * existing etcd command line also starts a member. They have no effect, and the member logs a warning about them.
  */
 import { durationProblem } from '@flotilla/base';
 import type { OptionTable } from '@flotilla/base';
@@ -38,7 +38,7 @@ export const idleOptionTable = {
   'warning-unary-request-duration': duration,
 } as const satisfies OptionTable;
 
-/** Returns the idle flags that were given. */
+/** Returns the names of the given flags that are accepted only for etcd compatibility and have no effect. */
 export function idleFlags(values: Readonly<Record<string, unknown>>): readonly string[] {
   return Object.keys(idleOptionTable).filter((name) => values[name] !== undefined);
 }

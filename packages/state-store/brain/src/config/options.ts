@@ -1,6 +1,7 @@
 /**
- * The options of a member: etcd's own flags and `ETCD_*` variables, with etcd's defaults. The table gives flags,
- * environment and help; `brainSettings` checks the rules that involve several flags, and reports all problems at once.
+ * Defines a member's options, which are etcd's flags and `ETCD_*` environment variables with etcd's defaults. The
+ * flags, the variables and the help text are generated from one table. `brainSettings` checks the rules that involve
+ * several flags, and reports all problems together.
  */
 import {
   OperatingError,
@@ -124,14 +125,14 @@ export const brainOptionTable = {
     kind: 'integer',
     default: 1024 ** 3,
     min: 0,
-    help: 'Memory for the current values of keys, in bytes; further ones are read from disk',
+    help: 'Memory for caching the current values of keys, in bytes; other values are read from disk',
   },
   'spare-log-segments': {
     kind: 'integer',
     default: 0,
     min: 0,
     max: 1_000,
-    help: 'Files of 80 MiB that are allocated in advance for the log, so that it outlasts a full disk; needs the program fallocate',
+    help: 'Number of 80 MiB log files to preallocate, so that the log stays writable on a full disk; needs the fallocate program',
   },
   'max-request-bytes': { kind: 'integer', default: 1.5 * 1024 ** 2, min: 1, help: 'Maximum request size in bytes' },
   ...connectionOptionTable,
@@ -173,7 +174,7 @@ export const brainOptionTable = {
   'peer-url-overrides': {
     kind: 'string',
     default: '',
-    help: 'Dial these members here instead of at their advertised peer URLs: name=url pairs, separated by commas',
+    help: 'URLs at which to dial these members instead of their advertised peer URLs: name=url pairs, separated by commas',
   },
   'strict-reconfig-check': {
     kind: 'boolean',
@@ -239,7 +240,10 @@ export type BrainOptionValues = OptionValues<typeof brainOptionTable>;
 export interface BrainSettings extends MemberTlsSettings {
   readonly name: string;
   readonly dataDir: string;
-  /** As given by the flags; `settleMembership` updates it for a member that joins or has a data directory. */
+  /**
+   * The cluster's members, initially as the flags list them. `settleMembership` updates this field for a member that
+   * joins a cluster or has a data directory.
+   */
   readonly membership: Membership;
   readonly initialClusterState: 'new' | 'existing';
   readonly initialClusterToken: string;
@@ -247,16 +251,16 @@ export interface BrainSettings extends MemberTlsSettings {
   readonly discovery: Discovery | undefined;
   /** Forces a new cluster with this member as its only one. */
   readonly forceNewCluster: boolean;
-  /** Nothing is synced to disk. */
+  /** If true, writes are never synced to disk, so a machine crash can lose acknowledged writes. */
   readonly unsafeNoFsync: boolean;
   readonly maxLearners: number;
   /** Rejects membership changes that would endanger the quorum. */
   readonly strictReconfigCheck: boolean;
   readonly followsPeerUrls: boolean;
-  /** Member name → the URLs at which it is dialed. */
+  /** Maps a member name to the URLs at which to dial that member instead of its advertised peer URLs. */
   readonly peerUrlOverrides: ReadonlyMap<string, readonly string[]>;
   readonly listenClientUrls: readonly string[];
-  /** If any are given, clients get HTTP/1.1 only on these URLs, and these URLs serve nothing else. */
+  /** URLs that serve only HTTP/1.1 to clients. If any are given, the other client URLs serve only gRPC. */
   readonly listenClientHttpUrls: readonly string[];
   readonly advertiseClientUrls: readonly string[];
   readonly listenPeerUrls: readonly string[];
@@ -267,26 +271,26 @@ export interface BrainSettings extends MemberTlsSettings {
   readonly catchUpEntries: number;
   readonly quotaBytes: number;
   readonly valueCacheBytes: number;
-  /** 0: no disk space is reserved for the log. */
+  /** Number of log segment files to preallocate. With 0, no disk space is reserved for the log. */
   readonly spareLogSegments: number;
   readonly maxRequestBytes: number;
   readonly clientConnections: ConnectionSettings;
   readonly maxTxnOps: number;
   readonly watchProgressIntervalMs: number;
   readonly preVote: boolean;
-  /** Absent: no automatic compaction. */
+  /** The rule for automatic compaction, or undefined if automatic compaction is disabled. */
   readonly autoCompaction: AutoCompactionRule | undefined;
   readonly grpcServer: RpcServerKind;
   readonly corruption: CorruptionSettings;
   readonly featureGates: FeatureGates;
-  /** etcd flags that were given and have no effect here. */
+  /** The etcd flags that were given but have no effect in Flotilla. */
   readonly idleFlags: readonly string[];
-  /** Also records gRPC latency histograms. */
+  /** If true, the metrics include gRPC latency histograms. */
   readonly extensiveMetrics: boolean;
   readonly authToken: TokenSettings;
   readonly authTokenTtlMs: number;
   readonly bcryptCost: number;
-  /** The common name of a client's certificate is its user. */
+  /** If true, a client is authenticated as the user named by the common name of its certificate. */
   readonly clientCertAuth: boolean;
   /** Allowed Host headers of plain HTTP requests; `*` for any. */
   readonly hostAllowList: readonly string[];
@@ -381,7 +385,10 @@ function featureGatesOf(values: BrainOptionValues): FeatureGates {
   return typeof gates === 'string' ? { on: new Set(), idle: [] } : gates;
 }
 
-/** In periodic mode a plain number counts hours, as in etcd. */
+/**
+ * Parses the auto-compaction flags. Returns undefined if auto-compaction is disabled. In periodic mode, a number
+ * without a unit means hours, as in etcd.
+ */
 function autoCompactionOf(values: BrainOptionValues, problems: string[]): AutoCompactionRule | undefined {
   const { 'auto-compaction-mode': mode, 'auto-compaction-retention': text } = values;
   const count = /^\d{1,15}$/.test(text) ? Number(text) : undefined;
@@ -419,7 +426,7 @@ function checkUrls(values: BrainOptionValues, problems: string[]): void {
   }
 }
 
-/** Whether a URL leads to the same address as one of the others; port 0 never matches. */
+/** Returns true if `url` has the same listen address as one of `urls`. Port 0 never matches. */
 function isAmong(urls: readonly string[], url: string): boolean {
   const socket = parseUnixSocketUrl(url);
   if (socket) return urls.some((other) => parseUnixSocketUrl(other)?.path === socket.path);
@@ -428,16 +435,22 @@ function isAmong(urls: readonly string[], url: string): boolean {
   return port !== 0 && others.some((other) => other.host === host && other.port === port);
 }
 
-/** A client that reaches a member in clear text can do everything. */
+/**
+ * Returns an error message if a listen URL would serve plaintext on a non-loopback address. This is refused because any
+ * client that reaches a member over plaintext has full access.
+ */
 function openProblem(url: string): string | undefined {
-  // Only processes on this machine can open a Unix socket.
+  // A Unix socket is allowed because only processes on this machine can connect to it.
   if (parseUnixSocketUrl(url)) return undefined;
   const { host, tls } = urlToAddress(url);
   if (tls || isLoopback(host)) return undefined;
   return `${host} is not a loopback address, and plaintext listeners are limited to loopback: use 127.0.0.1, or https`;
 }
 
-/** Members and clients speak TLS where a URL of theirs says so. */
+/**
+ * Works out from the URL schemes whether client traffic and peer traffic use TLS, and which host names their
+ * certificates must cover.
+ */
 function tlsOfUrls(values: BrainOptionValues): Pick<TlsContext, 'wanted' | 'hosts'> {
   const isSecure = (url: string): boolean => /^(https|unixs):/i.test(url);
   const inCluster = (values['initial-cluster'] ?? '').split(',').map((pair) => pair.slice(pair.indexOf('=') + 1));
@@ -451,13 +464,13 @@ function tlsOfUrls(values: BrainOptionValues): Pick<TlsContext, 'wanted' | 'host
   };
 }
 
-/** Returns each host once. Invalid URLs are reported elsewhere. */
+/** Returns the distinct host names of the URLs. Skips invalid URLs, which `checkUrls` reports. */
 function hostsOf(urls: readonly string[]): readonly string[] {
   const good = urls.filter((url) => clientUrlProblem(url) === undefined);
   return [...new Set(good.map(certificateHost).filter((host) => host !== undefined))];
 }
 
-/** As in etcd, an empty list is no restriction. */
+/** Returns `['*']` for an empty list, because in etcd an empty allow list allows everything. */
 function orAny(list: readonly string[]): readonly string[] {
   return list.length === 0 ? ['*'] : list;
 }

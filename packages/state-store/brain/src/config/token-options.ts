@@ -1,4 +1,7 @@
-/** The option `--auth-token`: `simple`, or `jwt` with `sign-method`, `pub-key`, `priv-key` (files) and `ttl`. */
+/**
+ * Parses the `--auth-token` flag. Its value is `simple`, or `jwt` followed by the options `sign-method`, `pub-key` and
+ * `priv-key` (file paths), and `ttl`.
+ */
 
 export interface JwtSettings {
   readonly kind: 'jwt';
@@ -14,7 +17,10 @@ const signMethods = ['RS', 'PS', 'ES', 'HS'].flatMap((family) => [256, 384, 512]
 const jwtOptions = ['sign-method', 'pub-key', 'priv-key', 'ttl'];
 const defaultTtlMs = 5 * 60_000;
 
-/** @returns the settings, or what is wrong with the text. */
+/**
+ * Parses the value of `--auth-token`.
+ * @returns the settings, or an error message if the value is invalid.
+ */
 export function parseTokenOptions(
   text: string,
   durationMs: (text: string) => number | undefined,

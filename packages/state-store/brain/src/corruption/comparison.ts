@@ -1,4 +1,7 @@
-/** Decides from the hashes of several members which of them is damaged, by etcd's rules. It sends nothing itself. */
+/**
+ * Pure functions that compare the state hashes of several members and decide which members are corrupt, by etcd's
+ * rules. The hashes are fetched in `corruption-checks.ts`.
+ */
 import type { NodeId } from '@flotilla/raft';
 import type { MemberHash } from './member-hash.ts';
 
@@ -37,7 +40,8 @@ export function findDamagedMembers(
 }
 
 /**
- * Returns the members whose hash differs from that of the majority of all members; `undecided` when hashes differ and none has a majority.
+ * Returns the members whose hash differs from the hash shared by a majority of all members. Returns `undecided` if the
+ * hashes differ and no hash has a majority.
  */
 export function findMinorityMembers(hashes: readonly PeerHash[], memberCount: number): readonly NodeId[] | 'undecided' {
   const holders = new Map<number, NodeId[]>();

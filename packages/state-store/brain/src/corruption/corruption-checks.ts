@@ -1,7 +1,7 @@
 /**
- * Compares what the members have stored. At the start a member compares itself with the others, and ends if it differs; while
- * it runs, the leader compares all from time to time, and raises the CORRUPT alarm for a member that differs. All of it is off unless
- * flags turn it on, as in etcd.
+ * Detects corruption by comparing hashes of the members' stored data. At startup, a member compares its hash with the
+ * other members' and exits if they differ. While the cluster runs, the leader periodically compares all members, and
+ * raises the CORRUPT alarm for a member that differs. As in etcd, all checks are off unless flags enable them.
  */
 import { type Clock, type Logger, OperatingError, errorMessageOf, sleep } from '@flotilla/base';
 import type { NodeId } from '@flotilla/raft';
@@ -16,7 +16,7 @@ import type { CorruptionSettings } from '../config/corruption-options.ts';
 import { type PeerHash, hashesContradict, findDamagedMembers, findMinorityMembers } from './comparison.ts';
 import { encodeHashAnswer, hashMemberState, hashQuestion, readHashAnswer, readHashQuestion } from './member-hash.ts';
 
-/** A peer that can't be reached yet is tried again after this time. */
+/** Milliseconds between checks for a connection to a peer that is not reachable yet. */
 const connectMs = 50;
 /** The member id in the alarm when it is unknown which member is damaged. */
 const nobody = 0n;
@@ -46,15 +46,15 @@ export class CorruptionChecks {
     this.#options = options;
   }
 
-  /** Answers another member's question about hashes; undefined for any other question. */
+  /** Answers another member's query for this member's state hash. Returns undefined if the query is of another kind. */
   answer(question: Uint8Array): Promise<Uint8Array> | undefined {
     const revision = readHashQuestion(question);
     return revision === undefined ? undefined : this.#answerHash(revision);
   }
 
   /**
-   * Compares this member with those that can be reached within an election timeout.
-   * @throws OperatingError `STATE_DIFFERS` when one of them has other changes.
+   * Compares this member's state hash with that of each member that is reachable within an election timeout.
+   * @throws OperatingError `STATE_DIFFERS` if any of the hashes differs.
    */
   async checkAtStart(): Promise<void> {
     const { machine, clock, electionTimeoutMs, logger } = this.#options;
@@ -93,7 +93,10 @@ export class CorruptionChecks {
     signal.addEventListener('abort', () => timer.cancel(), { once: true });
   }
 
-  /** Compares all members at the latest revision. */
+  /**
+   * Compares the hashes of all members at the latest revision, and raises the CORRUPT alarm for each member that
+   * differs.
+   */
   async #compareEverything(): Promise<void> {
     const { self, machine, reads } = this.#options;
     const before = await hashMemberState(machine, machine.store.revision);
@@ -105,7 +108,7 @@ export class CorruptionChecks {
     for (const id of findDamagedMembers(self, { before, after, peers })) await this.#raise(id);
   }
 
-  /** Compares the state after the last compaction, once for each compaction. */
+  /** Compares the hashes of all members at the last compacted revision. Each compaction is checked only once. */
   async #compareCompacted(): Promise<void> {
     const { self, machine } = this.#options;
     const { compactRevision } = machine.store;
@@ -118,7 +121,8 @@ export class CorruptionChecks {
     const found = findMinorityMembers([{ id: self, hash: own }, ...comparable], memberCount);
     if (found === 'undecided') await this.#raise(nobody);
     else for (const id of found) await this.#raise(id);
-    // A member that could not be asked is asked again.
+    // Mark this compaction as checked only if every member gave a comparable hash, so that the check is repeated
+    // otherwise.
     if (comparable.length === memberCount - 1) this.#checkedCompaction = compactRevision;
   }
 
@@ -126,13 +130,16 @@ export class CorruptionChecks {
     try {
       return encodeHashAnswer(await hashMemberState(this.#options.machine, revision));
     } catch (error) {
-      // A damaged row is a failure of this member, no matter who asked for the hash.
+      // A corrupt row means that this member's own storage is damaged, so this member fails even though a peer
+      // requested the hash.
       this.#options.onFailure(error);
       throw error;
     }
   }
 
-  /** Returns the hashes of the members that answer. */
+  /**
+   * Queries all other members for their hash at a revision. Members that do not respond are omitted from the result.
+   */
   async #hashesOfOthers(revision: number, connectDeadlineMs = 0): Promise<readonly PeerHash[]> {
     const hashes = await Promise.all(
       this.#options.others().map(async (id): Promise<PeerHash | undefined> => {

@@ -1,6 +1,6 @@
 /**
- * The hash of what a member has stored, as the others ask for it. It comes from the rows on disk (`StateFiles.hash`),
- * so that damage on the disk is found, and travels as a question between members.
+ * Computes the hash of a member's stored data, and encodes the query and response with which members exchange it. The
+ * hash is computed from the rows on disk (`StateFiles.hash`), so that it detects disk corruption.
  */
 import type { Outcome, StoredHash } from '@flotilla/store';
 import type { StateMachine } from '../driver/state-machine.ts';
@@ -8,14 +8,18 @@ import { decodeValue, encodeValue } from '../transport/frame.ts';
 
 export interface MemberHash {
   readonly hash: number;
-  /** The revision up to which it was taken. */
+  /** The last revision that the hash covers. */
   readonly revision: number;
   readonly compactRevision: number;
-  /** The member's latest revision then. */
+  /** The member's latest revision when it computed the hash. */
   readonly currentRevision: number;
 }
 
-/** @throws OperatingError `STATE_DAMAGED` when a row does not match its checksum. */
+/**
+ * Hashes this member's stored data up to a revision. Returns undefined if that revision is compacted or not yet
+ * reached.
+ * @throws OperatingError `STATE_DAMAGED` if a row does not match its checksum.
+ */
 export async function hashMemberState(
   { store, state }: StateMachine,
   revision: number,
@@ -29,23 +33,29 @@ export async function hashMemberState(
 
 const kind = 'hash';
 
-/** Asks for the hash up to a revision. */
+/** Encodes a peer query for the state hash up to a revision. */
 export function hashQuestion(revision: number): Uint8Array {
   return encodeValue({ kind, revision });
 }
 
-/** The revision that a question asks for; undefined when it is another question. */
+/** Decodes a hash query and returns the requested revision. Returns undefined if the query is of another kind. */
 export function readHashQuestion(question: Uint8Array): number | undefined {
   const { kind: asked, revision } = decodeValue(question);
   return asked === kind && Number.isSafeInteger(revision) ? (revision as number) : undefined;
 }
 
-/** Undefined stands for a revision that the member does not have: compacted, or not there yet. */
+/**
+ * Encodes the response to a hash query. An undefined `answer` means that the requested revision is compacted or not yet
+ * reached.
+ */
 export function encodeHashAnswer(answer: MemberHash | undefined): Uint8Array {
   return encodeValue({ ...answer });
 }
 
-/** @throws Error when it is no answer. */
+/**
+ * Decodes the response to a hash query. Returns undefined if the peer does not have the requested revision.
+ * @throws Error if the response is malformed.
+ */
 export function readHashAnswer(answer: Uint8Array): MemberHash | undefined {
   const fields = decodeValue(answer);
   if (Object.keys(fields).length === 0) return undefined;

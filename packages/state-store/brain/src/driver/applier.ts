@@ -1,9 +1,10 @@
 /**
- * Applies committed entries in order and notifies raft and the waiting calls. While a snapshot is being installed,
- * entries wait: they follow it.
+ * Applies committed entries in order, and notifies Raft and the waiting client calls. While a snapshot is being
+ * installed, entries are queued, because they come after the snapshot.
  *
- * A conf change takes effect in its place in the order: the state accepts or refuses what it carries, raft computes the
- * next configuration, and the state keeps it. All members decide alike, because they decide by entry and state alone.
+ * A conf change takes effect at its position in the log: the store accepts or rejects the membership change, Raft
+ * computes the next configuration, and the store persists that configuration. All members reach the same decision,
+ * because it depends only on the entry and the state.
  */
 import type { Clock } from '@flotilla/base';
 import type { Tally } from '@flotilla/base/metrics';
@@ -16,8 +17,8 @@ import type { Reconfiguration } from './reconfiguration.ts';
 import type { StateMachine } from './state-machine.ts';
 
 /**
- * etcd calls a request slow after this time. Here the limit applies to a whole run of entries that were committed
- * together.
+ * Milliseconds after which an apply counts as slow. etcd uses this limit per request; here it covers a whole batch of
+ * entries that were committed together.
  */
 const slowApplyMs = 100;
 
@@ -28,12 +29,12 @@ export interface ApplierOptions {
   readonly reconfiguration: Reconfiguration;
   readonly reads: Reads;
   readonly clock: Clock;
-  /** Counts runs of entries that took longer than etcd's bound. */
+  /** Counts the batches of entries that took longer than `slowApplyMs` to apply. */
   readonly slowApplies: Tally;
   readonly durations: Pick<RequestDurations, 'add'>;
   /** Called after each conf change. */
   readonly onReconfigured: () => void;
-  /** Called after each run of entries. */
+  /** Called after each batch of entries is applied, with the new applied index. */
   readonly onApplied: (index: number, entries: readonly Entry[]) => void;
 }
 
@@ -54,17 +55,17 @@ export class Applier {
     else this.#apply(entries);
   }
 
-  /** A snapshot is taking the place of the state. */
+  /** True while applying is paused because a snapshot is being installed. */
   get isPaused(): boolean {
     return this.#paused;
   }
 
-  /** A snapshot is about to replace the state. */
+  /** Pauses applying, because a snapshot is about to replace the state. New entries are queued until `resume`. */
   pause(): void {
     this.#paused = true;
   }
 
-  /** The snapshot is the state now. */
+  /** Resumes after a snapshot has been installed, and applies the queued entries. */
   resume(): void {
     const { machine, proposals, reconfiguration, reads } = this.#options;
     this.#paused = false;
@@ -79,8 +80,9 @@ export class Applier {
 
   #apply(entries: readonly Entry[]): void {
     const { machine, raft, reads, onApplied } = this.#options;
-    // The entries may replace synced ones, so report the synced index first. Example (index@term): the log [1@1 2@1] is
-    // synced; 2@2 arrives, already committed.
+    // Tell the state how far the log is synced before applying, because these entries may have replaced synced entries
+    // and lowered that index. Example (index@term): the log [1@1 2@1] is synced, and then 2@2 arrives, already
+    // committed.
     machine.state.logSyncedTo(raft.syncedIndex);
     for (let from = 0; from < entries.length;) {
       const at = entries.findIndex(({ type }, i) => i >= from && type === 'confChange');
@@ -113,7 +115,7 @@ export class Applier {
 
   #measure({ type, outcome }: Applied, ms: number): void {
     if (type === 'noop') return;
-    // etcd does not count a compacted revision as a failure.
+    // As in etcd, the metrics count a request that hit an already compacted revision as a success.
     const success = outcome.ok || outcome.error.code === 'compacted';
     this.#options.durations.add(type, { success, ms });
   }

@@ -1,10 +1,11 @@
 /**
- * Automatic compaction, in etcd's two modes. Only the leader compacts; the others keep samples too, so that a new
- * leader can continue at once.
+ * Compacts the key-value history automatically, in either of etcd's two modes. Only the leader compacts, but followers
+ * also sample revisions so that a new leader can continue immediately.
  *
- * - `periodic`: a sample of the revision is taken each tenth of the period (of an hour, for longer ones). Once the
- *   first period is over, the oldest sample is compacted each period, or each hour.
- * - `revision`: each five minutes, all but the newest revisions.
+ * - `periodic`: the revision is sampled ten times per period, or ten times per hour if the period is longer. After the
+ *   first full period, the history is compacted up to the oldest sample once per period, or once per hour if the period
+ *   is longer.
+ * - `revision`: every five minutes, the history is compacted except for the configured number of newest revisions.
  */
 import type { Clock, Logger, Timer } from '@flotilla/base';
 import { isRpcError } from '@flotilla/wire';
@@ -20,7 +21,9 @@ export interface AutoCompactionOptions {
   readonly logger: Logger;
   readonly revision: () => number;
   readonly leads: () => boolean;
-  /** Rejects with an RpcError when it could not be done, or was done already. */
+  /**
+   * Compacts the history up to a revision. Rejects with an RpcError if that fails or the revision is already compacted.
+   */
   readonly compact: (revision: number) => Promise<unknown>;
   readonly onFailure: (error: unknown) => void;
 }
@@ -43,7 +46,7 @@ function periodicStep(options: AutoCompactionOptions, periodMs: number): () => P
   const samples = [revision()];
   let compactedMs = clock.monotonicMs();
   let compactedTo = 0;
-  /** The whole period at first, then an hour at most. */
+  /** Minimum time between compactions: the whole period before the first compaction, then at most an hour. */
   let waitMs = periodMs;
   return async () => {
     const [oldest = 0] = samples;
@@ -67,7 +70,10 @@ function revisionStep(options: AutoCompactionOptions, retention: number): () => 
   };
 }
 
-/** Returns whether the revision is compacted now. A failed compaction is tried again next time. */
+/**
+ * Compacts up to a revision. Returns true on success or if the revision was already compacted. On failure, logs a
+ * warning and returns false, so that the next run retries.
+ */
 async function compactTo({ compact, logger }: AutoCompactionOptions, revision: number): Promise<boolean> {
   try {
     await compact(revision);

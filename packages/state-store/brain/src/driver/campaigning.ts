@@ -1,30 +1,41 @@
 /**
- * Starts elections without waiting for a timeout. When no leader is known (this member just started, or saw the
- * leader's process die) and a majority is reachable, the member asks for pre-votes. The voter with the lowest id asks
- * after 5 ms. Each other voter asks 15 ms after the reachable voter before it, so the first has usually won before the
- * second begins. If no leader results, a member asks again after a random time, because two members that see different
- * voters may have asked at once. A pre-vote does no harm: a voter that still hears a leader refuses it.
+ * Starts elections without waiting for Raft's election timeout. When a member knows no leader (it has just started, or
+ * saw the leader's process die) and can reach a majority, it requests pre-votes. The voter with the lowest id does so
+ * after 5 ms. Each further reachable voter waits 15 ms longer, so the first has usually won before the second begins.
+ * If no leader is elected, a member retries after a random delay, because two members that reach different voters may
+ * have campaigned simultaneously. A pre-vote is harmless, because a voter that is still in contact with a leader
+ * rejects it.
  *
- * An election needs two syncs in a row, the candidate's and a voter's. On slow disks the next campaign would begin before the votes
- * arrive, for ever. So after three terms without a leader a member backs off: it gives each election the time of several syncs, and
- * raft's own election timeout rests meanwhile.
+ * An election needs two disk syncs in a row: the candidate's and a voter's. On slow disks, each new campaign would
+ * begin before the votes of the previous one arrive, and no election would ever finish. So after three terms without a
+ * leader, a member backs off: it allows each election the time of several syncs, and suspends Raft's own election
+ * timeout meanwhile.
  */
 import type { Clock, Randomness, Timer } from '@flotilla/base';
 import { type NodeId, type Raft, isVoter, noNode, voteResult } from '@flotilla/raft';
 
 const minDelayMs = 5;
 const turnMs = 15;
-/** The largest random delay that is added to a member's waiting time. */
+/** Maximum random delay, in milliseconds, added to the wait before a member's first campaign. */
 const jitterMs = 3;
-/** The second attempt comes up to this much later, each further one up to twice as much as the one before. */
+/**
+ * Maximum random delay before the second campaign attempt, in milliseconds. It doubles with each further attempt, up to
+ * `maxSpreadMs`.
+ */
 const firstSpreadMs = 50;
 const maxSpreadMs = 400;
-/** A new term means that an election is running. It gets this much time to choose a leader. */
+/** Milliseconds to wait before campaigning after seeing a new term, so that the election of that term can finish. */
 const electionMs = 100;
 const termsUntilBackoff = 3;
-/** The assumed duration of the other members' syncs. It doubles with each further term that has no leader. */
+/**
+ * The assumed duration of another member's disk sync during backoff, in milliseconds. It doubles with each further term
+ * without a leader, from `first` up to `longest`.
+ */
 const assumedSyncMs = { first: 50, longest: 500 };
-/** A sync that took longer was a stall, and says nothing about the next one. */
+/**
+ * Cap on the measured sync time used for backoff, in milliseconds. A longer sync was a stall, and does not predict the
+ * next sync.
+ */
 const longestSyncMs = 5_000;
 
 export interface CampaigningOptions {
@@ -34,7 +45,7 @@ export interface CampaigningOptions {
   readonly connected: (id: NodeId) => boolean;
   /** Returns how long this member's last write to its log took. */
   readonly lastWriteMs: () => number;
-  /** Schedules a turn of the driver. */
+  /** Schedules an iteration of the Raft driver's loop. */
   readonly schedule: () => void;
 }
 
@@ -42,7 +53,7 @@ export class Campaigning {
   readonly #options: CampaigningOptions;
   #timer: Timer | undefined;
   #attempts = 0;
-  /** The term at the last check. */
+  /** The Raft term when `consider` last looked at it. */
   #term: number;
   /** The number of terms that this member has seen begin since it last knew a leader. */
   #leaderlessTerms = 0;
@@ -53,21 +64,30 @@ export class Campaigning {
     this.#term = options.raft.term;
   }
 
-  /** True while only this class starts campaigns. Raft must then get no ticks. */
+  /**
+   * True while this member is backing off after repeated failed elections. The caller must not tick Raft then, so that
+   * Raft's own election timeout starts no campaign.
+   */
   get isBackingOff(): boolean {
     return (
       this.#leaderlessTerms >= termsUntilBackoff && this.#options.raft.leader === noNode && this.#timer !== undefined
     );
   }
 
-  /** Called when a member's process is dead. If it was the leader, this member may vote for another at once. */
+  /**
+   * Handles the death of another member's process. If that member was the leader, this member may immediately vote for
+   * a new leader.
+   */
   peerDied(id: NodeId): void {
     this.#options.raft.releaseLeader(id);
     this.#options.schedule();
     this.consider();
   }
 
-  /** Checks whether a campaign is due. Call it when a leader is lost, when a member connects, and on every tick. */
+  /**
+   * Schedules a campaign if there is no leader and a quorum is reachable. Call this when the leader is lost, when a
+   * member connects, and on every tick.
+   */
   consider(): void {
     const { raft, clock, randomness } = this.#options;
     if (raft.leader !== noNode) {
@@ -102,7 +122,11 @@ export class Campaigning {
     this.#timer?.cancel();
   }
 
-  /** Each of an election's two syncs may wait for a write that is under way. The random part keeps the next campaigns apart. */
+  /**
+   * Returns the extra delay before the next campaign after repeated failed elections. It allows for four syncs, because
+   * each of an election's two syncs may queue behind a write in progress. A random factor keeps the members' campaigns
+   * apart.
+   */
   #backoffMs(): number {
     const { lastWriteMs, randomness } = this.#options;
     const excess = this.#leaderlessTerms - termsUntilBackoff;
@@ -111,7 +135,11 @@ export class Campaigning {
     return Math.max(assumedMs, Math.min(lastWriteMs(), longestSyncMs)) * 4 * (1 + randomness.next());
   }
 
-  /** @param random from 0 to 1 */
+  /**
+   * Returns the delay in milliseconds that staggers this member's campaign: by member id on the first attempt, and
+   * randomly on retries.
+   * @param random a random number from 0 to 1
+   */
   #delayMs(random: number): number {
     if (this.#attempts > 0) return random * Math.min(maxSpreadMs, firstSpreadMs * 2 ** (this.#attempts - 1));
     const { raft, connected } = this.#options;

@@ -1,27 +1,28 @@
 /**
- * Delays appends that carry only a new commit index (_news_). Such an append costs a message and its answer. The next
- * append with entries carries the commit index anyway, so the empty one waits a moment, and is dropped if another
- * follows.
+ * Delays append messages that carry no entries, only a new commit index (called _news_ in the code). Each such append
+ * costs a message and a response. The next append with entries carries the commit index anyway, so the empty append is
+ * held briefly and dropped if another append follows.
  *
- * It is sent at once to a member whose clients wait for it: a member that has just forwarded a proposal or a read. No
- * other message waits. Safety does not depend on this, because raft allows any message to be late.
+ * The empty append is sent immediately to a member that has recently forwarded a proposal or a read, because that
+ * member's clients are waiting for the commit. No other message type is delayed. The delay cannot affect safety,
+ * because Raft tolerates late messages.
  */
 import type { Clock, Timer } from '@flotilla/base';
 import type { Message, NodeId } from '@flotilla/raft';
 
 /**
- * The longest wait for entries, in milliseconds. It is longer than a put takes, so that even sequential puts carry the
- * news.
+ * Default time in milliseconds for which an empty append is held. It is longer than a put takes, so that even with
+ * sequential puts the next append carries the commit index.
  */
 const defaultDelayMs = 2;
-/** After a member has forwarded a request, it gets its news without delay for this long. */
+/** Milliseconds after a member has forwarded a request during which it is sent new commit indexes without delay. */
 const interestMs = 100;
 
 export interface CommitNotifierOptions {
   readonly clock: Clock;
-  /** How long news wait, milliseconds. Default: 2. */
+  /** Milliseconds for which an append without entries is held. Default: 2. */
   readonly delayMs?: number | undefined;
-  /** Sends what has waited long enough. */
+  /** Sends the held messages once their delay has passed. */
   readonly release: (messages: readonly Message[]) => void;
 }
 
@@ -41,7 +42,10 @@ export class CommitNotifier {
     this.#interestedUntilMs.set(from, this.#options.clock.monotonicMs() + interestMs);
   }
 
-  /** Whether a message is sent now. A held message is sent later, unless a newer one to the same member replaces it. */
+  /**
+   * Returns true if the message should be sent now. Otherwise the message is held and sent later, unless a newer append
+   * to the same member replaces it.
+   */
   leaves(message: Message): boolean {
     if (message.type !== 'append') return true;
     const { to } = message;

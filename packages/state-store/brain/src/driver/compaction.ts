@@ -1,25 +1,34 @@
 /**
- * Drops the old log, in memory and on disk, up to the durable state. Some entries are kept for members that lag. The
- * log is bounded by count, as etcd's is, and by size: 15,000 large values would fill the memory and the disk.
- * A member without peers keeps in memory only what its durable state lacks; one that joins it gets a snapshot.
+ * Compacts the Raft log in memory and on disk, never beyond the index of the durable state. Some entries are retained
+ * for lagging members. The log is bounded by entry count, as in etcd, and also by size, because 15,000 large values
+ * would fill the memory and the disk.
+ *
+ * A member without peers keeps in memory only the entries that its durable state lacks. A member that joins it later
+ * receives a snapshot.
  */
 import type { Entry, Raft } from '@flotilla/raft';
 import type { DurableLog } from '../log/durable-log.ts';
 import type { StateMachine } from './state-machine.ts';
 
 const mebibyte = 1024 ** 2;
-/** At most this much is kept for members that lag. The log is trimmed when it has twice this size. */
+/**
+ * Maximum size of the entries retained for lagging members, in MiB. The log is compacted when it reaches twice this
+ * size.
+ */
 const catchUpMebibytes = 64;
 
 export interface CompactionOptions {
   readonly raft: Raft;
   readonly log: DurableLog;
   readonly machine: StateMachine;
-  /** Entries between two compactions. */
+  /** Number of applied entries between two log compactions. */
   readonly snapshotCount: number;
-  /** Entries kept for members that lag, unless they are large. */
+  /** Number of entries retained for lagging members. Fewer are retained if they exceed `catchUpMebibytes`. */
   readonly catchUpEntries: number;
-  /** While a member gets a snapshot, the entries that follow it are kept. */
+  /**
+   * Returns true while the log must not be compacted, because a member is receiving a snapshot and will need the
+   * entries after it.
+   */
   readonly keepsLog: () => boolean;
   readonly onFailure: (error: unknown) => void;
 }
@@ -28,7 +37,10 @@ export class Compaction {
   readonly #options: CompactionOptions;
   #compacted: number;
   #flushing = false;
-  /** For each mebibyte of applied entries in the log, the index at which it was complete. Ascending. */
+  /**
+   * Ascending log indexes, one for each full mebibyte of applied entries still in the log. They are used to bound the
+   * log by size.
+   */
   #marks: number[] = [];
   #unmarkedBytes = 0;
 
@@ -37,12 +49,17 @@ export class Compaction {
     this.#compacted = options.raft.status().compactedIndex;
   }
 
-  /** The index up to which the log may be dropped once `applied` is reached. Later entries are kept for members that lag. */
+  /**
+   * Returns the highest index up to which the log may be compacted at the given applied index. Later entries are
+   * retained for lagging members.
+   */
   limit(applied: number): number {
     return Math.max(applied - this.#options.catchUpEntries, this.#marks.at(-1 - catchUpMebibytes) ?? -Infinity);
   }
 
-  /** Call it after each run of entries, with the new applied index. */
+  /**
+   * Compacts the log if it has grown enough. Call this after each batch of applied entries, with the new applied index.
+   */
   applied(index: number, entries: readonly Entry[]): void {
     const { raft, log, machine, snapshotCount, catchUpEntries, keepsLog, onFailure } = this.#options;
     const marksBefore = this.#marks.length;
@@ -60,7 +77,7 @@ export class Compaction {
     log.truncateFront(target).catch(onFailure);
   }
 
-  /** The log now begins after `index`. */
+  /** Records that the log now begins after `index`. */
   restarted(index: number): void {
     this.#compacted = Math.max(this.#compacted, index);
     this.#marks = this.#marks.filter((mark) => mark > index);

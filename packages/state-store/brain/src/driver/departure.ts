@@ -1,9 +1,11 @@
 /**
- * How a member learns that it was removed, and leaves. It goes on answering until a voter of the new configuration is
- * known to have applied the removal: before that, the others may need its vote. A voter reports the removal by refusing
- * a connection, or by answering a question. A member asks that question when it has applied its own removal, or has
- * heard of no leader for a while. A member without a vote never campaigns and so does not notice a silent leader; it
- * asks at regular intervals.
+ * Detects that this member was removed from the cluster, and then stops it. The member keeps responding to peers until
+ * it knows that a voter of the new configuration has applied the removal, because until then the other members may need
+ * its vote.
+ *
+ * A voter reports the removal by refusing a connection, or in response to an `isRemoved` query. A member sends that
+ * query when it has applied its own removal, or has had no leader for a while. A non-voting member never campaigns and
+ * so does not notice a silent leader; it sends the query at regular intervals.
  */
 import type { Clock } from '@flotilla/base';
 import { type NodeId, type Raft, isVoter, allMemberIds } from '@flotilla/raft';
@@ -13,28 +15,31 @@ import type { Leadership } from './leadership.ts';
 import type { PeerList } from './peer-list.ts';
 import type { StateMachine } from './state-machine.ts';
 
-/** A member without a vote asks once in so many election timeouts. */
+/** Interval, in election timeouts, at which a non-voting member asks its peers whether it was removed. */
 const nonVoterTimeouts = 5;
 
 export interface DepartureOptions {
   readonly self: NodeId;
   readonly machine: StateMachine;
   readonly raft: Pick<Raft, 'config'>;
-  /** Lists the other members even before the state does, and decides which may be notified of their removal. */
+  /**
+   * Lists the other members, even before the replicated state has them, and decides which members may be told that they
+   * were removed.
+   */
   readonly peerList: Pick<PeerList, 'others' | 'mayDismiss'>;
   readonly transport: PeerTransport;
   readonly leadership: Leadership;
   readonly clock: Clock;
   readonly electionTimeoutMs: number;
   readonly signal: AbortSignal;
-  /** Called when this member was permanently removed: persists that, and stops the member. */
+  /** Called when this member has been permanently removed. It persists the removal and stops the member. */
   readonly leave: () => void;
 }
 
 export class Departure {
   readonly #options: DepartureOptions;
   #askedMs = -Infinity;
-  /** Members that have not responded yet. */
+  /** The members with an `isRemoved` query in flight. */
   readonly #asking = new Set<NodeId>();
   #hasLeft = false;
 
@@ -49,7 +54,9 @@ export class Departure {
     this.#options.leave();
   }
 
-  /** Call this on every tick. */
+  /**
+   * Asks the other members whether this member was removed, if there is reason to suspect it. Call this on every tick.
+   */
   consider(): void {
     const { clock, electionTimeoutMs } = this.#options;
     const nowMs = clock.monotonicMs();
@@ -60,7 +67,10 @@ export class Departure {
     for (const id of known.length > 0 ? known : peerList.others) void this.#ask(id);
   }
 
-  /** Reports whether the requesting member was removed, as far as this member can confirm it as a voter. */
+  /**
+   * Answers an `isRemoved` query. The response says "removed" only if this member is a voter and can confirm the
+   * sender's removal.
+   */
   answer(from: NodeId): Uint8Array {
     return encodeValue({ isRemoved: this.#options.peerList.mayDismiss(from) });
   }
@@ -77,7 +87,8 @@ export class Departure {
     const { self, transport, clock, electionTimeoutMs, signal } = this.#options;
     if (id === self || this.#asking.has(id) || !transport.connected(id)) return;
     this.#asking.add(id);
-    // Not `AbortSignal.any`: its signals stay in memory as long as their source, which lives as long as the member.
+    // Avoid `AbortSignal.any` here. Its signals stay in memory as long as the source signal, which lives as long as the
+    // member, so each query would leak one.
     const abort = new AbortController();
     const stop = (): void => abort.abort();
     signal.addEventListener('abort', stop, { once: true });
@@ -88,7 +99,7 @@ export class Departure {
       const { isRemoved } = decodeValue(answer);
       if (isRemoved === true) this.leave();
     } catch {
-      // A member that does not answer is asked again.
+      // The error is ignored because a later tick repeats the query.
     } finally {
       timer.cancel();
       signal.removeEventListener('abort', stop);

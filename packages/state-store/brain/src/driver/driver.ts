@@ -1,8 +1,9 @@
 /**
- * The loop around raft. Every event schedules a _turn_. A turn gives raft all messages, proposals and reads that have
- * arrived, and then handles raft's Ready: it sends messages, starts one write, and applies committed entries.
+ * The loop that drives the Raft core. Every event schedules one iteration of the loop, called a _turn_. A turn passes
+ * all messages, proposals and reads that have arrived to Raft, and then handles Raft's Ready: it sends messages, starts
+ * one log write, and applies committed entries.
  *
- * A turn never waits. A failure in it is a bug or a broken disk: the member stops.
+ * A turn never awaits anything. An exception in a turn means a bug or a broken disk, and stops the member.
  */
 import type { Clock } from '@flotilla/base';
 import type { Message, Raft, Ready } from '@flotilla/raft';
@@ -18,11 +19,14 @@ import type { SnapshotReceiver, SnapshotSender } from './snapshots.ts';
 import type { Ticking } from './ticking.ts';
 import { Turns, type TurnsOptions } from './turns.ts';
 
-/** The longest delays of the work that follows the log, in milliseconds. */
+/**
+ * Maximum delays, in milliseconds, of the work that may lag behind the Raft log: updating the witness file, flushing
+ * the state, and announcing commits.
+ */
 export interface Lag {
   readonly witnessMs: number;
   readonly stateMs: number;
-  /** The delay of a new commit index on its way to the other members. */
+  /** Maximum time in milliseconds for which the leader delays sending a new commit index to the other members. */
   readonly newsMs: number;
 }
 
@@ -65,8 +69,8 @@ export class Driver {
   }
 
   /**
-   * Starts the driver. The parts are created after the driver because they schedule turns. Nothing runs before this
-   * call.
+   * Starts the driver; nothing runs before this call. The parts are passed here and not to the constructor, because
+   * they need the driver's `schedule` when they are created.
    */
   start(parts: DriverParts): void {
     this.#parts = parts;
@@ -78,17 +82,20 @@ export class Driver {
     this.#news.stop();
   }
 
-  /** Schedules a turn. */
+  /** Schedules a turn, that is, one iteration of the driver's loop. */
   readonly schedule = (): void => {
     if (this.#runs) this.#turns.schedule();
   };
 
-  /** Schedules a turn for a new entry or commit index. It runs early if no other entry is in progress. */
+  /**
+   * Schedules a turn for a new entry or commit index. To cut latency, the turn runs earlier than usual if no other
+   * entry is awaiting commit.
+   */
   readonly hurry = (): void => {
     if (this.#runs) this.#turns.hurry();
   };
 
-  /** Messages of other members arrived. */
+  /** Queues Raft messages received from other members, and schedules a turn to process them. */
   receive(messages: readonly Message[]): void {
     if (messages.some(({ type }) => type === 'heartbeat')) this.#parts?.ticking.heard();
     for (const message of messages) this.#inbox.push(message);
@@ -96,7 +103,10 @@ export class Driver {
     else this.schedule();
   }
 
-  /** The write of `ready` is durable: what waited for it goes on at once. */
+  /**
+   * Called when the log write for `ready` is durable. Immediately sends the messages and does the work that waited for
+   * the write.
+   */
   synced(ready: Ready): void {
     this.#guarded((parts) => {
       this.#confirm(parts, ready);
@@ -109,7 +119,7 @@ export class Driver {
     return this.#parts !== undefined && !this.#stopped;
   }
 
-  /** At most one entry is under way. */
+  /** Returns true if at most one log entry is not yet committed. */
   #isCalm(): boolean {
     const raft = this.#parts?.raft;
     return raft !== undefined && raft.lastIndex - raft.commit <= 1;
@@ -155,10 +165,11 @@ export class Driver {
     this.#queue(parts, ready.messages);
     if (ready.snapshot) applier.pause();
     if (ready.mustSync) {
-      // Send first, so that the followers start their sync as early as possible.
+      // Send before writing, so that the followers start their own disk sync as early as possible.
       this.#sendQueued(parts);
       if (writer.write(ready)) {
-        // Reads learn of their confirmation before anything is applied.
+        // The write was synchronous and is already durable. Report that to Raft now, so that reads are confirmed before
+        // any entry is applied.
         this.#confirm(parts, ready);
         this.#sendQueued(parts);
       }
@@ -198,8 +209,9 @@ function isOfEntries({ type }: Message): boolean {
 }
 
 /**
- * Whether proposals can be given to raft now. A proposal is forwarded only once, so it waits while the connection to
- * the leader is broken. It also waits for an incoming snapshot, which would hide the proposal's outcome.
+ * Returns true if queued proposals and reads can be passed to Raft now. A follower forwards a proposal only once, so
+ * proposals wait while the connection to the leader is down. They also wait for an incoming snapshot, which could hide
+ * a proposal's outcome.
  */
 function canAsk({ raft, transport, applier, snapshotReceiver }: DriverParts): boolean {
   if (raft.role === 'leader') return true;

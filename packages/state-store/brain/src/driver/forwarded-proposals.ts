@@ -1,36 +1,44 @@
 /**
- * Makes sure that a forwarded proposal is appended only once, although messages may be repeated, late or reordered.
+ * Ensures that the leader appends a forwarded proposal only once, although messages may be duplicated, delayed or
+ * reordered.
  *
- * A follower sends a proposal to one leader, in one term, in one message that it never sends again. So a message of an
- * earlier term can be dropped: its sender fails the calls when it applies an entry of the later term. A leader leads a
- * term within one run of its process, so this record need not be saved.
+ * A follower sends a proposal to one leader, in one term, in one message that it never resends. So a message from an
+ * earlier term can be dropped: its sender fails the client calls when it applies an entry of the later term. A leader
+ * never keeps its term across a process restart, so the record of accepted messages need not be persisted.
  *
- * Dropping is always safe (a proposal may be lost without notice); appending twice never is. When the record is full,
- * the oldest messages are forgotten and count as taken.
+ * Dropping a proposal is always safe, because Raft may lose proposals without notice; appending one twice never is.
+ * When the record is full, the oldest messages are forgotten and treated as already accepted.
  */
 import type { ProposeMessage } from '@flotilla/raft';
 import { proposalName } from '@flotilla/store';
 
-/** Messages of one run that are remembered one by one; older ones count as taken. */
+/**
+ * Maximum number of accepted messages remembered for one run (process lifetime) of a member. Older messages are treated
+ * as duplicates.
+ */
 const maxRemembered = 1024;
 /**
- * The most runs of members that are remembered in one term. A run older than all of these has no open connection left.
+ * Maximum number of member runs (process lifetimes) remembered in one term. A run older than that has no open
+ * connection left.
  */
 const maxRuns = 1024;
 
 interface Run {
-  /** First request ids of messages, in order of arrival. */
+  /** The first request id of each accepted message, in order of arrival. */
   readonly taken: Set<number>;
-  /** All up to this one count as taken. */
+  /** All messages with a request id up to this value are treated as duplicates. */
   takenUpTo: number;
 }
 
 export class ForwardedProposals {
   #term = 0;
-  /** The run of each source. */
+  /** The accepted messages, by proposal source. A source identifies one run (process lifetime) of a member. */
   #runs = new Map<string, Run>();
 
-  /** Whether a message may be passed to raft, which is in `term`; true once per message. */
+  /**
+   * Returns true if a forwarded proposal message may be passed to Raft. Returns false for a duplicate, or for a message
+   * from a term before `currentTerm`.
+   */
   takes({ term, data }: Pick<ProposeMessage, 'term' | 'data'>, currentTerm: number): boolean {
     if (term < currentTerm) return false;
     if (term > this.#term) {

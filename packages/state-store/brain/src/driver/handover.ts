@@ -1,6 +1,7 @@
 /**
- * Leadership is handed over before a leader stops, when an operator asks, and when the leader's disk has stalled.
- * Unless the disk is the reason, the remaining times of leases are first written to the log.
+ * Transfers leadership to another member. This happens before a leader stops, when an operator requests it, and when
+ * the leader's disk has stalled. Except for a stalled disk, the leases' remaining TTLs are first checkpointed to the
+ * log.
  */
 import type { Clock } from '@flotilla/base';
 import { type NodeId, type Raft, isVoter, noNode } from '@flotilla/raft';
@@ -16,15 +17,18 @@ export interface HandoverOptions {
   readonly clock: Clock;
   readonly electionTimeoutMs: number;
   readonly connected: (id: NodeId) => boolean;
-  /** Schedules a turn of the driver. */
+  /** Schedules an iteration of the Raft driver's loop. */
   readonly schedule: () => void;
 }
 
 export type HandoverResult = 'done' | 'notLeader' | 'badTransferee' | 'unreachable' | 'timedOut';
 
-/** How often a leader looks whether its successor is still there. */
+/** Milliseconds between checks, during a leadership transfer, that the transferee is still connected. */
 const lookMs = 20;
-/** On a disk whose writes take this long, one that needs a few syncs in a row lasts an election timeout without a stall. */
+/**
+ * Write latency in milliseconds from which a disk counts as slow. On such a disk, a write that needs several syncs can
+ * take an election timeout without being stalled.
+ */
 const slowWriteMs = 250;
 
 export class Handover {
@@ -34,7 +38,7 @@ export class Handover {
     this.#options = options;
   }
 
-  /** Hands leadership to `to` and waits until another member leads, at most `timeoutMs`. */
+  /** Transfers leadership to the member `to`, and waits up to `timeoutMs` until another member is the leader. */
   async to(to: NodeId, timeoutMs: number): Promise<HandoverResult> {
     const { raft, leadership, clock, connected, schedule } = this.#options;
     if (!leadership.leads) return 'notLeader';
@@ -47,7 +51,7 @@ export class Handover {
       if (!leadership.leads && leadership.known) return 'done';
       const leftMs = deadlineMs - clock.monotonicMs();
       if (leftMs <= 0 || !connected(to)) {
-        // Naming the leader itself calls the hand-over off: proposals go on.
+        // A transfer to the leader itself cancels the pending transfer, so that Raft accepts proposals again.
         raft.transferLeadership(raft.id);
         return leftMs <= 0 ? 'timedOut' : 'unreachable';
       }
@@ -56,8 +60,8 @@ export class Handover {
   }
 
   /**
-   * Hands leadership to the voter that is most caught up, if there is one. Picks another if that voter disappears
-   * meanwhile.
+   * Transfers leadership to the most up-to-date voter, if there is one. Picks another voter if the first disconnects
+   * during the transfer.
    */
   async away(timeoutMs: number): Promise<HandoverResult> {
     const deadlineMs = this.#options.clock.monotonicMs() + timeoutMs;
@@ -69,7 +73,10 @@ export class Handover {
     }
   }
 
-  /** Hands leadership over when the disk has blocked a write for an election timeout, or for longer if that disk is always slow. */
+  /**
+   * Transfers leadership if a log write has been stalled for an election timeout. A disk that is always slow is allowed
+   * more time.
+   */
   considerDisk(): void {
     const { raft, leadership, writer, electionTimeoutMs, schedule } = this.#options;
     const allowanceMs = writer.lastWriteMs < slowWriteMs ? 0 : 4 * Math.min(writer.lastWriteMs, electionTimeoutMs);
@@ -80,7 +87,10 @@ export class Handover {
     schedule();
   }
 
-  /** Writes the leases' remaining times, but waits at most `atMostMs`: the handover matters more. */
+  /**
+   * Checkpoints the leases' remaining TTLs. Waits at most `atMostMs`, because the leadership transfer matters more than
+   * the checkpoint.
+   */
   #writeLeases(atMostMs: number): Promise<void> {
     const { clock, checkpoints } = this.#options;
     return new Promise((resolve, reject) => {

@@ -10,7 +10,7 @@ export class Leadership {
   #leader: NodeId = noNode;
   #leads = false;
   #changes = 0;
-  /** When the leader became known, or was lost. */
+  /** Monotonic time in milliseconds at which the current leader became known, or the last leader was lost. */
   #sinceMs: number;
 
   constructor(options: { readonly clock: Clock; readonly self: NodeId }) {
@@ -19,7 +19,7 @@ export class Leadership {
     this.#sinceMs = options.clock.monotonicMs();
   }
 
-  /** `noNode` when nobody is known to lead. */
+  /** The id of the current leader, or `noNode` if no leader is known. */
   get leader(): NodeId {
     return this.#leader;
   }
@@ -28,7 +28,7 @@ export class Leadership {
     return this.#leader !== noNode;
   }
 
-  /** Whether this member leads. */
+  /** True if this member is the leader. */
   get leads(): boolean {
     return this.#leads;
   }
@@ -38,7 +38,7 @@ export class Leadership {
     return this.#changes;
   }
 
-  /** When the leader became known, or was lost; monotonic. */
+  /** Monotonic time in milliseconds at which the current leader became known, or the last leader was lost. */
   get sinceMs(): number {
     return this.#sinceMs;
   }
@@ -53,13 +53,13 @@ export class Leadership {
     for (const listener of this.#listeners) listener();
   }
 
-  /** Calls `listener` after each change, until the returned function is called. */
+  /** Calls `listener` after each leadership change. Returns a function that unsubscribes the listener. */
   subscribe(listener: () => void): () => void {
     this.#listeners.add(listener);
     return () => this.#listeners.delete(listener);
   }
 
-  /** Resolves after the next change, after `timeoutMs`, or when `signal` is aborted. */
+  /** Resolves on the next leadership change, after `timeoutMs`, or when `signal` is aborted, whichever comes first. */
   async changed(options: { readonly timeoutMs: number; readonly signal?: AbortSignal }): Promise<void> {
     const { timeoutMs, signal } = options;
     if (signal?.aborted === true) return;
@@ -77,7 +77,10 @@ export class Leadership {
   }
 }
 
-/** Why a request got no answer in time, in etcd's words. */
+/**
+ * Returns the etcd error code for a request that timed out: a leader failure, a lost connection to the leader, or a
+ * plain timeout.
+ */
 export function timeoutReason(given: {
   readonly startedMs: number;
   readonly leadership: Leadership;

@@ -1,6 +1,7 @@
 /**
- * The remaining time of leases, written to the log by the leader: whenever it has fallen by a step, before leadership is handed
- * over, and the whole TTL again before such a lease is renewed. Many leases share an entry.
+ * Writes lease checkpoints, which record the leases' remaining TTLs in the Raft log. The leader writes a checkpoint
+ * whenever a lease's remaining TTL has dropped by a fixed step, and before a leadership transfer. Before it renews a
+ * lease that has such a checkpoint, it writes the full TTL again. One log entry covers many leases.
  */
 import type { Clock, Logger } from '@flotilla/base';
 import {
@@ -14,7 +15,7 @@ import { RpcError } from '@flotilla/wire';
 import type { Proposals } from './proposals.ts';
 import type { StateMachine } from './state-machine.ts';
 
-/** This allows about 65,000 leases a second. */
+/** Maximum number of checkpoint entries written per second. This covers about 65,000 leases per second. */
 const entriesPerSecond = 64;
 
 export interface LeaseCheckpointsOptions {
@@ -22,7 +23,7 @@ export interface LeaseCheckpointsOptions {
   readonly proposals: Pick<Proposals, 'submit'>;
   readonly clock: Clock;
   readonly logger: Logger;
-  /** How often {@link LeaseCheckpoints.look} is called. */
+  /** Milliseconds between calls of {@link LeaseCheckpoints.look}. */
   readonly tickMs: number;
   readonly onFailure: (error: unknown) => void;
 }
@@ -31,7 +32,7 @@ export class LeaseCheckpoints {
   readonly #options: LeaseCheckpointsOptions;
   #lowering = false;
   #term = 0;
-  /** The leases whose whole TTL goes into the next entry, and the promise of that write. */
+  /** The leases whose full TTL will be written in the next checkpoint entry, and the promise of that write. */
   #restoring: { readonly ids: Set<bigint>; readonly written: Promise<void> } | undefined;
 
   constructor(options: LeaseCheckpointsOptions) {
@@ -39,14 +40,18 @@ export class LeaseCheckpoints {
   }
 
   /**
-   * Sets the term in which the lessor became primary. Checkpoints carry it, not raft's current term: raft steps down
-   * before the lessor is demoted, and a checkpoint with the new term would be forwarded to the new leader and applied.
+   * Records the term in which the lessor became primary. Checkpoints carry this term and not Raft's current term,
+   * because Raft steps down before the lessor is demoted. A stale checkpoint with the new term would be forwarded to
+   * the new leader and applied.
    */
   promoted(term: number): void {
     this.#term = term;
   }
 
-  /** Writes a checkpoint for leases whose time has fallen by a step. The leader calls this at each tick. */
+  /**
+   * Writes a checkpoint for the leases whose remaining TTL has dropped by a step since their last checkpoint. The
+   * leader calls this on each tick.
+   */
   look(nowMs: number): void {
     this.#lowerFallen(nowMs).catch(this.#options.onFailure);
   }
@@ -58,8 +63,8 @@ export class LeaseCheckpoints {
   }
 
   /**
-   * Writes the whole TTL of a lease down, together with those of other renewals that came in the same moment.
-   * @throws RpcError when that fails: then nobody knows what the log says.
+   * Writes a checkpoint that resets a lease to its full TTL. Concurrent calls share one log entry.
+   * @throws RpcError if the write fails. It is then unknown which TTL the log records.
    */
   restore(id: bigint): Promise<void> {
     if (!this.#restoring || this.#restoring.ids.size >= maxCheckpointLeases) {
@@ -71,7 +76,7 @@ export class LeaseCheckpoints {
   }
 
   async #restoreSoon(ids: Set<bigint>): Promise<void> {
-    // Wait a moment, so that renewals confirmed by the same read round share the entry.
+    // Yield for one microtask, so that all renewals confirmed by the same ReadIndex round share this log entry.
     await Promise.resolve();
     if (this.#restoring?.ids === ids) this.#restoring = undefined;
     const { lessor, store } = this.#options.machine;
@@ -93,7 +98,8 @@ export class LeaseCheckpoints {
     const { machine, tickMs } = this.#options;
     if (this.#lowering) return;
     const entries = Math.ceil((entriesPerSecond * tickMs) / 1000);
-    // Leases whose remaining time would fall by more than a step before the next tick are written down now.
+    // Look one tick ahead: also checkpoint the leases whose remaining TTL would drop by more than a step before the
+    // next tick.
     const fallen = machine.lessor.fallen(nowMs, { withinMs: tickMs, limit: entries * maxCheckpointLeases });
     if (fallen.length === 0) return;
     this.#lowering = true;
@@ -113,7 +119,10 @@ export class LeaseCheckpoints {
     }
   }
 
-  /** @throws RpcError when it is refused or lost, or this member has ceased to lead meanwhile. */
+  /**
+   * Proposes one checkpoint entry for the given leases, and waits until it is applied.
+   * @throws RpcError if the proposal is rejected or lost, or this member is no longer the leader.
+   */
   async #write(lessor: Lessor, leases: readonly LeaseRemainder[]): Promise<void> {
     const { proposals } = this.#options;
     const body = encodeLeaseCheckpoint({ term: this.#term, leases });

@@ -1,9 +1,9 @@
 /**
- * A follower's questions to the leader about leases. While one message is in flight, new questions are collected for
- * the next: the call to another member is the most expensive part of a renewal.
+ * Batches a follower's lease queries (renew and time-to-live) to the leader. While one message is in flight, new
+ * queries are collected for the next message, because the call to the leader is the most expensive part of a renewal.
  *
- * A message names one lease and may name more. A leader that does not support several answers only the first, and the
- * others are asked again.
+ * A message carries one query and an optional list of further queries. A leader that does not support batches answers
+ * only the first query, and the follower resends the rest.
  */
 import { RpcError, StatusCode } from '@flotilla/wire';
 import { decodeValue, encodeValue } from '../transport/frame.ts';
@@ -15,13 +15,13 @@ export interface LeaseQuery {
   readonly id: bigint;
 }
 
-/** The leader's answer about a lease; `ttlSeconds` is 0 (renew) or -1 (time to live) for an unknown one. */
+/** The leader's response to a lease query. For an unknown lease, `ttlSeconds` is 0 (renew) or -1 (time to live). */
 export interface LeaseAnswer {
   readonly ttlSeconds: number;
   readonly grantedTtlSeconds: number;
 }
 
-/** The most questions about leases in one message to another member: some 64 KiB. */
+/** Maximum number of lease queries in one message to the leader, which is about 64 KiB. */
 const mostAtOnce = 2048;
 
 interface Waiting {
@@ -44,7 +44,10 @@ export class LeaseQueries {
     leadership.subscribe(() => this.stop());
   }
 
-  /** @throws RpcError or Error when the leader does not answer: ask again. */
+  /**
+   * Sends a lease query to the leader as part of the next batch, and returns the response.
+   * @throws RpcError or Error if the leader does not respond. The caller should retry.
+   */
   ask(question: LeaseQuery): Promise<LeaseAnswer> {
     return new Promise((resolve, reject) => {
       this.#waiting.push({ question, resolve, reject });
@@ -52,7 +55,7 @@ export class LeaseQueries {
     });
   }
 
-  /** Gives up what is under way. */
+  /** Aborts the batch of queries that is in flight. */
   stop(): void {
     this.#leader.abort();
     this.#leader = new AbortController();
@@ -60,7 +63,7 @@ export class LeaseQueries {
 
   async #askAll(): Promise<void> {
     this.#asking = true;
-    // Wait a moment, so that the questions of the same turn share the message.
+    // Yield for one microtask, so that queries made at the same time share one message.
     await Promise.resolve();
     while (this.#waiting.length > 0) {
       const asked = this.#waiting.splice(0, mostAtOnce);
@@ -96,7 +99,10 @@ function encodeQuestions([first, ...more]: readonly LeaseQuery[]): Uint8Array {
   return encodeValue(more.length === 0 ? plain(first) : { ...plain(first), more: more.map(plain) });
 }
 
-/** @throws RpcError for bytes that are no question. */
+/**
+ * Decodes a batch of lease queries from a follower.
+ * @throws RpcError if the message is malformed.
+ */
 export function decodeQueries(bytes: Uint8Array): readonly LeaseQuery[] {
   const { more = [], ...first } = decodeValue(bytes);
   if (!Array.isArray(more) || more.length >= mostAtOnce) throw unknownQuestion();

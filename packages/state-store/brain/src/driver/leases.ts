@@ -1,7 +1,7 @@
 /**
- * Renews and expires leases. Only the leader tracks their time; followers forward keep-alives and time-to-live requests
- * to it. No answer rests on a clock alone: each is given only after a ReadIndex round that began after the question
- * arrived.
+ * Renews and expires leases. Only the leader tracks lease expiry; followers forward keep-alive and time-to-live
+ * requests to it. No response depends on a clock alone: the leader responds only after a ReadIndex round that began
+ * after the request arrived.
  */
 import type { Clock, Logger } from '@flotilla/base';
 import { type Renewal, root, toRpcError } from '@flotilla/store';
@@ -16,7 +16,7 @@ import type { Reads } from './reads.ts';
 import type { StateMachine } from './state-machine.ts';
 
 const expiriesPerSecond = 1_000;
-/** A question to the leader that failed is asked again after this time. */
+/** Milliseconds before a failed lease query to the leader is retried. */
 const retryMs = 50;
 
 export interface LeasesOptions {
@@ -29,14 +29,14 @@ export interface LeasesOptions {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly electionTimeoutMs: number;
-  /** How often {@link Leases.look} is called. */
+  /** Milliseconds between calls of {@link Leases.look}. */
   readonly tickMs: number;
   readonly requestTimeoutMs: number;
   readonly metrics: Pick<LeaseMetrics, 'renewed' | 'expired'>;
   readonly onFailure: (error: unknown) => void;
 }
 
-/** The part of a call that counts here: the signal, which tells when nobody waits for the answer any longer. */
+/** The only part of a call's context that lease requests need: the signal that aborts when the client stops waiting. */
 type Caller = Pick<CallContext, 'signal'>;
 
 export class Leases {
@@ -57,7 +57,10 @@ export class Leases {
     checkpoints.look(nowMs);
   }
 
-  /** The leader starts to track the time of leases once it has applied an entry of its own term. */
+  /**
+   * Promotes or demotes the lessor to match this member's role. A new leader starts tracking lease expiry only after it
+   * has applied an entry of its own term.
+   */
   consider(term: number): void {
     const { machine, leadership, checkpoints, electionTimeoutMs } = this.#options;
     const { lessor, store } = machine;
@@ -74,17 +77,23 @@ export class Leases {
     this.#options.machine.lessor.demote();
   }
 
-  /** Starts a lease's time anew. @throws RpcError when no leader answers in time. */
+  /**
+   * Renews a lease, which resets its remaining time to the full TTL.
+   * @throws RpcError if no leader responds in time.
+   */
   renew(id: bigint, caller: Caller): Promise<LeaseAnswer> {
     return this.#ask({ kind: 'renew', id }, caller);
   }
 
-  /** The time that a lease has left. @throws RpcError when no leader answers in time. */
+  /**
+   * Returns the remaining TTL of a lease.
+   * @throws RpcError if no leader responds in time.
+   */
   timeToLive(id: bigint, caller: Caller): Promise<LeaseAnswer> {
     return this.#ask({ kind: 'timeToLive', id }, caller);
   }
 
-  /** Answers another member's questions, if this one leads. */
+  /** Answers a batch of lease queries from a follower. Rejects if this member is not the leader. */
   async answer(questions: Uint8Array): Promise<Uint8Array> {
     return encodeAnswers(await Promise.all(decodeQueries(questions).map((one) => this.#answerAsLeader(one))));
   }
@@ -118,13 +127,17 @@ export class Leases {
     const renewed = await this.#renew(id);
     if (typeof renewed === 'number') metrics.renewed.add(1);
     if (renewed === 'expired') await lessor.revoked(id);
-    // A leader that was deposed meanwhile does not know whether the next one lets the lease end.
+    // If this member lost leadership meanwhile, it cannot know whether the new leader will expire the lease, so it must
+    // not report the lease as expired.
     const isUnknown = renewed === 'notPrimary' || (renewed === 'expired' && machine.store.leases.get(id) !== undefined);
     if (isUnknown) throw toRpcError('notPrimaryLessor');
     return { ttlSeconds: typeof renewed === 'number' ? renewed : 0, grantedTtlSeconds };
   }
 
-  /** Renews a lease. If a checkpoint may have lowered its time, the whole TTL is first written to the log. */
+  /**
+   * Renews a lease. If a checkpoint in the log may record less than the full TTL, first writes a checkpoint with the
+   * full TTL.
+   */
   async #renew(id: bigint): Promise<Exclude<Renewal, 'lowered'>> {
     const { machine, leadership, checkpoints } = this.#options;
     const { lessor } = machine;
@@ -133,7 +146,8 @@ export class Leases {
       const renewed = lessor.renew(id);
       if (renewed !== 'lowered') return renewed;
       await checkpoints.restore(id);
-      // This member may have lost and regained leadership meanwhile. It does not know what the leader in between did.
+      // Fail the renewal if this member lost and regained leadership during the write, because it does not know what
+      // the intervening leader did with the lease.
       if (leadership.changes !== changes) return 'notPrimary';
     }
   }
@@ -148,7 +162,8 @@ export class Leases {
     const { changes } = leadership;
     try {
       await reads.confirm();
-      // A leader that was deposed meanwhile and leads again has started every lease anew.
+      // Skip the revocations if this member lost and regained leadership meanwhile, because its promotion restarted
+      // every lease's timer.
       if (machine.lessor.isPrimary && leadership.changes === changes)
         await Promise.all(due.map((id) => this.#revoke(id)));
     } catch (error) {

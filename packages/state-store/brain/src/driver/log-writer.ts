@@ -1,7 +1,7 @@
 /**
- * Makes durable what raft asks for, one write at a time, and measures how long the disk has kept the current write
- * waiting. A snapshot is installed before the entries that follow it: announced in the log, made current, and the log
- * restarted behind it.
+ * Persists the entries, hard state and snapshot of each Raft Ready, one write at a time, and measures how long the
+ * current write has been pending. A snapshot is installed before the entries that follow it: the log records the
+ * pending install, the snapshot replaces the state, and the log restarts after the snapshot's index.
  */
 import { type Clock, assert } from '@flotilla/base';
 import type { Ready, SnapshotMeta } from '@flotilla/raft';
@@ -12,7 +12,7 @@ export interface LogWriterOptions {
   readonly clock: Clock;
   /** Whether a short write may block the member's event loop. */
   readonly mayBlock: () => boolean;
-  /** Makes a received snapshot the state. */
+  /** Replaces the applied state with a received snapshot. */
   readonly install: (snapshot: SnapshotMeta) => Promise<void>;
   readonly onSynced: (ready: Ready) => void;
   readonly onFailure: (error: unknown) => void;
@@ -28,12 +28,12 @@ export class LogWriter {
     this.#options = options;
   }
 
-  /** How long the write under way has taken so far, milliseconds; 0 when there is none. */
+  /** Milliseconds for which the current write has been in progress, or 0 if there is none. */
   get outstandingMs(): number {
     return this.#beganMs === undefined ? 0 : this.#options.clock.monotonicMs() - this.#beganMs;
   }
 
-  /** How long the last write took that did not block and had no snapshot, in milliseconds. */
+  /** Duration in milliseconds of the last asynchronous write that did not install a snapshot. */
   get lastWriteMs(): number {
     return this.#lastWriteMs;
   }
@@ -42,7 +42,10 @@ export class LogWriter {
     return this.#beganMs !== undefined;
   }
 
-  /** @returns true if the write blocked and is already durable; otherwise `onSynced` is called later */
+  /**
+   * Starts writing a Ready to disk.
+   * @returns true if the write was synchronous and is already durable; otherwise `onSynced` is called later
+   */
   write(ready: Ready): boolean {
     assert(this.#beganMs === undefined, 'raft asks for one write at a time');
     this.#beganMs = this.#options.clock.monotonicMs();
@@ -65,7 +68,7 @@ export class LogWriter {
     return false;
   }
 
-  /** Resolves when no write is under way. */
+  /** Resolves when the write in progress, if any, has finished. */
   idle(): Promise<void> {
     return this.#current;
   }
@@ -73,7 +76,8 @@ export class LogWriter {
   #write({ snapshot, entries, hardState }: Ready): Promise<void> | undefined {
     if (snapshot) return this.#install(snapshot, { entries, hardState });
     if (entries.length === 0 && !hardState) return undefined;
-    // A single entry suggests a single client. Then the member has nothing else to do, and may block on the disk.
+    // A batch of one entry suggests a single client. The member then has nothing else to do, so it may write
+    // synchronously and block the event loop.
     const { log, mayBlock } = this.#options;
     const batch = { hardState, entries };
     return entries.length === 1 && mayBlock() ? log.appendNow(batch) : log.append(batch);

@@ -1,10 +1,12 @@
 /**
- * The current list of the other members, for the network: the members of the state, and before it knows any, those that this member was
- * started with. Three kinds are kept beside them:
+ * Maintains the list of peers that the transport connects to. It consists of the other members in the applied state or,
+ * until the state has a membership, the members from the startup configuration. Three more kinds of peer are included:
  *
- * - a caller that the state does not know yet: a member whose state is behind must be told what it missed, by whoever leads now;
- * - a member that was removed, for one more election timeout, so that it hears that its removal is committed;
- * - a removed voter of a joint configuration, until that is left, and the leader, as long as it leads: it hands over.
+ * - a peer that connected but is not in the state yet (a "stranger"), because a lagging member must catch up from the
+ *   current leader even if it does not know that leader;
+ * - a removed member, for one more election timeout, so that it learns that its removal is committed;
+ * - a removed member that is still a voter of a joint configuration, or is still the leader and must transfer
+ *   leadership.
  */
 import type { Clock, Timer } from '@flotilla/base';
 import { type Message, type NodeId, type Raft, isVoter } from '@flotilla/raft';
@@ -13,7 +15,10 @@ import type { KnownMember, Peer, PeerTransport } from '../transport/transport.ts
 import type { Leadership } from './leadership.ts';
 import type { StateMachine } from './state-machine.ts';
 
-/** The most callers that are kept although the state does not know them. Further ones get no connection back. */
+/**
+ * Maximum number of peers that are kept although the applied state does not list them. This member does not dial back
+ * any further unknown peers.
+ */
 const maxStrangers = 16;
 
 export interface PeerListOptions {
@@ -25,11 +30,12 @@ export interface PeerListOptions {
   readonly clock: Clock;
   readonly electionTimeoutMs: number;
   /**
-   * Whether a member is dialed at the URLs that it announces instead of those in the state. Updating the state needs a
-   * quorum, which may need the member that has moved. Default: false.
+   * If true, a member is dialed at the URLs that it announces when it connects, instead of the URLs in the state. This
+   * helps when a member has moved, because updating the state needs a quorum, which may need that member. Default:
+   * false.
    */
   readonly followsUrls?: boolean;
-  /** Member name → the URLs at which it is dialed, whatever the state says. Default: none. */
+  /** Maps a member name to the URLs at which to dial that member, overriding the state. Default: none. */
   readonly urlOverrides?: ReadonlyMap<string, readonly string[]>;
 }
 
@@ -37,13 +43,13 @@ export class PeerList {
   readonly #options: PeerListOptions;
   #peers = new Map<NodeId, Peer>();
   readonly #strangers = new Map<NodeId, Peer>();
-  /** Member → what it has announced, with `followsUrls`. */
+  /** The URLs that each member announced when it connected. Used only with `followsUrls`. */
   readonly #announced = new Map<NodeId, Peer>();
-  /** Removed members → the time until which they are kept. */
+  /** Maps each removed member to the monotonic time until which it stays in the peer list. */
   readonly #leaving = new Map<NodeId, number>();
-  /** Member → the monotonic time since which it has been reachable. */
+  /** Maps each member to the monotonic time since which it has been reachable. */
   readonly #aliveSinceMs = new Map<NodeId, number>();
-  /** The last conf change that was applied in this run. */
+  /** The log index of the last conf change that this process applied. */
   #reconfiguredAt = 0;
   #timer: Timer | undefined;
   #stopped = false;
@@ -60,7 +66,7 @@ export class PeerList {
     return machine.store.membership.members.get(self.id)?.peerUrls ?? self.peerUrls;
   }
 
-  /** All members known to this one. */
+  /** All members that this member knows, including itself. */
   get members(): readonly KnownMember[] {
     const { membership, machine } = this.#options;
     const { config, members } = machine.store.membership;
@@ -73,7 +79,9 @@ export class PeerList {
     return this.members.map(({ id }) => id).filter((id) => id !== this.#options.membership.self.id);
   }
 
-  /** Call this when the membership or the leader has changed. */
+  /**
+   * Recomputes the peer list and passes it to the transport. Call this when the membership or the leader has changed.
+   */
   refresh(): void {
     if (this.#stopped) return;
     const { membership, transport, urlOverrides } = this.#options;
@@ -88,14 +96,18 @@ export class PeerList {
     transport.setPeers([...peers.values()]);
   }
 
-  /** A member counts as removed only if a voter confirms it. Until a voter knows, the others may need its vote. */
+  /**
+   * Decides whether a connecting peer is accepted as a member or rejected as removed, and records it if it is unknown.
+   * Only a voter may report a removal, because until a voter has applied it the cluster may still need the peer's vote.
+   */
   standing(peer: Peer): 'member' | 'removed' {
     if (this.mayDismiss(peer.id)) return 'removed';
     if (this.#options.followsUrls === true && this.#peers.has(peer.id)) {
       this.#announced.set(peer.id, peer);
       this.refresh();
     }
-    // A removed member may still have a vote. After a restart it is unknown here, because its record is gone.
+    // Also add a removed member that still has a vote. After a restart it is missing from the peer list, because its
+    // member record has been deleted.
     if (!this.#peers.has(peer.id) && !this.#isGone(peer.id) && this.#strangers.size < maxStrangers) {
       this.#strangers.set(peer.id, peer);
       this.refresh();
@@ -103,13 +115,13 @@ export class PeerList {
     return 'member';
   }
 
-  /** Returns those of one sender's messages that this member may accept. */
+  /** Filters a batch of messages from one sender down to those that this member may accept. */
   taken(messages: readonly Message[]): readonly Message[] {
     const [first] = messages;
     return first && this.isStranger(first.from) ? messages.filter(mayComeFromStranger) : messages;
   }
 
-  /** Whether the state knows nothing of a member, not even that it was removed. */
+  /** Returns true if the applied state lists `id` neither as a member nor as a removed member. */
   isStranger(id: NodeId): boolean {
     const { membership, machine } = this.#options;
     const { config, members, removed } = machine.store.membership;
@@ -127,22 +139,24 @@ export class PeerList {
     return this.#options.transport.connected(id) ? this.#aliveSinceMs.get(id) : undefined;
   }
 
-  /** A conf change was applied. */
+  /** Updates the peer list after a conf change was applied. */
   reconfigured(): void {
     this.#reconfiguredAt = this.#options.machine.store.appliedIndex;
     this.refresh();
   }
 
   /**
-   * Whether this member may tell a removed member that it was removed, which stops that member. This member must be a
-   * voter. The other must have no vote left, not even in the outgoing half of a joint configuration. The removal must
-   * be durable here: if one of two voters forgets it in a crash, it needs the other's vote again.
+   * Returns true if this member may tell the member `id` that it was removed, which makes that member stop. There are
+   * three conditions. This member must be a voter. The removed member must have no vote left, not even in the outgoing
+   * half of a joint configuration. The removal must be durable on this member, because if one of two voters forgets the
+   * removal in a crash, it needs the removed member's vote again.
    */
   mayDismiss(id: NodeId): boolean {
     const { membership, machine, raft } = this.#options;
     if (!this.#isRemoved(id) || !isVoter(raft.config, membership.self.id) || isVoter(raft.config, id)) return false;
     if (machine.state.durable.index >= this.#reconfiguredAt) return true;
-    // The removed member will ask again. A failed flush is handled elsewhere, and stops this member.
+    // Start a flush, so that the removal is durable when the removed member asks again. A flush error is ignored here
+    // because it is handled elsewhere and stops this member.
     machine.state.flush().catch(() => undefined);
     return false;
   }
@@ -160,7 +174,10 @@ export class PeerList {
     return this.#isRemoved(id) && !this.#isKept(id);
   }
 
-  /** Whether a former member is still kept in the list. */
+  /**
+   * Returns true if a removed member must stay in the peer list for now: it still leads or votes, or its grace period
+   * of one election timeout has not passed.
+   */
   #isKept(id: NodeId): boolean {
     const { leadership, clock, electionTimeoutMs } = this.#options;
     if (!this.#isRemoved(id)) return false;
@@ -178,9 +195,10 @@ export class PeerList {
 }
 
 /**
- * Whether a lagging member must accept this message from a sender that it does not know yet. It accepts a leader's
- * appends, heartbeats and snapshots. It accepts vote requests, because the others may need its vote (thesis 4.2.3). It
- * refuses orders to campaign, vote requests of a leadership transfer, proposals, reads and responses.
+ * Returns true if a lagging member must accept this message from a sender that is not in its membership yet. A leader's
+ * appends, heartbeats and snapshots are accepted. So are vote requests, because the cluster may need this member's vote
+ * (Raft thesis 4.2.3). Requests to campaign immediately, vote requests of a leadership transfer, proposals, reads and
+ * responses are dropped.
  */
 function mayComeFromStranger(message: Message): boolean {
   const { type } = message;

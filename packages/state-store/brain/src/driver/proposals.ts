@@ -1,9 +1,10 @@
 /**
- * Proposals of this member's clients: collected over a turn, handed to raft as one batch, answered when they are
- * applied here. Each is given to raft once. Without a leader, or while leadership moves, they wait unsent.
+ * Tracks the proposals of this member's clients. Proposals are collected during one event loop iteration, passed to
+ * Raft as one batch, and answered when this member applies them. Each proposal is passed to Raft only once. While there
+ * is no leader or a leadership transfer is in progress, proposals stay queued.
  *
- * Invariant: sent proposals stand in the order of the terms they were sent in. When an entry of a later term is
- * applied, those sent in earlier terms and not applied yet are treated as lost with their leader: they fail at once.
+ * Invariant: sent proposals are ordered by the term in which they were sent. When an entry of a later term is applied,
+ * unapplied proposals from earlier terms are considered lost with their leader, and fail immediately.
  */
 import { type Clock, InFlightMap, type Randomness } from '@flotilla/base';
 import type { Raft } from '@flotilla/raft';
@@ -24,10 +25,10 @@ import {
 import type { RequestDurations } from '../metrics/request-durations.ts';
 import type { SpaceQuota } from './space-quota.ts';
 
-/** The most proposals that may wait for an answer. More are refused. */
+/** Maximum number of pending proposals. Further proposals are rejected. */
 const maxPending = 65_536;
 const maxQueuedBytes = 256 * 1024 * 1024;
-/** The most bytes in one batch. More data is split into several batches. */
+/** Size in bytes at which a batch of proposals is closed. The remaining proposals go into further batches. */
 const maxBatchBytes = 4 * 1024 * 1024;
 
 export interface ProposalsOptions {
@@ -36,9 +37,9 @@ export interface ProposalsOptions {
   readonly randomness: Randomness;
   readonly requestTimeoutMs: number;
   readonly maxRequestBytes: number;
-  /** Schedules a turn of the driver. */
+  /** Schedules an iteration of the Raft driver's loop. */
   readonly schedule: () => void;
-  /** Entries that are committed and not applied. */
+  /** Returns the number of entries that are committed but not yet applied. */
   readonly applyLag: () => number;
   readonly quota: Pick<SpaceQuota, 'hasSpaceFor' | 'alarm'>;
   readonly durations: Pick<RequestDurations, 'add'>;
@@ -46,7 +47,7 @@ export interface ProposalsOptions {
   readonly timeoutReason: (startedMs: number) => StoreErrorCode;
 }
 
-/** Committed entries that may wait to be applied before requests are refused. */
+/** Maximum number of committed but unapplied entries. Above it, new proposals are rejected. */
 const maxApplyLag = 5000;
 
 interface Pending {
@@ -54,7 +55,7 @@ interface Pending {
   readonly counter: number;
   readonly data: Uint8Array;
   readonly startedMs: number;
-  /** The term in which the proposal was given to raft; 0 until then. */
+  /** The term in which the proposal was passed to Raft, or 0 while it is still queued. */
   term: number;
   resolve(outcome: Outcome<EntryResponse>): void;
   reject(error: Error): void;
@@ -62,7 +63,10 @@ interface Pending {
 
 export class Proposals {
   readonly #options: ProposalsOptions;
-  /** Identifies this run, so that entries from an earlier run never complete calls of this one. */
+  /**
+   * Identifies this member and this process start in each proposed entry, so that an entry proposed before a restart
+   * never completes a current call.
+   */
   readonly #source: EntrySource;
   #counter = 0;
   #queue: Pending[] = [];
@@ -87,15 +91,19 @@ export class Proposals {
   }
 
   /**
-   * Proposes an entry; resolves with its outcome when it is applied here.
+   * Proposes an entry, and resolves with its outcome when this member applies it.
    * @param caller the user who made the request. Default: anonymous
-   * @throws RpcError (as a rejection) if it is rejected, lost or times out; it may or may not have been applied.
+   * @throws RpcError (as a rejection) if the proposal is rejected, is lost or times out. The entry may or may not have
+   *   been applied.
    */
   submit(type: EntryType, body: Uint8Array, caller?: Caller): Promise<Outcome<EntryResponse>> {
     return this.#options.quota.hasSpaceFor(type, body) ? this.#submit(type, body, caller) : this.#refuseWithoutSpace();
   }
 
-  /** Raises the alarm first: a rejected client may check for it. */
+  /**
+   * Rejects a request with "no space". Raises the NOSPACE alarm first, because the rejected client may check for the
+   * alarm immediately.
+   */
   async #refuseWithoutSpace(): Promise<never> {
     await this.#submit('alarm', this.#options.quota.alarm);
     throw toRpcError('noSpace');
@@ -147,7 +155,7 @@ export class Proposals {
     return this.#queue.slice(0, count);
   }
 
-  /** Called when an entry is applied; completes its call if this member proposed it. */
+  /** Handles an applied entry: if this member proposed the entry, completes the waiting call. */
   applied(data: Uint8Array, { requestId, outcome }: Applied): void {
     if (!isFrom(data, this.#source)) return;
     const pending = this.#sent.get(requestId);
@@ -157,7 +165,10 @@ export class Proposals {
     pending.resolve(outcome);
   }
 
-  /** An entry of `term` was applied, so proposals sent in earlier terms can no longer commit. */
+  /**
+   * Called when an entry of `term` is applied. Fails the proposals sent in earlier terms, because they can no longer
+   * commit.
+   */
   reachedTerm(term: number): void {
     for (const pending of this.#sent.values()) {
       if (pending.term >= term) return;
@@ -166,13 +177,19 @@ export class Proposals {
     }
   }
 
-  /** Entries that were sent may have been applied by a snapshot, so their outcome is unknown. */
+  /**
+   * Fails all sent proposals after a snapshot was installed. The snapshot may already include them, so their outcome is
+   * unknown.
+   */
   skipped(): void {
     for (const pending of this.#sent.values()) this.#reject(pending, 'leaderChanged');
     this.#sent.clear();
   }
 
-  /** Fails the proposals that have timed out. Both lists are in arrival order. */
+  /**
+   * Fails the proposals that have timed out. The sent and the queued proposals are in arrival order, so each scan stops
+   * at the first one that has not timed out.
+   */
   expire(nowMs: number): void {
     const { requestTimeoutMs, timeoutReason } = this.#options;
     for (const pending of this.#sent.values()) {
@@ -184,7 +201,8 @@ export class Proposals {
     while (late < this.#queue.length && (this.#queue[late]?.startedMs ?? nowMs) + requestTimeoutMs <= nowMs) late++;
     for (const pending of this.#queue.splice(0, late)) {
       this.#queuedBytes -= pending.data.length;
-      // The proposal was never sent, so it certainly had no effect. etcd reports the call's deadline in this case.
+      // This proposal was never sent, so it certainly had no effect. Like etcd, report "deadline exceeded" in this
+      // case.
       this.#reject(pending, 'deadlineExceeded');
     }
   }
@@ -203,7 +221,10 @@ export class Proposals {
     pending.reject(toRpcError(code));
   }
 
-  /** As in etcd, a request that is rejected when applied counts as a success, because it got a response. */
+  /**
+   * Records a request's duration in the metrics. As in etcd, a request that the store rejects at apply time counts as a
+   * success, because it got a response.
+   */
   #measure({ type, startedMs }: Pending, success: boolean): void {
     const { durations, clock } = this.#options;
     durations.add(type, { success, ms: clock.monotonicMs() - startedMs });

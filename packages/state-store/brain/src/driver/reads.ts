@@ -1,13 +1,14 @@
 /**
- * Linearizable reads. All reads that wait when a round begins share it; a read that arrives while a round is under way waits
- * for the next one, because only a round that begins after it proves what it needs. A follower's round goes to the leader.
- * A round that gets no answer is begun anew, under a new context: reads are safe to repeat.
+ * Implements linearizable reads with Raft's ReadIndex. All reads that are waiting when a ReadIndex round begins share
+ * that round. A read that arrives during a round waits for the next one, because only a round that begins after the
+ * read proves that the result is current. On a follower, the round is forwarded to the leader. A round without a
+ * response is retried under a new context, which is safe because reads have no side effects.
  */
 import type { Clock, Randomness } from '@flotilla/base';
 import type { Raft } from '@flotilla/raft';
 import { type StoreErrorCode, toRpcError } from '@flotilla/store';
 
-/** A round without an answer is begun anew after this time. */
+/** Milliseconds after which a ReadIndex round without a response is retried. */
 const retryMs = 500;
 const maxWaiting = 65_536;
 
@@ -16,7 +17,7 @@ export interface ReadsOptions {
   readonly clock: Clock;
   readonly randomness: Randomness;
   readonly requestTimeoutMs: number;
-  /** Schedules a turn of the driver. */
+  /** Schedules an iteration of the Raft driver's loop. */
   readonly schedule: () => void;
   readonly appliedIndex: () => number;
 }
@@ -35,14 +36,16 @@ interface Round {
 
 export class Reads {
   readonly #options: ReadsOptions;
-  /** A prefix for read contexts that no other member and no earlier run has used. */
+  /** The prefix of this member's ReadIndex contexts. It is unique across members and across restarts. */
   readonly #prefix: string;
   #rounds = 0;
   #slowRounds = 0;
   #failedRounds = 0;
   #waiting: Reader[] = [];
   #round: Round | undefined;
-  /** Confirmed, and waiting for the state to reach the index; in order of indexes. */
+  /**
+   * Reads whose ReadIndex is confirmed and that wait for the applied index to reach it, in ascending order of index.
+   */
   #confirmed: { readonly index: number; readonly readers: Reader[] }[] = [];
 
   constructor(options: ReadsOptions) {
@@ -51,19 +54,19 @@ export class Reads {
     this.#prefix = `${options.self.toString(16)}/${run}/`;
   }
 
-  /** Rounds that were answered too late, or whose readers waited too long. */
+  /** Number of ReadIndex rounds whose response came too late, or whose reads timed out. */
   get slowRounds(): number {
     return this.#slowRounds;
   }
 
-  /** Rounds that a change of leader broke off. */
+  /** Number of ReadIndex rounds that were abandoned because the leader changed. */
   get failedRounds(): number {
     return this.#failedRounds;
   }
 
   /**
-   * Resolves when the local state holds everything that was committed when this was called.
-   * @throws RpcError (as a rejection) when that can't be confirmed in time.
+   * Resolves when this member has applied every entry that was committed at the time of the call.
+   * @throws RpcError (as a rejection) if that cannot be confirmed before the request timeout.
    */
   confirm(): Promise<void> {
     return new Promise((resolve, reject) => {
@@ -73,7 +76,7 @@ export class Reads {
     });
   }
 
-  /** Begins a round when reads wait and none is under way. */
+  /** Starts a ReadIndex round if reads are waiting and no round is in flight. */
   flush(raft: Raft): void {
     if (this.#round || this.#waiting.length === 0) return;
     const context = `${this.#prefix}${this.#rounds}`;
@@ -83,7 +86,7 @@ export class Reads {
     this.#waiting = [];
   }
 
-  /** Raft answered a round: reads may be served from `index` on. */
+  /** Handles Raft's response to a ReadIndex round. The round's reads may be served once `index` is applied. */
   confirmedAt(context: string, index: number): void {
     if (this.#round?.context !== context) {
       this.#slowRounds++;
@@ -96,14 +99,16 @@ export class Reads {
     if (this.#waiting.length > 0) this.#options.schedule();
   }
 
-  /** The state has reached `index`. */
+  /** Resolves the confirmed reads whose read index is at most the newly applied `index`. */
   applied(index: number): void {
     while (this.#confirmed.length > 0 && (this.#confirmed[0]?.index ?? 0) <= index) {
       for (const reader of this.#confirmed.shift()?.readers ?? []) reader.resolve();
     }
   }
 
-  /** The round under way went to a leader that is gone. */
+  /**
+   * Abandons the ReadIndex round in flight, because it was sent to the previous leader. Its reads join the next round.
+   */
   leaderChanged(): void {
     if (this.#round) this.#failedRounds++;
     this.#abandonRound();
@@ -116,7 +121,7 @@ export class Reads {
     this.#options.schedule();
   }
 
-  /** Fails reads that have waited too long, and repeats a round that gets no answer. */
+  /** Fails the reads that have timed out, and retries a ReadIndex round that has had no response. */
   expire(nowMs: number): void {
     const { requestTimeoutMs } = this.#options;
     const late = (reader: Reader | undefined): boolean =>

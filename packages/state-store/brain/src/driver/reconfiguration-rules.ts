@@ -11,9 +11,9 @@ import type { BrainSettings } from '../config/options.ts';
 import type { PeerList } from './peer-list.ts';
 import type { StateMachine } from './state-machine.ts';
 
-/** A member that could be reached for this long is healthy. */
+/** Milliseconds for which a member must have been continuously reachable to count as healthy. */
 const healthMs = 5000;
-/** A learner has caught up when it holds this share of the leader's log. */
+/** The fraction of the leader's log that a learner must have before it can be promoted. */
 const readyShare = 0.9;
 
 export interface ReconfigurationRulesOptions {
@@ -34,10 +34,12 @@ export class ReconfigurationRules {
     if (!this.#isStrict) return undefined;
     const voters = this.#voters;
     const started = startedCount(voters);
-    // A cluster of one member may add a second, although the second cannot have started yet.
+    // A single-member cluster is exempt from the majority check. Otherwise it could never grow, because the second
+    // member cannot start before it is added.
     const isSecond = started === 1 && voters.size === 1;
     if (!isLearner && !isSecond && started < majority(voters.size + 1)) return 'notEnoughStartedMembers';
-    // The new member counts as down, even if it is a learner.
+    // The healthy voters must be a majority of the enlarged cluster. The new member counts as an unhealthy voter here,
+    // even if it is a learner.
     const isEnough = voters.size === 1 || this.#healthyCount(voters) >= majority(voters.size + 1);
     return isEnough ? undefined : 'unhealthy';
   }
@@ -48,18 +50,22 @@ export class ReconfigurationRules {
     const voters = this.#voters;
     const rest = new Map([...voters].filter(([voter]) => voter !== id));
     if (startedCount(rest) < majority(rest.size)) return 'notEnoughStartedMembers';
-    // Removing a member that can't be reached takes nothing from the working quorum.
+    // Removing an unreachable member is allowed, because it does not reduce the number of healthy voters.
     if (id !== settings.membership.self.id && peerList.aliveSinceMs(id) === undefined) return undefined;
     return this.#healthyCount(voters) - 1 < 1 + Math.floor((voters.size - 1) / 2) ? 'unhealthy' : undefined;
   }
 
-  /** Returns why a promotion is rejected. Call it on the leader. @param body the body of the promoting entry */
+  /**
+   * Returns the error code with which to reject a learner's promotion, or undefined if it is allowed. Call this only on
+   * the leader.
+   * @param body the encoded MemberPromoteRequest
+   */
   rejectedPromotion({ id: leader, progress }: RaftStatus, body: Uint8Array): StoreErrorCode | undefined {
     const id = BigInt.asUintN(64, toId(etcdserverpb.MemberPromoteRequest.decode(body).ID));
     const match = progress.get(id)?.match;
     if (match !== undefined && match < (progress.get(leader)?.match ?? 0) * readyShare) return 'learnerNotReady';
     const voters = this.#voters;
-    // The learner is counted as one that has started.
+    // The learner being promoted counts as a started member, hence the + 1.
     const isEnough = startedCount(voters) + 1 >= majority(voters.size + 1);
     return this.#isStrict && !isEnough ? 'notEnoughStartedMembers' : undefined;
   }

@@ -1,6 +1,7 @@
 /**
- * Changes of the membership, from the member that was asked to the leader that appends them. A change is an entry of the store,
- * carried by one of raft's conf changes. It leaves this member once; the call is answered when it is applied here.
+ * Carries a membership change from the member that received the client's request to the leader, which appends it. The
+ * change is a store entry wrapped in a Raft conf change. This member sends each change only once, and answers the
+ * client when it applies the change itself.
  */
 import { type Clock, type Randomness, markHandled } from '@flotilla/base';
 import type { Family, Tally } from '@flotilla/base/metrics';
@@ -35,9 +36,9 @@ import type { PeerTransport } from '../transport/transport.ts';
 import type { Leadership } from './leadership.ts';
 import type { ReconfigurationRules } from './reconfiguration-rules.ts';
 
-/** A leader that can't take a change yet, or a leader that is not known yet, is asked again after this time. */
+/** Milliseconds before a change is retried when no leader is known or the leader cannot accept the change yet. */
 const retryMs = 20;
-/** More calls may not wait; each is a change of the whole cluster. */
+/** Maximum number of pending membership changes on this member. Further requests are rejected. */
 const maxWaiting = 64;
 
 export interface ReconfigurationOptions {
@@ -50,19 +51,19 @@ export interface ReconfigurationOptions {
   readonly randomness: Randomness;
   readonly requestTimeoutMs: number;
   readonly metrics: PromotionMetrics;
-  /** Schedules a turn of the driver. */
+  /** Schedules an iteration of the Raft driver's loop. */
   readonly schedule: () => void;
   /** Returns the error code for a request that started at `startedMs` and timed out. */
   readonly timeoutReason: (startedMs: number) => StoreErrorCode;
 }
 
-/** Counts the outcomes of promotions of learners while this member led. */
+/** Counters of the successful and failed learner promotions while this member was the leader. */
 export interface PromotionMetrics {
   readonly learnerPromotions: Tally;
   readonly failedLearnerPromotions: Family<Tally, ['Reason']>;
 }
 
-/** A change of one member, and the entry that carries it. */
+/** A membership change: the type and body of the store entry, and the matching change to Raft's configuration. */
 export interface MembershipRequest {
   readonly type: MembershipEntryType;
   readonly body: Uint8Array;
@@ -76,12 +77,18 @@ interface Waiting {
   reject(error: Error): void;
 }
 
-/** The leader's decision about a change; `later`: it can't take it now, or does not lead. */
+/**
+ * The leader's response to a membership change. `later` means that the receiver cannot accept the change now or is not
+ * the leader, so the sender should retry.
+ */
 type Acceptance = 'accepted' | 'later' | StoreErrorCode;
 
 export class Reconfiguration {
   readonly #options: ReconfigurationOptions;
-  /** Names this run, so that entries of an earlier one never answer calls of this one. */
+  /**
+   * Identifies this member and this process start in each proposed change, so that a change proposed before a restart
+   * never completes a current call.
+   */
   readonly #source: EntrySource;
   #counter = 0;
   readonly #waiting = new Map<number, Waiting>();
@@ -93,11 +100,12 @@ export class Reconfiguration {
   }
 
   /**
-   * Resolves with the outcome of a change when it is applied here.
-   * @throws RpcError (as a rejection) when it is refused, lost or too late: then it may or may not have happened.
+   * Proposes a membership change, and resolves with its outcome when this member applies it.
+   * @throws RpcError (as a rejection) if the change is rejected, is lost or times out. It may or may not have taken
+   *   effect.
    */
   async submit({ type, body, member }: MembershipRequest): Promise<Outcome<EntryResponse>> {
-    // Raft uses this id for "nobody", so no member has it.
+    // Raft reserves this id to mean "no node", so no member can have it.
     if (member.id === noNode) throw toRpcError('memberNotFound');
     if (this.#waiting.size >= maxWaiting) throw toRpcError('tooManyRequests');
     const { clock, requestTimeoutMs, timeoutReason } = this.#options;
@@ -120,7 +128,7 @@ export class Reconfiguration {
     }
   }
 
-  /** A conf change was applied; if it is ours, its call is answered. */
+  /** Handles an applied conf change: if this member proposed the change, completes the waiting call. */
   applied(context: Uint8Array, { type, requestId, outcome }: Applied): void {
     if (type === 'memberPromote' && this.#options.leadership.leads)
       this.#countPromotion(outcome.ok ? undefined : outcome.error.code);
@@ -128,8 +136,8 @@ export class Reconfiguration {
   }
 
   /**
-   * An entry of `term` was applied: fails the calls whose change was sent in an earlier term. Such a change may still
-   * happen, because its receiver may append it as the leader of a later term.
+   * Called when an entry of `term` is applied. Fails the calls whose change was sent in an earlier term. Such a change
+   * may still take effect, because the member that received it may append it as the leader of a later term.
    */
   reachedTerm(term: number): void {
     for (const [requestId, waiting] of this.#waiting) {
@@ -137,7 +145,10 @@ export class Reconfiguration {
     }
   }
 
-  /** Changes that went to a leader may have been applied by a snapshot, so their outcome is unknown. */
+  /**
+   * Fails all changes already sent to a leader, after a snapshot was installed. The snapshot may include them, so their
+   * outcome is unknown.
+   */
   skipped(): void {
     this.reachedTerm(Infinity);
   }
@@ -147,7 +158,7 @@ export class Reconfiguration {
     return encodeValue({ acceptance: this.#propose(changeIn(question)) });
   }
 
-  /** Fails everything that waits. */
+  /** Fails all pending membership changes with the given error code. */
   failAll(code: StoreErrorCode): void {
     for (const requestId of this.#waiting.keys()) this.#fail(requestId, code);
   }
@@ -157,7 +168,10 @@ export class Reconfiguration {
     this.#waiting.delete(requestId);
   }
 
-  /** Sends a change to the leader, once, while its call waits. Resolves with the leader's rejection, if any. */
+  /**
+   * Delivers a change to the leader, retrying until the leader accepts or rejects it or the call ends. Resolves with
+   * the leader's error code if the change is rejected.
+   */
   async #deliver(change: ConfChange, requestId: number): Promise<StoreErrorCode | undefined> {
     const { raft, leadership, transport } = this.#options;
     for (let waiting = this.#waiting.get(requestId); waiting; waiting = this.#waiting.get(requestId)) {
@@ -174,7 +188,10 @@ export class Reconfiguration {
     return undefined;
   }
 
-  /** A request without an answer may still have arrived, so it is not sent again. */
+  /**
+   * Forwards a change to the leader and returns its response. A missing response is treated as `accepted`, because the
+   * change may have arrived and must not be sent twice.
+   */
   async #askLeader(leader: NodeId, change: ConfChange): Promise<Acceptance> {
     const { transport, clock, requestTimeoutMs } = this.#options;
     const abort = new AbortController();
@@ -210,7 +227,7 @@ export class Reconfiguration {
         schedule();
         return 'accepted';
       case 'invalid':
-        // The last voter stays: nobody could decide anything without it.
+        // Raft refuses to remove the last voter, because the cluster could then commit nothing.
         return 'notEnoughStartedMembers';
       default:
         return 'later';
@@ -222,7 +239,10 @@ function isAcceptance(value: unknown): value is Acceptance {
   return typeof value === 'string' && (value === 'accepted' || value === 'later' || Object.hasOwn(etcdErrors, value));
 }
 
-/** @throws RpcError when the question holds no change. */
+/**
+ * Decodes the conf change in a query that another member forwarded.
+ * @throws RpcError if the query contains no valid change.
+ */
 function changeIn(question: Uint8Array): ConfChange {
   const { change } = decodeValue(question);
   try {

@@ -1,8 +1,9 @@
 /**
- * The simple tokens that this member knows. An entry issues each token, so every member that applied the entry knows
- * it. Tokens are kept only in memory, and each use restarts the token's time to live.
+ * Holds the simple auth tokens that this member knows. Each token is issued by a log entry, so every member that
+ * applied the entry knows the token. Tokens are kept only in memory, and each use restarts the token's TTL.
  *
- * Invariant: tokens stand in the order in which they end, because all live equally long and a use moves one to the end.
+ * Invariant: the map is ordered by expiry time, because all tokens have the same TTL and a use moves a token to the
+ * end.
  */
 import type { Clock } from '@flotilla/base';
 import type { AuthObserver } from '@flotilla/store';
@@ -43,7 +44,10 @@ export class Sessions implements AuthObserver {
     this.#byToken.clear();
   }
 
-  /** A snapshot replaced the state. It may hide changes that invalidated tokens, so all tokens become invalid. */
+  /**
+   * Invalidates all tokens after a snapshot has replaced the state, because the snapshot may include changes that
+   * revoked some of them.
+   */
   replaced(): void {
     this.#byToken.clear();
   }

@@ -1,7 +1,7 @@
 /**
- * Sends and receives snapshots, for new members and for members whose next entry is compacted. The sender streams the
- * newest written state, once that has reached the index that raft named. The receiver writes the state beside the
- * current one, and switches to it only when raft accepts the message.
+ * Sends and receives snapshots, for new members and for members whose next log entry has been compacted. The sender
+ * streams its latest state on disk, once that state has reached the index that Raft requested. The receiver stores the
+ * incoming state next to its current state, and switches to it only if Raft accepts the snapshot message.
  */
 import { type Logger, OperatingError, assert, errorMessageOf } from '@flotilla/base';
 import type { Message, NodeId, Raft, SnapshotMessage, SnapshotMeta } from '@flotilla/raft';
@@ -17,20 +17,20 @@ export interface SnapshotSenderOptions {
   readonly logger: Logger;
   readonly signal: AbortSignal;
   readonly compaction: Pick<Compaction, 'limit'>;
-  /** Schedules a turn of the driver. */
+  /** Schedules an iteration of the Raft driver's loop. */
   readonly schedule: () => void;
 }
 
 /**
- * After a snapshot, a member may lag by this many times the entries that arrived during the transfer. Beyond that it is
- * not catching up.
+ * Limits how far a member may lag after a snapshot, as a multiple of the number of entries applied during the transfer.
+ * A member that lags more is not catching up, and the log is no longer retained for it.
  */
 const lagGrowthMax = 2;
 
 export class SnapshotSender {
   readonly #options: SnapshotSenderOptions;
   readonly #sending = new Set<NodeId>();
-  /** Members that are catching up after a snapshot → the number of entries by which each may lag. */
+  /** Maps each member that is catching up after a snapshot to the maximum number of entries by which it may lag. */
   readonly #following = new Map<NodeId, number>();
 
   constructor(options: SnapshotSenderOptions) {
@@ -38,8 +38,8 @@ export class SnapshotSender {
   }
 
   /**
-   * Whether a member is receiving a snapshot, or the entries after it. Compacting those entries would require another
-   * snapshot, and under constant load one snapshot after another.
+   * Returns true while a member is receiving a snapshot or the entries after it. The log must not be compacted then, or
+   * the member would need another snapshot, endlessly so under constant load.
    */
   needsLog(): boolean {
     for (const [id, lagMax] of this.#following) if (!this.#follows(id, lagMax)) this.#following.delete(id);
@@ -77,7 +77,8 @@ export class SnapshotSender {
     const to = message.to.toString(16);
     let exported: ExportedSnapshot | undefined;
     try {
-      // The written state may be older than the applied one, and a new member needs the change that let it in.
+      // Wait until the state on disk reaches the snapshot index. It may lag behind the applied state, and a new member
+      // needs the conf change that added it.
       await machine.state.reachedEntry(message.snapshot.index);
       exported = machine.state.exportSnapshot();
       assert(exported.index >= message.snapshot.index, 'the written state reaches what raft named');
@@ -99,14 +100,14 @@ export class SnapshotSender {
 export interface SnapshotReceiverOptions {
   readonly machine: StateMachine;
   readonly logger: Logger;
-  /** Gives the message to raft in the next turn. */
+  /** Queues messages for Raft to process in the driver's next iteration. */
   readonly receive: (messages: readonly Message[]) => void;
 }
 
 interface Waiting {
   readonly snapshot: SnapshotMeta;
   readonly incoming: IncomingSnapshot;
-  /** Raft has seen the message. */
+  /** True once Raft has processed the snapshot message. */
   stepped: boolean;
   settle(error?: Error): void;
 }
@@ -120,7 +121,10 @@ export class SnapshotReceiver {
     this.#options = options;
   }
 
-  /** Resolves when the snapshot is the state, or was not needed; rejects when it did not arrive whole. */
+  /**
+   * Receives a snapshot from the leader. Resolves when the snapshot has been installed or turned out not to be needed.
+   * Rejects if the transfer is incomplete.
+   */
   async receive({ message, chunks }: SnapshotTransfer): Promise<void> {
     if (this.#busy) throw new OperatingError('SNAPSHOT_BUSY', 'another snapshot is being received');
     this.#busy = true;
@@ -149,17 +153,17 @@ export class SnapshotReceiver {
     });
   }
 
-  /** Raft has taken all messages so far into account. */
+  /** Records that Raft has processed all messages received so far, including a pending snapshot message. */
   stepped(): void {
     if (this.#waiting) this.#waiting.stepped = true;
   }
 
-  /** Raft has seen a snapshot that is not installed yet. */
+  /** True if Raft has processed a snapshot message, and the snapshot is neither installed nor discarded yet. */
   get undecided(): boolean {
     return this.#waiting?.stepped === true;
   }
 
-  /** Drops a received snapshot that raft has seen and did not ask to install. */
+  /** Deletes a received snapshot that Raft has processed and did not accept. */
   async discard(): Promise<void> {
     const waiting = this.#waiting;
     if (!waiting) return;
@@ -168,7 +172,7 @@ export class SnapshotReceiver {
     waiting.settle();
   }
 
-  /** Raft accepted the snapshot: makes it the state. */
+  /** Replaces the state with the received snapshot, after Raft has accepted it. */
   async install(snapshot: SnapshotMeta): Promise<void> {
     const waiting = this.#waiting;
     assert(waiting?.snapshot.index === snapshot.index, 'raft installs the snapshot that was received');

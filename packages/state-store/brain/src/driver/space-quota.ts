@@ -1,6 +1,7 @@
 /**
- * The space quota of a member: an entry that needs room is refused before it is proposed once the rows in use have grown to
- * the quota, and an alarm then makes all members refuse such entries until an operator disarms it.
+ * Enforces a member's space quota. Once the stored data has reached the quota, an entry that needs more space is
+ * rejected before it is proposed. The NOSPACE alarm then makes all members reject such entries until an operator
+ * disarms it.
  */
 import { type EntryType, costAtMost, entryQuotaCost } from '@flotilla/store';
 import { etcdserverpb, fromUnsignedId } from '@flotilla/wire';
@@ -24,7 +25,7 @@ export class SpaceQuota {
     return bytes === 0 || bytes < spaceBytes;
   }
 
-  /** The body of the entry that raises the alarm. */
+  /** The encoded AlarmRequest that raises the NOSPACE alarm for this member. */
   get alarm(): Uint8Array {
     return etcdserverpb.AlarmRequest.encode({
       action: etcdserverpb.AlarmRequest.AlarmAction.ACTIVATE,

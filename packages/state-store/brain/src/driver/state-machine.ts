@@ -1,6 +1,7 @@
 /**
- * The applied state of a member and the parts that depend on it: files, watches, leases. A received snapshot replaces
- * the store, so do not keep the store across an await; the watches go over to the new one.
+ * Holds a member's applied state and the parts that depend on it: the state files, the watches and the lessor.
+ * Installing a snapshot replaces the store, so callers must read `store` again after each await. Watches are moved to
+ * the new store.
  */
 import type { Clock, Randomness } from '@flotilla/base';
 import {
@@ -20,7 +21,7 @@ export interface StateMachineOptions {
   readonly clock: Clock;
   readonly randomness: Randomness;
   readonly watchProgressIntervalMs: number;
-  /** How long a simple token lives unused. */
+  /** Milliseconds after which an unused simple auth token expires. */
   readonly authTokenTtlMs: number;
   /** Runs `callback` after the event loop has polled the sockets. */
   readonly endOfTurn: (callback: () => void) => void;
@@ -29,11 +30,11 @@ export interface StateMachineOptions {
 }
 
 export class StateMachine {
-  /** The simple tokens that entries gave out. */
+  /** The simple auth tokens issued by applied entries. */
   readonly sessions: Sessions;
   readonly #options: StateMachineOptions;
   #opened: OpenedState;
-  /** The counts of states that snapshots have replaced. */
+  /** The accumulated operation counts of earlier stores that were replaced by snapshots. */
   readonly #countsBefore = new OperationCounts();
   readonly #watchHub: WatchHub;
   #lessor: Lessor;
@@ -56,7 +57,7 @@ export class StateMachine {
     opened.store.auth.observe(this.sessions);
   }
 
-  /** The operations since the start, including those on states that snapshots have replaced. */
+  /** The operation counts since the member started, including those of stores that were replaced by snapshots. */
   get counts(): OperationCounts {
     const sum = new OperationCounts();
     sum.add(this.#countsBefore);
@@ -78,7 +79,10 @@ export class StateMachine {
     });
   }
 
-  /** Resolves in a later turn, for one caller in each turn. Long work awaits this between its slices. */
+  /**
+   * Yields to the event loop. Long-running work awaits this between slices. Only one waiting caller resumes per event
+   * loop iteration.
+   */
   nextSlice(): Promise<void> {
     return new Promise((resolve) => {
       if (this.#awaitingSlice.push(resolve) === 1) this.#scheduleSlice();
@@ -108,7 +112,10 @@ export class StateMachine {
     return this.#lessor;
   }
 
-  /** Takes the state of a snapshot. Watchers catch up in it, or learn that what they lack is compacted. */
+  /**
+   * Switches to the state from an installed snapshot. Watchers catch up from the new store, or are told that the
+   * revisions they need are compacted.
+   */
   replace(opened: OpenedState): void {
     this.#lessor.close();
     this.#countsBefore.add(this.store.counts);
@@ -126,7 +133,7 @@ export class StateMachine {
   }
 }
 
-/** Measures the compactions of a keyspace. */
+/** Returns an observer that records the duration and the pauses of key-value compactions in the metrics. */
 function compactionTimes(metrics: CompactionMetrics, clock: Clock): CompactionObserver {
   let beganMs = 0;
   let sliceBeganMs = 0;

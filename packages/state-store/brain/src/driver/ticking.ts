@@ -1,12 +1,13 @@
 /**
- * Ticks, counted against the monotonic clock. After a late timer (a stalled turn, a paused process) one poll phase
- * first delivers what the sockets hold; then the ticks that passed are counted: on a follower at most one short of the
- * election timeout, because the silence may be this process's own fault; on a leader all of them.
+ * Drives Raft's ticks from the monotonic clock. When the timer fires late (the event loop stalled or the process was
+ * paused), pending socket input is delivered first, and the missed ticks follow. A leader gets all missed ticks. A
+ * follower gets at most one tick less than the election timeout, because the leader's silence may be this process's own
+ * fault.
  *
- * An idle member wakes as rarely as possible. A follower that hears its leader counts ticks when a heartbeat arrives.
- * Its timer is set for the last tick before an election may begin. From then on the timer runs at each tick, so no
- * election is delayed. A heartbeat moves that moment but does not reset the timer, because a cancelled timer would
- * still wake the process.
+ * An idle member wakes as rarely as possible. A follower in contact with its leader counts ticks only when a heartbeat
+ * arrives. Its timer is set for the last tick before an election may begin, and from then on fires on every tick, so
+ * that no election is delayed. A heartbeat postpones that deadline but does not reset the timer, because a canceled
+ * timer would still wake the process.
  */
 import type { Clock, Timer } from '@flotilla/base';
 import type { Raft } from '@flotilla/raft';
@@ -18,20 +19,23 @@ export interface TickingOptions {
   readonly electionTicks: number;
   /** Runs `callback` after the event loop has polled the sockets. */
   readonly afterPoll: (callback: () => void) => void;
-  /** Called when a leader's heartbeats leave more than two intervals after the ones before. */
+  /** Called when a leader sends its heartbeats more than two heartbeat intervals after the previous ones. */
   readonly onLateHeartbeats: () => void;
-  /** While this returns true, raft gets no ticks. Default: it always gets them. */
+  /** While this returns true, Raft receives no ticks. Default: Raft always receives ticks. */
   readonly isResting?: () => boolean;
   /** Called after ticks were counted. */
   readonly onTick: () => void;
 }
 
 export interface Ticking {
-  /** A heartbeat has come, and is not yet known to raft. */
+  /**
+   * Call this when a heartbeat arrives, before passing it to Raft. It counts the elapsed ticks and postpones the next
+   * wakeup.
+   */
   heard(): void;
   /**
-   * Call this when the leader changes or is lost. Each tick matters again then, above all for a new leader's
-   * heartbeats.
+   * Call this when the leader changes or is lost. The timer then fires on every tick again, which a new leader needs
+   * for its heartbeats.
    */
   leaderChanged(): void;
   stop(): void;
@@ -43,7 +47,7 @@ export function startTicking(options: TickingOptions): Ticking {
   /** The time of the last heartbeat that this member sent as leader. */
   let heartbeatMs: number | undefined;
   let timer: Timer | undefined;
-  /** The time at which ticks must be counted next, even if heartbeats arrive before. */
+  /** The monotonic time by which ticks must next be counted, unless a heartbeat postpones it. */
   let dueMs = countedMs;
   let stopped = false;
 
@@ -68,8 +72,8 @@ export function startTicking(options: TickingOptions): Ticking {
     dueMs = countedMs + ticks * tickMs;
     timer ??= startTimer();
   };
-  // A timer counts whole milliseconds, and may be one early. The due time may be in the past, because a follower counts
-  // ticks when a heartbeat arrives.
+  // Add 1 ms because timers have millisecond precision and may fire 1 ms early. Clamp to 0 because the due time may
+  // already be in the past: a follower counts ticks only when a heartbeat arrives.
   const startTimer = (): Timer => clock.after(Math.max(0, Math.ceil(dueMs - clock.monotonicMs())) + 1, ring);
   const ring = (): void => {
     timer = undefined;

@@ -1,10 +1,10 @@
 /**
- * Decides when the driver's turns run. Most run at the end of the event loop's turn, so that all input from the sockets
- * forms one batch. A single entry has nothing to wait for: its turn runs as soon as the current callback returns, which
- * lowers the latency of a single put.
+ * Decides when the Raft driver runs an iteration of its loop (a _turn_). Most turns run at the end of the event loop
+ * iteration, so that all socket input forms one batch. A single entry has nothing to be batched with, so its turn runs
+ * as soon as the current callback returns, which lowers the latency of a single put.
  */
 
-/** The most early turns in a row before the sockets must be polled again. */
+/** Maximum number of consecutive early turns before the driver must let the event loop poll the sockets. */
 const mostHurried = 64;
 
 export interface TurnsOptions {
@@ -12,7 +12,7 @@ export interface TurnsOptions {
   readonly endOfTurn: (callback: () => void) => void;
   /** Runs `callback` as soon as the current callback has returned. */
   readonly soon: (callback: () => void) => void;
-  /** Whether at most one entry is in progress, so that there is nothing to batch. */
+  /** Returns true if at most one entry is awaiting commit, so that there is nothing to batch. */
   readonly isCalm: () => boolean;
   readonly turn: () => void;
 }
@@ -27,7 +27,7 @@ export class Turns {
     this.#options = options;
   }
 
-  /** Schedules a turn after the sockets were polled. */
+  /** Schedules a turn of the driver for after the event loop has polled the sockets. */
   readonly schedule = (): void => {
     if (this.#asked) return;
     this.#asked = true;
@@ -35,7 +35,10 @@ export class Turns {
     this.#options.endOfTurn(this.#take);
   };
 
-  /** Schedules a turn for a new entry or commit index. It runs early if no other entry is in progress. */
+  /**
+   * Schedules a turn of the driver for a new entry or commit index. If no other entry is awaiting commit, the turn runs
+   * without waiting for the sockets to be polled.
+   */
   readonly hurry = (): void => {
     if (this.#asked) return;
     if (this.#hurried === mostHurried || !this.#options.isCalm()) return this.schedule();

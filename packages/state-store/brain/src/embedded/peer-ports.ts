@@ -1,8 +1,10 @@
 /**
- * The ports between the members of an embedded brain. Members are told each other's before they start, so the system chooses
- * them first, and the members take over the sockets that already listen: no port is given away in between.
+ * Opens the peer ports for the members of an embedded store. Each member must know all peer ports before it starts, so
+ * the ports are bound first, with numbers chosen by the operating system. The members then take over the listening
+ * sockets, so no other process can grab a port in between.
  *
- * Ids are made from these ports. A directory remembers them, so that the next start on it is the same cluster.
+ * Member ids are derived from the peer ports. The data directory records the ports, so that a later start with that
+ * directory is the same cluster.
  */
 import { readFile, writeFile } from 'node:fs/promises';
 import { type AddressInfo, type Server, createServer } from 'node:net';
@@ -18,9 +20,10 @@ export interface PeerPort {
 const fileName = 'peer-ports.json';
 
 /**
- * @param directory undefined: in memory.
- * @throws OperatingError `DATA_DIRECTORY` when the directory belongs to another number of members, `LISTEN_FAILED` when a
- *   port that it remembers is in use.
+ * Opens one listening peer port per member, reusing the ports recorded in the data directory if there are any.
+ * @param directory the data directory, or undefined for an in-memory store
+ * @throws OperatingError `DATA_DIRECTORY` if the directory was created for a different number of members, or
+ *   `LISTEN_FAILED` if a recorded port is in use.
  */
 export async function openPeerPorts(count: number, directory: string | undefined): Promise<readonly PeerPort[]> {
   const remembered = directory === undefined ? undefined : await readPorts(directory);

@@ -1,4 +1,4 @@
-/** A member of an embedded brain that can be stopped, and started again with the same data and ports. */
+/** Wraps a member of an embedded store so that it can be stopped and then restarted with the same data and ports. */
 import { OperatingError, endAfter } from '@flotilla/base';
 import { type Brain as Member, startBrain as startMember } from '../brain.ts';
 import type { BrainOptions } from '../system-environment.ts';
@@ -6,13 +6,16 @@ import type { BrainMember } from './options.ts';
 
 export interface RestartableMember {
   readonly member: BrainMember;
-  /** The Raft term that the member knows; 0 while it is stopped. */
+  /** Returns the member's current Raft term, or 0 while the member is stopped. */
   term(): number;
   /** Closes the member, and refuses any further restart. */
   closeForGood(): Promise<void>;
 }
 
-/** @param first the member as it was started with `options` */
+/**
+ * Wraps a running member so that it can be restarted.
+ * @param first the running member, which was started with `options`
+ */
 export function restartableMember(first: Member, options: BrainOptions): RestartableMember {
   const { name } = options.settings;
   const clientUrls = first.clientUrls;
@@ -21,7 +24,10 @@ export function restartableMember(first: Member, options: BrainOptions): Restart
   let isRunning = true;
   let isClosedForGood = false;
   let restarting: Promise<void> | undefined;
-  /** Resolves when a restart has opened the member, which is long before it serves if there is no quorum. */
+  /**
+   * Resolves when a restart has opened the member's data and ports. Without a quorum, that can be long before the
+   * member serves clients.
+   */
   let opening: Promise<unknown> = Promise.resolve();
 
   const stop = async (how: 'close' | 'kill'): Promise<void> => {

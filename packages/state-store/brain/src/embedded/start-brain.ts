@@ -1,6 +1,6 @@
 /**
- * A brain inside a program: `flotilla/brain` of the npm package. One member or several in this process, which talk to each
- * other and to clients over real sockets, with their data on a directory or in memory.
+ * Embeds the store in a program; this is `flotilla/brain` in the npm package. One or more members run in this process
+ * and talk to each other and to clients over real sockets. Their data is kept in a directory or in memory.
  */
 import { mkdir } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -28,7 +28,7 @@ export type { Brain, BrainMember, FlagValue, StartBrainOptions } from './options
 const maxMembers = 7;
 const leaderTimeoutMs = 60_000;
 const leaderPollMs = 10;
-/** In memory, segments can be small: starting a new one is cheap. */
+/** Size of a log segment for in-memory members. It can be small, because creating a segment in memory is cheap. */
 const memorySegmentBytes = 4 * 1024 * 1024;
 const ownFlags = new Set<string>([
   'name',
@@ -39,16 +39,20 @@ const ownFlags = new Set<string>([
   'initial-advertise-peer-urls',
   'initial-cluster',
   'initial-cluster-state',
-  // With this flag each member would form a cluster of its own.
+  // This flag is disallowed because it would make each member form its own single-member cluster.
   'force-new-cluster',
 ]);
-/** Short timeouts: within one process a leader is found in milliseconds. */
+/**
+ * Default Raft timing of an embedded store, in milliseconds. It is shorter than etcd's, because members in one process
+ * reach each other within milliseconds.
+ */
 const nearTiming = { 'heartbeat-interval': 50, 'election-timeout': 500 };
 
 /**
- * Starts a brain. Resolves when it serves: a leader is elected, and each member has had a write acknowledged.
- * @throws OperatingError `INVALID_OPTIONS` that lists every problem; for a directory that is damaged, in use or another
- *   brain's, the member's own error. Then nothing runs.
+ * Starts an embedded store. Resolves when the store is serving: a leader is elected, and each member has had a write
+ * acknowledged. If the start fails, no member is left running.
+ * @throws OperatingError `INVALID_OPTIONS`, listing every problem; or the member's own error if a data directory is
+ *   corrupt, in use or belongs to another cluster.
  */
 export async function startBrain(asked: StartBrainOptions = {}): Promise<Brain> {
   const { members: count = 1, dataDir, flags = {} } = asked;
@@ -92,7 +96,10 @@ function nameOf(index: number): string {
   return `m${index + 1}`;
 }
 
-/** @throws OperatingError `INVALID_OPTIONS`, listing every problem. */
+/**
+ * Validates the member count and the flags, and returns the parsed option values.
+ * @throws OperatingError `INVALID_OPTIONS`, listing every problem.
+ */
 function flagValues(count: number, flags: NonNullable<StartBrainOptions['flags']>): Partial<BrainOptionValues> {
   const problems: string[] = [];
   if (!Number.isSafeInteger(count) || count < 1 || count > maxMembers) {
@@ -139,7 +146,10 @@ function onOneDisk(members: readonly BrainOptions[]): readonly BrainOptions[] {
   return members.map((options) => ({ files, ...options }));
 }
 
-/** The files of one member. They outlive the member, so that it can be restarted. */
+/**
+ * Returns in-memory files and databases for one member. They outlive the member, so that it can be restarted with its
+ * data.
+ */
 function inMemory(): Pick<BrainOptions, 'files' | 'openDatabase' | 'openStateDirectory' | 'segmentBytes'> {
   const databases = createMemoryDatabases({ keepsBatches: false });
   const files = createMemoryFiles();
@@ -148,7 +158,8 @@ function inMemory(): Pick<BrainOptions, 'files' | 'openDatabase' | 'openStateDir
     files,
     openDatabase: databases.open,
     openStateDirectory(path) {
-      // The databases are not among the files, and a restarted member takes an empty state directory for a lost one.
+      // Create a placeholder entry in the state directory. The in-memory databases are not files, and a restarted
+      // member would treat an empty state directory as lost data.
       void files.makeDirectory(join(path, 'databases'));
       return (stateDirectory ??= createMemoryStateDirectory(path, databases));
     },
@@ -159,7 +170,7 @@ function inMemory(): Pick<BrainOptions, 'files' | 'openDatabase' | 'openStateDir
 async function untilLeader(members: readonly RestartableMember[], closed: AbortSignal): Promise<BrainMember> {
   const signal = AbortSignal.any([closed, timeoutSignal(leaderTimeoutMs)]);
   while (!signal.aborted) {
-    // A deposed leader may still believe in an older term.
+    // A deposed leader may still think that it leads an older term, so accept only a leader of the newest term.
     const newestTerm = Math.max(...members.map((one) => one.term()));
     const leader = members.find((one) => one.member.leads && one.term() === newestTerm);
     if (leader) return leader.member;

@@ -1,38 +1,38 @@
 /**
- * One call of the gateway, over HTTP or a websocket: the request, the means to answer, and a signal for the client's
- * departure.
+ * Defines an Exchange: one call to the JSON gateway, over HTTP or a WebSocket. It consists of the request, a Reply for
+ * writing the response, and a signal that aborts when the client disconnects.
  */
 import type { IncomingMessage, OutgoingHttpHeaders, ServerResponse } from 'node:http';
 import type { CallContext } from '@flotilla/wire';
 
 export interface Exchange {
-  /** Path and query. */
+  /** The path and query string of the request. */
   readonly url: string;
   readonly method: string;
   /** `address:port` of the client. */
   readonly peer: string;
-  /** Aborted when the client is gone, or has all of its answer. */
+  /** Aborted when the client disconnects or the response is complete. */
   readonly signal: AbortSignal;
-  /** The client's body, in pieces of any size. */
+  /** The request body, in chunks of any size. */
   readonly body: AsyncIterable<string>;
   readonly reply: Reply;
   header(name: string): string | undefined;
 }
 
 export interface Reply {
-  /** Whether something was written, so that the status can't change any more. */
+  /** True once the response has started, after which its status can no longer change. */
   readonly begun: boolean;
-  /** Begins the answer. The HTTP status is sent only if the protocol has one. */
+  /** Starts the response. The HTTP status is ignored on a WebSocket. */
   begin(status: number): void;
   /** Writes one JSON value of a stream. If it returns false, wait for {@link drained}. */
   line(text: string): boolean;
-  /** Resolves when there is room again, or the client has gone. */
+  /** Resolves when the write buffer has room again, or the client has disconnected. */
   drained(): Promise<void>;
-  /** The end, after one last piece if there is any. */
+  /** Ends the response, after writing `text` if it is given. */
   end(text?: string): void;
-  /** Refuses the request. Its rest is not read, and the connection ends. */
+  /** Responds with an error and closes the connection without reading the rest of the request. */
   reject(status: number, text: string): void;
-  /** Breaks off an answer that has begun. */
+  /** Aborts a response that has already started. */
   destroy(): void;
 }
 
@@ -116,7 +116,7 @@ class HttpReply implements Reply {
   }
 
   reject(status: number, text: string): void {
-    // The connection can't be used again.
+    // Close the connection, because the unread rest of the request body prevents its reuse.
     this.#response.writeHead(status, { ...headers, connection: 'close' }).end(text);
   }
 
@@ -128,11 +128,14 @@ class HttpReply implements Reply {
 const noBytes = new Uint8Array(0);
 const metadataPrefix = 'grpc-metadata-';
 
-/** A gateway call as handlers see it. Metadata comes from headers: `Grpc-Metadata-NAME`, and `Authorization` for the token. */
+/**
+ * The CallContext that gRPC handlers receive for a gateway call. Metadata comes from the `Grpc-Metadata-NAME` headers,
+ * and the auth token also from `Authorization`.
+ */
 export class GatewayContext implements CallContext {
   readonly requestBytes: Uint8Array;
   readonly signal: AbortSignal;
-  /** A client's certificate is not its identity here, as in etcd. */
+  /** Always undefined, because a client certificate does not authenticate a gateway call, as in etcd. */
   readonly clientCertificate = undefined;
   readonly #exchange: Exchange;
 

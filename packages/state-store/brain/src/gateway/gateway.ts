@@ -1,10 +1,10 @@
 /**
- * The JSON gateway: HTTP/1.1 and websockets in front of the same handlers that gRPC calls, driven by the service tables
- * and one table of routes. Requests and responses are converted between JSON and protobuf, so that a handler can't tell
- * where a call came from.
+ * The JSON gateway, which serves the gRPC handlers over HTTP/1.1 and WebSockets. It is driven by the service tables and
+ * one table of routes. Requests and responses are converted between JSON and protobuf, so a handler cannot tell a
+ * gateway call from a gRPC call.
  *
- * A response stream is one object a line, `{"result": …}`, written no faster than it is read; a call ends when its
- * connection does.
+ * A streamed response has one `{"result": …}` object per line, and is written no faster than the client reads it. A
+ * call ends when its connection closes.
  */
 import type { Logger } from '@flotilla/base';
 import {
@@ -28,17 +28,17 @@ import { gatewayRoutes } from './routes.ts';
 
 export interface GatewayOptions {
   readonly handlers: HandlerMap;
-  /** The largest message, in its protobuf form. */
+  /** Maximum size of a request message in bytes, measured in its protobuf encoding. */
   readonly maxMessageBytes: number;
   readonly logger: Logger;
-  /** Counts calls, as those of gRPC are counted. */
+  /** Returns the observer that records a method's calls in the same metrics as gRPC calls. */
   readonly observe: (method: Method) => CallObserver;
 }
 
-/** Answers a call below {@link isGatewayPath}. */
+/** Handles a request whose URL satisfies {@link isGatewayPath}. */
 export type Gateway = (exchange: Exchange) => void;
 
-/** A method as the gateway calls it. */
+/** A gRPC method together with its handler and its JSON codec. */
 interface Target {
   readonly method: Method;
   readonly handler: unknown;
@@ -58,7 +58,7 @@ export function createGateway(options: GatewayOptions): Gateway {
   return (exchange) => {
     const route = gatewayPath.exec(exchange.url)?.[1] ?? '';
     answer(options, targetOf(route), exchange).catch((error: unknown) => {
-      // A failure after the client has gone is no bug.
+      // An error after the client has disconnected is expected, so it is not logged as a bug.
       const isBug = !(error instanceof RpcError) && !exchange.signal.aborted;
       if (isBug) logger.error('a gateway call failed', { path: exchange.url, err: error });
       fail(exchange.reply, error);
@@ -68,12 +68,15 @@ export function createGateway(options: GatewayOptions): Gateway {
 
 const gatewayPath = /^\/v3(?:beta)?\/([^?]*)/;
 
-/** Whether a URL is the gateway's: everything below `/v3/`, and below `/v3beta/`, which means the same. */
+/** Returns true if the gateway serves the URL: any path under `/v3/` or its alias `/v3beta/`. */
 export function isGatewayPath(url: string | undefined): boolean {
   return gatewayPath.test(url ?? '');
 }
 
-/** How long a message's JSON form may be: base64 takes a third more than bytes, and names and quotes a little. */
+/**
+ * Returns the maximum JSON size for a protobuf message of the given size. It allows for base64, which adds a third, and
+ * for field names and quotes.
+ */
 export function maxJsonBytes(messageBytes: number): number {
   return 2 * messageBytes;
 }
@@ -131,13 +134,19 @@ function requestOf(json: JsonCodec, value: unknown): object {
   }
 }
 
-/** The response as it looks after the wire, where what is not set is zero. */
+/**
+ * Converts a response to JSON. The response is first encoded and decoded as protobuf, so that unset fields get their
+ * zero values as they would over gRPC.
+ */
 function toJson({ method, json }: Target, response: object): object {
   const bytes: Uint8Array = response instanceof Encoded ? response.bytes : method.response.encode(response);
   return json.responseToJson(method.response.decode(bytes) as object);
 }
 
-/** Runs a stream's handler until it ends its call. @param call.input its request, or its requests where they stream */
+/**
+ * Runs the handler of a streaming method, and resolves when the call ends.
+ * @param call.input the request, or the stream of requests for a bidirectional method
+ */
 function stream(
   { observe, logger }: GatewayOptions,
   target: Target,

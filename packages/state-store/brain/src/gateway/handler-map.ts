@@ -1,4 +1,4 @@
-/** All handlers of a member, by the path of their method, for callers that do not use gRPC. */
+/** Maps gRPC method paths to a member's handlers, so that the JSON gateway can call them without gRPC. */
 import type { Handlers, Method, ServiceTable } from '@flotilla/wire';
 
 export class HandlerMap {
@@ -11,7 +11,10 @@ export class HandlerMap {
     }
   }
 
-  /** A handler, whose types only its method knows; undefined when there is none. */
+  /**
+   * Returns the handler of a method, or undefined if there is none. The type is `unknown` because it depends on the
+   * method.
+   */
   get({ path }: Method): unknown {
     return this.#byPath.get(path);
   }

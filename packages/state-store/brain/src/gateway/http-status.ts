@@ -1,4 +1,4 @@
-/** A failed call over HTTP: the status of the response, and its body as grpc-gateway writes it. */
+/** Converts a failed call's error to an HTTP status and an error body, in the format of grpc-gateway. */
 import { errorMessageOf } from '@flotilla/base';
 import { RpcError, StatusCode } from '@flotilla/wire';
 
@@ -33,7 +33,7 @@ const httpStatuses: Readonly<Record<StatusCode, number>> = {
   [PERMISSION_DENIED]: 403,
   [UNAUTHENTICATED]: 401,
   [RESOURCE_EXHAUSTED]: 429,
-  // Not 412, which is about conditions that the request's own headers give.
+  // This is deliberately not 412 Precondition Failed, which refers to conditional request headers such as If-Match.
   [FAILED_PRECONDITION]: 400,
   [ABORTED]: 409,
   [OUT_OF_RANGE]: 400,

@@ -1,12 +1,16 @@
 /**
- * The body of a gateway request: JSON values one after the other, with or without white space between them. A call with one
- * request takes the first; a stream takes them as they arrive. Integers that a number of JavaScript can't hold become `bigint`.
+ * Parses the body of a gateway request: a sequence of JSON values, optionally separated by whitespace. A call with a
+ * single request uses the first value; a streaming call consumes the values as they arrive. Integers too large for a
+ * JavaScript number are parsed as `bigint`.
  */
 import { randomUUID } from 'node:crypto';
 import { errorMessageOf } from '@flotilla/base';
 import { type CallObserver, type RequestStream, RpcError, StatusCode } from '@flotilla/wire';
 
-/** @throws RpcError for what is no JSON, and for a value that is longer than `maxBytes`. */
+/**
+ * Yields the JSON values of a request body as they arrive.
+ * @throws RpcError if the body is not valid JSON, or a value is longer than `maxBytes`.
+ */
 export async function* readJsonValues(body: AsyncIterable<string>, maxBytes: number): AsyncGenerator<unknown, void> {
   const splitter = new JsonSplitter(maxBytes);
   for await (const chunk of body) for (const text of splitter.add(chunk)) yield parse(text);
@@ -24,17 +28,26 @@ function parse(text: string): unknown {
 }
 
 /**
- * Ids have 64 bits, and etcd takes them as numbers too. A number with fewer digits is exact in JavaScript; one with
- * more is not an id.
+ * Matches integers that may be 64-bit ids, which etcd also accepts as JSON numbers. An integer with fewer than 16
+ * digits is exact as a JavaScript number, and one with more than 20 cannot be an id.
  */
 const longInteger = /^-?\d{16,20}$/;
 const hasLongInteger = /\d{16}/;
-/** Escapes and quotes, which tell what is inside of a string, and numbers. */
+/**
+ * Matches the JSON tokens needed to find long integers: numbers, plus quotes and escapes, which show whether a number
+ * is inside a string.
+ */
 const tokens = /\\.|"|-?\d[\d.eE+-]*/g;
-/** Marks a long integer while it is parsed as a string. No client can guess the mark. */
+/**
+ * A random prefix that marks a long integer while it is temporarily quoted as a string. It is random so that no client
+ * can forge it.
+ */
 const mark = randomUUID();
 
-/** @param text is JSON */
+/**
+ * Parses JSON like `JSON.parse`, but returns integers of 16 to 20 digits as `bigint`.
+ * @param text must be valid JSON
+ */
 function parseWithLongIntegers(text: string): unknown {
   let inString = false;
   const marked = text.replace(tokens, (token) => {
@@ -46,10 +59,16 @@ function parseWithLongIntegers(text: string): unknown {
   );
 }
 
-/** Finds where values end: an object at its last brace, anything else at white space or the end of the body. */
+/**
+ * Splits a stream of text into JSON values. An object ends at its matching closing brace; any other trailing text is
+ * returned at the end of the body.
+ */
 class JsonSplitter {
   readonly #maxBytes: number;
-  /** The beginning of the next value. No character of it is read: that would copy the whole text for each chunk. */
+  /**
+   * The part of the next value received so far. Never index into this string, because that would make V8 flatten and
+   * copy it on every chunk.
+   */
   #text = '';
   #depth = 0;
   #inString = false;
@@ -78,7 +97,7 @@ class JsonSplitter {
     return this.#text.trim();
   }
 
-  /** Whether an object ends with this character. */
+  /** Advances the scanner by one character. Returns true if that character closes a top-level object. */
   #endsAt(code: number): boolean {
     if (this.#inString) {
       if (this.#escaped) this.#escaped = false;

@@ -1,11 +1,14 @@
-/** Responses of a stream as lines of JSON: `{"result": …}`, and `{"error": …}` when it ends with one. */
+/**
+ * Writes the responses of a streaming call as lines of JSON: `{"result": …}` for each message, and a final
+ * `{"error": …}` if the call fails.
+ */
 import type { ResponseSink } from '@flotilla/wire';
 import type { Exchange } from './exchange.ts';
 import { toErrorBody, errorToHttpStatus } from './http-status.ts';
 
 export interface LineSinkOptions {
   readonly toJson: (message: object) => object;
-  /** Called once, when the call is over: by its handler, or because its client went. */
+  /** Called once when the call ends, either because the handler finished or because the client disconnected. */
   readonly onEnd: (error: Error | undefined) => void;
 }
 

@@ -1,4 +1,4 @@
-/** The paths of the JSON gateway below `/v3/`, each with the method that it calls: all POST. */
+/** Maps each path of the JSON gateway under `/v3/` to the gRPC method that it calls. All routes use POST. */
 import {
   type Method,
   authService,

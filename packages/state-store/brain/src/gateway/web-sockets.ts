@@ -1,7 +1,8 @@
 /**
- * The gateway over websockets, as etcd's proxy makes one of any of its paths: each message of the client is one request, each
- * response one message, and the websocket ends with the call. A token comes in the subprotocol (`Bearer, TOKEN`, for browsers can
- * send no header) or in the cookie `token`.
+ * Serves the JSON gateway over WebSockets. As with etcd's WebSocket proxy, any gateway path can be upgraded. Each
+ * client message is one request, each response is one message, and the WebSocket closes when the call ends. Browsers
+ * cannot set headers on a WebSocket, so the auth token is passed in the subprotocol (`Bearer, TOKEN`) or in the cookie
+ * `token`.
  */
 import type { IncomingMessage } from 'node:http';
 import type { Duplex } from 'node:stream';
@@ -12,25 +13,25 @@ import type { Exchange, Reply } from './exchange.ts';
 
 /** Writing pauses while the client has this many unread bytes. */
 const maxWaitingBytes = 64 * 1024;
-/** So many requests may wait for a handler before no more are read. */
+/** Maximum number of requests queued for a handler. At this limit, reading from the WebSocket pauses. */
 const maxWaitingRequests = 16;
-/** A client that does not answer the end of the websocket is cut off after this time. */
+/** Milliseconds to wait for the client's close frame before the connection is terminated. */
 const closeTimeoutMs = 1000;
 
 export interface WebSocketsOptions {
-  /** Longest message of a client, bytes of JSON. */
+  /** Maximum size of a client's JSON message, in bytes. */
   readonly maxTextBytes: number;
-  /** Answers a call. */
+  /** Handles the gateway call that a new WebSocket carries. */
   readonly answer: (exchange: Exchange) => void;
 }
 
-/** Takes a request that asks for a websocket. */
+/** Handles an HTTP request to upgrade to a WebSocket. */
 export type WebSockets = (request: IncomingMessage, socket: Duplex, head: Buffer) => void;
 
 export function createWebSockets({ maxTextBytes, answer }: WebSocketsOptions): WebSockets {
   let server: WebSocketServer | undefined;
   return (request, socket, head) => {
-    // Made when it is first needed, for most members never see a websocket.
+    // The server is created on first use, because most members never receive a WebSocket request.
     server ??= new WebSocketServer({
       noServer: true,
       clientTracking: false,
@@ -47,7 +48,7 @@ export function createWebSockets({ maxTextBytes, answer }: WebSocketsOptions): W
 
 class WebSocketExchange implements Exchange {
   readonly url: string;
-  /** A websocket request is handled like the gateway's POST, whatever its own method. */
+  /** Always POST, the only method that the gateway accepts, regardless of the method of the upgrade request. */
   readonly method = 'POST';
   readonly peer: string;
   readonly signal: AbortSignal;
@@ -81,7 +82,10 @@ function authorizationOf({ headers }: IncomingMessage): string | undefined {
   return token === undefined ? undefined : `Bearer ${token}`;
 }
 
-/** The client's messages, to be read once; a client that sends more than are handled is held up. */
+/**
+ * Returns the client's messages as an iterable that can be consumed once. Pauses the WebSocket when the client sends
+ * faster than the handler reads.
+ */
 function messagesOf(webSocket: WebSocket): AsyncIterable<string> {
   const waiting: string[] = [];
   let wake = (): void => undefined;
@@ -121,7 +125,7 @@ class WebSocketReply implements Reply {
     webSocket.once('close', () => this.#wake());
   }
 
-  /** A websocket has no status. */
+  /** Marks the response as started. The HTTP status is dropped, because a WebSocket has none. */
   begin(): void {
     this.begun = true;
   }
@@ -167,7 +171,7 @@ class WebSocketReply implements Reply {
   #close(): void {
     const webSocket = this.#webSocket;
     webSocket.close(1000);
-    // The library's own time limit is 30 s.
+    // Use a shorter close timeout than the 30 s of the `ws` library.
     const timer = setTimeout(() => webSocket.terminate(), closeTimeoutMs);
     webSocket.once('close', () => clearTimeout(timer));
     webSocket.resume();

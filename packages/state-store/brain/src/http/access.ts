@@ -1,8 +1,8 @@
 /**
- * Access to the HTTP endpoints, by etcd's rules. In clear text, the request's host must be on the allow-list; this
- * stops DNS rebinding. Over TLS, the gateway refuses a client certificate with a common name where certificates
- * identify users. This file also decides which web pages may read answers and call the gateway (CORS). Default: none
- * (`docs/decisions/web-pages-and-the-gateway.md`).
+ * Access control for the HTTP endpoints, following etcd's rules. A plaintext request's Host header must be on the allow
+ * list, which prevents DNS rebinding. Over TLS, when client certificates identify users, the gateway rejects a
+ * certificate that has a common name. This file also decides which web origins may read responses and call the gateway
+ * (CORS). By default none may (`docs/decisions/web-pages-and-the-gateway.md`).
  */
 import type { IncomingHttpHeaders, IncomingMessage, ServerResponse } from 'node:http';
 import type { TLSSocket } from 'node:tls';
@@ -10,7 +10,7 @@ import { shownCertificate, isTlsSocket } from '@flotilla/wire';
 import { isGatewayPath } from '../gateway/gateway.ts';
 import type { BrainSettings } from '../config/options.ts';
 
-/** The answer to a request that is refused. */
+/** The HTTP response for a rejected request. */
 export interface Rejection {
   readonly status: number;
   readonly text: string;
@@ -18,7 +18,7 @@ export interface Rejection {
 
 export interface AccessOptions {
   readonly settings: Pick<BrainSettings, 'hostAllowList' | 'corsOrigins' | 'clientCertAuth'>;
-  /** Whether the users of the store are in force now. */
+  /** Returns true while authentication is enabled in the store. */
   readonly hasUsers: () => boolean;
 }
 
@@ -33,7 +33,7 @@ export class Access {
     this.#certificatesAreUsers = () => settings.clientCertAuth && hasUsers();
   }
 
-  /** Why a request is not served; undefined for one that is. */
+  /** Returns the error response for a request that must be rejected, or undefined if the request is allowed. */
   rejectionOf(request: IncomingMessage): Rejection | undefined {
     const { socket, headers, url } = request;
     const isSecure = isTlsSocket(socket);
@@ -51,9 +51,10 @@ export class Access {
   }
 
   /**
-   * Refuses calls from foreign web pages. A browser sends some calls without a CORS preflight, and they take effect
-   * even if the page cannot read the answer. Browsers name the page's origin in each such call; those too old to do so
-   * can send only forms.
+   * Rejects gateway calls from web pages whose origin is not allowed. A browser sends some requests without a CORS
+   * preflight, and those take effect even if the page cannot read the response. Modern browsers send an Origin header
+   * with each such request. Older browsers can only submit forms, so without an Origin header the form content types
+   * are rejected.
    */
   #rejectionOfPage({ origin, 'content-type': type = '' }: IncomingHttpHeaders): Rejection | undefined {
     if (this.#origins.has('*')) return undefined;
@@ -63,7 +64,7 @@ export class Access {
     return { status: 403, text };
   }
 
-  /** Sets the CORS headers that say which pages may read the answer. */
+  /** Sets the CORS headers on the response if the request's origin is allowed. */
   allowOrigin({ headers }: IncomingMessage, response: ServerResponse): void {
     const origin = this.#origins.has('*') ? '*' : headers.origin;
     if (origin === undefined || !this.#origins.has(origin)) return;
@@ -73,8 +74,8 @@ export class Access {
   }
 
   /**
-   * The gateway ignores the user in a certificate and would act anonymously. Refuse, so that the client notices at
-   * once.
+   * Rejects a gateway call whose client certificate names a user. The gateway would ignore that user and act
+   * anonymously, so an explicit error is less surprising for the client.
    */
   #rejectionOfCertificate(socket: TLSSocket): Rejection | undefined {
     if (!this.#certificatesAreUsers() || !socket.authorized) return undefined;
@@ -85,17 +86,18 @@ export class Access {
 }
 
 /**
- * How a form sends a body that could be JSON. By default, programs send something else: `text/plain` with a character set
- * (fetch), `application/x-www-form-urlencoded` (curl; the braces and quotes of a form would be escaped there).
+ * Matches the content types with which an HTML form can post a body that parses as JSON. Programs use other types by
+ * default: fetch sends `text/plain` with a charset, and curl sends `application/x-www-form-urlencoded`, in which a form
+ * would escape braces and quotes.
  */
 const formTypes = /^\s*(text\/plain|multipart\/form-data\b.*)\s*$/i;
 const formRejection = 'this content type is rejected to prevent cross-site form posts: send application/json\n';
 
-/** etcd's text. */
+/** The error message for a gateway call with a user certificate, copied from etcd. */
 const ignoredCommonName =
   'CommonName of client sending a request against gateway will be ignored and not used as expected';
 
-/** Without the port. */
+/** Returns the host name from a Host header, without the port or IPv6 brackets. */
 function hostOf(host: string): string {
   return /^\[?([^\]]*?)\]?(?::\d+)?$/.exec(host)?.[1] ?? host;
 }

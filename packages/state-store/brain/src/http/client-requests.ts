@@ -1,4 +1,7 @@
-/** The endpoints of a member over HTTP/1.1: the gateway, its websockets, health and metrics. */
+/**
+ * Dispatches a member's HTTP/1.1 client requests to the JSON gateway, its WebSockets, and the health and metrics
+ * endpoints.
+ */
 import type { IncomingMessage, RequestListener, ServerResponse } from 'node:http';
 import { type Logger, limitedWarnings, systemClock } from '@flotilla/base';
 import { type UpgradeListener, asksForWebSocket } from '@flotilla/wire';
@@ -10,9 +13,9 @@ import type { Access, Rejection } from './access.ts';
 export interface ClientRequestsOptions {
   readonly access: Access;
   readonly gateway: Gateway;
-  /** The largest message, in its protobuf form. */
+  /** Maximum size of a request message in bytes, measured in its protobuf encoding. */
   readonly maxMessageBytes: number;
-  /** Answers what is not the gateway's. */
+  /** Handles all requests that are not for the JSON gateway. */
   readonly routes: RequestListener;
   readonly logger: Logger;
 }

@@ -1,4 +1,7 @@
-/** `/debug/vars`: variables of the process and raft's view of the cluster, under the names of Go's expvar and of etcd. */
+/**
+ * Implements `/debug/vars`, which reports process variables and the Raft status under the names that Go's expvar and
+ * etcd use.
+ */
 import { maxFileDescriptors } from '@flotilla/base';
 import type { ProgressStatus, RaftStatus } from '@flotilla/raft';
 import { idText } from '../log/startup-errors.ts';
@@ -17,7 +20,10 @@ const stateNames: Readonly<Record<ProgressStatus['state'], string>> = {
   snapshot: 'StateSnapshot',
 };
 
-/** Memory is in bytes, under the names of Go's MemStats that mean something here. */
+/**
+ * Returns the content of `/debug/vars`. Memory is reported in bytes, using those fields of Go's MemStats that have an
+ * equivalent in Node.js.
+ */
 export function debugVars({ raft }: Member): Readonly<Record<string, unknown>> {
   const { rss, heapTotal, heapUsed, external } = process.memoryUsage();
   return {

@@ -1,4 +1,4 @@
-/** The checks behind `/livez`, `/readyz` and `/health`. */
+/** Defines the health checks that `/livez`, `/readyz` and `/health` run. */
 import { errorMessageOf } from '@flotilla/base';
 import { root } from '@flotilla/store';
 import { etcdserverpb } from '@flotilla/wire';
@@ -20,7 +20,7 @@ function serializableRead({ machine }: Member): HealthCheck {
     name: 'serializable_read',
     run() {
       const { store } = machine;
-      // The answer to a health check must tell nothing about the keys.
+      // The check can read as root, because a health check's response never includes anything about the keys.
       const outcome = store.range({ key: Buffer.of(0), limit: 1 }, { name: root, authRevision: store.auth.revision });
       if (!outcome.ok) throw new Error(outcome.error.code);
     },
@@ -56,7 +56,10 @@ export function readinessChecks(member: Member): readonly HealthCheck[] {
   ];
 }
 
-/** etcd has no such check, so it is there only when it fails. */
+/**
+ * Returns a failing `disk_space` check while the disk is full, and no check otherwise. etcd has no such check, so a
+ * healthy member's output stays the same as etcd's.
+ */
 export function diskChecks(member: Member): readonly HealthCheck[] {
   if (!member.waitsForSpace) return [];
   return [
@@ -69,7 +72,10 @@ export function diskChecks(member: Member): readonly HealthCheck[] {
   ];
 }
 
-/** Runs the checks. The report has one line for each. @param onResult called with each result */
+/**
+ * Runs the checks in parallel, and returns a report with one line per check.
+ * @param onResult called with the result of each check
+ */
 export async function runChecks(
   checks: readonly HealthCheck[],
   onResult: (name: string, isHealthy: boolean) => void,
@@ -91,7 +97,7 @@ async function problemOf(check: HealthCheck): Promise<string | undefined> {
   }
 }
 
-/** Says why `/health` fails; empty when the member is healthy. */
+/** Returns the reason why `/health` fails, or an empty string if the member is healthy. */
 export async function healthProblem(
   member: Member,
   { serializable, excludedAlarms }: { readonly serializable: boolean; readonly excludedAlarms: ReadonlySet<string> },

@@ -1,20 +1,25 @@
-/** Binds a server to an address, or to the file of a Unix socket, and says clearly when that can't be. */
+/** Binds a server to a TCP address or a Unix socket file, and turns a failure into an error that says what to do. */
 import { lstat, unlink } from 'node:fs/promises';
 import net from 'node:net';
 import { OperatingError, errorCodeOf, errorMessageOf } from '@flotilla/base';
 
-/** An address; or the path of a socket, relative to the working directory or absolute. */
+/** Where to listen: a host and port, or the path of a Unix socket (absolute, or relative to the working directory). */
 export type ListenPlace = { readonly host: string; readonly port: number } | { readonly path: string };
 
 export interface ListenOptions {
   readonly place: ListenPlace;
-  /** The flag that a message about the place names. */
+  /** The name of the flag that configured this address, for use in error messages. */
   readonly flag: string;
-  /** A server that already listens on the place. It is used instead of a new bind. */
+  /**
+   * A server that is already listening on the address. If given, its socket is taken over instead of binding a new one.
+   */
   readonly listener?: net.Server | undefined;
 }
 
-/** @throws OperatingError `LISTEN_FAILED` when the place can't be bound, with what to do. */
+/**
+ * Makes the server listen on an address or Unix socket.
+ * @throws OperatingError `LISTEN_FAILED` if the address cannot be bound. The message says what to do.
+ */
 export async function listen(server: net.Server, { place, flag, listener }: ListenOptions): Promise<void> {
   try {
     if (!listener && 'path' in place) await removeStale(place.path);
@@ -40,8 +45,8 @@ function bound(server: net.Server, where: net.Server | ListenPlace): Promise<voi
 }
 
 /**
- * Removes the socket file that a dead process left behind. A socket in use, or a file of another kind, stays; the bind
- * then fails.
+ * Removes a Unix socket file left behind by a dead process. A socket that is in use, or a file that is not a socket, is
+ * left alone, and the bind then fails.
  */
 async function removeStale(path: string): Promise<void> {
   try {

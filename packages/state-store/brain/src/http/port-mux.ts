@@ -1,7 +1,8 @@
 /**
- * One port, or one Unix socket, for gRPC, HTTP/1.1 or both, over TLS, in clear text, or both. The first bytes of a
- * connection show its protocol: a TLS handshake begins with 22, HTTP/2 with `PRI`. The socket is then handed on
- * untouched. Owns every socket it accepted until `close`.
+ * Serves gRPC, HTTP/1.1 or both on one port or Unix socket, over TLS, plaintext or both. The first bytes of a
+ * connection identify its protocol: a TLS handshake begins with the byte 22, and HTTP/2 with `PRI`. The socket is then
+ * passed to the matching server with those bytes unread. The multiplexer owns every socket that it accepted until
+ * `close`.
  */
 import http from 'node:http';
 import net from 'node:net';
@@ -11,9 +12,9 @@ import { type RpcServer, type UpgradeListener, listenForUpgrades } from '@flotil
 import { type ServerTls, createAcceptor } from '../tls/server-tls.ts';
 import { type ListenOptions, listen } from './listening.ts';
 
-/** A connection that says nothing is ended after this time. */
+/** Milliseconds after which a new connection that has sent nothing is closed. */
 const helloTimeoutMs = 10_000;
-/** Bytes that tell the protocols apart. */
+/** Number of initial bytes needed to identify a connection's protocol. */
 const helloBytes = 3;
 /** The first byte of a TLS handshake (RFC 8446, section 5.1). */
 const handshakeType = 22;
@@ -44,7 +45,8 @@ export interface PortMux {
 export async function openPortMux(options: PortMuxOptions): Promise<PortMux> {
   const { grpc, onRequest, onUpgrade, tls, clearTextToo = false } = options;
   const httpServer = http.createServer(onRequest);
-  // No limit on the number of headers: their total size is limited, and declining an upgrade needs all of them.
+  // Disable the limit on the number of headers, because serving a declined upgrade as an ordinary request needs all of
+  // them. Their total size is still limited.
   httpServer.maxHeadersCount = 0;
   if (onUpgrade) {
     listenForUpgrades(httpServer, onUpgrade, (socket) => httpServer.emit('connection', socket));
@@ -76,12 +78,13 @@ export async function openPortMux(options: PortMuxOptions): Promise<PortMux> {
     secured.setTimeout(helloTimeoutMs, () => secured.destroy());
     untilHello(secured, serve);
   };
-  // Other requests than gRPC's are served over HTTP/1.1 alone, and clients of gRPC offer nothing but h2.
+  // List HTTP/1.1 first in ALPN, because non-gRPC requests are served only over HTTP/1.1. gRPC clients offer only h2,
+  // so they still get h2.
   const protocols = [...(onRequest ? ['http/1.1'] : []), ...(grpc ? ['h2'] : [])];
   const secure = tls && createAcceptor(tls, { protocols, onSecure });
   const greet = (socket: net.Socket): void => {
     if (!secure) return untilHello(socket, serve);
-    // The handshake has a time limit of its own.
+    // Clear the timeout for the first bytes, because the TLS handshake has its own timeout.
     if (!clearTextToo) return secure(endHelloTimeout(socket));
     untilHello(socket, (_, hello) => (hello[0] === handshakeType ? secure(socket) : serve(socket, hello)));
   };
@@ -95,7 +98,7 @@ export async function openPortMux(options: PortMuxOptions): Promise<PortMux> {
     });
     const grpcClosed = grpc?.close(graceMs);
     httpServer.closeIdleConnections();
-    // These connections will never be served.
+    // Connections that are still waiting for `serve` will never be served, so close them without a grace period.
     for (const socket of waiting ?? []) socket.destroy();
     const ended = Promise.all([...sockets].map((socket) => new Promise((resolve) => socket.once('close', resolve))));
     let timer: NodeJS.Timeout | undefined;
@@ -118,7 +121,10 @@ export async function openPortMux(options: PortMuxOptions): Promise<PortMux> {
   };
 }
 
-/** Hands a socket on once its first bytes are there, which are put back. */
+/**
+ * Waits for the first bytes of a connection, pushes them back onto the socket, and then calls `take` with the socket
+ * and those bytes.
+ */
 function untilHello(socket: net.Socket, take: (socket: net.Socket, hello: Buffer) => void): void {
   const look = (): void => {
     const hello: unknown = socket.read(helloBytes);

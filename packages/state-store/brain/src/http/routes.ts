@@ -1,4 +1,4 @@
-/** The endpoints that every port has over HTTP/1.1: health, version, metrics. */
+/** Defines the HTTP/1.1 endpoints that every port serves: health checks, version and metrics. */
 import type { IncomingMessage, RequestListener, ServerResponse } from 'node:http';
 import { type Logger, errorMessageOf } from '@flotilla/base';
 import { expositionType } from '@flotilla/base/metrics';
@@ -32,7 +32,10 @@ export interface RoutesOptions {
   readonly logger: Logger;
 }
 
-/** No metric name needs escaping, but Go's library names the escaping scheme anyway, so we do too. */
+/**
+ * The Content-Type of `/metrics`. It names an escaping scheme to match Prometheus' Go client, although no metric name
+ * needs escaping.
+ */
 const metricsContentType = `${expositionType}; escaping=underscores`;
 
 export function createRoutes({ member, metrics, logger }: RoutesOptions): RequestListener {
@@ -56,7 +59,7 @@ export function createRoutes({ member, metrics, logger }: RoutesOptions): Reques
 }
 
 async function respond(routes: ReadonlyMap<string, Route>, request: IncomingMessage): Promise<Reply> {
-  // Only path and query matter; whatever host a client names.
+  // The base URL is a dummy, because routing uses only the path and query and ignores the host.
   const url = URL.canParse(request.url ?? '/', 'http://member')
     ? new URL(request.url ?? '/', 'http://member')
     : undefined;
@@ -90,7 +93,7 @@ function text(status: number, body: string, headers?: Reply['headers']): Reply {
   return { status, contentType: 'text/plain; charset=utf-8', body, ...(headers && { headers }) };
 }
 
-/** As every server in Go refuses: with a line of text. */
+/** Returns an error response in the style of Go's HTTP server: one line of plain text. */
 function rejection(status: number, body: string): Reply {
   return text(status, `${body}\n`, plain);
 }
@@ -105,8 +108,8 @@ async function health(member: Member, url: URL, { successes, failures }: HealthM
 }
 
 /**
- * All checks of a type under its path, and each under its own name below it. @param more additional checks that apply
- * only at some times
+ * Returns the routes for one type of check: `/TYPE` runs all its checks, and `/TYPE/NAME` runs a single one.
+ * @param more returns additional checks that apply only at certain times
  */
 function checkRoutes(
   type: string,

@@ -1,10 +1,11 @@
 /**
- * A member's data directory: `witness`, `log/` and `state/`. Either all of it is there, or none (then it is made), or
- * the witness says that it was only begun (then it is made anew).
+ * Opens or creates a member's data directory, which contains `witness`, `log/` and `state/`. If all three exist, they
+ * are opened. If none exists, they are created. If the witness file records that initialization never finished, they
+ * are recreated.
  *
- * The state's lock keeps a second process out. So the log is read once that lock is held, in parallel with loading the
- * state. An unfinished last write of the log is repaired only after both were found intact. A new log and a new state
- * are created in parallel.
+ * The state's lock keeps a second process out, so the log is read only once that lock is held, in parallel with loading
+ * the state. A torn final write in the log is repaired only after both log and state were found intact. A new log and a
+ * new state are created in parallel.
  */
 import { join } from 'node:path';
 import { type Clock, type Logger, OperatingError, allEnded, errorCodeOf, errorMessageOf } from '@flotilla/base';
@@ -21,7 +22,7 @@ export interface DataDirectoryOptions<State> {
   readonly identity: MemberIdentity;
   readonly clock: Clock;
   readonly logger: Logger;
-  /** Opens the state, creating it for a new member; otherwise it must exist. */
+  /** Opens the applied state. Creates the state for a new member; otherwise it must already exist. */
   readonly openState: (place: StatePlace) => Promise<State>;
   readonly segmentBytes?: number;
   readonly witnessLagMs?: number;
@@ -33,8 +34,8 @@ export interface StatePlace {
   readonly directory: string;
   readonly isNew: boolean;
   /**
-   * Call this once the state is locked against other processes. At the latest, the end of `openState` counts as this
-   * call.
+   * Call this as soon as the state is locked against other processes, so that reading the log can begin. If it is never
+   * called, reading begins when `openState` resolves.
    */
   readonly onLocked: () => void;
 }
@@ -48,7 +49,10 @@ export interface DataDirectory<State> {
 export const logName = 'log';
 const stateName = 'state';
 
-/** @throws OperatingError if the directory is corrupt, incomplete, or belongs to another or a removed member. */
+/**
+ * Opens a member's data directory, or creates it if it does not exist.
+ * @throws OperatingError if the directory is corrupt or incomplete, or belongs to another member or a removed one.
+ */
 export async function openDataDirectory<State>(options: DataDirectoryOptions<State>): Promise<DataDirectory<State>> {
   await makeDirectory(options.files, options.directory);
   await rejectRemoved(options.files, options.directory, options.identity.memberId);
@@ -134,8 +138,9 @@ async function openOrCreate(
 }
 
 /**
- * Returns the owner of the directory; undefined when the directory has no owner yet, or was only begun.
- * @throws OperatingError when it is damaged, or of an unknown version.
+ * Returns the identity of the member that owns a data directory. Returns undefined if the directory is not initialized,
+ * or its initialization never finished.
+ * @throws OperatingError if the directory is corrupt or has an unknown format version.
  */
 export async function directoryOwner(files: Files, directory: string): Promise<MemberIdentity | undefined> {
   const names = await readable(files, directory);
@@ -146,7 +151,10 @@ function isPopulated(names: readonly string[]): boolean {
   return names.includes(logName) || names.includes(stateName);
 }
 
-/** A damaged witness without log and state was torn during the first start. No data depends on it. */
+/**
+ * Calls `read`, but treats a corrupt witness file as absent if the directory has neither log nor state. Such a file was
+ * torn during the very first start, and no data depends on it.
+ */
 async function unlessOnlyBegun<T>(
   names: readonly string[],
   read: () => Promise<T | undefined>,

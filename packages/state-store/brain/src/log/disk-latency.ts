@@ -1,17 +1,23 @@
 /** Tracks how fast the disk has been, to decide whether the next write may block its caller. */
 
-/** A disk is fast if a write with its sync takes at most this long on average. A fast disk takes 0.1 to 0.5 ms. */
+/**
+ * Maximum average duration, in milliseconds, of a write plus its sync for the disk to count as fast. A fast disk takes
+ * 0.1 to 0.5 ms.
+ */
 const fastMs = 2;
-/** The average covers about this many writes. The same number of writes in a row must not have hung. */
+/**
+ * Approximate number of writes that the moving average covers. The disk counts as fast only after this many consecutive
+ * writes without a stall.
+ */
 const provingWrites = 16;
-/** A write that took this long hung, milliseconds. */
+/** Duration in milliseconds from which a write counts as a stall. */
 const hungMs = 10;
 
 export class DiskLatency {
   #toProve = provingWrites;
   #averageMs = fastMs;
 
-  /** Whether the last writes were fast. */
+  /** True if the recent writes were fast on average and none of them stalled. */
   get fast(): boolean {
     return this.#toProve === 0 && this.#averageMs <= fastMs;
   }

@@ -1,13 +1,13 @@
 /**
- * When the disk is full, the open log and the applied state wait for room, and nothing is lost. A write that found no
- * room is done again, over the same bytes, until it succeeds; nothing of it is acknowledged before. A sync of the log that fails is
- * another matter: what it was to make durable may be gone without a trace, so that fails the log (`sync-write.ts` tells the two
- * apart).
+ * Makes the log and the applied state wait for free space when the disk is full, without losing data. A write that ran
+ * out of space is retried at the same position until it succeeds, and nothing in it is acknowledged before that. A
+ * failed sync of the log is not retried: the unsynced data may have been silently dropped, so the log fails
+ * permanently. `sync-write.ts` distinguishes the two cases.
  */
 import { type Clock, type Logger, errorMessageOf } from '@flotilla/base';
 import { isDiskFull } from '@flotilla/store';
 
-/** The first pause between two tries. It doubles each time. */
+/** Milliseconds before the first retry of a write. The delay doubles with each retry. */
 const firstPauseMs = 50;
 const usualLongestPauseMs = 500;
 
@@ -15,17 +15,17 @@ export interface DiskSpaceWaitOptions {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly directory: string;
-  /** The name of the waiting writer, for the log. */
+  /** The name of the blocked writer, such as "the log", for use in log messages. */
   readonly who: string;
-  /** The longest pause between two tries. Default: half a second. */
+  /** Maximum delay between two retries, in milliseconds. Default: 500. */
   readonly longestPauseMs?: number;
-  /** While this returns true, no new try is made. Default: always false. */
+  /** Reports whether free disk space is still low. No retry is made while it returns true. Default: always false. */
   readonly isLow?: () => boolean | Promise<boolean>;
 }
 
 export class DiskSpaceWait {
   readonly #options: DiskSpaceWaitOptions;
-  /** Writes that wait. */
+  /** Number of writes that are waiting for disk space. */
   #waiting = 0;
   #hasGivenUp = false;
   readonly #wakers = new Set<() => void>();
@@ -38,13 +38,19 @@ export class DiskSpaceWait {
     return this.#waiting > 0;
   }
 
-  /** From now on a write that finds no room fails, including those that are waiting. Call it when the member stops. */
+  /**
+   * Stops retrying: from now on, a write that runs out of space fails, including writes that are already waiting. Call
+   * this when the member stops.
+   */
   giveUp(): void {
     this.#hasGivenUp = true;
     this.#wakeAll();
   }
 
-  /** Repeats the failed `write` until there is room. @throws any other error of `write` */
+  /**
+   * Retries a `write` that failed with the error `failed` until the disk has space again.
+   * @throws the write's error if it is not a "disk full" error, or `giveUp` was called.
+   */
   async repeat<T>(failed: unknown, write: () => Promise<T>): Promise<T> {
     if (!this.#isWorthAWait(failed)) throw failed;
     const { clock, logger, directory, who } = this.#options;
@@ -55,7 +61,7 @@ export class DiskSpaceWait {
     }
     try {
       const result = await this.#untilSpace(failed, write);
-      // Other writers that wait can go on too.
+      // Space is available again, so let the other waiting writers retry immediately.
       this.#wakeAll();
       logger.warn('disk space is available again', { directory, waitedMs: clock.monotonicMs() - beganMs });
       return result;

@@ -1,17 +1,23 @@
-/** How much room the disk of a directory has. */
+/** Checks whether the disk that holds a directory is low on free space. */
 import { statfs } from 'node:fs/promises';
 
-/** The room on a disk. */
+/** A check of a disk's free space. */
 export interface DiskSpace {
   /** Whether the free space is less than the state's database may need to finish its work. */
   isLow(): boolean | Promise<boolean>;
 }
 
-/** The space that the state's database may need at once, with the log beside it. A small disk keeps a part of itself free. */
+/**
+ * Free space in bytes that the state's database and the log may need in one burst. On a small disk, the fraction
+ * `reservePart` of its size applies instead.
+ */
 const reserveBytes = 64 * 1024 * 1024;
 const reservePart = 1 / 16;
 
-/** Checks the free space of the real disk at each call. If it cannot be measured, it counts as enough. */
+/**
+ * Returns a check that measures the real disk's free space on each call. If the space cannot be measured, it is assumed
+ * to be sufficient.
+ */
 export function createDiskSpaceCheck(directory: string): DiskSpace {
   const ask = async (): Promise<boolean> => {
     const { bsize, blocks, bfree, bavail } = await statfs(directory);

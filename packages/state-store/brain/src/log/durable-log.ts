@@ -1,12 +1,16 @@
 /**
- * The durable log of a member: segments and witness together. One `append` is one write and one fdatasync.
+ * A member's durable Raft log, which consists of the segment files and the witness file. One `append` is one write and
+ * one fdatasync.
  *
- * Invariants: at most one write is in flight; a term or vote is durable in log and witness when `append` resolves; no
- * mark runs ahead of what the log has synced. (A _mark_ records how far the log is synced.) The segment's mark is
- * written with the next batch. The witness's mark is written after 100 ms without a write, or after a second at the
- * latest, because its sync competes with the syncs that clients wait for. A write that finds no room waits until there
- * is. Any other failure of a write or sync fails the log for good: what the disk holds then is known only after a new
- * start.
+ * A _mark_ records how far the log is synced. The segment's mark is written with the next batch. The witness's mark is
+ * written after 100 ms without a write, or after a second at the latest, because its sync competes with the syncs that
+ * clients wait for.
+ *
+ * Invariants: at most one write is in flight; a new term or vote is durable in both log and witness when `append`
+ * resolves; no mark is ever ahead of what the log has synced.
+ *
+ * A write that runs out of disk space waits until there is space. Any other failed write or sync fails the log
+ * permanently, because the content of the disk is then unknown until a restart recovers it.
  */
 import { join } from 'node:path';
 import {
@@ -29,9 +33,9 @@ import { BatchBuffer, SegmentWriter } from './segment-writer.ts';
 import { encodeSegmentStart, recordsOffset, segmentName } from './segment.ts';
 import type { Witness, WitnessState } from './witness.ts';
 
-/** The witness's mark is updated once the log has been idle for this long. */
+/** Milliseconds for which the log must be idle before the synced index (the "mark") in the witness file is updated. */
 const restMs = 100;
-/** If the log is never idle, the witness's mark is updated after this long. */
+/** Milliseconds after which the synced index in the witness file is updated even if the log is never idle. */
 const defaultWitnessLagMs = 1000;
 export const defaultSegmentBytes = 64 * 1024 * 1024;
 
@@ -44,11 +48,14 @@ export interface DurableLogOptions {
   readonly recovered: RecoveredLog;
   readonly clock: Clock;
   readonly logger: Logger;
-  /** A segment is followed by a new one when its records have grown to this. */
+  /** Size in bytes at which the current segment is closed and a new one is started. */
   readonly segmentBytes?: number;
-  /** How long the witness's mark may stay behind the log, milliseconds. */
+  /** Maximum time in milliseconds for which the synced index in the witness file may lag behind the log. */
   readonly witnessLagMs?: number;
-  /** Called with the duration of each write of a batch with its fdatasync, milliseconds, and the bytes of the batch. */
+  /**
+   * Called after each batch is durable, with the duration of its write and fdatasync in milliseconds, and its size in
+   * bytes.
+   */
   readonly onSync?: (durationMs: number, bytes: number) => void;
   /** Called once when a write outside of `append` failed. */
   readonly onFailure: (error: Error) => void;
@@ -58,7 +65,10 @@ export interface DurableLogOptions {
 export interface LogBatch {
   readonly hardState?: HardState | undefined;
   readonly entries?: readonly Entry[];
-  /** See `LogRecord`. */
+  /**
+   * The last entry of a received snapshot that is about to replace the state. See the `installing` record of
+   * `LogRecord`.
+   */
   readonly installing?: EntryId;
 }
 
@@ -69,18 +79,24 @@ export interface DurableLog {
   readonly segmentCount: number;
   /** True while a write is being retried because the disk is full. */
   readonly waitsForSpace: boolean;
-  /** From now on, a write fails if the disk is full, including one that is already waiting. */
+  /**
+   * Stops waiting for disk space: from now on, a write fails if the disk is full, including a write that is already
+   * waiting.
+   */
   giveUpWaiting(): void;
-  /** Appends a batch. Its entries replace any existing ones from their first index on. One call at a time. */
+  /**
+   * Appends a batch, and resolves when it is durable. The batch's entries replace any existing entries from their first
+   * index on. Calls must not overlap.
+   */
   append(batch: LogBatch): Promise<void>;
   /**
    * Like `append`, but blocks the caller if the write is expected to be short.
    * @returns undefined if the batch is already durable
    */
   appendNow(batch: LogBatch): Promise<void> | undefined;
-  /** Restarts the log after this entry, the last one of a snapshot that has replaced the state. */
+  /** Discards the log and restarts it after `at`, the last entry of a snapshot that has replaced the state. */
   restart(at: EntryId): Promise<void>;
-  /** Removes the segments that hold nothing above `index`. */
+  /** Removes the oldest segments that contain no entry above `index`. */
   truncateFront(index: number): Promise<void>;
   close(): Promise<void>;
 }
@@ -93,7 +109,7 @@ export async function openDurableLog(options: DurableLogOptions): Promise<Durabl
   return new SegmentedLog(options, file);
 }
 
-/** Begins the log of an empty directory with its first segment. */
+/** Creates a new log in an empty directory by writing its first segment. */
 export async function createLog({
   files,
   directory,
@@ -117,7 +133,7 @@ class SegmentedLog implements DurableLog {
   #hardState: HardState;
   #last: EntryId;
   #synced: EntryId;
-  /** Term of each entry that may still be cut off; index of the first one beside it. */
+  /** The term of each entry that may still be truncated. `first` is the log index of `list[0]`. */
   #terms: { readonly first: number; readonly list: number[] };
   #busy = false;
   #failure: Error | undefined;
@@ -224,7 +240,10 @@ class SegmentedLog implements DurableLog {
     return this.#failure;
   }
 
-  /** Whether the batch needs only its records written, and no other step. */
+  /**
+   * Returns true if appending the batch only requires writing its records: no new segment, no truncation of synced
+   * entries, and no new term or vote.
+   */
   #isPlain({ entries, hardState }: LogBatch): boolean {
     return !this.#needsSegment && !this.#cutsSynced(entries?.[0]) && !this.#promises(hardState);
   }
@@ -254,7 +273,7 @@ class SegmentedLog implements DurableLog {
     return first !== undefined && first.index <= this.#synced.index;
   }
 
-  /** Whether the hard state has a new term or vote, which must go to the witness too. */
+  /** Returns true if the hard state has a new term or vote, which must also be written to the witness file. */
   #promises({ term, vote } = this.#hardState): boolean {
     return term !== this.#hardState.term || vote !== this.#hardState.vote;
   }
@@ -287,9 +306,10 @@ class SegmentedLog implements DurableLog {
   }
 
   /**
-   * A crash may keep a batch's hard state but lose its entries, so the entries that they replace survive. The commit
-   * index written first must not cover those. Example (index@term): the log is [1@1 2@1 3@1], committed 1. 2@2 and 3@2
-   * arrive, committed 3. After a torn write, 2@1 would count as committed.
+   * Returns the commit index that is safe to write ahead of a batch's entries. A crash may persist the batch's hard
+   * state but lose its entries, so that the old entries they replace survive. The commit index must not cover those old
+   * entries. Example (index@term): the log is [1@1 2@1 3@1] with commit 1, and 2@2 and 3@2 arrive with commit 3. After
+   * a torn write, commit 3 would wrongly mark 2@1 as committed.
    */
   #commitAhead({ commit }: HardState, first: EntryId | undefined, installing: EntryId | undefined): number {
     if (installing) return Math.min(commit, this.#hardState.commit);
@@ -306,7 +326,10 @@ class SegmentedLog implements DurableLog {
     return { kind: 'truncate', index, term };
   }
 
-  /** @returns undefined when it is durable already */
+  /**
+   * Writes and syncs records as one batch, retrying while the disk is full.
+   * @returns undefined if the records are already durable, or else a promise that resolves when they are
+   */
   #write(records: readonly LogRecord[], { mayBlock } = { mayBlock: false }): Promise<void> | undefined {
     if (records.length === 0) return undefined;
     const { clock, onSync } = this.#options;
@@ -326,8 +349,8 @@ class SegmentedLog implements DurableLog {
   }
 
   /**
-   * Starts a segment. Each segment begins with the hard state, so that older segments can be removed. The witness
-   * records the segment before it is used, so that its loss is noticed.
+   * Starts a new segment. Each segment begins with the hard state, so that older segments can be removed. The witness
+   * file records the segment's number before it is used, so that recovery detects a missing segment.
    */
   async #beginSegment({ restart }: { readonly restart: boolean }): Promise<void> {
     const { files, directory, identity } = this.#options;
@@ -370,12 +393,15 @@ class SegmentedLog implements DurableLog {
   async #removeSegments(count: number): Promise<void> {
     const { files, directory } = this.#options;
     const removed = this.#segments.splice(0, count);
-    // Oldest first: whatever a crash leaves is still a log without a gap.
+    // Remove the oldest segment first, so that a crash midway still leaves a log without a gap.
     for (const { number } of removed) await files.remove(join(directory, segmentName(number)));
     if (removed.length > 0) await files.syncDirectory(directory);
   }
 
-  /** The entries that are cut off must not lie below the witness's mark afterwards, so the mark is lowered first. */
+  /**
+   * Lowers the synced index in the witness file before entries from `firstIndex` on are truncated. Otherwise, after a
+   * crash, the witness could claim entries that the log no longer has.
+   */
   async #lowerMark(firstIndex: number): Promise<void> {
     const term = this.#terms.list[firstIndex - 1 - this.#terms.first];
     assert(term !== undefined, 'only a suffix above the compaction point is cut off');
@@ -383,7 +409,10 @@ class SegmentedLog implements DurableLog {
     await this.#writeWitness({ hardState: this.#hardState });
   }
 
-  /** @param lagMs how long the mark may still stay behind */
+  /**
+   * Schedules an update of the synced index in the witness file, for when the log is idle or `lagMs` has passed.
+   * @param lagMs milliseconds for which the update may still be postponed
+   */
   #startMarkTimer(lagMs = this.#witnessLagMs): void {
     if (this.#markTimer) return;
     const { index } = this.#synced;
@@ -399,7 +428,7 @@ class SegmentedLog implements DurableLog {
     );
   }
 
-  /** Updates the witness's mark in the background. */
+  /** Writes the current synced index to the witness file in the background. */
   #mark(): void {
     const { mark } = this.#options.witness.state;
     if (this.#closed || this.#failure || mark.index === this.#synced.index) return;

@@ -1,7 +1,7 @@
 /**
- * Serves the requests of `file-requests.ts` until their thread has started. A start syncs only a dozen small files,
- * which is faster than starting the thread. Syncs go to the process's thread pool. Other operations run synchronously,
- * which is faster than a trip to the pool.
+ * Executes the file requests of `file-requests.ts` until the dedicated file thread has started. A member's startup
+ * syncs only a dozen small files, which takes less time than starting that thread. Syncs run in the libuv thread pool.
+ * Other operations run synchronously, which is faster than a round trip to the pool.
  */
 import * as fs from 'node:fs';
 import { promisify } from 'node:util';
@@ -11,30 +11,36 @@ import { type FlatWrites, syncFailed, writeAll } from './sync-write.ts';
 
 const fdatasync = promisify(fs.fdatasync);
 
-/** A sync that takes longer has waited for other work in the pool, such as DNS lookups, or the disk is slow. */
+/**
+ * Duration in milliseconds above which a sync counts as slow. A slow sync means either a slow disk or a thread pool
+ * that is busy with other work, such as DNS lookups.
+ */
 const longSyncMs = 50;
 
 export class FilePool {
-  /** Syncs under way, of each open file that has some. */
+  /** The number of syncs in progress, by file descriptor. Descriptors without any are absent. */
   readonly #syncing = new Map<number, number>();
   #hasWaited = false;
 
-  /** Whether a sync took long: the next may wait as well. */
+  /** True if any sync so far was slow, which suggests that later syncs in the pool will be slow too. */
   get hasWaited(): boolean {
     return this.#hasWaited;
   }
 
-  /** Nothing is under way for any open file. */
+  /** True if no sync is in progress on any open file. */
   get idle(): boolean {
     return this.#syncing.size === 0;
   }
 
-  /** Whether a request for this file descriptor is running. Requests by path need no order. */
+  /**
+   * Returns true if a sync is in progress on this file descriptor. Always false for a path, because requests by path
+   * need no ordering.
+   */
   serves(file: number | string): boolean {
     return typeof file === 'number' && this.#syncing.has(file);
   }
 
-  /** Runs a request. Returns and throws what the thread would. */
+  /** Executes a file request, with the same results and errors as the file thread. */
   async do(request: FileRequest): Promise<number> {
     switch (request[0]) {
       case 'open':

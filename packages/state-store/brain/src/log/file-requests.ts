@@ -1,11 +1,11 @@
 /**
- * Sends file writes to a dedicated thread. There they never wait behind other work of the process, and a batch costs
- * one round trip for both write and sync.
+ * Sends file operations to a dedicated thread. There they never queue behind other work of the process, and a batch
+ * needs only one round trip for both write and sync.
  *
- * The thread runs for as long as a file is held open or a request is under way; it keeps the process alive only for the
- * latter. Starting it costs as much CPU as the rest of a member's start. So it starts only after more requests than a
- * start makes, or after a slow sync. Until then `file-pool.ts` serves the requests. When it ends by itself, all
- * requests fail from then on.
+ * The thread runs while a file is open or a request is pending, but keeps the process alive only while a request is
+ * pending. Starting it costs as much CPU as the rest of a member's startup. So it starts only after more requests than
+ * a startup makes, or after a slow sync; until then, `file-pool.ts` executes the requests. If the thread exits
+ * unexpectedly, all later requests fail.
  */
 import { Worker } from 'node:worker_threads';
 import { OperatingError, assert, errorMessageOf } from '@flotilla/base';
@@ -14,7 +14,10 @@ import type { FileReply, FileRequest } from './file-thread.ts';
 import { Mailbox, mailboxBytes } from './mailbox.ts';
 import type { FlatWrites, SyncOptions } from './sync-write.ts';
 
-/** More requests than the start of a few members makes. Under load this number is reached within a second. */
+/**
+ * Number of file requests after which the file thread is started. It is more than the startup of a few members needs,
+ * and is reached within a second under load.
+ */
 const requestsBeforeThread = 100;
 
 interface Waiting {
@@ -25,7 +28,7 @@ interface Waiting {
 interface RunningThread {
   readonly worker: Worker;
   readonly mailbox: Mailbox;
-  /** In the order of their requests, which is that of the replies. */
+  /** The pending requests, oldest first. The thread replies in the same order. */
   readonly waiting: Waiting[];
   started: boolean;
   readonly exited: Promise<unknown>;
@@ -49,12 +52,12 @@ export class FileRequests {
     this.#entryPoint = entryPoint;
   }
 
-  /** The thread has ended by itself: nothing is under way any more, and nothing else will be. */
+  /** True if the thread has exited unexpectedly. No request is pending then, and all later requests fail. */
   get failed(): boolean {
     return this.#failure !== undefined;
   }
 
-  /** Nothing is under way. */
+  /** True if no request is pending and the thread has not failed. */
   get idle(): boolean {
     return this.#failure === undefined && this.#pool.idle && (this.#thread?.waiting.length ?? 0) === 0;
   }
@@ -64,15 +67,21 @@ export class FileRequests {
     this.#held++;
   }
 
-  /** The opposite of `hold`; resolves when the thread has ended, if this was the last file. */
+  /**
+   * Records that a file was closed. If it was the last open file, stops the thread and resolves once the thread has
+   * exited.
+   */
   async release(): Promise<void> {
     this.#held--;
     await this.#endIfIdle();
   }
 
-  /** @throws what the operating system says, or that the thread has ended. */
+  /**
+   * Executes a file request, in the file thread or, before that has started, in the pool.
+   * @throws the operating system's error, or OperatingError `FILE_THREAD` if the thread has exited.
+   */
   send(request: FileRequest): Promise<number> {
-    // A directory sync is no reason to start the thread.
+    // A directory sync does not count toward starting the thread.
     if (request[0] === 'syncDirectory' && !this.#thread) return this.#pool.do(request);
     return this.#ask(request[1], {
       request: () => request,
@@ -80,13 +89,16 @@ export class FileRequests {
     });
   }
 
-  /** As `send(['write', fd, syncs, ...writes])`. @returns how long it took, milliseconds, without the hops */
+  /**
+   * Same as `send(['write', fd, syncs, ...writes])`, but uses the faster shared-memory mailbox when possible.
+   * @returns the duration of the write and sync in milliseconds, excluding the time to pass it between threads
+   */
   write(fd: number, writes: FlatWrites, { syncs }: SyncOptions): Promise<number> {
     const request = (): FileRequest => ['write', fd, syncs, ...writes];
     return this.#ask(fd, {
       request,
       pass({ worker, mailbox, waiting }) {
-        // Writes under way come first.
+        // Use the mailbox only if no other request is pending, because a mailbox write would overtake earlier messages.
         if (syncs && waiting.length === 1 && mailbox.put(fd, writes)) return;
         mailbox.learn(writes);
         worker.postMessage(request());
@@ -95,8 +107,8 @@ export class FileRequests {
   }
 
   /**
-   * Passes a request to the thread, once the thread has started and the pool has finished earlier requests for this
-   * file.
+   * Routes a request to the file thread or the pool. The thread is used once it has started and the pool has finished
+   * all earlier requests for this file.
    */
   #ask(file: number | string, { request, pass }: Asking): Promise<number> {
     if (this.#failure) return Promise.reject(this.#failure);
@@ -113,9 +125,9 @@ export class FileRequests {
 
   #start(): RunningThread {
     const memory = new SharedArrayBuffer(mailboxBytes);
-    // No options of this process, no preloaded modules: the thread starts in milliseconds, beside the rest of the
-    // start. Its files stay open when it ends: this thread writes them too, and a descriptor must not be reused for
-    // another file.
+    // The worker inherits no environment or Node.js options, so it preloads no modules and starts in milliseconds.
+    // `trackUnmanagedFds: false` keeps its files open when it exits: the main thread writes to them too, and their
+    // descriptors must not be reused for other files.
     const options = { workerData: memory, env: {}, execArgv: [], trackUnmanagedFds: false };
     const worker = new Worker(this.#entryPoint, options);
     const exited = new Promise((resolve) => worker.once('exit', resolve));
@@ -153,7 +165,7 @@ export class FileRequests {
     if (!thread || this.#held > 0 || thread.waiting.length > 0) return;
     this.#thread = undefined;
     thread.worker.ref();
-    // `terminate` may be lost on a thread that has not started yet.
+    // Stop the thread through the mailbox, because `terminate` may be lost on a thread that has not started yet.
     thread.mailbox.end();
     await thread.exited;
   }

@@ -1,10 +1,11 @@
 /**
- * The thread that opens, writes and syncs the files of the log: an entry point of its own, started by
- * `file-requests.ts`.
+ * The entry point of the worker thread that opens, writes and syncs the log's files. `file-requests.ts` starts the
+ * thread.
  *
- * It says when it has started, then answers one request after the other, in their order. Between them it sleeps on the
- * mailbox's counter (the _bell_) rather than in an event loop: a wake-up by futex is the cheapest there is, and nothing
- * else may run here. It ends when the mailbox says so. It imports next to nothing of ours, to start fast.
+ * The thread reports that it has started, and then answers requests one at a time, in order. Between requests it sleeps
+ * on the mailbox's counter (the _bell_) instead of running an event loop, because a futex is the cheapest way to wake a
+ * thread and nothing else needs to run here. It exits when the mailbox's end flag is set. It imports almost no project
+ * code, so that it starts quickly.
  */
 import * as fs from 'node:fs';
 import { type MessagePort, parentPort, receiveMessageOnPort, workerData } from 'node:worker_threads';
@@ -12,7 +13,7 @@ import { syncDirectoryNow } from '@flotilla/base/sync-directory';
 import { Mailbox } from './mailbox.ts';
 import { type FlatWrites, writeAndSync } from './sync-write.ts';
 
-/** A flat array, because that is the cheapest to send to a thread. */
+/** A request to the file thread. It is a flat array, because that is the cheapest value to post to a thread. */
 export type FileRequest =
   | readonly ['open', path: string, flags: number]
   | readonly ['write', fd: number, syncs: boolean, ...writes: FlatWrites]
@@ -20,7 +21,10 @@ export type FileRequest =
   | readonly ['close', fd: number]
   | readonly ['syncDirectory', path: string];
 
-/** The file descriptor for `open`, how long a `write` took in milliseconds, 0 for the others; or what went wrong. */
+/**
+ * A reply of the file thread: the file descriptor for `open`, the duration in milliseconds for `write`, 0 for other
+ * requests, or the error. `started` is sent once at startup.
+ */
 export type FileReply = 'started' | number | { readonly message: string; readonly code: string | undefined };
 
 if (parentPort === null) throw new Error('this module is the entry point of a thread');
@@ -30,7 +34,8 @@ serve(parentPort);
 function serve(port: MessagePort): void {
   port.postMessage('started' satisfies FileReply);
   for (let heard = 0; ; mailbox.sleep(heard)) {
-    // Read the bell before the requests: a request that arrives later changes it, and so ends the sleep.
+    // Read the wakeup counter before reading the requests. A request that arrives later then changes the counter, so
+    // the following sleep returns immediately.
     heard = mailbox.rings;
     const left = mailbox.take();
     if (left) port.postMessage(answer(['write', left.fd, true, ...left.writes]));
@@ -46,7 +51,7 @@ function answer(request: FileRequest): FileReply {
   try {
     return act(request);
   } catch (error) {
-    // A clone of the error itself would lose its code.
+    // Send the message and code as plain fields, because the structured clone of an Error loses its `code`.
     const { message, code } = error as NodeJS.ErrnoException;
     return { message, code };
   }

@@ -1,10 +1,10 @@
 /**
- * The files of the log and the witness, as an interface: a write that has returned is durable; a crash may keep any
- * part of a write that has not. The machine's own files are in `system-files.ts`; a simulator tears its own writes at
- * any byte.
+ * The file system interface that the log and the witness file use. A write that has returned is durable; a crash may
+ * persist any part of a write that has not. `system-files.ts` implements it on the real disk, and the simulator's
+ * implementation can tear a write at any byte.
  */
 
-/** Bytes, and their position in the file. They must not change until the write has returned. */
+/** Bytes to write at a position in a file. The caller must not modify the bytes until the write has returned. */
 export interface FileWrite {
   readonly position: number;
   readonly bytes: Uint8Array;
@@ -22,8 +22,8 @@ export interface OpenFile {
    */
   write(writes: readonly FileWrite[]): Promise<void>;
   /**
-   * Like `write`, but blocks until the data is durable. Returns false, and does nothing, if that may take long. Absent
-   * if the implementation never blocks.
+   * Like `write`, but blocks until the data is durable. If the write may be slow, does nothing and returns false.
+   * Implementations that never block omit this method.
    */
   writeNow?(writes: readonly FileWrite[]): boolean;
   /** Durably truncates the file to `size`. */
@@ -34,11 +34,14 @@ export interface OpenFile {
 export interface Files {
   /** Creates a directory and its parents. The caller must sync them to make the names durable. */
   makeDirectory(path: string): Promise<void>;
-  /** Names in a directory; empty when there is no such directory. */
+  /** Returns the names in a directory, or an empty list if the directory does not exist. */
   list(path: string): Promise<readonly string[]>;
-  /** The whole content, or undefined when there is no such file. */
+  /** Returns the whole content of a file, or undefined if the file does not exist. */
   read(path: string): Promise<Uint8Array | undefined>;
-  /** @throws if the file is missing (`existing`) or already exists (`create`). */
+  /**
+   * Opens a file for writing.
+   * @throws if the file is missing (mode `existing`) or already exists (mode `create`).
+   */
   open(path: string, mode: 'create' | 'existing'): Promise<OpenFile>;
   /** Removes a file, or a directory recursively; a missing one is not an error. */
   remove(path: string): Promise<void>;

@@ -1,23 +1,25 @@
 /**
  * Passes one write with its sync to the file thread through shared memory, which is much cheaper than a message. The
- * mailbox holds one write at a time. The bytes must lie in a shared buffer that an earlier message gave to the thread.
+ * mailbox holds one write at a time. The write's bytes must be in a shared buffer that the thread has received in an
+ * earlier message.
  *
- * The memory: a counter that wakes the thread (the _bell_), whether a write is there, the file, the number of parts,
- * whether the thread is to end; behind them position, offset, length and times of each part.
+ * Memory layout: a counter that wakes the thread (the _bell_), a flag that a write is waiting, the file descriptor, the
+ * number of parts, and a flag that tells the thread to exit. Then follow the position, offset, length and repeat count
+ * of each part.
  */
 import type { FlatWrites } from './sync-write.ts';
 
 const [bellAt, fullAt, fdAt, partsAt, endAt] = [0, 1, 2, 3, 4];
 const headBytes = 24;
 const numbersAPart = 4;
-/** A write with more parts is sent as a message. */
+/** Maximum number of parts of a write in the mailbox. A write with more parts is sent as a message. */
 const maxParts = 4;
 export const mailboxBytes = headBytes + maxParts * numbersAPart * Float64Array.BYTES_PER_ELEMENT;
 
 export class Mailbox {
   readonly #head: Int32Array<SharedArrayBuffer>;
   readonly #numbers: Float64Array<SharedArrayBuffer>;
-  /** The buffer that offsets refer to. */
+  /** The shared buffer that holds the bytes to write. The offsets in the mailbox refer to it. */
   #bytes: SharedArrayBuffer | undefined;
 
   constructor(memory: SharedArrayBuffer) {
@@ -25,7 +27,7 @@ export class Mailbox {
     this.#numbers = new Float64Array(memory, headBytes);
   }
 
-  /** How often the bell has rung. */
+  /** The current value of the wakeup counter, which `ring` increments. */
   get rings(): number {
     return Atomics.load(this.#head, bellAt);
   }
@@ -46,18 +48,24 @@ export class Mailbox {
     this.ring();
   }
 
-  /** Sleeps until the bell has rung more than `heard` times. */
+  /** Blocks the calling thread until the wakeup counter differs from `heard`. */
   sleep(heard: number): void {
     Atomics.wait(this.#head, bellAt, heard);
   }
 
-  /** Records the shared buffer of writes that were sent as a message. Both threads know that buffer from now on. */
+  /**
+   * Remembers the shared buffer of a write that is sent as a message. Both threads call this, so later writes from that
+   * buffer can use the mailbox.
+   */
   learn(writes: FlatWrites): void {
     const [, bytes] = writes;
     if (bytes instanceof Uint8Array && bytes.buffer instanceof SharedArrayBuffer) this.#bytes = bytes.buffer;
   }
 
-  /** Posts a write for the thread; false if it must be sent as a message instead. The caller rings the bell. */
+  /**
+   * Stores a write in the mailbox. Returns false if the write must be sent as a message instead. The caller must then
+   * wake the thread with `ring`.
+   */
   put(fd: number, writes: FlatWrites): boolean {
     const parts = writes.length / 3;
     if (parts > maxParts) return false;
@@ -77,8 +85,8 @@ export class Mailbox {
   }
 
   /**
-   * Takes the waiting write out of the mailbox. It reads number by number, because destructuring with defaults makes V8
-   * deoptimise this repeatedly.
+   * Removes and returns the write in the mailbox, if there is one. The numbers are read one by one, because
+   * destructuring with defaults makes V8 deoptimize this method repeatedly.
    */
   take(): { readonly fd: number; readonly writes: FlatWrites } | undefined {
     if (Atomics.exchange(this.#head, fullAt, 0) === 0) return undefined;

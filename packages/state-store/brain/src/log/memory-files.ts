@@ -1,9 +1,10 @@
 /**
- * Files in memory, for a member without a disk. The data lasts as long as this object, even after the member is closed.
+ * An in-memory implementation of `Files`, for a member that runs without a disk. The data lasts as long as the returned
+ * object, even after the member is closed.
  */
 import type { Files, FileWrite, OpenFile } from './files.ts';
 
-/** Windows joins the parts of a path with a backslash. */
+/** Matches a path separator. Includes the backslash, which `path.join` produces on Windows. */
 const separator = /[/\\]/;
 
 export function createMemoryFiles(): Files {
@@ -40,7 +41,7 @@ export function createMemoryFiles(): Files {
   };
 }
 
-/** Grows by doubling, so that appending costs what is appended. */
+/** An in-memory file. Its buffer grows by doubling, so that appends take amortized linear time. */
 class MemoryFile implements OpenFile {
   #bytes = new Uint8Array(4096);
   #size = 0;

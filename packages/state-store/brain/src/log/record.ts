@@ -1,44 +1,48 @@
 /**
- * One record of the log. Little endian, 48 bytes of header and a payload, padded to 8 bytes:
+ * Encodes and decodes the records of the Raft log. A record is a 48-byte little-endian header and a payload, padded to
+ * 8 bytes:
  *
  *     0 u32 crc       CRC-32 of everything after it, padding included
- *     4 u32 previous  crc of the record before (of the segment's header for its first): the chain
- *     8 u32 length    of the payload
+ *     4 u32 previous  crc of the preceding record (of the segment header for the first record)
+ *     8 u32 length    payload length in bytes
  *    12 u32 batch     number of the write that carried the record, low bits; all records of a write share it
  *    16 u8  kind
  *    17 u8  1 in the last record of a batch
  *    18 u16 batch     high bits
- *    20 u32 count     of entries
- *    24 u64 index     24, 32, 40: see `LogRecord`
+ *    20 u32 count     number of entries
+ *    24 u64 index     offsets 24, 32 and 40: see `LogRecord`
  *    32 u64 term
  *    40 u64 vote
  *
- * The payload of an entries record is a u32 a entry (its length, the top bit set for a conf change), then their data.
- * A record can be checked by itself, and its place by `previous`. At most one write is in flight, so whole records of a
- * later batch prove that the batch before was synced.
+ * The payload of an entries record is one u32 per entry (its length, with the top bit set for a conf change), followed
+ * by the entries' data. `crc` verifies a record on its own, and `previous` verifies its position in the chain. At most
+ * one write is in flight, so an intact record of a later batch proves that the previous batch was synced.
  */
 import { assert, crc32 } from '@flotilla/base';
 import type { Entry } from '@flotilla/raft';
 
 export type LogRecord =
-  /** Entries with rising indexes and one term. */
+  /** Consecutive entries that all have the same term. */
   | { readonly kind: 'entries'; readonly entries: readonly Entry[] }
   | { readonly kind: 'hardState'; readonly term: number; readonly vote: bigint; readonly commit: number }
-  /** Entries from `index` on are void; `term` is that of the entry before it. */
+  /** Discards the entries from `index` on. `term` is the term of the entry before `index`. */
   | { readonly kind: 'truncate'; readonly index: number; readonly term: number }
-  /** A received snapshot that ends with this entry is about to become the state. */
+  /** Announces that a received snapshot, which ends with this entry, is about to replace the state. */
   | { readonly kind: 'installing'; readonly index: number; readonly term: number };
 
 const headerBytes = 48;
 const kinds = ['', 'entries', 'hardState', 'truncate', 'installing'] as const;
 const confChangeBit = 0x80000000;
-/** Far above what a batch may hold; a longer length is damage. */
+/**
+ * Maximum payload length that a reader accepts. It is far above any real batch, so a larger length indicates
+ * corruption.
+ */
 const maxPayloadBytes = 0x40000000;
 
-/** The most entries in one record. A reader refuses a larger count. */
+/** Maximum number of entries in one record. A reader treats a larger count as corruption. */
 const maxRecordEntries = 65_536;
 
-/** Bytes that a record takes. */
+/** Returns the encoded size of a record in bytes, including header and padding. */
 export function recordBytes(record: LogRecord): number {
   return padded(headerBytes + payloadBytes(record));
 }
@@ -54,7 +58,7 @@ function payloadBytes(record: LogRecord): number {
   return bytes;
 }
 
-/** Writes a record into `target` at `offset`; returns its crc, which the next record names as `previous`. */
+/** Writes a record into `target` at `offset`. Returns the record's CRC, which the next record stores as `previous`. */
 export function writeRecord(
   target: Buffer,
   offset: number,
@@ -85,7 +89,7 @@ function writeNumbers(target: Buffer, offset: number, index: number, term: numbe
   target.writeBigUInt64LE(vote, offset + 40);
 }
 
-/** Writes a u64. This takes half the time of a conversion to `BigInt`. */
+/** Writes a safe integer as a little-endian u64. Writing two u32 halves is twice as fast as converting to `BigInt`. */
 function writeSafeInteger(target: Buffer, value: number, offset: number): void {
   target.writeUInt32LE(value >>> 0, offset);
   target.writeUInt32LE(Math.floor(value / 2 ** 32), offset + 4);
@@ -109,18 +113,21 @@ function writeEntries(target: Buffer, offset: number, entries: readonly Entry[])
   }
 }
 
-/** A whole record that was found in a segment. */
+/** An intact record that was read from a segment, with the fields of its header. */
 export interface FoundRecord {
   readonly record: LogRecord;
   readonly previous: number;
   readonly crc: number;
   readonly batch: number;
   readonly endsBatch: boolean;
-  /** Offset behind it. */
+  /** The offset just past the end of the record. */
   readonly end: number;
 }
 
-/** The record at `offset` if it is whole and its own checksum holds; entries are views into `bytes`. */
+/**
+ * Decodes the record at `offset`. Returns undefined if it is incomplete or its checksum is wrong. The entries' data are
+ * views into `bytes`, not copies.
+ */
 export function readRecord(bytes: Buffer, offset: number): FoundRecord | undefined {
   if (offset + headerBytes > bytes.length) return undefined;
   const length = bytes.readUInt32LE(offset + 8);
@@ -182,10 +189,10 @@ function readEntries(
   return dataAt === payload + length ? entries : undefined;
 }
 
-/** Whether a whole record of a batch after `batch` lies anywhere from `offset` on. */
+/** Returns true if there is an intact record of a batch later than `batch` anywhere from `offset` on. */
 export function laterBatchFollows(bytes: Buffer, offset: number, batch: number): boolean {
   for (let at = padded(offset); at + headerBytes <= bytes.length; at += 8) {
-    // Cheap tests first: a wrong kind or batch rules most places out.
+    // Check the kind and batch number first, because they rule out most offsets without computing a checksum.
     const kind = bytes.readUInt8(at + 16);
     if (kind === 0 || kind >= kinds.length || readBatch(bytes, at) <= batch) continue;
     if (readRecord(bytes, at)) return true;
@@ -193,7 +200,7 @@ export function laterBatchFollows(bytes: Buffer, offset: number, batch: number):
   return false;
 }
 
-/** Consecutive entries of one term, at most as many as a record holds. */
+/** Splits entries into runs that each fit one record: the same term, and at most `maxRecordEntries` entries. */
 export function runsOfOneTerm(entries: readonly Entry[]): readonly (readonly Entry[])[] {
   const runs: (readonly Entry[])[] = [];
   for (let start = 0; start < entries.length;) {

@@ -1,11 +1,12 @@
 /**
- * Reads the log at a start. Complete, chained records are kept. A torn end that was never acknowledged is cut off, with
- * a log line. If acknowledged data is missing, the start is refused.
+ * Recovers the Raft log from its segment files at startup. Intact, correctly chained records are kept. A torn tail that
+ * was never acknowledged is truncated, with a warning. If acknowledged data is missing, the member refuses to start.
  *
- * Worked example, one segment, either mark (the segment's own, the witness's) behind entry 7:
+ * Worked example with one segment, where a sync mark (in the segment or in the witness file) says that entry 7 was
+ * synced:
  *
- *     [hardState][entries 1-4][entries 5-7][zeros]                       → whole
- *     [hardState][entries 1-4][entries 5-7][entries 8-9, torn][zeros]    → cut after 7
+ *     [hardState][entries 1-4][entries 5-7][zeros]                       → intact
+ *     [hardState][entries 1-4][entries 5-7][entries 8-9, torn][zeros]    → truncated after 7
  *     [hardState][entries 1-4][entries 5-7, flipped bit][entries 8-9]    → refused: a later batch follows
  *     [hardState][entries 1-4][entries 5-7, torn][zeros]                 → refused: ends below the mark
  */
@@ -27,31 +28,34 @@ import {
 } from './segment.ts';
 import type { WitnessState } from './witness.ts';
 
-/** A segment as the log keeps track of it. */
+/** The log's in-memory record of one segment file. */
 export interface SegmentExtent {
   readonly number: number;
-  /** No live entry below this one lies in the segment. */
+  /** A lower bound for the indexes of the live entries in this segment. */
   lowestIndex: number;
 }
 
 export interface RecoveredLog {
   readonly hardState: HardState;
-  /** The entry before `entries`. */
+  /** The index and term of the entry that precedes `entries`. */
   readonly base: EntryId;
   readonly entries: readonly Entry[];
-  /** The last record announces a snapshot: the state may be ahead of the log by just that. */
+  /**
+   * Set if the log's last record announces a snapshot install. The state may then be ahead of the log, exactly at this
+   * entry.
+   */
   readonly installing: EntryId | undefined;
   readonly segments: readonly SegmentExtent[];
-  /** The place of the next record, in the newest segment. */
+  /** The position in the newest segment where the next record will be written. */
   readonly tail: SegmentTail;
 }
 
-/** Behind the last whole record of a segment. */
+/** The position just past the last intact record of a segment, with that record's CRC and batch number. */
 interface RecordsEnd {
   readonly offset: number;
   readonly crc: number;
   readonly batch: number;
-  /** The last batch is complete, so anything after it belongs to another batch. */
+  /** True if the last intact record ended its batch, so that any later bytes belong to the next batch. */
   readonly batchEnded: boolean;
 }
 
@@ -63,7 +67,7 @@ export interface RecoveryOptions {
   readonly logger: Logger;
 }
 
-/** Applies the records one after the other. */
+/** Rebuilds the log's entries and hard state by applying its records in order. */
 class Replay {
   hardState: HardState = { term: 0, vote: 0n, commit: 0 };
   base: EntryId = { index: 0, term: 0 };
@@ -71,8 +75,9 @@ class Replay {
   installing: EntryId | undefined;
   readonly segments: SegmentExtent[] = [];
   /**
-   * Whether entries are views into the segment, which then stays in memory until the last of them is gone. This is done
-   * only for a segment that is mostly entries: copying a full log takes longer than reading it.
+   * If true, entries are views into the segment's buffer, which then stays in memory until the last of those entries is
+   * freed. If false, entries are copied. Views are used only for a segment that is mostly filled with records, because
+   * copying a full log takes longer than reading it.
    */
   keepsSegment = false;
 
@@ -91,7 +96,7 @@ class Replay {
     this.segments.push({ number: header.number, lowestIndex: header.firstIndex });
   }
 
-  /** False when the record contradicts what came before. */
+  /** Applies one record. Returns false if the record is inconsistent with the earlier records. */
   apply(record: LogRecord): boolean {
     this.installing = undefined;
     switch (record.kind) {
@@ -112,7 +117,10 @@ class Replay {
     }
   }
 
-  /** A suffix may reach below the base: the segments that held it were removed after it had been replaced. */
+  /**
+   * Applies a truncate record. The truncation point may be below `base`, because the segments that held the truncated
+   * entries may have been removed since.
+   */
   #truncate({ index, term }: { readonly index: number; readonly term: number }): boolean {
     if (index > this.last.index + 1) return false;
     for (const segment of this.segments) segment.lowestIndex = Math.min(segment.lowestIndex, index);
@@ -126,17 +134,20 @@ class Replay {
   }
 }
 
-/** A log that was read, with nothing on disk changed yet. */
+/** The result of reading a log. Nothing on disk has been modified yet. */
 export interface ReadLog {
   readonly recovered: RecoveredLog;
   /**
-   * Repairs an unfinished last write, and makes durable what was read: a process that was killed may have left writes
-   * without a sync. To be called before the log is written to.
+   * Truncates a torn final write and syncs the log, because a killed process may have left unsynced writes. Call this
+   * before writing to the log.
    */
   repair(): Promise<void>;
 }
 
-/** @throws OperatingError when something that was durable is damaged or gone. */
+/**
+ * Reads and validates all segments of the log, without modifying them.
+ * @throws OperatingError if data that was durable is corrupt or missing.
+ */
 export async function readLog(options: RecoveryOptions): Promise<ReadLog> {
   const { files, directory, witness } = options;
   const numbers = (await files.list(directory))
@@ -178,10 +189,11 @@ export async function readLog(options: RecoveryOptions): Promise<ReadLog> {
   const hardState = newerHardState(replay.hardState, witness, path);
   return {
     recovered: { hardState, base, entries, installing, segments, tail },
-    // Repairs run last, so that a log that is refused stays as it was.
+    // Repairs are deferred until the caller has accepted the log, so that a rejected log stays unmodified.
     async repair() {
       for (const repair of repairs) await repair();
-      // A process that was killed may have left the newest segment without a sync: until it has one, the replaced segments are the log.
+      // Sync the newest segment before removing the segments that it replaced. A killed process may have left it
+      // unsynced, and until it is durable the older segments are the only copy of the log.
       await syncNewest(options, segments);
       await removeReplaced(options, numbers, segments);
     },
@@ -192,7 +204,7 @@ function detached(entry: Entry): Entry {
   return { ...entry, data: new Uint8Array(entry.data) };
 }
 
-/** A crash may leave segments that a snapshot had replaced. */
+/** Removes old segments that a snapshot made obsolete but that a crash left on disk. */
 async function removeReplaced(
   { files, directory }: RecoveryOptions,
   numbers: readonly number[],
@@ -204,7 +216,10 @@ async function removeReplaced(
   if (replaced.length > 0) await files.syncDirectory(directory);
 }
 
-/** All segments before the newest were synced before it was begun. */
+/**
+ * Syncs the newest segment and the directory. Older segments need no sync, because each was synced before the next one
+ * was started.
+ */
 async function syncNewest({ files, directory }: RecoveryOptions, segments: readonly SegmentExtent[]): Promise<void> {
   const newest = segments.at(-1);
   assert(newest !== undefined, 'a recovered log has a segment');
@@ -217,7 +232,10 @@ async function syncNewest({ files, directory }: RecoveryOptions, segments: reado
   await files.syncDirectory(directory);
 }
 
-/** Term and vote are in the log and in the witness; either may be the newer by one write. */
+/**
+ * Merges the hard state from the log with the term and vote from the witness file. Either copy may be one write ahead
+ * of the other.
+ */
 function newerHardState(log: HardState, witness: WitnessState, path: string): HardState {
   if (witness.term > log.term) return { term: witness.term, vote: witness.vote, commit: log.commit };
   if (witness.term < log.term || witness.vote === log.vote || witness.vote === 0n) return log;
@@ -225,7 +243,7 @@ function newerHardState(log: HardState, witness: WitnessState, path: string): Ha
   throw dataCorruptError(path, 0, `the log and the witness record different votes in term ${log.term}`);
 }
 
-/** Repairs an unfinished last write. It runs only after the log has been accepted. */
+/** A deferred repair of a torn final write. It runs only after the whole log has been validated. */
 type Repair = () => Promise<void>;
 
 interface Reading {
@@ -241,7 +259,7 @@ interface SegmentPlace {
   readonly before: SegmentTail | undefined;
 }
 
-/** Replays one segment; undefined when it was only begun, and is to be removed. */
+/** Replays one segment file. Returns undefined if its creation never finished, and schedules its removal. */
 async function readSegment(
   options: RecoveryOptions,
   place: SegmentPlace,
@@ -257,7 +275,8 @@ async function readSegment(
     return undefined;
   }
   const { header, crc: headerCrc } = decoded;
-  if (header.number !== number) throw dataCorruptError(path, 32, `this is segment ${header.number}, renamed`);
+  if (header.number !== number)
+    throw dataCorruptError(path, 32, `the header says that this is segment ${header.number}, so the file was renamed`);
   if (before && (header.previousCrc !== before.crc || header.previousBatch !== before.batch)) {
     throw dataCorruptError(path, 56, 'this log segment does not continue the previous one');
   }
@@ -269,13 +288,18 @@ async function readSegment(
     throw dataCorruptError(path, end.offset, `the log ends here, but had been synced up to offset ${marks.offset}`);
   }
   const { offset, crc, batch } = end;
-  // Zeros are written ahead of the records, so they end a log as well as the end of the file does.
+  // Segments are zero-filled ahead of the records, so trailing zeros are a clean end. Any other trailing bytes must be
+  // cut off.
   const cut = !isZero(bytes.subarray(offset));
   if (cut) repairs.push(cutOfTail(options, place, { bytes, end }));
   return { offset, crc, batch, size: cut ? offset : bytes.length, headerCrc, nextMark: marks.nextSlot };
 }
 
-/** A segment is used only after its header was synced: without records behind it, it was only begun. */
+/**
+ * Returns a repair that removes a segment without a valid header. Records are written only after the header is synced,
+ * so a newest segment without header or records was never used. In any other case this throws, because the header is
+ * corrupt.
+ */
 function removalOfBegun(
   { files, directory, witness, logger }: RecoveryOptions,
   { path, number, last }: SegmentPlace,
@@ -291,7 +315,7 @@ function removalOfBegun(
   };
 }
 
-/** Replays the records that are whole and chained. */
+/** Replays a segment's records until one is incomplete or breaks the CRC chain, and returns that position. */
 function readRecords(
   replay: Replay,
   { path, bytes }: { readonly path: string; readonly bytes: Buffer },
@@ -308,7 +332,10 @@ function readRecords(
   }
 }
 
-/** Handles bytes after the last complete record. They come from a write that never returned, or are damage. */
+/**
+ * Returns a repair that truncates the bytes after the last intact record, if they come from a write that never
+ * completed. Throws if they are followed by synced data, which means corruption.
+ */
 function cutOfTail(
   { files, logger }: RecoveryOptions,
   { path, last }: SegmentPlace,

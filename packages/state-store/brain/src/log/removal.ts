@@ -1,6 +1,6 @@
 /**
- * A member that was removed from its cluster never comes back: a file in its data directory says so. Only the file's
- * existence matters; its text is for the operator.
+ * Records in the data directory that the member was removed from its cluster, so that it can never start again. Only
+ * the existence of the file `removed` matters; its text is for the operator.
  */
 import { join } from 'node:path';
 import { OperatingError } from '@flotilla/base';
@@ -9,7 +9,7 @@ import { idText } from './startup-errors.ts';
 
 const fileName = 'removed';
 
-/** Why a removed member stops, or does not start. */
+/** Returns the error with which a removed member stops or refuses to start. */
 export function removedError(directory: string, memberId: bigint): OperatingError {
   return new OperatingError(
     'MEMBER_REMOVED',
@@ -18,7 +18,7 @@ export function removedError(directory: string, memberId: bigint): OperatingErro
   );
 }
 
-/** Records the removal durably. It may be retried after a full disk. */
+/** Durably creates the `removed` marker file. It is safe to retry after a "disk full" error. */
 export async function recordRemoval(files: Files, directory: string, memberId: bigint): Promise<void> {
   if (!(await isRemoved(files, directory))) {
     const file = await files.open(join(directory, fileName), 'create');
@@ -32,7 +32,10 @@ export async function recordRemoval(files: Files, directory: string, memberId: b
   await files.syncDirectory(directory);
 }
 
-/** @throws OperatingError `MEMBER_REMOVED` */
+/**
+ * Checks that the member was not removed from its cluster.
+ * @throws OperatingError `MEMBER_REMOVED` if the data directory has the `removed` marker file.
+ */
 export async function rejectRemoved(files: Files, directory: string, memberId: bigint): Promise<void> {
   if (await isRemoved(files, directory)) throw removedError(directory, memberId);
 }

@@ -1,10 +1,11 @@
 /**
- * Reserves disk space for the log, so that a member keeps working while another program fills the disk. The log is all that it needs
- * meanwhile, because the applied state waits in memory (`member/held-state.ts`).
+ * Reserves disk space for the log, so that a member keeps working while another program fills the disk. Only the log
+ * needs space in that situation, because the applied state is held in memory (`member/held-state.ts`).
  *
- * Space that is freed on demand would go to whoever writes first. So the log writes into blocks that its files already own: those of
- * the present segment, and of empty spare files that become the next segments. The blocks lie beyond the files' ends, so the format
- * of the log is unchanged. Node has no `fallocate`, so this runs the program of util-linux.
+ * Freeing reserved space on demand would not work, because any other writer could take it first. Instead, the log
+ * writes into blocks that its files already own: those of the current segment, and those of empty spare files that
+ * become the next segments. The blocks are allocated beyond the end of each file, so the log format is unchanged.
+ * Node.js has no `fallocate` call, so this runs the `fallocate` program from util-linux.
  */
 import {
   closeSync,
@@ -33,14 +34,20 @@ export interface SegmentReserveOptions {
   readonly logger: Logger;
 }
 
-/** A segment ends only after the batch that exceeds its size. */
+/**
+ * Space allocated per segment, relative to the segment size. It is above 1 because a segment ends only after the batch
+ * that exceeds that size.
+ */
 const allocationFactor = 1.25;
 const maxDiskShare = 1 / 16;
-/** Opening the state's database writes up to this much. The reserve never takes the last free space. */
+/** Bytes that opening the state's database may write. The reserve always leaves at least this much space free. */
 const workingBytes = 32 * 1024 * 1024;
 const refillEveryMs = 10_000;
 
-/** Returns files whose log segments have their space reserved. On a full disk it frees one spare file, so that the member can start. */
+/**
+ * Wraps `files` so that disk space is preallocated for log segments. If the disk is full, deletes one spare file so
+ * that the member can start.
+ */
 export function reserveSegments(files: Files, options: SegmentReserveOptions): Files {
   const [spare] = listSpares(options);
   if (spare !== undefined && measureDisk(options).freeBytes < workingBytes) rmSync(spare);
@@ -57,7 +64,8 @@ export function reserveSegments(files: Files, options: SegmentReserveOptions): F
         async truncate(size) {
           const reservedBytes = Math.min(allocatedBytes(path), bytesPerSegment(options));
           await file.truncate(size);
-          // Cutting off a torn tail also frees the blocks beyond it, and on a full disk no refill would take them back.
+          // Truncating a torn tail also frees the preallocated blocks. Reallocate them immediately, because the
+          // background refill skips a full disk.
           if (reservedBytes > size) await allocate(path, reservedBytes).catch((error: unknown) => warn(options, error));
         },
         close() {
@@ -69,7 +77,7 @@ export function reserveSegments(files: Files, options: SegmentReserveOptions): F
   };
 }
 
-/** Frees the spare files in a data directory that no member will use again. */
+/** Deletes the spare segment files of a data directory. Call this when no member will use the directory again. */
 export function removeSpareSegments(directory: string): void {
   rmSync(spareDirectory({ directory }), { recursive: true, force: true });
 }
@@ -96,7 +104,8 @@ function takeSpare(segment: string, options: SegmentReserveOptions): boolean {
       renameSync(spare, segment);
       return true;
     }
-    // A power loss during the rename has left a segment with its old name too.
+    // This file is not an empty spare: a power loss during an earlier rename left a real segment linked under its old
+    // name too. Remove that name.
     rmSync(spare);
   }
   return false;
@@ -107,7 +116,10 @@ function measureDisk({ directory }: SegmentReserveOptions): { readonly freeBytes
   return { freeBytes: bsize * (process.getuid?.() === 0 ? bfree : bavail), sizeBytes: bsize * blocks };
 }
 
-/** Runs while the segment is open, until the reserve is complete. Never rejects: the log also works without a reserve. */
+/**
+ * Allocates the reserve in the background, retrying until it is complete or the segment is closed. Never rejects,
+ * because the log also works without a reserve.
+ */
 async function keepReserve(segment: string, options: SegmentReserveOptions, signal: AbortSignal): Promise<void> {
   try {
     while (!signal.aborted && !(await refill(segment, options, signal)))
@@ -117,7 +129,11 @@ async function keepReserve(segment: string, options: SegmentReserveOptions, sign
   }
 }
 
-/** @returns false if the disk is too full for now. @throws Error if the file system can't reserve space */
+/**
+ * Preallocates space for the current segment and the spare files.
+ * @returns false if the disk is currently too full
+ * @throws Error if the file system cannot preallocate space
+ */
 async function refill(segment: string, options: SegmentReserveOptions, signal: AbortSignal): Promise<boolean> {
   const bytes = bytesPerSegment(options);
   const count = Math.min(options.spares, Math.floor((maxDiskShare * measureDisk(options).sizeBytes) / bytes));
@@ -130,7 +146,7 @@ async function refill(segment: string, options: SegmentReserveOptions, signal: A
     if (path !== segment) closeSync(openSync(path, 'a', 0o600));
     const { stderr } = await allocate(path, bytes);
     if (isAllocated(path)) continue;
-    // The disk may have filled meanwhile.
+    // The allocation failed. If the disk has filled up meanwhile, retry later instead of reporting an error.
     if (isFull()) return false;
     throw new Error(stderr.trim() || 'the file system does not allocate space in advance');
   }

@@ -1,44 +1,50 @@
 /**
- * Writes batches into one segment: the records, the mark of what was synced before them, and now and then the zeros
- * that the next batches will overwrite, all in one write with one sync.
+ * Writes batches to one log segment. Each batch is one write with one sync. It consists of the records, the mark that
+ * says how far the segment was synced before this batch, and occasionally zeros for later batches to overwrite.
  *
- * The zeros are written ahead because a sync that does not grow the file takes half the time. They are written together
- * with a batch, one step at a time: a background write would delay the file's syncs just as much.
+ * The file is zero-filled ahead because a sync that does not grow the file takes half the time. The zeros are written
+ * together with a batch, one step at a time, because a background write would delay the file's syncs just as much.
  *
- * Invariants: one batch at a time; a mark never names bytes that no returned sync covers.
+ * Invariants: only one batch is in flight; a mark only covers bytes whose sync has completed.
  */
 import { assert } from '@flotilla/base';
 import type { FileWrite, OpenFile } from './files.ts';
 import { type LogRecord, recordBytes, writeRecord } from './record.ts';
 import { type MarkSlot, markBytes, markOffset, otherSlot, recordsOffset, writeMark, zeroWrites } from './segment.ts';
 
-/** Zeros are written up to a multiple of this, behind `recordsOffset`. */
+/** The step in bytes by which a segment is zero-filled ahead of its records, counted from `recordsOffset`. */
 const zeroStepBytes = 512 * 1024;
 /**
- * Zeros are also written for this many batches of the current size. Otherwise nearly every large batch would grow the
- * file.
+ * The zero-filled area must have room for this many more batches of the current size. Otherwise nearly every large
+ * batch would grow the file.
  */
 const batchesAhead = 32;
-/** Larger batches get no zeros: writing all their bytes twice costs more than syncing a new file size. */
+/**
+ * Size of the largest batch that triggers zero-filling. For larger batches, writing every byte twice costs more than
+ * syncing a new file size.
+ */
 const zerosBatchMaxBytes = 64 * 1024;
 
-/** The place at which a segment is continued. */
+/** The state needed to continue appending to a segment. */
 export interface SegmentTail {
-  /** Behind the last record. */
+  /** The file offset just past the last record. */
   readonly offset: number;
   /** The size of the file. */
   readonly size: number;
   readonly headerCrc: number;
   readonly nextMark: MarkSlot;
-  /** Crc of the last record, and its batch. */
+  /** The CRC of the last record. `batch` is that record's batch number. */
   readonly crc: number;
   readonly batch: number;
 }
 
-/** Larger batches are rare, and do not keep their memory. */
+/** Maximum size of the batch buffer that is kept for reuse. Larger batches are rare and get a temporary buffer. */
 const keptBytes = 4 * 1024 * 1024;
 
-/** Memory for one batch at a time, used again and again; shared, so that it reaches another thread without a copy. */
+/**
+ * A reusable buffer for encoding one batch at a time. It is shared memory, so that the file thread can read it without
+ * a copy.
+ */
 export class BatchBuffer {
   #kept = shared(64 * 1024);
 
@@ -67,7 +73,7 @@ export class SegmentWriter {
   #crc: number;
   #batch: number;
 
-  /** `segmentBytes` is what the records of the segment are expected to take. */
+  /** `segmentBytes` is the expected total size of the segment's records. */
   constructor(
     file: OpenFile,
     tail: SegmentTail,
@@ -85,12 +91,12 @@ export class SegmentWriter {
     this.#batch = tail.batch;
   }
 
-  /** Bytes of all records so far. */
+  /** Total size in bytes of the records in this segment. */
   get bytes(): number {
     return this.#offset - recordsOffset;
   }
 
-  /** The last record's facts for the header of the next segment. */
+  /** The CRC and batch number of the last record, which the next segment's header stores. */
   get last(): { readonly previousCrc: number; readonly previousBatch: number } {
     return { previousCrc: this.#crc, previousBatch: this.#batch };
   }
@@ -116,12 +122,15 @@ export class SegmentWriter {
     return writes;
   }
 
-  /** Writes a batch that was laid out; durable when it returns. After a lack of room it may be written again. */
+  /**
+   * Writes a batch that `layOut` encoded, and resolves when it is durable. The call may be repeated after a "disk full"
+   * error.
+   */
   write(batch: readonly FileWrite[]): Promise<void> {
     return this.#file.write(batch);
   }
 
-  /** Like `write`, but blocks the caller. Returns false if that may take long. */
+  /** Like `write`, but synchronous. If the write may be slow, does nothing and returns false. */
   writeNow(batch: readonly FileWrite[]): boolean {
     return this.#file.writeNow?.(batch) ?? false;
   }

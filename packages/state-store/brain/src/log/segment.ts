@@ -1,17 +1,20 @@
 /**
- * A segment of the log: its name, its header and its marks. Segments are numbered without a gap; a number is never used twice.
+ * Defines the file format of a log segment: its name, its header and its two sync marks. Segments are numbered
+ * consecutively, and a number is never reused.
  *
  *        0 header
- *     4096 mark, 8192 the other mark
- *    12288 records, then zeros up to the end of the file, which is written ahead of the records
+ *     4096 first mark, 8192 second mark
+ *    12288 records, then zeros up to the end of the file, which is zero-filled ahead of the records
  *
- * Header, little endian, 80 bytes: 8 magic, u32 format version, u32 flags (1: the log restarts here), u64 cluster id,
- * u64 member id, u64 number, u64 first index, u64 term of the entry before it, u64 batch of the last record before,
- * u32 crc of the last record before, 8 zero bytes, u32 CRC-32 of all before.
+ * The header is 80 bytes, little endian: 8 bytes of magic, u32 format version, u32 flags (1: the log restarts here),
+ * u64 cluster id, u64 member id, u64 segment number, u64 first index, u64 term of the entry before that index, u64
+ * batch number of the preceding record, u32 CRC of the preceding record, 8 zero bytes, u32 CRC-32 of all previous
+ * fields.
  *
- * Mark, little endian, 16 bytes: u64 offset up to which the segment was synced, 4 zero bytes, u32 CRC-32 that goes on from the
- * header's. Each batch takes along the mark of what was synced before it, so that the loss of a synced tail shows. The two are
- * written in turns and lie apart, so that a torn write leaves the one before.
+ * A mark is 16 bytes, little endian: u64 offset up to which the segment was synced, 4 zero bytes, u32 CRC-32 seeded
+ * with the header's CRC. Each batch also writes a mark for the data synced before it, so that recovery detects the loss
+ * of a synced tail. The two marks are written alternately and are on different pages, so that a torn write leaves the
+ * previous mark intact.
  */
 import { crc32 } from '@flotilla/base';
 import type { FileWrite } from './files.ts';
@@ -21,7 +24,7 @@ import { type MemberIdentity, dataCorruptError, foreignDirectoryError, unknownFo
 export const recordsOffset = 12_288;
 export const markBytes = 16;
 const pageBytes = 4096;
-/** Shared, so that it reaches another thread without a copy. */
+/** One page of zeros. It is shared memory, so that the file thread can read it without a copy. */
 const zeroPage = Buffer.from(new SharedArrayBuffer(pageBytes));
 const headerBytes = 80;
 const markOffsets = [pageBytes, 2 * pageBytes] as const;
@@ -31,17 +34,22 @@ const restartFlag = 1;
 
 export interface SegmentHeader {
   readonly number: number;
-  /** The index that the next entry had when the segment was begun. */
+  /** The index of the next log entry at the time the segment was created. */
   readonly firstIndex: number;
   /** Term of the entry before `firstIndex`. */
   readonly previousTerm: number;
-  /** The records before are void: a snapshot that ends just before `firstIndex` took their place. */
+  /**
+   * If true, all earlier segments are obsolete, because a snapshot that ends just before `firstIndex` replaced them.
+   */
   readonly restart: boolean;
   readonly previousCrc: number;
   readonly previousBatch: number;
 }
 
-/** Everything before the first record, and the crc of the header, which that record names as `previous`. */
+/**
+ * Returns the writes for everything that precedes a segment's first record. Also returns the header's CRC, which the
+ * first record stores as `previous`.
+ */
 export function encodeSegmentStart(
   identity: MemberIdentity,
   header: SegmentHeader,
@@ -63,8 +71,8 @@ export function encodeSegmentStart(
 }
 
 /**
- * The header at the start of `bytes`, or undefined when it is not whole.
- * @throws OperatingError when it is whole, but of another member or version.
+ * Decodes the header at the start of `bytes`. Returns undefined if it is incomplete or its checksum is wrong.
+ * @throws OperatingError if the header is intact but belongs to another member or has an unknown format version.
  */
 export function decodeSegmentHeader(
   bytes: Buffer,
@@ -93,8 +101,8 @@ export function decodeSegmentHeader(
 }
 
 /**
- * Writes zeros from `start` to `end`, one page at a time. The page cache may treat one large write as one unit, and
- * would then count all of it as written again for each small write into it.
+ * Returns the writes that zero-fill the range from `start` to `end`, one page at a time. The page cache may treat one
+ * large write as a single unit, and would then count the whole unit as dirty for each later small write into it.
  */
 export function zeroWrites(start: number, end: number): FileWrite[] {
   const aligned = Math.min(end, Math.ceil(start / pageBytes) * pageBytes);
@@ -107,7 +115,7 @@ export function zeroWrites(start: number, end: number): FileWrite[] {
   ];
 }
 
-/** One of the two places of a mark. */
+/** Selects one of the two positions in a segment where a sync mark is stored. */
 export type MarkSlot = 0 | 1;
 
 export function otherSlot(slot: MarkSlot): MarkSlot {
@@ -118,7 +126,7 @@ export function markOffset(slot: MarkSlot): number {
   return markOffsets[slot];
 }
 
-/** Writes the mark of a segment that is synced up to `offset` into the first bytes of `target`. */
+/** Encodes a sync mark, which says that the segment is synced up to `offset`, into the first bytes of `target`. */
 export function writeMark(target: Buffer, offset: number, headerCrc: number): void {
   target.writeUInt32LE(offset >>> 0, 0);
   target.writeUInt32LE(Math.floor(offset / 2 ** 32), 4);
@@ -126,7 +134,7 @@ export function writeMark(target: Buffer, offset: number, headerCrc: number): vo
   target.writeUInt32LE(crc32(target.subarray(0, markBytes - 4), headerCrc), markBytes - 4);
 }
 
-/** The marks of a segment. */
+/** The result of reading the two sync marks of a segment. */
 export interface FoundMarks {
   /** The segment was synced up to this offset. */
   readonly offset: number;
@@ -134,7 +142,10 @@ export interface FoundMarks {
   readonly nextSlot: MarkSlot;
 }
 
-/** @throws OperatingError when both are damaged: a torn write leaves one. */
+/**
+ * Reads both sync marks of a segment, and returns the higher offset.
+ * @throws OperatingError if both marks are corrupt, since a torn write can damage only one.
+ */
 export function readMarks(bytes: Buffer, path: string, headerCrc: number): FoundMarks {
   const [first, second] = [readMark(bytes, markOffsets[0], headerCrc), readMark(bytes, markOffsets[1], headerCrc)];
   if (first === undefined && second === undefined) {
@@ -144,7 +155,7 @@ export function readMarks(bytes: Buffer, path: string, headerCrc: number): Found
   return { offset: Math.max(first ?? 0, second ?? 0), nextSlot: otherSlot(newest) };
 }
 
-/** Zeros are a mark that was not written yet. */
+/** Returns the offset in a sync mark: 0 if the mark is all zeros (never written), or undefined if it is corrupt. */
 function readMark(bytes: Buffer, at: number, headerCrc: number): number | undefined {
   const mark = bytes.subarray(at, at + markBytes);
   if (isZero(mark)) return 0;
@@ -154,7 +165,7 @@ function readMark(bytes: Buffer, at: number, headerCrc: number): number | undefi
 
 const zeros = Buffer.alloc(64 * 1024);
 
-/** Whether nothing was written here yet. */
+/** Returns true if all bytes are zero, which means that nothing was written to this area yet. */
 export function isZero(bytes: Buffer): boolean {
   for (let at = 0; at < bytes.length; at += zeros.length) {
     const part = bytes.subarray(at, at + zeros.length);

@@ -1,15 +1,16 @@
 /**
- * The errors with which a member refuses to start on its files. Each names the file, the place in it, and what to do.
+ * Builds the errors with which a member refuses to start from its data directory. Each message names the file, the
+ * position in it, and what to do.
  */
 import { OperatingError } from '@flotilla/base';
 
-/** Ids that every file of a member carries. */
+/** The cluster id and member id that are stored in each of a member's files. */
 export interface MemberIdentity {
   readonly clusterId: bigint;
   readonly memberId: bigint;
 }
 
-/** An id as etcd prints it. */
+/** Formats a member or cluster id in hexadecimal, as etcd does. */
 export function idText(id: bigint): string {
   return id.toString(16);
 }
@@ -18,12 +19,12 @@ const remedy =
   'Nothing was changed. If the other members are healthy, replace this member: remove it from the cluster, move its data ' +
   'directory away and add it again; otherwise restore the directory from a backup';
 
-/** Something that was durable is damaged or gone. */
+/** Returns the error for data that was durable but is now corrupt or lost. */
 export function dataCorruptError(path: string, offset: number, what: string): OperatingError {
   return new OperatingError('DATA_CORRUPT', `${path}, offset ${offset}: ${what}. ${remedy}`);
 }
 
-/** A file that must be there is not. */
+/** Returns the error for a required file that is missing. */
 export function dataMissingError(path: string, why: string): OperatingError {
   return new OperatingError('DATA_MISSING', `${path} is missing: ${why}. ${remedy}`);
 }
@@ -42,7 +43,7 @@ export function foreignDirectoryError(path: string, found: MemberIdentity, wante
   );
 }
 
-/** Written by a version that this one does not know. */
+/** Returns the error for a file whose format version this release does not support. */
 export function unknownFormat(path: string, version: number): OperatingError {
   return new OperatingError(
     'DATA_FORMAT',

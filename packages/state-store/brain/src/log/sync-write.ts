@@ -1,6 +1,6 @@
 /**
- * Writes and syncs a file, blocking the caller until that is done. Shared by the thread of the files and by callers
- * that may wait.
+ * Synchronous functions that write and sync a file. They are used by the file thread, and by callers on the main thread
+ * that may block.
  */
 import * as fs from 'node:fs';
 
@@ -8,14 +8,14 @@ import * as fs from 'node:fs';
 export type FlatWrites = readonly (number | Uint8Array)[];
 
 export interface SyncOptions {
-  /** False: what was written may be lost when the machine stops. */
+  /** If false, writes are not synced, and may be lost if the machine crashes. */
   readonly syncs: boolean;
 }
 
 /**
- * Does all writes in their order, then makes content and size durable, if it `syncs`.
+ * Performs all writes in order. Then, if `syncs` is true, makes the file's content and size durable.
  * @throws the operating system's error for a failed write. A failed sync always throws `SYNC_FAILED`, even on a full
- * disk, because unlike a write it must not be retried.
+ *   disk, because unlike a write it must not be retried.
  */
 export function writeAndSync(fd: number, writes: FlatWrites, { syncs }: SyncOptions): void {
   writeAll(fd, writes);

@@ -1,10 +1,10 @@
 /**
- * The real file system. Operations that a batch of the log waits for go to a dedicated thread (`file-requests.ts`).
- * Other long operations (reading the log at the start, removing files) go to the process's thread pool. Short ones run
- * synchronously, because the pool is full of syncs when several members start.
+ * Implements `Files` on the real file system. Operations that a log batch waits for run in a dedicated thread
+ * (`file-requests.ts`). Other slow operations (reading the log at startup, removing files) run in the libuv thread
+ * pool. Fast operations run synchronously, because the pool is busy with syncs when several members start.
  *
- * A small write also runs synchronously if its caller may block and the disk has been fast. That saves the round trip
- * to the thread. If such a write hangs, it blocks the whole process once; later writes go to the thread again.
+ * A small write also runs synchronously if its caller may block and the disk has been fast, which saves the round trip
+ * to the thread. If such a write stalls, it blocks the whole process once, and later writes use the thread again.
  */
 import { closeSync, constants, mkdirSync, openSync, readFile, readdirSync } from 'node:fs';
 import { rm } from 'node:fs/promises';
@@ -15,19 +15,19 @@ import { FileRequests } from './file-requests.ts';
 import type { FileWrite, Files, OpenFile } from './files.ts';
 import { type FlatWrites, writeAndSync } from './sync-write.ts';
 
-/** A larger write never runs synchronously. */
+/** Maximum size in bytes of a write that may run synchronously. */
 const maxBlockingBytes = 16 * 1024;
 
 export interface SystemFilesOptions {
-  /** Entry point of the thread; a test may give one that fails. */
+  /** The entry point of the file thread. Tests pass one that fails. */
   readonly thread?: URL;
-  /** False: nothing is made durable, whatever `Files` promises (`disk.ts`). Default: true. */
+  /** If false, nothing is synced, despite the guarantees of `Files` (see `disk.ts`). Default: true. */
   readonly syncs?: boolean;
 }
 
-/** Files backed by a dedicated thread, which exits when the last open file is closed. */
+/** Returns a `Files` for the real disk. Its dedicated thread exits when the last open file is closed. */
 export function createSystemFiles(options: SystemFilesOptions = {}): Files {
-  // Beside this file, in the bundle too.
+  // `file-thread.js` is in the same directory as this module, both in the source tree and in the bundle.
   const { thread = new URL('./file-thread.js', import.meta.url), syncs = true } = options;
   const requests = new FileRequests(thread);
   const pace = new DiskLatency();
@@ -95,7 +95,7 @@ function openFile(
       pace.took(await requests.write(fd, flatten(writes), { syncs }));
     },
     writeNow(writes) {
-      // Writes under way come first.
+      // Decline while other requests are pending, because a synchronous write would overtake them.
       if (!pace.fast || !requests.idle || bytesOf(writes) > maxBlockingBytes) return false;
       const beganMs = performance.now();
       writeAndSync(fd, flatten(writes), { syncs });

@@ -1,13 +1,15 @@
 /**
- * The witness: a small file beside the log, synced by itself, that remembers which member owns the directory, the
- * newest term and vote, and how far the log was known to be synced. A log that ends before the mark has lost something.
+ * Implements the witness: a small, separately synced file next to the log. It records which member owns the directory,
+ * the latest term and vote, and a mark that says how far the log is known to be synced. A log that ends before the mark
+ * has lost data.
  *
- * Two slots are written in turns, so that a torn write leaves the one before. Each slot, little endian, 96 bytes: 8
- * magic, u32 format version, u32 stage, u64 sequence, cluster id, member id, term, vote, index, term of the mark, u64
- * number of the log's newest segment, 4 zero bytes, u32 CRC-32.
+ * The file has two slots that are written alternately, so that a torn write leaves the previous slot intact. A slot is
+ * 96 bytes, little endian: 8 bytes of magic, u32 format version, u32 stage, then one u64 each for sequence number,
+ * cluster id, member id, term, vote, mark index, mark term and the number of the log's newest segment, then 4 zero
+ * bytes and a u32 CRC-32.
  *
- * `stage` is `creating` until the first log and state are durable: such a directory holds nothing that was
- * acknowledged, and is created again.
+ * `stage` is `creating` until the initial log and state are durable. A directory in that stage holds no acknowledged
+ * data, so it is recreated.
  */
 import { join } from 'node:path';
 import { allEnded, crc32 } from '@flotilla/base';
@@ -16,7 +18,7 @@ import type { Files, OpenFile } from './files.ts';
 import { type MemberIdentity, dataCorruptError, foreignDirectoryError, unknownFormat } from './startup-errors.ts';
 
 const slotBytes = 96;
-/** Apart, so that no disk block holds both. */
+/** Distance in bytes between the two slots, chosen so that they are in different disk blocks. */
 const slotStride = 4096;
 const magic = Buffer.from('FLOTWIT\n');
 const formatVersion = 1;
@@ -25,7 +27,7 @@ export interface WitnessState {
   readonly stage: 'creating' | 'complete';
   readonly term: number;
   readonly vote: bigint;
-  /** The log was synced at least up to here. */
+  /** The last entry that is known to be synced in the log. The log may be synced further. */
   readonly mark: EntryId;
   /** Number of the log's newest segment. */
   readonly segment: number;
@@ -34,7 +36,7 @@ export interface WitnessState {
 export interface Witness {
   /** The last state that was made durable. */
   readonly state: WitnessState;
-  /** Makes a state durable; one call at a time. */
+  /** Durably writes a new state. Calls must not overlap. */
   write(state: WitnessState): Promise<void>;
   close(): Promise<void>;
 }
@@ -45,7 +47,7 @@ export function witnessPath(directory: string): string {
   return join(directory, witnessName);
 }
 
-/** Begins the witness of an empty directory. */
+/** Creates the witness file in an empty data directory. */
 export async function createWitness(files: Files, directory: string, identity: MemberIdentity): Promise<Witness> {
   const file = await files.open(witnessPath(directory), 'create');
   const state: WitnessState = { stage: 'creating', term: 0, vote: 0n, mark: { index: 0, term: 0 }, segment: 0 };
@@ -55,8 +57,8 @@ export async function createWitness(files: Files, directory: string, identity: M
 }
 
 /**
- * Opens the witness of a directory, if it has one.
- * @throws OperatingError when it is damaged, of another member, or of an unknown version.
+ * Opens the witness file of a data directory. Returns undefined if there is none.
+ * @throws OperatingError if the file is corrupt, belongs to another member, or has an unknown format version.
  */
 export async function openWitness(
   files: Files,
@@ -71,14 +73,16 @@ export async function openWitness(
     throw foreignDirectoryError(path, found, identity);
   }
   const file = await files.open(path, 'existing');
-  // A process that was killed may have left a write without a sync; what is answered from here on must be durable.
+  // Sync the file first. A killed process may have left an unsynced write, and the member must not act on a term or
+  // vote that is not durable.
   await file.write([]);
   return openedWitness(file, identity, newest);
 }
 
 /**
- * Returns the owner that the directory's witness names; undefined when the directory has no owner yet.
- * @throws OperatingError when the witness is damaged, or of an unknown version.
+ * Returns the identity of the member recorded in the witness file, or undefined if the directory is not fully
+ * initialized.
+ * @throws OperatingError if the witness file is corrupt or has an unknown format version.
  */
 export async function witnessOwner(files: Files, directory: string): Promise<MemberIdentity | undefined> {
   const newest = await readNewest(files, witnessPath(directory));
@@ -111,7 +115,8 @@ function openedWitness(file: OpenFile, identity: MemberIdentity, start: Slot): W
       return state;
     },
     async write(next) {
-      // All tries of one write go to the same slot. The other slot holds the last durable state.
+      // `sequence` advances only after success, so every retry goes to the same slot and the other slot keeps the last
+      // durable state.
       const following = sequence + 1;
       const bytes = encodeSlot(identity, { state: next, sequence: following });
       await file.write([{ position: (following % 2) * slotStride, bytes }]);

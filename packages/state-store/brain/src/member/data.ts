@@ -1,4 +1,7 @@
-/** Starts a member from its disk: opens the files, fits log and state together, and makes raft and the state machine of them. */
+/**
+ * Loads a member from disk: opens its files, checks that the log and the applied state are consistent, and creates the
+ * Raft core and the state machine from them.
+ */
 import { OperatingError, errorMessageOf } from '@flotilla/base';
 import { type Config, type Raft, createRaft, decodeConfig } from '@flotilla/raft';
 import { type OpenedState, isDiskFull, openDiskDatabase, openState } from '@flotilla/store';
@@ -12,13 +15,14 @@ import { HeldState } from './held-state.ts';
 import type { MemberEnvironment } from './environment.ts';
 
 /**
- * Between two slices of a compaction (a few hundred versions, some tenths of a millisecond of work), so that requests hardly notice
- * it. etcd does 1,000 versions, then waits for 10 ms.
+ * Minimum pause in milliseconds between two slices of a key-value compaction, so that compaction hardly delays
+ * requests. A slice is a few hundred versions, or some tenths of a millisecond of work. etcd compacts 1,000 versions
+ * and then waits for 10 ms.
  */
 const compactionPauseMs = 2;
 /**
- * The pause is also at least this many times as long as the slice took, so that a slow processor can still answer
- * requests.
+ * The pause after a compaction slice is at least this multiple of the slice's duration, so that a slow CPU still has
+ * time for requests.
  */
 const compactionPauseShare = 3;
 
@@ -33,7 +37,7 @@ type DataEnvironment = Omit<MemberEnvironment, 'startTransport' | 'soon' | 'onFa
 
 const enoughSpace = { isLow: () => false };
 
-/** Opens the data directory, or makes it. */
+/** Opens the data directory with its log and applied state, or creates it for a new member. */
 export async function openData(
   settings: BrainSettings,
   environment: DataEnvironment,
@@ -89,7 +93,10 @@ export async function openData(
   }
 }
 
-/** Turns the system's error about a full disk at the start into a clear message. */
+/**
+ * Converts an operating system "disk full" error at startup to an OperatingError that says what to do. Returns other
+ * errors unchanged.
+ */
 function clearly(directory: string, error: unknown): unknown {
   if (error instanceof OperatingError || !isDiskFull(error)) return error;
   return new OperatingError(
@@ -99,7 +106,7 @@ function clearly(directory: string, error: unknown): unknown {
   );
 }
 
-/** Fits log and state together, and starts state machine and raft from them. */
+/** Reconciles the recovered log with the applied state, and creates the state machine and the Raft core from them. */
 export async function recoverMember(
   settings: BrainSettings,
   environment: DataEnvironment,
@@ -128,7 +135,8 @@ export async function recoverMember(
     random: () => randomness.next(),
     preVote: settings.preVote,
     initial: {
-      // The commit index is a hint that stands before the entries of its batch: a crash may have cut those off.
+      // Clamp the commit index to the last entry. It is written before the entries of its batch, and a crash may have
+      // lost those entries.
       hardState: {
         ...recovered.hardState,
         commit: Math.min(Math.max(recovered.hardState.commit, store.appliedIndex), lastIndex),
@@ -142,10 +150,13 @@ export async function recoverMember(
   return { machine, raft };
 }
 
-/** The configuration of a member that waits for its first snapshot. */
+/** The empty Raft configuration of a joining member that has not received its first snapshot yet. */
 const newcomer: Config = { voters: [], votersOutgoing: [], learners: [] };
 
-/** Returns the log that continues the state. @throws OperatingError when log and state are from different times. */
+/**
+ * Checks that the log and the applied state are consistent, and returns the log to start Raft with.
+ * @throws OperatingError if they are inconsistent, such as when they date from different times.
+ */
 async function fitTogether(directory: string, { data, opened }: Omit<OpenedData, 'heldState'>): Promise<FittingLog> {
   const { log, recovered } = data;
   const { base, entries, hardState } = recovered;
@@ -161,7 +172,7 @@ async function fitTogether(directory: string, { data, opened }: Omit<OpenedData,
     );
   }
   if (appliedIndex <= log.synced.index) return { base, entries, hardState };
-  // Only a snapshot gets ahead of the log, and it was announced there.
+  // The state can be ahead of the log only after an interrupted snapshot install, which the log must have announced.
   if (recovered.installing?.index !== appliedIndex) {
     throw rejection(`the state holds entry ${appliedIndex}, but the log ends with ${log.synced.index}`);
   }

@@ -1,4 +1,7 @@
-/** Everything outside of a member that the member uses. The simulator replaces each of these. */
+/**
+ * Declares a member's external dependencies, such as clock, randomness, disk and network. The simulator replaces each
+ * of them.
+ */
 import type { Clock, Logger, Randomness } from '@flotilla/base';
 import type { Raft, RaftOptions } from '@flotilla/raft';
 import type { OpenDatabase, StateDirectory } from '@flotilla/store';
@@ -14,15 +17,15 @@ export interface MemberEnvironment {
   readonly randomness: Randomness;
   readonly logger: Logger;
   readonly files: Files;
-  /** Default: LevelDB. */
+  /** Opens the database of the applied state. Default: LevelDB. */
   readonly openDatabase?: OpenDatabase;
-  /** Default: the state directory on the local disk. */
+  /** Opens the directory that holds the applied state. Default: a directory on the local disk. */
   readonly openStateDirectory?: (path: string) => StateDirectory;
   /** Size at which the log rolls over to a new segment, in bytes. Default: 64 MiB. */
   readonly segmentBytes?: number;
-  /** Default: the production value. */
+  /** Maximum delays of the background work that follows the log. Default: the production values. */
   readonly lag?: Lag;
-  /** Default: the raft core. The simulator passes one that it can observe. */
+  /** Creates the Raft core. Default: the real `createRaft`. The simulator passes a version that it can observe. */
   readonly createRaft?: (options: RaftOptions) => Raft;
   /** The free space of the disk with the data directory. Default: always enough. */
   readonly diskSpace?: DiskSpace;

@@ -3,7 +3,7 @@ import { type Logger, errorMessageOf } from '@flotilla/base';
 
 export interface Failure {
   readonly fail: (error: unknown) => void;
-  /** From now on the member is closing: what fails then fails quietly. */
+  /** Suppresses all further failure reports. Call this when the member begins to close. */
   silence(): void;
 }
 

@@ -1,8 +1,9 @@
 /**
- * Holds back writes of the applied state while the disk is nearly full. The log can wait for room in the middle of a
- * write. The database cannot: after a failed batch or compaction it must be opened again and read completely. So it
- * gets no batch while the free space is less than it may need to finish its work. If the disk fills suddenly and a
- * batch fails anyway, the batch waits here for a retry. The log holds every change that waits here.
+ * Holds back writes of the applied state while the disk is nearly full. The log can wait for space in the middle of a
+ * write, but the database cannot: after a failed batch or compaction, it must be reopened and read completely. So no
+ * batch is written to the database while the free space is less than the database may need to finish its work. If the
+ * disk fills suddenly and a batch fails anyway, the batch waits here for a retry. Nothing is lost, because every held
+ * change is also in the log.
  */
 import type { Clock, Logger } from '@flotilla/base';
 import type { DiskSpacePolicy, OpenDatabase, StateDatabase } from '@flotilla/store';
@@ -10,7 +11,10 @@ import { DiskSpaceWait } from '../log/disk-space-wait.ts';
 import type { DiskSpace } from '../log/disk-space.ts';
 
 const lookMs = 250;
-/** Each try may open the whole state anew. */
+/**
+ * Maximum delay in milliseconds between retries of a failed state write. It is long because each retry may reopen the
+ * whole database.
+ */
 const longestPauseMs = 4000;
 
 export interface HeldStateOptions {
@@ -32,23 +36,25 @@ export class HeldState {
     this.#caught = new DiskSpaceWait({ ...options, who: 'the applied state', longestPauseMs, isLow });
   }
 
-  /** A write of the state waits here when the disk is full. */
+  /** The policy that retries a state write after it failed on a full disk. */
   get diskSpace(): DiskSpacePolicy {
     return this.#caught;
   }
 
-  /** A write of the state has found no room, and is to be done again. */
+  /** True while a state write that ran out of disk space is waiting to be retried. */
   get waitsForSpace(): boolean {
     return this.#caught.isWaiting;
   }
 
-  /** From now on no write is held back, and a write that finds no room fails. Call it when the member stops. */
+  /**
+   * Stops holding back writes: from now on, a write that runs out of disk space fails. Call this when the member stops.
+   */
   release(): void {
     this.#isOver = true;
     this.#caught.giveUp();
   }
 
-  /** Databases whose batches wait for room. */
+  /** Wraps `open` so that the batches of the opened database wait while disk space is low. */
   holding(open: OpenDatabase): OpenDatabase {
     return async (options) => {
       const database = await open(options);

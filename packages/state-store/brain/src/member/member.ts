@@ -1,6 +1,6 @@
 /**
- * One running member: the data from its disk, its parts, and its life from start to close. The code that serves clients
- * (services, HTTP) sees only the `Member` interface.
+ * Starts and stops one member: loads its data from disk, connects its parts, and closes them in order. The code that
+ * serves clients (gRPC services and HTTP) sees only the `Member` interface.
  */
 import { type Timer, endAfter, endAll } from '@flotilla/base';
 import type { Raft } from '@flotilla/raft';
@@ -201,7 +201,7 @@ function compactAutomatically(
   });
 }
 
-/** Stops in three steps: refuse new work, end the running work, close the files. */
+/** Stops a member in three steps: rejects new work, ends the work in progress, and closes the files. */
 async function stop({ machine, log, heldState, failure }: MemberCore, parts: MemberParts): Promise<void> {
   failure.silence();
   log.giveUpWaiting();

@@ -1,6 +1,6 @@
 /**
- * Creates the parts of a running member, and connects them. Each part takes what it needs by name; this is the only
- * place that knows them all.
+ * Creates the parts of a running member and wires them together. Each part receives its dependencies by name; this is
+ * the only file that knows all of them.
  */
 import { OperatingError, type TaskGroup, assert, createTaskGroup } from '@flotilla/base';
 import { type NodeId, type Raft, encodeConfig } from '@flotilla/raft';
@@ -32,7 +32,10 @@ import type { Failure } from './failure.ts';
 import type { HeldState } from './held-state.ts';
 import { answerQuery } from './peer-queries.ts';
 
-/** The foundation under all parts of a member: the content of its disk, and its environment. */
+/**
+ * The dependencies that all parts of a member share: its settings, its environment, and the log, state and Raft core
+ * loaded from disk.
+ */
 export interface MemberCore {
   readonly settings: BrainSettings;
   readonly environment: MemberEnvironment;
@@ -79,8 +82,8 @@ export function createParts(core: MemberCore): MemberParts {
   const { schedule, hurry } = driver;
   const leadership = new Leadership({ clock, self });
   const snapshotReceiver = new SnapshotReceiver({ machine, logger, receive: (messages) => driver.receive(messages) });
-  // The transport and the parts refer to each other. No message arrives before this turn ends, and by then all parts
-  // exist.
+  // The transport and the parts depend on each other, so the transport gets `parts` lazily. That is safe because no
+  // message arrives before this synchronous function has created them all.
   const transport = environment.startTransport(receiverOf(core, () => parts));
   const connected = (id: NodeId): boolean => transport.connected(id);
   const lastWriteMs = (): number => parts.writer.lastWriteMs;
@@ -142,7 +145,7 @@ export function createParts(core: MemberCore): MemberParts {
   return parts;
 }
 
-/** A member that was removed writes it down, so that it can't come back, and stops. */
+/** Durably records that this member was removed, so that it cannot start again, and then stops the member. */
 function leaveForGood({ settings, environment, heldState, failure }: MemberCore): void {
   const { dataDir, membership } = settings;
   const { id } = membership.self;
@@ -152,7 +155,7 @@ function leaveForGood({ settings, environment, heldState, failure }: MemberCore)
     .then(() => failure.fail(removedError(dataDir, id)), failure.fail);
 }
 
-/** Returns the handlers for what the network delivers. */
+/** Returns the callbacks through which the peer transport delivers messages and connection events to the member. */
 function receiverOf({ raft, log, machine, failure }: MemberCore, parts: () => MemberParts): PeerReceiver {
   return {
     lastSyncedIndex: () => log.synced.index,
@@ -178,7 +181,7 @@ function receiverOf({ raft, log, machine, failure }: MemberCore, parts: () => Me
   };
 }
 
-/** Creates the two kinds of requests that clients wait for: writes in the log, and linearizable reads. */
+/** Creates the trackers for the two kinds of client requests: proposals (writes) and linearizable reads. */
 function createRequests(
   { settings, environment, machine, raft }: MemberCore,
   given: Pick<ConstructorParameters<typeof Proposals>[0], 'schedule' | 'requestTimeoutMs' | 'timeoutReason'> & {
@@ -245,8 +248,8 @@ function createWriter(
   return new LogWriter({
     log,
     clock: environment.clock,
-    // Only a follower may block on its disk: that delays only its own clients. A leader whose disk hangs must be able
-    // to hand over.
+    // Only a follower may write synchronously, because a stall then delays only its own clients. A leader whose disk
+    // stalls must still be able to transfer leadership.
     mayBlock: () => raft.role === 'follower',
     async install(snapshot) {
       await snapshotReceiver.install(snapshot);
@@ -259,7 +262,8 @@ function createWriter(
     onSynced(ready) {
       if (ready.snapshot) applier.resume();
       driver.synced(ready);
-      // Ask raft for the synced index: entries that the log just synced may have been cut off meanwhile.
+      // Use Raft's synced index rather than the log's, because Raft may have truncated the just-synced entries during
+      // the write.
       machine.state.logSyncedTo(raft.syncedIndex);
     },
     onFailure: failure.fail,
@@ -267,8 +271,9 @@ function createWriter(
 }
 
 /**
- * A member says how far its log goes when it connects; a leader remembers what it had acknowledged before.
- * Returns the message for a member whose log ends before what it had acknowledged, or undefined when all is well.
+ * Detects a member whose disk was rolled back. A connecting member reports its last log index, and the leader compares
+ * it with the index that the member had acknowledged. Returns an error message if the log is shorter, and otherwise
+ * undefined.
  */
 function rolledBackText(
   raft: Pick<Raft, 'role' | 'status'>,

@@ -1,4 +1,6 @@
-/** Queries between members, outside of raft's messages. Each names its kind, which selects the handler here. */
+/**
+ * Dispatches the queries that members send each other outside of Raft. The `kind` field of a query selects its handler.
+ */
 import type { NodeId } from '@flotilla/raft';
 import { RpcError, StatusCode } from '@flotilla/wire';
 import { decodeValue } from '../transport/frame.ts';
@@ -22,7 +24,8 @@ export async function answerQuery(
 ): Promise<Uint8Array> {
   const kind = kindOf(question);
   if (kind === 'isRemoved') return departure.answer(from);
-  // A leader knows all members, so a caller that it does not know may not ask anything.
+  // The remaining queries are rejected if the sender is unknown. This loses nothing, because a leader knows all
+  // members.
   if (peerList.isStranger(from)) {
     throw new RpcError(StatusCode.FAILED_PRECONDITION, `unknown member ${from.toString(16)}`);
   }
@@ -30,7 +33,10 @@ export async function answerQuery(
   return await (corruption.answer(question) ?? leases.answer(question));
 }
 
-/** @throws RpcError for a malformed query. */
+/**
+ * Returns the `kind` field of an encoded peer query.
+ * @throws RpcError if the query is malformed.
+ */
 function kindOf(question: Uint8Array): unknown {
   try {
     return decodeValue(question)['kind'];

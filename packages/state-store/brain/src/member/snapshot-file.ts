@@ -1,6 +1,6 @@
 /**
- * A snapshot file, as `etcdctl snapshot save` or the Snapshot call wrote it: the state, zeros up to a multiple of 512 bytes, and
- * the SHA-256 of all that.
+ * Writes, verifies and reads snapshot files, as produced by `etcdctl snapshot save` or the Snapshot call. A file
+ * consists of the state, zero padding up to a multiple of 512 bytes, and the SHA-256 of both.
  */
 import { createHash } from 'node:crypto';
 import { createReadStream } from 'node:fs';
@@ -13,8 +13,8 @@ const sectorBytes = 512;
 const blobBytes = 32 * 1024;
 
 /**
- * Streams the file for everything that a member has applied. The last blob is the hash. The framing is etcd's, so that
- * `etcdctl snapshot save` accepts it; the content is our own format.
+ * Streams a snapshot file of everything that the member has applied. The last blob is the hash. The framing is etcd's,
+ * so that `etcdctl snapshot save` accepts it, but the content is in Flotilla's own format.
  */
 export async function* snapshotBlobs({
   state,
@@ -45,7 +45,7 @@ async function* blobsOf(chunks: AsyncIterable<Uint8Array>, paddingBytes: number)
 }
 
 export interface SnapshotFileStatus extends SnapshotSummary {
-  /** Excluding the trailing hash. */
+  /** Size of the snapshot file in bytes, excluding the trailing hash. */
   readonly sizeBytes: number;
 }
 
@@ -55,7 +55,10 @@ export async function snapshotStatus(file: string): Promise<SnapshotFileStatus> 
   return { ...(await summarizeSnapshot(snapshotContent(file, sizeBytes))), sizeBytes };
 }
 
-/** The state in a file that was checked. A snapshot of etcd is converted. */
+/**
+ * Yields the state in a snapshot file that `checkSnapshotFile` has verified. A snapshot taken from etcd is converted to
+ * Flotilla's format.
+ */
 export async function* snapshotContent(file: string, contentBytes: number): AsyncGenerator<Uint8Array, void> {
   const handle = await open(file);
   try {
@@ -69,7 +72,10 @@ function hashedBytes(file: string, contentBytes: number): AsyncIterable<Uint8Arr
   return createReadStream(file, { end: contentBytes - 1 });
 }
 
-/** The length without the hash at the end, which has to match. @throws OperatingError `SNAPSHOT_DAMAGED` */
+/**
+ * Verifies the SHA-256 at the end of a snapshot file, and returns the file's length without that hash.
+ * @throws OperatingError `SNAPSHOT_DAMAGED` if the file is unreadable, or its size or hash is wrong.
+ */
 export async function checkSnapshotFile(file: string): Promise<number> {
   const size = await sizeOf(file);
   const contentBytes = size - hashBytes;

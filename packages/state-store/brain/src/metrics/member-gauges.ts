@@ -1,7 +1,7 @@
-/** Metrics of a member's state. They are computed when they are read. */
+/** Defines the metrics that describe a member's current state. Their values are computed at scrape time. */
 import type { Metric } from '@flotilla/base/metrics';
 
-/** The values at the moment they are read. */
+/** The values of a member's state metrics at the time of a scrape. */
 export interface MemberGauges {
   readonly hasLeader: boolean;
   readonly isLeader: boolean;
@@ -42,7 +42,10 @@ type Row = readonly [name: string, kind: Kind, help: string];
 const gauge = (name: string, help: string): Row => [name, 'gauge', help];
 const counter = (name: string, help: string): Row => [name, 'counter', help];
 
-/** The metric types are etcd's, even where the name suggests another type. */
+/**
+ * The Prometheus metrics for each value. Their types match etcd's, even where a name such as `…_total` suggests another
+ * type.
+ */
 const rows: Readonly<Record<keyof MemberGauges, readonly Row[]>> = {
   hasLeader: [gauge('etcd_server_has_leader', 'Whether or not a leader exists. 1 is existence, 0 is not.')],
   isLeader: [gauge('etcd_server_is_leader', 'Whether or not this member is a leader. 1 if is, 0 otherwise.')],
@@ -78,7 +81,7 @@ const rows: Readonly<Record<keyof MemberGauges, readonly Row[]>> = {
   compactRevision: [gauge('etcd_debugging_mvcc_compact_revision', 'The revision of the last compaction in the store.')],
   authRevision: [gauge('etcd_debugging_auth_revision', 'The current revision of the auth store.')],
   keys: [gauge('etcd_debugging_mvcc_keys_total', 'Total number of keys.')],
-  // etcd 3.4 has them under both names.
+  // These four counters are exported as both `etcd_mvcc_…` and `etcd_debugging_mvcc_…`, as in etcd 3.4.
   ranges: underBothNames('range', 'Total number of ranges seen by this member.'),
   puts: underBothNames('put', 'Total number of puts seen by this member.'),
   deletes: underBothNames('delete', 'Total number of deletes seen by this member.'),

@@ -1,4 +1,7 @@
-/** A member's metrics, under etcd's names, in a registry of its own. Gauges are computed when they are scraped. */
+/**
+ * Defines a member's Prometheus metrics, with the same names as in etcd. Each member has its own registry. Gauges are
+ * computed at scrape time.
+ */
 import {
   type Distribution,
   type Family,
@@ -65,8 +68,8 @@ export interface LeaseMetrics {
 
 export interface CompactionMetrics {
   /**
-   * A slice of a compaction works on index and database together, so both pause metrics get its duration in
-   * milliseconds.
+   * Duration of one compaction slice in milliseconds. A slice compacts the index and the database together, so this
+   * metric and `pauseMs` record the same value.
    */
   readonly indexPauseMs: Distribution;
   readonly pauseMs: Distribution;
@@ -76,10 +79,13 @@ export interface CompactionMetrics {
 }
 
 export interface HealthMetrics {
-  /** Answers of `/health`. */
+  /** Counts the successful `/health` requests; `failures` counts the failed ones. */
   readonly successes: Tally;
   readonly failures: Tally;
-  /** For each check below `/livez` and `/readyz`: 1 when it succeeded the last time, and how often it ended with which status. */
+  /**
+   * The last result of each `/livez` and `/readyz` check: 1 for success, 0 for failure. `results` counts the runs of
+   * each check by status.
+   */
   readonly lastResult: Family<Tally, ['type', 'name']>;
   readonly results: Family<Tally, ['type', 'name', 'status']>;
 }
@@ -94,18 +100,21 @@ interface ClientMetrics {
   readonly grpcReceived: Family<Tally, GrpcLabels>;
   readonly grpcSent: Family<Tally, GrpcLabels>;
   readonly clientRequests: Family<Tally, ['type', 'client_api_version']>;
-  /** Absent unless metrics are extensive. */
+  /** The gRPC latency histograms. Undefined unless `--metrics=extensive` is set. */
   readonly grpcHandlingSeconds: Family<Distribution, GrpcLabels> | undefined;
 }
 
-/** A member's page differs from Go's layout: `le` comes first and has no exponent, and a method that nobody has called has no series. */
+/**
+ * The text format of a member's `/metrics`. It differs from that of Prometheus' Go client: the `le` label comes first
+ * and has no exponent, and a method that was never called has no series.
+ */
 const layout: Layout = {
   bucketLabels: (labels, bound) => ({ le: bound === Infinity ? '+Inf' : String(bound), ...labels }),
   servesUnusedSeries: false,
   metricSeparator: '\n',
 };
 
-/** etcd reports these under a second name. */
+/** Maps process metrics to the additional name under which etcd also exports them. */
 const processAliases: Readonly<Record<string, string>> = {
   process_open_fds: 'os_fd_used',
   process_max_fds: 'os_fd_limit',
@@ -117,7 +126,7 @@ export function createBrainMetrics({ extensive = false, gatesOn = new Set() }: M
   registry.collect(() => [...processMetrics().flatMap(withAlias), gateMetric(gatesOn)]);
   return {
     registry,
-    // etcd calls it a gauge, although it only grows.
+    // This is a gauge to match etcd, although the value only increases.
     walBytes: gauge('etcd_disk_wal_write_bytes_total', 'Total number of bytes written to the log.'),
     walSyncSeconds: histogram('etcd_disk_wal_fsync_duration_seconds', 'The latency distribution of log syncs.', {
       start: 0.001,
@@ -171,7 +180,10 @@ export function createBrainMetrics({ extensive = false, gatesOn = new Set() }: M
   };
 }
 
-/** Functions that register a metric without labels, and return its only series. The buckets are etcd's: each doubles the one before. */
+/**
+ * Returns functions that register a metric without labels and return its only series. As in etcd, each histogram bucket
+ * is twice the previous one.
+ */
 function unlabeled(registry: Metrics) {
   return {
     counter: (name: string, help: string): Tally => registry.counter({ name, help }).with(),
@@ -285,7 +297,7 @@ function identityMetrics(memberId: bigint): readonly Metric[] {
   ];
 }
 
-/** The active alarms of all members. */
+/** Returns the gauge that reports the active alarms of all members. */
 function alarmMetric(alarms: readonly Alarm[]): Metric {
   const samples = alarms.map(({ memberId, type }) => ({
     labels: { server_id: memberId.toString(16), alarm_type: etcdserverpb.AlarmType[type] ?? String(type) },
@@ -298,7 +310,10 @@ function alarmMetric(alarms: readonly Alarm[]): Metric {
   );
 }
 
-/** The feature gates that change something here. */
+/**
+ * Returns the gauge that reports whether each feature gate is enabled. Gates that have no effect in Flotilla are
+ * omitted.
+ */
 function gateMetric(on: ReadonlySet<Gate>): Metric {
   const samples = gates.map((name) => ({ labels: { name, stage: 'ALPHA' }, value: on.has(name) ? 1 : 0 }));
   return buildGauge('etcd_server_feature_enabled', 'Whether a feature is enabled: 1 is enabled, 0 is not.', samples);

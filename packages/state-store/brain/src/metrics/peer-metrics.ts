@@ -1,4 +1,7 @@
-/** The other members as metrics, under etcd's names and labels: the traffic, which are known and reachable, and lost connections. */
+/**
+ * Defines the metrics about the other members, with etcd's names and labels: traffic, known and connected peers, and
+ * lost connections.
+ */
 import {
   type Distribution,
   type Family,
@@ -37,7 +40,7 @@ export function peerMetrics(registry: Metrics): PeerMetrics {
   };
 }
 
-/** Counts connections between members. A member whose connection is gone stays listed, as 0. */
+/** Tracks connections to peers in the metrics. A disconnected peer keeps its series, with the value 0. */
 class PeerConnections {
   readonly #active: Family<Tally, ['Local', 'Remote']>;
   readonly #disconnected: Family<Tally, ['Local', 'Remote']>;
@@ -59,14 +62,17 @@ class PeerConnections {
     this.#active.with(idText(self), idText(peer)).set(1);
   }
 
-  /** @param how `closed` by this member itself is not counted. */
+  /**
+   * Records that the connection to a peer ended.
+   * @param how only `lost` counts as a disconnection; `closed` means that this member closed the connection itself
+   */
   ended(self: bigint, peer: bigint, how: Disconnection): void {
     this.#active.with(idText(self), idText(peer)).set(0);
     if (how === 'lost') this.#disconnected.with(idText(self), idText(peer)).add();
   }
 }
 
-/** Reports all members, this one included; a removed one is 0. */
+/** Returns the gauge of known members, including this one: 1 for a current member, and 0 for a removed member. */
 export function knownPeersMetric(self: bigint, { members, removed }: MembershipView): Metric {
   const values = new Map([...members.keys()].map((id) => [id, 1]));
   for (const id of removed) values.set(id, 0);

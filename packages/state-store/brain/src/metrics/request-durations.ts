@@ -1,11 +1,11 @@
-/** How long requests take, under the names and labels of etcd. */
+/** Defines the request latency histograms, with etcd's names and labels. */
 import { type Distribution, type Family, type Metrics, exponentialBuckets } from '@flotilla/base/metrics';
 import type { EntryType } from '@flotilla/store';
 
-/** The type of an entry of the log, or of a read without one. */
+/** The type of a request: the type of its log entry, or one of the two reads that need no log entry. */
 export type RequestType = EntryType | 'range' | 'readOnlyTxn';
 
-/** The names of etcd that differ from ours by more than a capital letter. */
+/** etcd's label values for the request types whose name is not simply the capitalized Flotilla name. */
 const otherNames: Partial<Record<RequestType, string>> = {
   compact: 'Compaction',
   memberAttributes: 'ClusterMemberAttrSet',
@@ -19,7 +19,10 @@ export interface Duration {
 
 type FindSeries = (labels: { readonly type: string; readonly success: string }) => Distribution;
 
-/** Durations of requests by their type and whether they succeeded. The series are kept, because every request needs one. */
+/**
+ * Records request durations by request type and success. The histogram series are cached, because every request looks
+ * one up.
+ */
 export class RequestDurations {
   readonly #findSeries: FindSeries;
   readonly #series = { true: new Map<RequestType, Distribution>(), false: new Map<RequestType, Distribution>() };
@@ -39,7 +42,7 @@ export class RequestDurations {
   }
 }
 
-/** Durations of requests that have one type, and no label for it. */
+/** Records the durations of range reads, in a histogram whose only label is `success`. */
 export class RangeDurations {
   readonly #succeeded: Distribution;
   readonly #failed: Distribution;

@@ -1,6 +1,7 @@
 /**
- * The checks of a caller before a method runs, for methods that the store does not check itself. `caller`: the caller
- * must be authenticated. `root`: the caller must have the role root. A method that is not listed needs neither.
+ * Authorizes gRPC calls before their handler runs, for the methods that the store does not authorize itself. The access
+ * level `caller` requires an authenticated user, and `root` requires a user with the root role. A method that is not
+ * listed is not checked here.
  */
 import { toRpcError } from '@flotilla/store';
 import {
@@ -15,12 +16,16 @@ import type { Member } from '../member/member.ts';
 
 type Access = 'caller' | 'root';
 
-/** Method → the access that it needs. */
+/**
+ * Maps a method name to the access level that it requires, or to a function that derives the level from the request.
+ */
 export type Guards = Readonly<Record<string, Access | ((request: unknown) => Access)>>;
 
 export const kvGuards: Guards = { Compact: 'root' };
 
-/** Keep-alives are not listed: their handler checks each one. */
+/**
+ * Access levels of the Lease service. LeaseKeepAlive is not listed, because its handler authorizes each renewal itself.
+ */
 export const leaseGuards: Guards = {
   LeaseGrant: 'caller',
   LeaseRevoke: 'caller',

@@ -1,6 +1,7 @@
 /**
- * `etcdserverpb.Auth`: changes of users and roles go through the log, with hashes in place of passwords; questions are
- * answered from local state after a ReadIndex round. The code that answers a request also checks the caller's rights.
+ * Implements the `etcdserverpb.Auth` service. Changes to users and roles go through the Raft log, with passwords
+ * replaced by their hashes. Queries are answered from local state after a ReadIndex round. The caller's permissions are
+ * checked by the code that answers each request.
  */
 import { type AuthEntryType, type Caller, toWirePermissions, toRpcError } from '@flotilla/store';
 import { type CallContext, type Handlers, type authService, etcdserverpb } from '@flotilla/wire';
@@ -21,13 +22,13 @@ export function authHandlers(member: Member): Handlers<typeof authService> {
     return { header: header(requireAnswer(await proposals.submit(type, body, caller)).revision) };
   }
 
-  /** Proposes the request's own bytes. */
+  /** Returns a handler that proposes the request's raw bytes as a log entry of the given type. */
   const changes = (type: AuthEntryType) => async (_request: unknown, context: CallContext) => {
     requireLeader(member, context);
     return await change(type, context, context.requestBytes);
   };
 
-  /** Returns the caller's user, once local state is as new as the request. */
+  /** Waits for a ReadIndex round, so that the local state is current, and then returns the authenticated caller. */
   async function asker(context: CallContext): Promise<Caller | undefined> {
     requireLeader(member, context);
     await reads.confirm();
@@ -50,7 +51,8 @@ export function authHandlers(member: Member): Handlers<typeof authService> {
       for (;;) {
         const authRevision = await checkPassword(member, { name, password });
         const token = await authentication.tokens.issue({ user: name, authRevision });
-        // Otherwise the password may have been changed while it was compared.
+        // Return the token only if the auth revision is unchanged. Otherwise the password may have changed during the
+        // check, so check it again.
         if (authRevision === authentication.state.revision) return { header: headerNow(), token };
       }
     },
@@ -73,7 +75,7 @@ export function authHandlers(member: Member): Handlers<typeof authService> {
     RoleDelete: changes('roleDelete'),
     RoleGrantPermission: changes('roleGrantPermission'),
     RoleRevokePermission: changes('roleRevokePermission'),
-    /** Every user may read its own record. */
+    /** Returns a user's roles. Requires the root role, except that every user may look up its own record. */
     async UserGet({ name }, context) {
       const caller = await asker(context);
       const rejected = authentication.state.rejectedAdmin(caller);
@@ -86,7 +88,9 @@ export function authHandlers(member: Member): Handlers<typeof authService> {
       requireRoot(member, await asker(context));
       return { header: headerNow(), users: [...authentication.state.userNames()] };
     },
-    /** Every user may read the roles that it has. */
+    /**
+     * Returns a role's permissions. Requires the root role, except that every user may look up the roles granted to it.
+     */
     async RoleGet({ role: name }, context) {
       const caller = await asker(context);
       const { state } = authentication;
@@ -112,7 +116,10 @@ async function hashOf({ authentication }: Member, password: string): Promise<str
   return Buffer.from(await authentication.passwords.hash(password)).toString('base64');
 }
 
-/** Checks a password, and returns the auth revision at which it is valid. @throws RpcError when it is wrong. */
+/**
+ * Verifies a user's password, and returns the auth revision at which it was verified.
+ * @throws RpcError if the password is wrong.
+ */
 async function checkPassword(
   { authentication }: Member,
   { name, password }: { readonly name: string; readonly password: string },

@@ -1,15 +1,18 @@
-/** Counts the calls of a method, and times them where that was asked for, under the names that every gRPC server uses. */
+/**
+ * Records the standard `grpc_server_*` metrics for the calls of a method: counts always, and latencies if extensive
+ * metrics are enabled.
+ */
 import type { Tally } from '@flotilla/base/metrics';
 import { type CallObserver, type Method, StatusCode } from '@flotilla/wire';
 import type { BrainMetrics } from '../metrics/metrics.ts';
 import { clientVersionKey } from './client-version.ts';
 
-/** A client version beyond this number of versions is counted as unknown. */
+/** Maximum number of distinct client versions used as label values. Further versions are counted as `unknown`. */
 const maxClientVersions = 100;
 
 const grpcTypes = { unary: 'unary', serverStream: 'server_stream', bidi: 'bidi_stream' } as const;
 
-/** The names of statuses as Go prints them: `NotFound`, and `Canceled` with one l. */
+/** The gRPC status names as Go spells them, for the `grpc_code` label: `NotFound`, and `Canceled` with a single l. */
 const codeNames: ReadonlyMap<StatusCode, string> = new Map([
   ...Object.entries(StatusCode).map(([name, status]) => [status, camelCase(name)] as const),
   [StatusCode.OK, 'OK'],
@@ -48,7 +51,10 @@ interface ClientVersions {
   count(version: string | undefined): void;
 }
 
-/** Counts calls by the version that clients state. Each method has its own counters, so a call only looks up its version. */
+/**
+ * Counts a method's calls by the API version that the client reports. The counters are cached per method, so that each
+ * call needs only one map lookup.
+ */
 function clientVersions({ kind }: Method, { clientRequests }: BrainMetrics): ClientVersions {
   const type = kind === 'unary' ? 'unary' : 'stream';
   const known = new Map<string, Tally>();

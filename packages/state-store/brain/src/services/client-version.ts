@@ -1,4 +1,7 @@
-/** Checks the metadata in which etcd clients name their version. Any value is allowed if it is valid UTF-8. */
+/**
+ * Validates the `client-api-version` metadata, in which etcd clients report their version. Any valid UTF-8 value is
+ * accepted.
+ */
 import { isUtf8 } from 'node:buffer';
 import { toRpcError } from '@flotilla/store';
 import { type CallContext, type Handlers, Pushed, type ServiceTable, pushStreamHandler } from '@flotilla/wire';
@@ -7,7 +10,7 @@ export const clientVersionKey = 'client-api-version';
 
 type Handler = (request: unknown, context: CallContext) => unknown;
 
-/** The same handlers, which refuse clients whose version is no UTF-8. */
+/** Wraps handlers so that they reject a call whose `client-api-version` metadata is not valid UTF-8. */
 export function readableClients<T extends ServiceTable>(handlers: Handlers<T>): Handlers<T> {
   const result: Record<string, unknown> = { ...handlers };
   for (const [name, value] of Object.entries(result)) {
@@ -30,7 +33,7 @@ export function readableClients<T extends ServiceTable>(handlers: Handlers<T>): 
 
 function checkVersion(context: CallContext): void {
   const version = context.metadata(clientVersionKey);
-  // The string has one character for each byte. Most versions are plain ASCII.
+  // Metadata is decoded as Latin-1, one character per byte. The ASCII test is a fast path for the common case.
   if (version === undefined || /^[\x20-\x7e]*$/.test(version) || isUtf8(Buffer.from(version, 'latin1'))) return;
   throw toRpcError('invalidClientApiVersion');
 }

@@ -1,4 +1,4 @@
-/** `etcdserverpb.Cluster`: who the members are, and how that changes. */
+/** Implements the `etcdserverpb.Cluster` service, which lists, adds, removes, updates and promotes members. */
 import type { Clock } from '@flotilla/base';
 import { type StoreErrorCode, encodeMemberAdd, toRpcError } from '@flotilla/store';
 import { type Handlers, type clusterService, etcdserverpb, fromUnsignedId, toId } from '@flotilla/wire';
@@ -71,10 +71,14 @@ function isMember({ machine }: Member, id: bigint): boolean {
   return machine.store.membership.members.has(id);
 }
 
-/** Returns the URLs sorted. @throws RpcError `refused` when there is no URL, or a bad one */
+/**
+ * Validates a member's peer URLs, and returns them sorted.
+ * @throws RpcError with the code `rejected` if the list is empty or a URL is invalid
+ */
 function checkedUrls(urls: readonly string[], rejected: StoreErrorCode = 'invalidMemberUrls'): readonly string[] {
   const checked = urls.map((url) => url.trim());
-  // Member ids are computed from the URLs, so each address must have only one spelling.
+  // A trailing slash is rejected because member ids are computed from the URLs, so each address must have only one
+  // spelling.
   const isGood = checked.every((url) => urlProblem(url) === undefined && !url.endsWith('/'));
   if (checked.length === 0 || !isGood) throw toRpcError(rejected);
   return checked.sort();

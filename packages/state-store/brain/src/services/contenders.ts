@@ -1,21 +1,21 @@
 /**
- * The contenders for a lock or an election. Each has a key under one prefix, named by its lease, and the one whose key
- * is the oldest holds it. Key layout, order and texts are those of etcd's `concurrency` package, so that its clients
- * contend with these services' callers.
+ * Shared code of the lock and election services. Each contender for a lock or an election creates a key under a common
+ * prefix, named after its lease, and the contender with the oldest key wins. The key layout, ordering and error texts
+ * match etcd's `concurrency` package, so that clients of that package can contend with callers of these services.
  *
- * A failure arrives with status UNKNOWN and etcd's text: etcd's services pass on the errors of an internal client,
- * which have no status.
+ * Errors are returned with status UNKNOWN and etcd's text, because etcd's own services pass on the errors of an
+ * internal client, which have no status.
  */
 import { RpcError, StatusCode, clampInteger, etcdserverpb, isRpcError, mvccpb } from '@flotilla/wire';
 import type { KeyValue, LocalClient } from './local-client.ts';
 
-/** The lease of a caller that gives none lives this long, and nobody renews it. */
+/** TTL of the lease that is created for a caller that supplies none. That lease is never renewed. */
 const sessionTtlSeconds = 60;
 
 const { SortOrder, SortTarget } = etcdserverpb.RangeRequest;
 const { DELETE } = mvccpb.Event.EventType;
 
-/** The lease that a caller named, or a new one. */
+/** Returns the lease id that the caller supplied. If the id is 0, grants a new lease and returns its id. */
 export async function sessionLease(client: LocalClient, lease: bigint): Promise<bigint> {
   return lease === 0n ? await client.grantLease(sessionTtlSeconds) : lease;
 }
@@ -39,16 +39,19 @@ export function oldestKeyRequest(prefix: Uint8Array): etcdserverpb.RangeRequest.
   };
 }
 
-/** The compare that holds while a key is the one that was created at that revision; 0: while there is none. */
+/**
+ * Returns a transaction compare that is true if the key's create revision equals `create_revision`. With 0, it is true
+ * if the key does not exist.
+ */
 export function createdAt(key: Uint8Array, create_revision: number): etcdserverpb.Compare.$Properties {
   const { CompareResult, CompareTarget } = etcdserverpb.Compare;
   return { key, target: CompareTarget.CREATE, result: CompareResult.EQUAL, create_revision };
 }
 
 /**
- * Resolves when no key under the prefix is older than `createRevision`. Each contender watches only its predecessor, so
- * a deletion wakes only one.
- * @throws the signal's reason when it is aborted; RpcError when the member stops.
+ * Resolves when no key under the prefix is older than `createRevision`. Each contender watches only its immediate
+ * predecessor, so a deletion wakes only one contender.
+ * @throws the signal's reason if it is aborted, or RpcError if the member stops.
  */
 export async function waitForOlder(
   client: LocalClient,
@@ -72,7 +75,7 @@ export async function waitForOlder(
   }
 }
 
-/** Returns early if history is compacted meanwhile. The caller then checks again. */
+/** Waits until a key is deleted. Returns early if the watched revision is compacted, so the caller must check again. */
 async function waitForDelete(
   client: LocalClient,
   { key }: KeyValue,
@@ -86,14 +89,20 @@ async function waitForDelete(
   signal.throwIfAborted();
 }
 
-/** The first key after all that begin with `prefix`, which ends in a slash. */
+/**
+ * Returns the range end that covers all keys with `prefix`. The prefix must end in a slash, so that its last byte can
+ * be incremented.
+ */
 export function prefixRangeEnd(prefix: Uint8Array): Uint8Array {
   const end = Buffer.from(prefix);
   end[end.length - 1] = (end.at(-1) ?? 0) + 1;
   return end;
 }
 
-/** As etcd's services pass on what went wrong: the text without its status. */
+/**
+ * Runs `run`, and rethrows any RpcError with the same message but status UNKNOWN, as etcd's lock and election services
+ * do.
+ */
 export async function withoutStatus<T>(run: () => Promise<T>): Promise<T> {
   try {
     return await run();

@@ -1,6 +1,6 @@
 /**
- * `v3electionpb.Election`: the candidate with the oldest key under the election's name leads. The key's value is what
- * the leader proclaims.
+ * Implements the `v3electionpb.Election` service. The candidate with the oldest key under the election's name is the
+ * leader, and the value of that key is what the leader proclaims.
  */
 import { toRpcError } from '@flotilla/store';
 import {
@@ -105,7 +105,8 @@ async function campaign(
   try {
     await waitForOlder(client, { prefix, createRevision }, signal);
   } catch (error) {
-    // A client that has gone must not be elected. If this fails, the key ends with its lease.
+    // Withdraw the candidacy of a client that has disconnected, so that it cannot be elected. If that fails, the key is
+    // deleted when its lease expires.
     if (signal.aborted) await resign(client, leadership).catch(() => undefined);
     throw error;
   }
@@ -131,7 +132,7 @@ async function proclaim(client: LocalClient, leadership: Leadership, value: Uint
   return header;
 }
 
-/** Does nothing for a candidate that does not lead. */
+/** Deletes a candidate's key. Does nothing if the key no longer exists with the given create revision. */
 async function resign(client: LocalClient, { key, createRevision }: Leadership): Promise<ResponseHeader> {
   const { header } = await client.txn({
     compare: [createdAt(key, createRevision)],
@@ -156,7 +157,10 @@ async function* observe(
   }
 }
 
-/** The first key that comes under the prefix; none when history is compacted meanwhile. */
+/**
+ * Waits for the next put under the prefix and returns its key and value. Returns undefined if the watched revision is
+ * compacted first.
+ */
 async function firstPut(
   client: LocalClient,
   prefix: Uint8Array,

@@ -1,4 +1,7 @@
-/** `grpc.health.v1.Health`: the server as a whole, under the name "". It serves until it begins to stop. */
+/**
+ * Implements the `grpc.health.v1.Health` service. It knows only the service name "", which stands for the whole server
+ * and is SERVING until the member begins to stop.
+ */
 import { toRpcError } from '@flotilla/store';
 import { type Handlers, RpcError, StatusCode, grpc, type healthService } from '@flotilla/wire';
 

@@ -1,4 +1,7 @@
-/** `etcdserverpb.KV`: reads from local state after a ReadIndex round, writes through the log. */
+/**
+ * Implements the `etcdserverpb.KV` service. Reads are answered from local state after a ReadIndex round, and writes go
+ * through the Raft log.
+ */
 import {
   type AnsweredType,
   type Caller,
@@ -35,7 +38,7 @@ export function kvHandlers(member: Member): Handlers<typeof kvService> {
 
   const encodedHeader = createHeaderEncoder(member);
 
-  /** Proposes the request's own bytes. */
+  /** Proposes the request's raw bytes as a log entry, and returns the encoded response once the entry is applied. */
   async function write(type: AnsweredType, context: CallContext): Promise<Encoded> {
     const asking = member.authentication.callerOf(context);
     const outcome = await member.proposals.submit(type, context.requestBytes, asking && (await asking));
@@ -46,7 +49,7 @@ export function kvHandlers(member: Member): Handlers<typeof kvService> {
   async function read(request: etcdserverpb.RangeRequest, context: CallContext): Promise<Encoded> {
     const asking = member.authentication.callerOf(context);
     const caller = asking && (await asking);
-    // A single key needs no slices.
+    // A read of a single key is short, so it need not be split into time slices.
     if (request.range_end.length === 0) {
       return new Encoded(requireAnswer(member.machine.store.encodedRange(request, encodedHeader, caller)).response);
     }
@@ -74,7 +77,8 @@ export function kvHandlers(member: Member): Handlers<typeof kvService> {
       }
     },
     RangeStream: (request, context) => rangeStream(member, request, context),
-    // These are the hottest calls, so they create no promise beside the one from `write`.
+    // Put and DeleteRange are the hottest calls. They are not `async`, which avoids allocating a second promise besides
+    // the one from `write`.
     Put(request, context) {
       requireLeader(member, context);
       reject(checkPut(request));

@@ -1,4 +1,7 @@
-/** The calls that a learner answers: its own status, its own copy of the keys, a snapshot of it. Only voters answer the others. */
+/**
+ * Restricts the calls that a learner serves to Status, Snapshot and serializable Range. Only voters serve the other
+ * calls.
+ */
 import { toRpcError } from '@flotilla/store';
 import {
   type CallContext,
@@ -19,7 +22,10 @@ export function isLearner({ machine, settings }: Pick<Member, 'machine' | 'setti
   return (machine.store.membership.members.get(self.id) ?? self).isLearner;
 }
 
-/** Wraps the handlers so that a learner rejects most of them. */
+/**
+ * Wraps handlers so that, while this member is a learner, they reject every call except Status, Snapshot and
+ * serializable Range.
+ */
 export function rejectedByLearners<T extends ServiceTable>(
   member: Pick<Member, 'machine' | 'settings'>,
   { table, handlers }: { readonly table: T; readonly handlers: Handlers<T> },

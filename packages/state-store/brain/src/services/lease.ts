@@ -1,4 +1,7 @@
-/** `etcdserverpb.Lease`: grants and revokes go through the log, renewals and times left are the leader's. */
+/**
+ * Implements the `etcdserverpb.Lease` service. Grants and revocations go through the Raft log. Renewals and
+ * time-to-live requests are answered by the leader.
+ */
 import type { Clock, Randomness } from '@flotilla/base';
 import {
   checkLeaseGrant,
@@ -31,7 +34,10 @@ export function leaseHandlers(
   const { electionTicks, heartbeatMs } = member.settings;
   const minTtlSeconds = minLeaseTtlSeconds({ electionTicks, heartbeatMs });
 
-  /** A renewal needs the same permission as a revoke. Listing a lease's keys needs permission to read them. */
+  /**
+   * Checks that the caller has the given access to all keys attached to the leases. A renewal needs write access, like
+   * a revocation, and listing a lease's keys needs read access.
+   */
   async function checkKeys(ids: readonly bigint[], access: 'read' | 'write', context: CallContext): Promise<void> {
     const caller = await member.authentication.callerOf(context);
     const { auth, leases } = member.machine.store;
@@ -73,7 +79,7 @@ export function leaseHandlers(
           const answer = new Encoded(
             withHeader(before, etcdserverpb.LeaseKeepAliveResponse.encode({ ID, TTL }).finish()),
           );
-          // Stop renewing while the client does not read its answers.
+          // Apply backpressure: process no more renewals while the client is not reading the responses.
           if (!sink.write(answer)) await sink.drained();
         }
         sink.end();

@@ -1,6 +1,6 @@
 /**
- * A client of this very member, for the services that etcd builds on its own client: locks and elections. Nothing
- * leaves the process; reads are linearizable. It has the permissions of the original caller.
+ * An in-process client of this member, for the lock and election services, which etcd also builds on its own client. It
+ * uses no network, its reads are linearizable, and it has the permissions of the original caller.
  */
 import { type Randomness, createAsyncQueue } from '@flotilla/base';
 import { checkTxn, completeLeaseGrant, minLeaseTtlSeconds, toRpcError } from '@flotilla/store';
@@ -17,12 +17,12 @@ import type { Member } from '../member/member.ts';
 import { type ResponseHeader, createHeaderMaker, requireAnswer } from './response-header.ts';
 import { messageOverheadBytes } from './watch.ts';
 
-/** From so many unread answers on, a watch pauses. */
+/** Number of unread responses at which a watch pauses. */
 const pausedAnswers = 64;
 
 export type KeyValue = mvccpb.KeyValue.$Properties;
 
-/** An answer with the header that the member's own answers have. */
+/** A response together with the header that this member would send with it over gRPC. */
 export interface Headed<T> {
   readonly header: ResponseHeader;
   readonly response: T;
@@ -34,8 +34,8 @@ export interface LocalClient {
   delete(key: Uint8Array): Promise<ResponseHeader>;
   range(request: etcdserverpb.RangeRequest.$Properties): Promise<Headed<etcdserverpb.RangeResponse.$Properties>>;
   /**
-   * The answers of one watch that carry something, until `signal` is aborted.
-   * @throws RpcError when the member stops.
+   * Watches keys until `signal` is aborted. Yields only responses that have events or report a compaction.
+   * @throws RpcError if the member stops.
    */
   watch(request: WatchRequest, signal: AbortSignal): AsyncIterable<WatchAnswer>;
 }
@@ -44,12 +44,12 @@ export type WatchRequest = etcdserverpb.WatchCreateRequest.$Properties;
 
 export interface WatchAnswer {
   readonly header: ResponseHeader;
-  /** The revision at which the watch was to begin is compacted: no more answers come. */
+  /** True if the watch's start revision has been compacted. No further responses follow. */
   readonly compacted: boolean;
   readonly events: readonly mvccpb.Event.$Properties[];
 }
 
-/** Makes the client of a call. */
+/** Returns a LocalClient that acts with the permissions of the given call's user. */
 export type LocalClientOf = (context: CallContext) => LocalClient;
 
 export function localClient(member: Member, environment: { readonly randomness: Randomness }): LocalClientOf {
@@ -128,7 +128,9 @@ function clientOf(
   };
 }
 
-/** Answers that wait to be read; the watch is told to pause when they are many. */
+/**
+ * A queue of unread watch responses. It signals backpressure to the watch once `pausedAnswers` responses are queued.
+ */
 class WatchAnswers implements ResponseSink<etcdserverpb.WatchResponse.$Properties>, AsyncIterable<WatchAnswer> {
   readonly #queue = createAsyncQueue<WatchAnswer>(Infinity);
   #drained: (() => void)[] = [];

@@ -1,4 +1,7 @@
-/** `v3lockpb.Lock`: a lock is held by the oldest key under its name, for as long as the lease of that key lives. */
+/**
+ * Implements the `v3lockpb.Lock` service. A lock is held by the oldest key under the lock's name, until that key is
+ * deleted or its lease ends.
+ */
 import { type CallContext, type Handlers, clampInteger, fromId, type lockService, toId } from '@flotilla/wire';
 import type { Member } from '../member/member.ts';
 import {
@@ -59,11 +62,12 @@ async function lock(
   try {
     await waitForOlder(client, { prefix, createRevision }, signal);
   } catch (error) {
-    // The client has gone, so the lock must not be taken. If this fails, the key ends with its lease.
+    // Delete the key, so that a client that has stopped waiting does not acquire the lock. If that fails, the key is
+    // deleted when its lease expires.
     await client.delete(key).catch(() => undefined);
     throw error;
   }
-  // The lease may have ended while this waited, and with it the key.
+  // Check that the key still exists, because its lease may have expired during the wait.
   const held = await client.range({ key });
   if (held.response.kvs?.length !== 1) throw unknownError('mutex: session is expired');
   return { header: held.header, key };

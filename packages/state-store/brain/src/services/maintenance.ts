@@ -1,4 +1,7 @@
-/** `etcdserverpb.Maintenance`: what operators ask of one member, and the alarms of all. */
+/**
+ * Implements the `etcdserverpb.Maintenance` service: operator requests to one member, such as status, defragmentation
+ * and snapshots, and the cluster-wide alarms.
+ */
 import type { Distribution } from '@flotilla/base/metrics';
 import { type Alarm, toRpcError } from '@flotilla/store';
 import {
@@ -112,7 +115,7 @@ async function timed<T>(seconds: Distribution, work: () => Promise<T>): Promise<
   return result;
 }
 
-/** As protobuf prints an alarm. */
+/** Formats an alarm in protobuf's text format, as etcd does in a Status response. */
 function alarmText({ memberId, type }: Alarm): string {
   return `memberID:${memberId} alarm:${etcdserverpb.AlarmType[type]} `;
 }
@@ -155,7 +158,10 @@ function checkDowngrade({ action, version }: etcdserverpb.DowngradeRequest): voi
   }
 }
 
-/** `3.6` or `3.6.0`, with what else a semantic version may have. */
+/**
+ * Returns true for a version such as `3.6` or `3.6.0`. The three-part form may have a semver prerelease and build
+ * suffix.
+ */
 function isVersion(text: string): boolean {
   return /^\d+\.\d+(\.\d+(-[0-9A-Za-z.-]+)?(\+[0-9A-Za-z.-]+)?)?$/.test(text);
 }

@@ -1,6 +1,7 @@
 /**
- * `KV.RangeStream`: a range in chunks, all of one revision, so that neither side holds the whole. Chunks double and halve to
- * stay near the largest request; header, more and count stand on the last one only, as in etcd 3.7.
+ * Implements `KV.RangeStream`, which streams a range in chunks that are all read at one revision, so that neither side
+ * must hold the whole result. The number of keys per chunk doubles or halves to keep chunks near the maximum request
+ * size. As in etcd 3.7, only the last chunk has `header`, `more` and `count`.
  */
 import { checkRange, toRpcError } from '@flotilla/store';
 import { type CallContext, clampInteger, etcdserverpb } from '@flotilla/wire';
@@ -55,7 +56,7 @@ export async function* rangeStream(
 
 type Response = etcdserverpb.RangeResponse.$Properties;
 type Read = (request: RangeRequest) => Response;
-/** The next versions, at most so many, and whether more come. */
+/** Returns the next page of at most `keys` key-value pairs. The response's `more` says whether further pages follow. */
 type NextPage = (keys: number) => Response;
 
 function byKey(read: Read, request: RangeRequest): NextPage {
@@ -67,7 +68,10 @@ function byKey(read: Read, request: RangeRequest): NextPage {
   };
 }
 
-/** As in Range, a sort target without an order means ascending. Sorting needs all versions at once. */
+/**
+ * Pages through a range that is sorted by something other than the key. Sorting needs all results, so the whole range
+ * is read at once. As in Range, a sort target without an order means ascending.
+ */
 function sorted(read: Read, request: RangeRequest): NextPage {
   const { kvs = [], count } = read(request);
   let at = 0;
@@ -77,7 +81,10 @@ function sorted(read: Read, request: RangeRequest): NextPage {
   };
 }
 
-/** A stream is always sorted by key, ascending. A sort target without an order asks for no sorting (etcd's `v3rpc/key.go`). */
+/**
+ * Rejects requests that RangeStream does not support: an explicit sort order other than ascending by key, or revision
+ * filters. As in etcd's `v3rpc/key.go`, a sort target without an order passes this check.
+ */
 function rejectUnstreamable(request: RangeRequest): void {
   const { sort_order, sort_target } = request;
   const isByKey = (sort_target ?? SortTarget.KEY) === SortTarget.KEY && sort_order === SortOrder.ASCEND;

@@ -1,6 +1,6 @@
 /**
- * The metadata `hasleader: true`: such a unary call fails at once without a leader, and such a stream ends when there has
- * been none for three election timeouts.
+ * Implements the `hasleader: true` metadata, with which a client requires a leader. A unary call with it fails
+ * immediately if there is no leader, and a stream with it ends after three election timeouts without a leader.
  */
 import { toRpcError } from '@flotilla/store';
 import type { CallContext } from '@flotilla/wire';
@@ -11,12 +11,18 @@ function asksForLeader(context: CallContext): boolean {
   return context.metadata('hasleader') === 'true';
 }
 
-/** @throws RpcError `etcdserver: no leader`. */
+/**
+ * Rejects a call that has the `hasleader` metadata while no leader is known.
+ * @throws RpcError `etcdserver: no leader`
+ */
 export function requireLeader(member: Member, context: CallContext): void {
   if (!member.leadership.known && asksForLeader(context)) throw toRpcError('noLeader');
 }
 
-/** Calls `end` when a stream that asked for a leader has to end; stop it with the returned function. */
+/**
+ * For a stream with the `hasleader` metadata, calls `end` after three election timeouts without a leader. Returns a
+ * function that stops this monitoring.
+ */
 export function endWithoutLeader(
   {
     member,

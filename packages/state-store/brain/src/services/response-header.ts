@@ -1,11 +1,11 @@
-/** The header of every response: cluster and member id, term and revision. */
+/** Builds the header of every response: cluster id, member id, Raft term and revision. */
 import { type Answer, type Outcome, toRpcError } from '@flotilla/store';
 import { etcdserverpb, fromUnsignedId } from '@flotilla/wire';
 import type { Member } from '../member/member.ts';
 
 export type ResponseHeader = etcdserverpb.ResponseHeader.$Properties;
 
-/** Makes headers for one member. */
+/** Returns this member's response header for a revision. */
 export type HeaderOf = (revision: number) => ResponseHeader;
 
 export function createHeaderMaker(member: Member): HeaderOf {
@@ -15,7 +15,10 @@ export function createHeaderMaker(member: Member): HeaderOf {
   return (revision) => ({ cluster_id, member_id, raft_term: member.raft.term, revision });
 }
 
-/** Makes headers of one member as bytes: the member's identity is encoded once. */
+/**
+ * Returns a function that builds this member's response header in encoded form. The cluster and member ids are encoded
+ * only once.
+ */
 export function createHeaderEncoder(member: Member): (revision: number) => Uint8Array {
   const { clusterId, self } = member.settings.membership;
   const ids = { cluster_id: fromUnsignedId(clusterId), member_id: fromUnsignedId(self.id) };
@@ -33,7 +36,10 @@ export function createHeaderEncoder(member: Member): (revision: number) => Uint8
   };
 }
 
-/** The response of a request that was answered. @throws RpcError when it was refused. */
+/**
+ * Returns a successful outcome with its response.
+ * @throws RpcError if the store rejected the request.
+ */
 export function requireAnswer<R>(outcome: Outcome<R>): Answer<R> {
   if (!outcome.ok) throw toRpcError(outcome.error.code);
   return outcome;

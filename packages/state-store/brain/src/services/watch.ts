@@ -1,4 +1,4 @@
-/** `etcdserverpb.Watch`: each call is a stream of the watch hub. */
+/** Implements the `etcdserverpb.Watch` service by connecting each call to a stream of the member's watch hub. */
 import { type Clock, errorMessageOf } from '@flotilla/base';
 import { type WatchStream, toRpcError } from '@flotilla/store';
 import {
@@ -13,7 +13,10 @@ import {
 import type { Member } from '../member/member.ts';
 import { endWithoutLeader, requireLeader } from './require-leader.ts';
 
-/** The room in a gRPC message beside the largest request; also the size from which watch responses are split. */
+/**
+ * Bytes that a gRPC message may have on top of `--max-request-bytes`. The sum is also the size above which watch
+ * responses are fragmented.
+ */
 export const messageOverheadBytes = 512 * 1024;
 
 export function watchHandlers(member: Member, clock: Clock): Handlers<typeof watchService> {
@@ -46,12 +49,15 @@ function errorOf(error: unknown): Error {
 type WatchRequest = etcdserverpb.WatchRequest.$Properties;
 type CreateRequest = etcdserverpb.WatchCreateRequest.$Properties;
 
-/** Requests that may wait until it is known who calls; a client that sends more loses its stream. */
+/**
+ * Maximum number of watch requests queued while the caller is being authenticated. The stream of a client that sends
+ * more is closed.
+ */
 const maxWaiting = 4096;
 
 /**
- * Forwards the requests of a watch call in order, and rejects those for keys that the caller may not read. Forwards
- * synchronously while authentication is off.
+ * Returns a function that forwards a watch call's requests to the stream in order, and rejects watches on keys that the
+ * caller may not read. It forwards synchronously while authentication is disabled.
  */
 function guardWatch(
   { authentication }: Pick<Member, 'authentication'>,
@@ -89,7 +95,7 @@ function guardWatch(
   };
 }
 
-/** A status as Go prints it, which is what etcd's clients find in the reason. */
+/** Formats a gRPC error as Go does, because etcd clients expect that text in a watch's cancel reason. */
 function statusText({ status, message }: RpcError): string {
   const name = Object.entries(StatusCode).find(([, code]) => code === status)?.[0] ?? 'UNKNOWN';
   const words = name.split('_').map((word) => word.charAt(0) + word.slice(1).toLowerCase());

@@ -1,6 +1,6 @@
 /**
- * The calling side of TLS between members: the credentials for a connection, and the checks of the other member's
- * certificate.
+ * The client side of TLS between members: provides the credentials for an outgoing connection, and verifies the other
+ * member's certificate.
  */
 import { isIP } from 'node:net';
 import { type TLSSocket, checkServerIdentity, connect } from 'node:tls';
@@ -10,16 +10,19 @@ import { serverNameProblem } from './certificate-check.ts';
 import { type CredentialSource, type Credentials, openCredentials } from './credentials.ts';
 import type { PeerTlsSettings } from './options.ts';
 
-/** A member that does not answer the handshake is given up after this time. */
+/** Timeout in milliseconds for the TLS handshake with another member. */
 const handshakeTimeoutMs = 10_000;
 
 export class CallerTls {
   readonly #credentials: CredentialSource;
   readonly #check: NonNullable<ChannelContext['checkServerIdentity']>;
-  /** False when members sign their own certificates: those are not verified. */
+  /** Whether to verify the other member's certificate. False when members use self-signed certificates. */
   readonly #verifies: boolean;
 
-  /** @throws OperatingError `TLS_FILES` for files that are missing, or do not fit each other. */
+  /**
+   * Loads the certificate, key and CA for outgoing peer connections.
+   * @throws OperatingError `TLS_FILES` if a file is missing, or the key does not match the certificate.
+   */
   constructor({ callerPair, ca, allowed, protocol }: PeerTlsSettings, logger: Logger) {
     this.#credentials = openCredentials({ pair: callerPair, ca, protocol }, logger);
     this.#verifies = ca !== undefined;
@@ -30,19 +33,19 @@ export class CallerTls {
     };
   }
 
-  /** The credentials in the files now. The object stays the same until the files change. */
+  /** The current credentials, reloaded if the files have changed. The same object is returned until they change. */
   get credentials(): Credentials {
     return this.#credentials.current;
   }
 
-  /** For a channel that is opened now. */
+  /** Returns the TLS options for a new gRPC channel that uses the given credentials. */
   channelContext({ context }: Credentials): ChannelContext {
     return { context, checkServerIdentity: this.#check, verifies: this.#verifies };
   }
 
   /**
-   * Connects to a member. If certificates are verified, nothing is sent before the member's certificate has passed.
-   * Rejects with the reason.
+   * Opens a TLS connection to a member, or rejects with the reason why that failed. If verification is on, no data is
+   * sent before the member's certificate has been verified.
    */
   connect({ host, port }: { readonly host: string; readonly port: number }, signal: AbortSignal): Promise<TLSSocket> {
     return new Promise((resolve, reject) => {
@@ -62,7 +65,7 @@ export class CallerTls {
       };
       const fail = (error: Error): void => {
         leave();
-        // Later errors of this connection change nothing: it is refused already.
+        // Swallow any later errors on this socket, because the promise is already rejected.
         socket.on('error', () => undefined).destroy();
         reject(error);
       };

@@ -1,4 +1,7 @@
-/** Whether a certificate that a trusted CA signed is also one of those that may come in. */
+/**
+ * Checks the names in a certificate that a trusted CA has signed: whether they are on the allow lists, and whether they
+ * match the peer's address.
+ */
 import type { PeerCertificate } from 'node:tls';
 import { X509Certificate } from 'node:crypto';
 import dns from 'node:dns/promises';
@@ -6,7 +9,10 @@ import { isIP } from 'node:net';
 import { errorCodeOf } from '@flotilla/base';
 import type { AllowedNames } from './options.ts';
 
-/** Returns the problem with a certificate's names, or undefined for one that is allowed. */
+/**
+ * Checks a certificate against the allowed common names and host names. Returns an error message, or undefined if it is
+ * allowed.
+ */
 export function nameProblem(
   certificate: X509Certificate,
   { commonNames, hostnames }: AllowedNames,
@@ -20,7 +26,7 @@ export function nameProblem(
   return undefined;
 }
 
-/** The same for what a client is shown of a server's certificate. */
+/** Like `nameProblem`, for the server certificate that a TLS client receives. */
 export function serverNameProblem({ raw }: PeerCertificate, allowed: AllowedNames): string | undefined {
   return nameProblem(new X509Certificate(raw), allowed);
 }
@@ -34,11 +40,12 @@ function isFor(certificate: X509Certificate, name: string): boolean {
 }
 
 /**
- * Checks the address from which a certificate is shown. A certificate that names addresses or hosts may be used from there alone, as etcd
- * asks of its members. A name counts when it resolves to the address, or the address to it.
+ * Checks a peer's source address against its certificate, and returns an error message or undefined. As in etcd, a
+ * certificate with subject alternative names may be used only from those addresses or hosts. A DNS name matches if it
+ * resolves to the address, or the address resolves to the name.
  */
 export async function addressProblem(certificate: X509Certificate, from: string): Promise<string | undefined> {
-  // A socket for both versions of IP shows IPv4 addresses inside of IPv6 ones.
+  // A dual-stack socket reports IPv4 clients as IPv4-mapped IPv6 addresses, so strip that prefix.
   const address = from.replace(/^::ffff:(?=\d+\.)/i, '');
   const { addresses, names } = alternativeNamesOf(certificate);
   if (addresses.length === 0 && names.length === 0) return undefined;
@@ -72,7 +79,7 @@ async function addressesOf(name: string): Promise<readonly string[]> {
   return found.map(({ address }) => address);
 }
 
-/** A failed lookup gives no results, so it lets nobody in. */
+/** Returns the results of a DNS lookup, or an empty list if it fails, so that a failed lookup never admits a peer. */
 async function orNone<T>(asked: Promise<readonly T[]>): Promise<readonly T[]> {
   try {
     return await asked;

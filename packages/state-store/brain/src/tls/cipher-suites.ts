@@ -1,6 +1,6 @@
 /**
- * Cipher suites by the names that etcd's `--cipher-suites` takes (IANA's), and what OpenSSL calls them. Those that Go
- * knows and the OpenSSL of Node does not (RC4, 3DES) cannot be chosen.
+ * Maps the IANA cipher suite names that `--cipher-suites` accepts to OpenSSL's names. Suites that Go supports but
+ * Node's OpenSSL does not (RC4, 3DES) are unavailable.
  */
 
 const openSslNames: Readonly<Record<string, string>> = {
@@ -25,16 +25,18 @@ const openSslNames: Readonly<Record<string, string>> = {
   TLS_RSA_WITH_AES_256_CBC_SHA: 'AES256-SHA',
 };
 
-/** The suites of TLS 1.3 are not chosen, as in Go: all of them are good. */
+/**
+ * The TLS 1.3 cipher suites. As in Go, they are always enabled and not configurable, because all of them are secure.
+ */
 const suitesOfTls13 = ['TLS_AES_128_GCM_SHA256', 'TLS_AES_256_GCM_SHA384', 'TLS_CHACHA20_POLY1305_SHA256'];
 
-/** Returns the problem with a suite's name, or undefined. */
+/** Returns an error message if the cipher suite is not supported, and otherwise undefined. */
 export function cipherSuiteProblem(name: string): string | undefined {
   if (Object.hasOwn(openSslNames, name) || suitesOfTls13.includes(name)) return undefined;
   return `unexpected TLS cipher suite "${name}"`;
 }
 
-/** The chosen suites, in their order, in OpenSSL's form. */
+/** Returns an OpenSSL cipher list: the TLS 1.3 suites, followed by the given suites in their order. */
 export function cipherList(names: readonly string[]): string {
   const chosen = names.map((name) => openSslNames[name]).filter((name) => name !== undefined);
   return [...suitesOfTls13, ...new Set(chosen)].join(':');

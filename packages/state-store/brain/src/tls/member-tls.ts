@@ -5,17 +5,18 @@ import type { MemberTlsSettings } from './options.ts';
 import { ensureSelfSigned } from './self-signed.ts';
 import { type ServerTls, openServerTls } from './server-tls.ts';
 
-/** The TLS settings of a member's two sides. Undefined: clear text. */
+/** A member's TLS configuration for its client ports and its peer ports. An undefined field means plaintext. */
 export interface MemberTls {
   readonly clients: ServerTls | undefined;
   readonly peers: ServerTls | undefined;
-  /** To the other members. */
+  /** The TLS configuration for outgoing connections to other members. */
   readonly caller: CallerTls | undefined;
 }
 
 /**
- * Reads the files, so that a member whose certificates are no good does not start; makes those that the member is to make itself.
- * @throws OperatingError `TLS_FILES` for files that are missing, or do not fit each other.
+ * Loads all of a member's certificates, so that invalid ones stop the member at startup. Generates the self-signed
+ * certificates first, if auto TLS is on.
+ * @throws OperatingError `TLS_FILES` if a file is missing, or a key does not match its certificate.
  */
 export async function openMemberTls(settings: MemberTlsSettings, logger: Logger): Promise<MemberTls> {
   const { clientTls, peerTls, idleTlsFlags, idleAutoTls } = settings;

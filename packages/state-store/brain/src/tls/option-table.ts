@@ -1,9 +1,12 @@
-/** The flags about TLS, under etcd's names. What they mean together is in `options.ts`. */
+/**
+ * Defines the TLS flags, with the same names as in etcd. `options.ts` validates their combinations and turns them into
+ * settings.
+ */
 import type { OptionTable, OptionValues } from '@flotilla/base';
 
 const path = { kind: 'string', placeholder: 'PATH' } as const;
 
-/** Versions of TLS by the names that the flags use. */
+/** Maps the TLS version names that the flags use to the names that Node.js uses. */
 export const versions: Readonly<Record<string, 'TLSv1.2' | 'TLSv1.3'>> = { 'TLS1.2': 'TLSv1.2', 'TLS1.3': 'TLSv1.3' };
 
 function versionProblem(value: string): string | undefined {

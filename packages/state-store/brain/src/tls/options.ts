@@ -1,25 +1,28 @@
 /**
- * Combines the TLS flags into settings. Nothing here touches a file: what the files hold is
- * found out when the member starts (`credentials.ts`).
+ * Validates the TLS flags and combines them into settings. This file reads no certificate files; `credentials.ts` loads
+ * and checks them when the member starts.
  */
 import { join } from 'node:path';
 import { cipherList, cipherSuiteProblem } from './cipher-suites.ts';
 import { type TlsOptionValues, versions } from './option-table.ts';
 
-/** A certificate and its key, as files. */
+/** The paths of a certificate file and its private key file. */
 export interface PairFiles {
   readonly cert: string;
   readonly key: string;
 }
 
-/** Which protocol is spoken; as Node's TLS takes it. */
+/** The allowed TLS versions and cipher suites, in the form that Node's `tls` module accepts. */
 export interface TlsProtocol {
   readonly minVersion: 'TLSv1.2' | 'TLSv1.3';
   readonly maxVersion?: 'TLSv1.2' | 'TLSv1.3';
   readonly ciphers?: string;
 }
 
-/** Names of which a certificate must have one. An empty list allows all. */
+/**
+ * Allow lists for a certificate's common name and host names. A certificate must match one entry of each list; an empty
+ * list allows any name.
+ */
 export interface AllowedNames {
   readonly commonNames: readonly string[];
   readonly hostnames: readonly string[];
@@ -30,53 +33,59 @@ export interface SelfSigned {
   /** The hosts on which the member listens. */
   readonly hosts: readonly string[];
   readonly validityYears: number;
-  /** The data directory, which contains the pair's own directory. */
+  /** The member's data directory. The certificate and key are stored in a subdirectory of it. */
   readonly dataDir: string;
 }
 
-/** How one kind of ports speaks TLS. */
+/** The TLS settings of either the client ports or the peer ports. */
 export interface TlsSettings {
   readonly pair: PairFiles;
-  /** If set, a missing pair is created. Absent when the user gave the pair. */
+  /**
+   * If set, a self-signed certificate and key are generated when the files are missing. Undefined if the user supplied
+   * the files.
+   */
   readonly selfSigned: SelfSigned | undefined;
-  /** If a CA is set, every client needs a certificate. */
+  /** The path of the trusted CA file. If set, every client must present a certificate. */
   readonly ca: string | undefined;
-  /** A list of revoked certificates. It applies to incoming connections. */
+  /** The path of the certificate revocation list. It applies only to incoming connections. */
   readonly crl: string | undefined;
   readonly allowed: AllowedNames;
   readonly protocol: TlsProtocol;
 }
 
-/** Without a CA the members sign their own certificates, and nobody is verified on either side. */
+/**
+ * The TLS settings for traffic between members. If `ca` is undefined, members use self-signed certificates and neither
+ * side verifies the other.
+ */
 export interface PeerTlsSettings extends TlsSettings {
-  /** The certificate that this member shows to the members it connects to. */
+  /** The client certificate and key that this member presents when it dials other members. */
   readonly callerPair: PairFiles;
-  /** Whether a member must come from an address that its certificate names. */
+  /** Whether a peer's source address must match one of the subject alternative names in its certificate. */
   readonly checksAddress: boolean;
 }
 
 /** Values of other flags that matter for TLS. */
 export interface TlsContext {
-  /** Whether URLs ask for TLS: flags for ports that speak none are never looked at. */
+  /** Whether the client URLs and the peer URLs use TLS. The TLS flags of a side that does not are ignored. */
   readonly wanted: { readonly clients: boolean; readonly peers: boolean };
   /** The hosts on which the member listens. */
   readonly hosts: { readonly clients: readonly string[]; readonly peers: readonly string[] };
   readonly dataDir: string;
 }
 
-/** The settings that result from all flags together. */
+/** A member's TLS settings, derived from all TLS flags. */
 export interface MemberTlsSettings {
-  /** Absent: clients speak clear text. */
+  /** The TLS settings of the client ports, or undefined if they serve only plaintext. */
   readonly clientTls: TlsSettings | undefined;
-  /** Absent: members speak clear text. */
+  /** The TLS settings for peer traffic, or undefined if it is plaintext. */
   readonly peerTls: PeerTlsSettings | undefined;
-  /** Flags that were given for URLs of which none is https: they have no effect, as in etcd. */
+  /** TLS flags that were given although none of the corresponding URLs is https. They are ignored, as in etcd. */
   readonly idleTlsFlags: readonly string[];
-  /** Sides for which the member was to make certificates, although some were given. */
+  /** The sides for which auto TLS was requested but is ignored, because certificate files were given too. */
   readonly idleAutoTls: readonly ('client' | 'peer')[];
 }
 
-/** Checks the flags; problems are added to the list. */
+/** Converts the TLS flags to settings, and adds any validation errors to `problems`. */
 export function tlsSettings(values: TlsOptionValues, given: TlsContext, problems: string[]): MemberTlsSettings {
   const { wanted } = given;
   const context = { ...given, protocol: protocolOf(values, problems) };
@@ -115,7 +124,9 @@ const peerFlags = [
   'peer-auto-tls',
 ] as const;
 
-/** These flags say which members are trusted, and which certificate is shown to them. */
+/**
+ * The flags that configure peer certificate verification. They conflict with `--peer-auto-tls`, which verifies nothing.
+ */
 const flagsOfTrust = [
   'peer-trusted-ca-file',
   'peer-client-cert-auth',
@@ -132,7 +143,10 @@ function givenOf(values: TlsOptionValues, flags: readonly (keyof TlsOptionValues
   return flags.filter((flag) => isGiven(values[flag]));
 }
 
-/** Whether the member makes its own certificates for these ports. It does not if a certificate or key was given. */
+/**
+ * Returns true if the member generates a self-signed certificate for its client or peer ports: auto TLS is on, and no
+ * certificate or key was given.
+ */
 function isAuto(values: TlsOptionValues, whose: 'client' | 'peer'): boolean {
   if (whose === 'client') return values['auto-tls'] && givenOf(values, ['cert-file', 'key-file']).length === 0;
   return values['peer-auto-tls'] && givenOf(values, ['peer-cert-file', 'peer-key-file']).length === 0;
@@ -143,7 +157,7 @@ interface Made {
   readonly selfSigned: SelfSigned;
 }
 
-/** Settings for a pair that the member makes. */
+/** Returns the file paths and generation parameters of a self-signed certificate. */
 function madePair(
   values: TlsOptionValues,
   {
@@ -210,7 +224,11 @@ function peerTlsOf(
   if (commonNames.length > 0 && hostnames.length > 0) {
     problems.push('--peer-cert-allowed-cn and --peer-cert-allowed-hostname are mutually exclusive');
   }
-  const callerFlags = { cert: 'peer-client-cert-file', key: 'peer-client-key-file', urls: 'calls to members' } as const;
+  const callerFlags = {
+    cert: 'peer-client-cert-file',
+    key: 'peer-client-key-file',
+    urls: 'outgoing peer connections',
+  } as const;
   const hasCallerPair = values[callerFlags.cert] !== undefined || values[callerFlags.key] !== undefined;
   const callerPair = hasCallerPair ? pairOf(values, callerFlags, problems) : pair;
   if (!pair || !callerPair || ca === undefined) return undefined;

@@ -1,9 +1,9 @@
 /**
- * A value made from a few files, read again when one of them has changed. The files are checked when a connection
- * begins: no timer, no watcher.
+ * Caches a value that is parsed from a few files, and reloads it when one of the files has changed. The files are
+ * checked on each access, that is, for each new connection; there is no timer or file watcher.
  *
- * Invariant: `current` is always whole. While files are being replaced, or are no good, the last good content stays,
- * and the reason is logged once for each state of the files.
+ * Invariant: `current` is always a valid value. While the files are being replaced or are invalid, the last valid value
+ * is kept, and the error is logged once per change of the files.
  */
 import { readFileSync, statSync } from 'node:fs';
 import { type Logger, OperatingError, errorMessageOf } from '@flotilla/base';
@@ -17,11 +17,14 @@ export interface RenewedFilesOptions<T> {
 
 export class RenewedFiles<T> {
   readonly #options: RenewedFilesOptions<T>;
-  /** The stamp of the files when they were last read. */
+  /** The inode, size and timestamps of the files when they were last read. */
   #stamp: string;
   #content: T;
 
-  /** @throws OperatingError `TLS_FILES` for files that are missing or no good. */
+  /**
+   * Reads and parses the files for the first time.
+   * @throws OperatingError `TLS_FILES` if a file is missing or invalid.
+   */
   constructor(options: RenewedFilesOptions<T>) {
     this.#options = options;
     this.#stamp = this.#look();

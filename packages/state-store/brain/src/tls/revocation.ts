@@ -1,6 +1,6 @@
 /**
- * Revoked certificates: the serial numbers of a revocation list, PEM or DER, as etcd reads one. As in etcd, the list's
- * expiry is not checked: an old list is better than none.
+ * Checks certificates against the serial numbers in a certificate revocation list (PEM or DER). As in etcd, the list's
+ * own expiry date is ignored, because an outdated list is better than none.
  */
 import type { X509Certificate } from 'node:crypto';
 import type { Logger } from '@flotilla/base';
@@ -13,7 +13,9 @@ export class RevocationList {
     this.#files = files;
   }
 
-  /** Says why a certificate is refused, if it or a certificate in its chain is on the list. */
+  /**
+   * Returns an error message if the certificate or any certificate in its chain is revoked, and otherwise undefined.
+   */
   problem(certificate: X509Certificate): string | undefined {
     const revoked = this.#files.current;
     for (let link: X509Certificate | undefined = certificate; link; link = issuerOf(link)) {
@@ -25,11 +27,11 @@ export class RevocationList {
 }
 
 /**
- * Reads a list, and again whenever the file has changed.
- * @throws OperatingError `TLS_FILES` for a file that is missing or no list.
+ * Loads a certificate revocation list, which is reloaded whenever the file changes.
+ * @throws OperatingError `TLS_FILES` if the file is missing or is not a revocation list.
  */
 export async function openRevocationList(file: string, logger: Logger): Promise<RevocationList> {
-  // Loaded only where there is a list.
+  // These libraries are imported lazily, so that only members with a revocation list load them.
   await import('reflect-metadata');
   const { X509Crl } = await import('@peculiar/x509');
   const parse = ([bytes = Buffer.alloc(0)]: readonly Buffer[]): ReadonlySet<bigint> => {
@@ -40,7 +42,7 @@ export async function openRevocationList(file: string, logger: Logger): Promise<
   return new RevocationList(new RenewedFiles({ files: [file], parse, logger }));
 }
 
-/** Returns the issuer. A root certificate names itself as its issuer. */
+/** Returns the certificate's issuer, or undefined for a root certificate, which is its own issuer. */
 function issuerOf(certificate: X509Certificate): X509Certificate | undefined {
   const { issuerCertificate } = certificate as { readonly issuerCertificate?: X509Certificate };
   return issuerCertificate?.fingerprint256 === certificate.fingerprint256 ? undefined : issuerCertificate;

@@ -1,9 +1,9 @@
 /**
- * Certificates that a member makes for itself (`--auto-tls`, `--peer-auto-tls`), as etcd makes them: no CA vouches for
- * them, so they encrypt the connection but do not identify the other end. They lie in the data directory and are used
- * again by later starts, even after they have expired: a client may trust the certificate itself.
+ * Generates self-signed certificates for `--auto-tls` and `--peer-auto-tls`, as etcd does. No CA signs them, so they
+ * encrypt the connection but do not authenticate the member. They are stored in the data directory and reused on later
+ * starts, even after they expire, because a client may trust that exact certificate.
  *
- * Invariant: the two files of a pair are there together only when both are whole and belong to each other.
+ * Invariant: if both the certificate file and the key file exist, they are complete and match each other.
  */
 import { X509Certificate, createPrivateKey } from 'node:crypto';
 import { existsSync, mkdirSync, readFileSync, rmSync } from 'node:fs';
@@ -21,9 +21,9 @@ export interface SelfSignedPair {
 }
 
 /**
- * Makes a pair unless it is there. If only one of the two files exists, an earlier start has crashed, and both are made
- * again.
- * @throws OperatingError `TLS_FILES` for a pair that is there and no good, or can't be made.
+ * Generates a self-signed certificate and key unless both files exist. If only one exists, an earlier start crashed,
+ * and both are regenerated.
+ * @throws OperatingError `TLS_FILES` if the existing files are invalid, or new ones cannot be written.
  */
 export async function ensureSelfSigned({ pair, selfSigned }: SelfSignedPair, logger: Logger): Promise<void> {
   if (existsSync(pair.cert) && existsSync(pair.key)) return checkPair(pair, logger);
@@ -74,7 +74,7 @@ function save(
 ): void {
   const directory = dirname(cert);
   mkdirSync(directory, { recursive: true, mode: 0o700 });
-  // Files of another pair must be gone before the first file of this one exists.
+  // Durably remove leftover files first, so that a crash cannot leave a new key next to an old certificate.
   for (const file of [cert, key]) rmSync(file, { force: true });
   syncDirectoryNow(directory);
   writeFileAtomically(key, content.key, { mode: 0o600, flush: true });

@@ -1,6 +1,7 @@
 /**
- * The serving side of TLS: makes accepted sockets secure, and lets no one through whose certificate is not wanted. Every
- * connection begins with the certificate that is in the files then; connections that are there stay as they are.
+ * The server side of TLS: performs the handshake on accepted sockets, and closes connections whose client certificate
+ * is not allowed. Each new connection uses the current content of the certificate files; existing connections are
+ * unaffected by a reload.
  */
 import type { X509Certificate } from 'node:crypto';
 import type { Socket } from 'node:net';
@@ -11,25 +12,31 @@ import { type CredentialSource, openCredentials } from './credentials.ts';
 import type { TlsSettings } from './options.ts';
 import { type RevocationList, openRevocationList } from './revocation.ts';
 
-/** A client that does not finish its handshake is cut off after this time. */
+/** Milliseconds after which a client that has not finished its TLS handshake is disconnected. */
 const handshakeTimeoutMs = 10_000;
 
-/** How ports of one kind serve TLS. */
+/** The TLS settings and credentials with which either the client ports or the peer ports are served. */
 export interface ServerTls {
   readonly settings: ServerTlsSettings;
   readonly credentials: CredentialSource;
   readonly revoked: RevocationList | undefined;
   readonly logger: Logger;
-  /** Warns of callers that are no members. */
+  /** Logs rate-limited warnings about rejected connections and failed handshakes. */
   readonly warn: Warn;
 }
 
 export interface ServerTlsSettings extends TlsSettings {
-  /** Whether a client must come from an address that its certificate names. Default: false. */
+  /**
+   * Whether a client's source address must match one of the subject alternative names in its certificate. Default:
+   * false.
+   */
   readonly checksAddress?: boolean;
 }
 
-/** @throws OperatingError `TLS_FILES` for files that are missing, or do not fit each other. */
+/**
+ * Loads the server certificate, key, CA and revocation list.
+ * @throws OperatingError `TLS_FILES` if a file is missing, or the key does not match the certificate.
+ */
 export async function openServerTls(settings: ServerTlsSettings, logger: Logger): Promise<ServerTls> {
   const credentials = openCredentials(settings, logger);
   const revoked = settings.crl === undefined ? undefined : await openRevocationList(settings.crl, logger);
@@ -37,20 +44,23 @@ export async function openServerTls(settings: ServerTlsSettings, logger: Logger)
 }
 
 export interface AcceptorOptions {
-  /** The protocols over TLS, the preferred one first (ALPN). */
+  /** The application protocols to offer through ALPN, in order of preference. */
   readonly protocols: readonly string[];
-  /** Takes the connection of a client whose certificate is in order; every other one is ended. */
+  /** Receives each connection that passed the certificate checks. Other connections are closed. */
   readonly onSecure: (secured: TLSSocket) => void;
 }
 
-/** Makes a socket secure. It must not have been read from, except for what was put back. */
+/**
+ * Returns a function that performs the server-side TLS handshake on a socket. Any bytes already read from the socket
+ * must have been pushed back.
+ */
 export function createAcceptor(tls: ServerTls, { protocols, onSecure }: AcceptorOptions): (socket: Socket) => void {
   const { settings, credentials, logger, warn } = tls;
   let used = credentials.current;
   const server = createServer({
     ...used.material,
     requestCert: settings.ca !== undefined,
-    // Bad certificates are refused below, where the reason is known.
+    // Invalid client certificates are rejected in `admit` below instead, so that the reason can be logged.
     rejectUnauthorized: false,
     handshakeTimeout: handshakeTimeoutMs,
     ALPNProtocols: [...protocols],
@@ -70,11 +80,11 @@ export function createAcceptor(tls: ServerTls, { protocols, onSecure }: Acceptor
   });
   server.on('tlsClientError', (error, secured) => {
     const fields = { peer: peerOf(secured), reason: errorMessageOf(error) };
-    // Clients that hang up or stay silent often only check whether the port is open.
+    // Log only at debug level if the client hung up or sent nothing, because that is often just a port probe.
     const isSilent = ['ECONNRESET', 'ERR_TLS_HANDSHAKE_TIMEOUT'].includes(errorCodeOf(error) ?? '');
     if (isSilent) logger.debug('a TLS handshake was not completed', fields);
     else warn('a TLS handshake failed', fields);
-    // Node only reports a handshake that has timed out, and leaves its socket open (CVE-2026-73500).
+    // Destroy the socket explicitly, because Node.js leaves it open after a handshake timeout (CVE-2026-73500).
     secured.destroy();
   });
   return (socket) => {
@@ -85,7 +95,7 @@ export function createAcceptor(tls: ServerTls, { protocols, onSecure }: Acceptor
   };
 }
 
-/** Why a client that must have a certificate is not let in. */
+/** Verifies a client's certificate. Returns the reason for rejecting the client, or undefined if it is allowed. */
 async function problemOf({ settings, revoked }: ServerTls, secured: TLSSocket): Promise<string | undefined> {
   const { allowed, checksAddress = false } = settings;
   const certificate: X509Certificate | undefined = secured.getPeerX509Certificate();

@@ -1,18 +1,21 @@
 /**
- * Raft messages as bytes, one frame for the messages of a turn: a u32 (little endian), so many bytes of msgpack with an
- * array of tuples, and the data of all entries and proposals behind it, in the order of the tuples, which name the
- * lengths. Sender and receiver are those of the stream. Entries of an append travel as columns: their indexes follow from
- * `prevIndex`, and a run of one term is one number. Msgpack is only for the wire between members, never for the disk.
+ * Encodes Raft messages into frames and decodes them. One frame holds the messages of one driver iteration for one
+ * peer. It consists of a little-endian u32 header length, a msgpack header with one tuple per message, and then the raw
+ * data of all entries and proposals. The data is in tuple order, and the tuples give its lengths.
+ *
+ * Sender and receiver are not encoded, because the stream determines them. The entries of an append are encoded as
+ * columns: their indexes follow from `prevIndex`, and their terms are a single number if all are equal. Msgpack is used
+ * only between members, never on disk.
  */
 import { Packr, Unpackr } from 'msgpackr';
 import { assert } from '@flotilla/base';
 import type { Entry, EntryId, Message, NodeId, SnapshotMeta } from '@flotilla/raft';
 
-// Each frame is self-contained: it uses no record structures that earlier frames defined.
+// Record structures are disabled so that each frame is self-contained and can be decoded without earlier frames.
 const packr = new Packr({ useRecords: false, variableMapSize: true });
 const unpackr = new Unpackr({ useRecords: false });
 
-/** The most that one frame should hold; a single larger message still travels. */
+/** Target maximum size of a frame in bytes. A single message that is larger is still sent, in its own frame. */
 const maxFrameBytes = 4 * 1024 * 1024;
 const headLengthBytes = 4;
 
@@ -48,7 +51,10 @@ export function createFrameEncoder(): (messages: readonly Message[]) => readonly
   };
 }
 
-/** Two appends that differ in nothing but their receiver: the followers at the same place share their entries. */
+/**
+ * Returns true if both lists are a single append that differs only in its receiver. Raft gives followers at the same
+ * log position the same `entries` array, so comparing identity is enough.
+ */
 function areAlike([a, ...moreOfA]: readonly Message[], [b, ...moreOfB]: readonly Message[]): boolean {
   if (a?.type !== 'append' || b?.type !== 'append' || moreOfA.length + moreOfB.length > 0) return false;
   const isSamePlace = a.term === b.term && a.prevIndex === b.prevIndex && a.prevTerm === b.prevTerm;
@@ -76,7 +82,10 @@ function assemble(head: Uint8Array, data: readonly Uint8Array[]): Uint8Array {
   return frame;
 }
 
-/** @param data collects the bytes that follow the tuples in the frame */
+/**
+ * Converts a message to the tuple that represents it in the frame header.
+ * @param data collects the entry and proposal bytes, which follow the header in the frame
+ */
 function toTuple(message: Message, data: Uint8Array[]): unknown[] {
   const { type, term } = message;
   switch (type) {
@@ -116,13 +125,13 @@ function committedColumns({ committed }: { readonly committed?: EntryId }): read
   return [committed?.index ?? 0, committed?.term ?? 0];
 }
 
-/** One number when all terms are equal. */
+/** Returns the entries' terms as a list, or as a single number if they are all equal. */
 function termsColumn(entries: readonly Entry[]): number | number[] {
   const first = entries[0]?.term ?? 0;
   return entries.every((entry) => entry.term === first) ? first : entries.map((entry) => entry.term);
 }
 
-/** Positions of the entries that are conf changes. */
+/** Returns the array positions of the entries that are conf changes. */
 function confChanges(entries: readonly Entry[]): number[] {
   const positions: number[] = [];
   for (const [i, { type }] of entries.entries()) if (type === 'confChange') positions.push(i);
@@ -219,7 +228,7 @@ function readSnapshot(tuple: TupleReader): SnapshotMeta {
   return { index, term, config };
 }
 
-/** The two parts of a frame; the data is taken in order. */
+/** Reads a frame: decodes its msgpack header, and hands out the data that follows in order. */
 class FrameReader {
   readonly head: unknown;
   readonly #frame: Uint8Array;
@@ -242,13 +251,16 @@ class FrameReader {
     return bytes;
   }
 
-  /** @throws Error when something is left over. */
+  /**
+   * Checks that the whole frame was consumed.
+   * @throws Error if the frame has trailing bytes.
+   */
   end(): void {
     if (this.#at !== this.#frame.length) throw new Error('frame has trailing data');
   }
 }
 
-/** Takes the fields of a tuple one by one, each checked. */
+/** Reads the fields of a message tuple one by one, and checks the type of each. */
 class TupleReader {
   readonly #fields: readonly unknown[];
   readonly #frame: FrameReader;
@@ -284,7 +296,7 @@ class TupleReader {
     return field;
   }
 
-  /** A column of lengths, and the data that they name. */
+  /** Reads a field that lists byte lengths, and returns the corresponding slices of the frame's data. */
   data(): Uint8Array[] {
     return this.list((length) => this.#frame.take(numberOf(length)));
   }

@@ -1,4 +1,7 @@
-/** The transport over gRPC: a link to each other member. The receiving side is mounted by whoever owns the peer port. */
+/**
+ * Implements the sending side of the peer transport over gRPC, with one link to each other member. The receiving side
+ * (`peer-handlers.ts`) is registered by the code that owns the peer port.
+ */
 import { type Clock, type Logger, type Randomness, createTaskGroup } from '@flotilla/base';
 import type { Message, NodeId } from '@flotilla/raft';
 import { urlToAddress } from '../cluster/urls.ts';
@@ -11,7 +14,7 @@ export interface GrpcTransportOptions {
   readonly clusterId: bigint;
   readonly self: NodeId;
   readonly receiver: PeerReceiver;
-  /** For members whose URL is https. */
+  /** The TLS configuration for dialing members whose peer URL is https. */
   readonly tls?: CallerTls | undefined;
   readonly clock: Clock;
   readonly randomness: Randomness;
@@ -92,7 +95,7 @@ interface OpenLink {
   readonly end: AbortController;
 }
 
-/** The first of its URLs. */
+/** Returns the address at which a peer is dialed, which comes from the first of its peer URLs. */
 function addressOfPeer({ id, peerUrls }: Peer): PeerAddress {
   return { id, ...urlToAddress(peerUrls[0] ?? '') };
 }
@@ -107,7 +110,7 @@ function byReceiver(messages: readonly Message[]): Map<NodeId, Message[]> {
   return lists;
 }
 
-/** Servers count pings that come sooner than 5 s after each other. */
+/** Milliseconds between round-trip pings. It is above 5 s because gRPC servers treat more frequent pings as abuse. */
 const pingPeriodMs = 6_000;
 
 interface RoundTripsOptions {
@@ -120,8 +123,9 @@ interface RoundTripsOptions {
 }
 
 /**
- * Measures the round-trip time to each peer until the signal is aborted. A ping on the existing stream is nearly free; a
- * call would take milliseconds on both members and delay writes. An unreachable peer is reported by its link, not here.
+ * Periodically measures the round-trip time to each connected peer, until the signal is aborted. It pings on the
+ * existing stream, which is nearly free; a gRPC call would cost milliseconds on both members and delay writes. An
+ * unreachable peer is reported by its link, not here.
  */
 function measureRoundTrips({ clock, signal, connected, ping, onRoundTrip }: RoundTripsOptions): void {
   const measure = (to: NodeId): void => {

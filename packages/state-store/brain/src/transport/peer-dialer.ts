@@ -1,4 +1,7 @@
-/** Opens connections to one other member, as its URL says: in clear text, or over TLS with the current certificates. */
+/**
+ * Opens connections to one other member, in plaintext or over TLS depending on its URL. TLS connections use the current
+ * certificates.
+ */
 import type { TLSSocket } from 'node:tls';
 import { OperatingError } from '@flotilla/base';
 import { type Channel, openChannel } from '@flotilla/wire';
@@ -25,15 +28,18 @@ export class PeerDialer {
     return await this.#tls?.connect(this.#peer, signal);
   }
 
-  /** A channel of its own. @throws OperatingError `PEER_TLS`. */
+  /**
+   * Opens a new gRPC channel with its own connection. The caller must close it.
+   * @throws OperatingError `PEER_TLS` if the peer's URL is https and this member has no peer certificate.
+   */
   openChannel(): Channel {
     this.#checkTls();
     return this.#open(this.#tls?.credentials);
   }
 
   /**
-   * The long-lived channel, which connects on demand. It is opened again after certificates were renewed.
-   * @throws OperatingError `PEER_TLS`.
+   * The shared long-lived gRPC channel, which connects on demand. It is reopened after the certificates are reloaded.
+   * @throws OperatingError `PEER_TLS` if the peer's URL is https and this member has no peer certificate.
    */
   get channel(): Channel {
     this.#checkTls();
@@ -46,7 +52,7 @@ export class PeerDialer {
     return this.#channel;
   }
 
-  /** Closes the channel that is kept; calls that are under way may end. */
+  /** Closes the shared channel. Calls in flight on it may still finish. */
   closeChannel(): void {
     this.#channel?.close();
     this.#channel = undefined;
@@ -62,7 +68,7 @@ export class PeerDialer {
   #checkTls(): void {
     if (this.#peer.tls !== true || this.#tls) return;
     const text =
-      'its URL is https, and this member has no certificate for it: set --peer-cert-file and --peer-key-file';
+      "the peer's URL is https, but this member has no peer certificate: set --peer-cert-file and --peer-key-file";
     throw new OperatingError('PEER_TLS', text);
   }
 }

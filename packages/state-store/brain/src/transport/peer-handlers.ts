@@ -1,4 +1,7 @@
-/** The receiving side of `flotilla.v1.Peer`. */
+/**
+ * Implements the server side of the `flotilla.v1.Peer` service, through which a member receives Raft messages,
+ * snapshots and queries from other members.
+ */
 import type { NodeId } from '@flotilla/raft';
 import { type CallContext, type Handlers, RpcError, StatusCode, pushStreamHandler } from '@flotilla/wire';
 import { limitStalls, systemClock } from '@flotilla/base';
@@ -10,13 +13,16 @@ export interface PeerHandlersOptions {
   readonly clusterId: bigint;
   readonly self: NodeId;
   readonly receiver: PeerReceiver;
-  /** Called with the bytes of each frame. */
+  /** Called with the size in bytes of each received frame. */
   readonly onReceived: (from: NodeId, bytes: number) => void;
 }
 
 const empty = new Uint8Array(0);
 
-/** A member takes one snapshot at a time, so a sender that has gone silent would keep the next leader's out. */
+/**
+ * Milliseconds without data after which an incoming snapshot is aborted. A member receives one snapshot at a time, so a
+ * stalled sender would otherwise block the next leader's snapshot.
+ */
 const snapshotStallMs = 120_000;
 
 export function peerHandlers(options: PeerHandlersOptions): Handlers<typeof peerService> {
@@ -43,7 +49,10 @@ export function peerHandlers(options: PeerHandlersOptions): Handlers<typeof peer
       await receiver.receiveSnapshot({ message, chunks: limitStalls(frames, systemClock, snapshotStallMs) });
       yield empty;
     },
-    /** A member that was removed may still ask whether it was. */
+    /**
+     * Answers a peer query. Unlike the streams, this accepts removed members, so that they can ask whether they were
+     * removed.
+     */
     Ask(question, context) {
       return receiver.answer(identify(options, context).from, question);
     },

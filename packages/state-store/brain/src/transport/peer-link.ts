@@ -1,6 +1,7 @@
 /**
- * The link to one other member: a stream of frames that is opened again whenever it ends. While there is none, messages
- * are dropped. A broken stream together with a port that refuses connections is reported as a dead process.
+ * The outgoing link to one other member: a stream of frames that is reopened whenever it ends. Messages are dropped
+ * while the stream is down. If the stream breaks and the peer's port refuses connections, the peer's process is
+ * reported as dead.
  */
 import net from 'node:net';
 import {
@@ -21,14 +22,14 @@ import { PeerDialer } from './peer-dialer.ts';
 import { helloMetadata, peerService, removedText } from './peer-service.ts';
 import type { PeerReceiver, SnapshotTransfer } from './transport.ts';
 
-/** The most bytes that may wait for the other member. Further messages are dropped, which raft always allows. */
+/** Maximum number of bytes queued for the peer. Further messages are dropped, which Raft tolerates. */
 const maxWaitingBytes = 64 * 1024 * 1024;
 
 export interface PeerAddress {
   readonly id: NodeId;
   readonly host: string;
   readonly port: number;
-  /** Default: plaintext. */
+  /** Whether to connect over TLS. Default: false. */
   readonly tls?: boolean;
 }
 
@@ -37,19 +38,19 @@ export interface PeerLinkOptions {
   readonly self: NodeId;
   readonly peer: PeerAddress;
   readonly receiver: PeerReceiver;
-  /** For members whose URL is https. */
+  /** The TLS configuration, needed if the peer's URL is https. */
   readonly tls?: CallerTls | undefined;
   readonly clock: Clock;
   readonly randomness: Randomness;
   readonly logger: Logger;
-  /** Called with the bytes of each frame that was queued. */
+  /** Called with the size in bytes of each frame that was queued. */
   readonly onSent: (bytes: number) => void;
-  /** Called when messages can leave, and when they no longer can. */
+  /** Called when the link is ready to send messages. `onDisconnected` is called when it no longer is. */
   readonly onConnected: () => void;
   readonly onDisconnected: (how: Disconnection) => void;
 }
 
-/** `closed`: this member closed the connection on purpose. */
+/** How a connection ended: `lost` unexpectedly, or `closed` on purpose by this member. */
 export type Disconnection = 'lost' | 'closed';
 
 export class PeerLink {
@@ -70,14 +71,15 @@ export class PeerLink {
     return this.#welcome;
   }
 
-  /** False when something was dropped. */
+  /** Queues frames for the peer. Returns false if any frame was dropped. */
   send(frames: readonly Uint8Array[]): boolean {
     const stream = this.#stream;
-    // Until the welcome has arrived, it is unknown whether the other member has lost part of its log.
+    // Send nothing before the peer's handshake response (the "welcome") arrives, because it shows whether the peer has
+    // lost part of its log.
     if (!stream || !this.#welcome) return false;
     for (const frame of frames) {
       const { waitingBytes } = stream;
-      // A single frame above the bound still travels when nothing else waits.
+      // A frame larger than the limit is still sent if the queue is empty.
       if (waitingBytes > 0 && waitingBytes + frame.length > maxWaitingBytes) return false;
       stream.writeNow(frame);
       this.#options.onSent(frame.length);
@@ -85,7 +87,9 @@ export class PeerLink {
     return true;
   }
 
-  /** Calls back when the other end has answered; never when there is no connection. */
+  /**
+   * Sends an HTTP/2 ping, and calls `onAnswer` when the peer acknowledges it. Does nothing if there is no connection.
+   */
   ping(onAnswer: () => void): void {
     this.#stream?.ping(onAnswer);
   }
@@ -96,7 +100,9 @@ export class PeerLink {
     return await connectService(channel, peerService).Ask(question, { signal, metadata: this.#metadata() });
   }
 
-  /** A snapshot has a connection of its own, so that heartbeats do not queue behind it. */
+  /**
+   * Streams a snapshot to the peer. It uses a separate connection, so that heartbeats do not queue behind the snapshot.
+   */
   async sendSnapshot({ message, chunks }: SnapshotTransfer, signal: AbortSignal): Promise<void> {
     const channel = this.#dialer.openChannel();
     async function* frames(): AsyncGenerator<Uint8Array, void> {
@@ -113,7 +119,7 @@ export class PeerLink {
     }
   }
 
-  /** Keeps the stream open until the signal is aborted. */
+  /** Keeps the stream to the peer open, reconnecting with backoff, until the signal is aborted. */
   async run(signal: AbortSignal): Promise<void> {
     const { receiver, clock, peer } = this.#options;
     let wasConnected = false;
@@ -130,7 +136,7 @@ export class PeerLink {
     }
   }
 
-  /** One connection, from its beginning to its end. */
+  /** Runs one connection until it ends, then logs the reason and reports the peer as unreachable. */
   async #connection(signal: AbortSignal): Promise<void> {
     try {
       await this.#exchange(signal);
@@ -144,7 +150,7 @@ export class PeerLink {
     }
   }
 
-  /** The stream of frames, until it ends. */
+  /** Opens the Exchange stream to the peer, and settles when the stream ends. */
   async #exchange(signal: AbortSignal): Promise<void> {
     const { host, port } = this.#options.peer;
     const socket = await this.#dialer.connect(signal);
@@ -173,7 +179,8 @@ export class PeerLink {
   }
 
   /**
-   * Sends nothing to a member that has lost acknowledged entries. That member is told to stop when it connects to us.
+   * Checks the peer's handshake response, and throws if the peer has lost entries that it had acknowledged, so that
+   * nothing is sent to it. That peer is told to stop when it connects to this member.
    */
   #check(welcome: Uint8Array): void {
     const { receiver, peer } = this.#options;
@@ -190,7 +197,10 @@ export class PeerLink {
     this.#logOnce('failed to connect to a peer', error);
   }
 
-  /** A member that stays away is mentioned once for each reason. */
+  /**
+   * Logs a connection warning unless it repeats the previous one, so that a peer that stays down does not flood the
+   * log.
+   */
   #logOnce(message: string, error: unknown): void {
     const reason = `${message}: ${error === undefined ? '' : errorMessageOf(error)}`;
     if (reason === this.#logged) return;
@@ -207,10 +217,16 @@ export class PeerLink {
   }
 }
 
-/** `refused` is a definite answer of the other machine; anything else but success is `silent`. */
+/**
+ * The result of probing a port. `refused` means that the other machine answered with ECONNREFUSED; `silent` covers
+ * timeouts and all other errors.
+ */
 type PortState = 'open' | 'refused' | 'silent';
 
-/** A refused connection is the second half of the evidence that a peer's process is dead. */
+/**
+ * Tries to connect to a peer's port. A refused connection after a broken stream indicates that the peer's process is
+ * dead.
+ */
 function probePort(address: { readonly host: string; readonly port: number }, signal: AbortSignal): Promise<PortState> {
   return new Promise((resolve) => {
     const socket = net.connect(address);

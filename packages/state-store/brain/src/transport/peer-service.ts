@@ -1,6 +1,7 @@
 /**
- * `flotilla.v1.Peer`: what members say to each other, as a service table like any other. Messages are frames of bytes
- * (`frame.ts`); cluster, sender, receiver and version stand in the call's metadata and are checked before a frame is read.
+ * Defines `flotilla.v1.Peer`, the gRPC service that members use among themselves. Its messages are raw byte frames
+ * (`frame.ts`). The cluster id, sender, receiver and protocol version are sent as call metadata, and are checked before
+ * any frame is read.
  */
 import { urlProblem } from '../cluster/urls.ts';
 import type { BidiMethod, CallContext, Codec, UnaryMethod } from '@flotilla/wire';
@@ -22,20 +23,23 @@ export const peerService = {
    * length.
    */
   Exchange: exchange,
-  /** The snapshot message, then the state in chunks; one empty frame acknowledges it. */
+  /**
+   * Streams a snapshot: first the Raft snapshot message, then the state in chunks. The receiver acknowledges with one
+   * empty frame.
+   */
   Snapshot: snapshot,
   /** A request to another member; most can be served only by the leader. */
   Ask: ask,
-  /** The cluster and its members, for a joining member that has no id yet. */
+  /** Returns the cluster id and the members, for a joining member that has no id yet. */
   Members: members,
 } as const;
 
-/** The two ends of a connection between members. */
+/** The metadata that a member sends with each peer call, to identify itself and the member that it expects to reach. */
 export interface Hello {
   readonly clusterId: bigint;
   readonly from: bigint;
   readonly to: bigint;
-  /** The last entry that the caller has synced. */
+  /** The index of the last log entry that the caller has synced. */
   readonly lastIndex: number;
   /** The URLs at which the caller can be reached. */
   readonly peerUrls: readonly string[];
@@ -54,12 +58,15 @@ export function helloMetadata(hello: Hello): Readonly<Record<string, string>> {
   };
 }
 
-/** The rejection for a member that was removed. The member acts on these exact words, and on no other rejection. */
+/**
+ * Returns the error message with which a removed member is rejected. The removed member stops only if it receives
+ * exactly this text.
+ */
 export function removedText(id: bigint): string {
   return `the member ${id.toString(16)} has been permanently removed from the cluster`;
 }
 
-/** The caller's hello, or what is wrong with it. */
+/** Parses the caller's identity from the call metadata. Returns an error message if it is missing or invalid. */
 export function readHello(context: CallContext): Hello | string {
   const version = context.metadata('flotilla-protocol');
   if (version !== protocolVersion)
@@ -78,5 +85,5 @@ export function readHello(context: CallContext): Hello | string {
   return { clusterId, from, to, lastIndex, peerUrls };
 }
 
-/** No message between members is larger. */
+/** Maximum size in bytes of a gRPC message between members. */
 export const maxPeerMessageBytes = 256 * 1024 * 1024;

@@ -1,13 +1,16 @@
-/** The network between members, as the driver uses it. gRPC implements it, and so does the simulated network. */
+/**
+ * Declares the interface to the network between members, which the Raft driver uses. It is implemented by the gRPC
+ * transport and by the simulated network.
+ */
 import type { Message, NodeId, SnapshotMessage } from '@flotilla/raft';
 
-/** The state that accompanies a snapshot message. */
+/** A Raft snapshot message together with the chunks of the state that it refers to. */
 export interface SnapshotTransfer {
   readonly message: SnapshotMessage;
   readonly chunks: AsyncIterable<Uint8Array>;
 }
 
-/** Another member, as the network knows it. */
+/** The id and peer URLs of another member. */
 export interface Peer {
   readonly id: NodeId;
   readonly peerUrls: readonly string[];
@@ -19,11 +22,17 @@ export interface PeerTransport {
    * URLs changed is reopened. The list is empty before the first call.
    */
   setPeers(peers: readonly Peer[]): void;
-  /** Queues the messages of one turn. A message that can't be queued is dropped, and its receiver reported unreachable. */
+  /**
+   * Queues Raft messages for sending. A message that cannot be queued is dropped, and its receiver is reported as
+   * unreachable.
+   */
   send(messages: readonly Message[]): void;
   /** Streams a snapshot; rejects if it did not arrive in full. */
   sendSnapshot(transfer: SnapshotTransfer, signal: AbortSignal): Promise<void>;
-  /** Sends a request to the presumed leader; rejects if that member is unreachable or is not the leader. */
+  /**
+   * Sends a query to another member and returns its response. Rejects if that member is unreachable or refuses the
+   * query, such as a lease query when it is not the leader.
+   */
   ask(to: NodeId, question: Uint8Array, signal: AbortSignal): Promise<Uint8Array>;
   /** Whether messages to a member can be sent now. */
   connected(to: NodeId): boolean;
@@ -32,16 +41,16 @@ export interface PeerTransport {
 
 /** The facts that a joining member learns about another member. */
 export interface KnownMember extends Peer {
-  /** Empty when it has not started yet. */
+  /** The member's name, or an empty string if it has never started. */
   readonly name: string;
   readonly isLearner: boolean;
 }
 
-/** Handlers for the messages of the network. */
+/** The callbacks through which the transport queries its member and delivers messages and connection events to it. */
 export interface PeerReceiver {
-  /** This member's own URLs; announced with every connection. */
+  /** Returns this member's peer URLs, which are announced on every connection. */
   peerUrls(): readonly string[];
-  /** The last entry that this member has synced; announced with every connection. */
+  /** Returns the index of this member's last synced entry, which is announced on every connection. */
   lastSyncedIndex(): number;
   receive(messages: readonly Message[]): void;
   /** Called when messages to a member were dropped. */
@@ -51,17 +60,23 @@ export interface PeerReceiver {
   /** Called when a member is reachable again. */
   alive(id: NodeId): void;
   /**
-   * Decides whether a member may connect. An unknown member may, because this member may be behind and need its
+   * Decides whether a peer may connect. An unknown peer may, because this member may be lagging and need that peer's
    * entries. A removed member may not.
    */
   standing(peer: Peer): 'member' | 'removed';
-  /** Checks the log length that a connecting member reports. Returns a reason if that member must stop. */
+  /**
+   * Checks the last log index that a connecting member reports. If that member has lost acknowledged entries, returns
+   * the reason why it must stop.
+   */
   admit(from: NodeId, lastIndex: number): string | undefined;
-  /** Called when another member has determined that this one must stop. */
+  /** Called when another member reports that this member has lost acknowledged entries and must stop. */
   expelled(reason: string): void;
   /** Called when another member reports that this one was removed from the cluster. */
   removed(): void;
-  /** The members, for a joining member. Empty until the state knows them, because the flags may be out of date. */
+  /**
+   * Returns the member list for a joining member. It is empty until the applied state has a membership, because the
+   * flags may be out of date.
+   */
   members(): readonly KnownMember[];
   /** Whether the log has an unapplied membership change. */
   isChanging(): boolean;

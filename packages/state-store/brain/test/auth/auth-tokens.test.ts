@@ -1,4 +1,7 @@
-/** Tokens: how long simple ones live, what they survive, and JSON web tokens, which a real etcd and ours take from each other. */
+/**
+ * Tests auth tokens: the lifetime of simple tokens, their behavior across restarts, and JSON Web Tokens, which must be
+ * interchangeable with those of a real etcd.
+ */
 import { type KeyObject, generateKeyPairSync, randomBytes } from 'node:crypto';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -53,7 +56,7 @@ const login = async ({ auth }: TestClient): Promise<As> =>
 const put = ({ kv }: TestClient, as: As): Promise<string> => rejection(kv.Put({ key: bytes('a') }, as));
 const read = ({ kv }: TestClient, as: As): Promise<string> => rejection(kv.Range({ key: bytes('a') }, as));
 
-t.test('a simple token lives for 300 s after its last use', async (t) => {
+t.test('a simple auth token expires 300 s after its last use', async (t) => {
   let laterMs = 0;
   const clock = { ...systemClock, monotonicMs: () => systemClock.monotonicMs() + laterMs };
   const client = await startOne(t, {}, { clock });
@@ -69,7 +72,7 @@ t.test('a simple token lives for 300 s after its last use', async (t) => {
   t.equal(await put(client, token), badToken);
 });
 
-t.test('a token from an entry that no member has is invalid, and nobody waits for it', async (t) => {
+t.test('a simple auth token that names a future log index is rejected without waiting for that index', async (t) => {
   const client = await startOne(t);
   await enable(client);
   const { token = '' } = (await login(client)).metadata;
@@ -78,7 +81,7 @@ t.test('a token from an entry that no member has is invalid, and nobody waits fo
   }
 });
 
-t.test('a member restarts with its users, and asks for passwords again', async (t) => {
+t.test('a restarted member keeps its users and still requires a login', async (t) => {
   const plan = await planCluster(1, { 'bcrypt-cost': 4 });
   t.teardown(() => plan.clean());
   const client = connect(plan.endpoints[0] ?? '');
@@ -93,7 +96,7 @@ t.test('a member restarts with its users, and asks for passwords again', async (
   await second?.close();
 });
 
-t.test('other calls are answered while passwords are hashed', async (t) => {
+t.test('a member serves other calls while it hashes a password', async (t) => {
   const client = await startOne(t, { 'bcrypt-cost': 12 });
   const order: string[] = [];
   const hashed = client.auth.UserAdd({ name: 'u', password: 'u' }).then(() => order.push('hashed'));
@@ -106,7 +109,7 @@ interface Keys {
   readonly signMethod: string;
   readonly sign: KeyObject | Uint8Array;
   readonly publicFile: string;
-  /** `--auth-token` for a member that issues tokens. */
+  /** The value of `--auth-token` for a member that issues tokens with these keys. */
   readonly option: string;
 }
 
@@ -140,66 +143,85 @@ const signed = ({ sign, signMethod }: Keys, claims: JWTPayload): Promise<string>
 const claimsOf = (token = ''): JWTPayload =>
   JSON.parse(Buffer.from(token.split('.')[1] ?? '', 'base64url').toString()) as JWTPayload;
 
-t.test('JSON web tokens: what counts and what does not', async (t) => {
-  const keys = makeKeys(t);
-  const servers = [await startOne(t, { 'auth-token': keys.option })];
-  if (hasEtcd) servers.push(await startReal(t, [`--auth-token=${keys.option}`, '--bcrypt-cost=4']));
-  for (const client of servers) {
+t.test(
+  'a member accepts or rejects a JSON Web Token by its signature, validity period, user and auth revision',
+  async (t) => {
+    const keys = makeKeys(t);
+    const servers = [await startOne(t, { 'auth-token': keys.option })];
+    if (hasEtcd) servers.push(await startReal(t, [`--auth-token=${keys.option}`, '--bcrypt-cost=4']));
+    for (const client of servers) {
+      await enable(client);
+      const token = await login(client);
+      const { username, revision, exp = 0 } = claimsOf(token.metadata['token']);
+      t.strictSame([username, revision], ['root', 3]);
+      t.ok(Math.abs(exp - Date.now() / 1000 - 600) < 30);
+      t.equal(await read(client, token), 'ok');
+      t.equal(await put(client, token), 'ok');
+      const now = Math.floor(Date.now() / 1000);
+      for (const [claims, answer] of [
+        [{ username: 'root', revision: 3, exp: now + 60 }, 'ok'],
+        [{ username: 'root', revision: 3 }, 'ok'],
+        [{ username: 'root', revision: 3, exp: now - 60 }, badToken],
+        [{ username: 'root', revision: 3, nbf: now + 600 }, badToken],
+        [{ username: 'root', revision: 2 }, oldRevision],
+        [{ username: 'root', revision: 4 }, oldRevision],
+        [{ username: 'root', revision: 1e300 }, oldRevision],
+        [{ username: 'root', revision: 0 }, '3 etcdserver: user name is empty'],
+        [{ username: 'nobody', revision: 3 }, '7 etcdserver: permission denied'],
+      ] as const) {
+        t.equal(await read(client, withToken(await signed(keys, claims))), answer, JSON.stringify(claims));
+      }
+      const stranger = await signed({ ...keys, sign: pairFor('RS256').privateKey }, { username: 'root', revision: 3 });
+      const otherMethod = await signed({ ...keys, signMethod: 'PS256' }, { username: 'root', revision: 3 });
+      const unsigned = `${Buffer.from('{"alg":"none"}').toString('base64url')}.${token.metadata['token']?.split('.')[1]}.`;
+      for (const bad of ['', 'x', 'a.b.c', stranger, otherMethod, unsigned]) {
+        t.equal(await read(client, withToken(bad)), badToken);
+      }
+      const nobody = withToken(await signed(keys, { username: 'nobody', revision: 3 }));
+      t.equal(await rejection(client.auth.UserList({}, nobody)), '9 etcdserver: user name not found');
+      const early = withToken(await signed(keys, { username: 'root', revision: 0 }));
+      t.equal(
+        await rejection(client.auth.RoleAdd({ name: 'r' }, early)),
+        'ok',
+        'users are managed at any auth revision',
+      );
+      await client.auth.RoleDelete({ role: 'r' }, early);
+      t.equal(await read(client, token), oldRevision);
+      t.equal(await rejection(client.auth.UserList({}, token)), 'ok');
+      t.equal(await read(client, await login(client)), 'ok');
+    }
+    const [ours, theirs] = servers;
+    await t.test(
+      "a member and a real etcd with the same keys accept each other's JSON Web Tokens",
+      { skip: !hasEtcd && 'etcd is not installed' },
+      async (t) => {
+        if (!ours || !theirs) throw new Error('a server is missing');
+        t.equal(await read(ours, await login(theirs)), 'ok', 'ours takes the token of etcd');
+        t.equal(await read(theirs, await login(ours)), 'ok', 'etcd takes the token of ours');
+      },
+    );
+  },
+);
+
+t.test(
+  'a member rejects a JSON Web Token whose username or revision claim is missing or has the wrong type',
+  async (t) => {
+    // This test does not run against a real etcd, because etcd 3.4 crashes on such tokens.
+    const keys = makeKeys(t);
+    const client = await startOne(t, { 'auth-token': keys.option });
     await enable(client);
-    const token = await login(client);
-    const { username, revision, exp = 0 } = claimsOf(token.metadata['token']);
-    t.strictSame([username, revision], ['root', 3]);
-    t.ok(Math.abs(exp - Date.now() / 1000 - 600) < 30);
-    t.equal(await read(client, token), 'ok');
-    t.equal(await put(client, token), 'ok');
-    const now = Math.floor(Date.now() / 1000);
-    for (const [claims, answer] of [
-      [{ username: 'root', revision: 3, exp: now + 60 }, 'ok'],
-      [{ username: 'root', revision: 3 }, 'ok'],
-      [{ username: 'root', revision: 3, exp: now - 60 }, badToken],
-      [{ username: 'root', revision: 3, nbf: now + 600 }, badToken],
-      [{ username: 'root', revision: 2 }, oldRevision],
-      [{ username: 'root', revision: 4 }, oldRevision],
-      [{ username: 'root', revision: 1e300 }, oldRevision],
-      [{ username: 'root', revision: 0 }, '3 etcdserver: user name is empty'],
-      [{ username: 'nobody', revision: 3 }, '7 etcdserver: permission denied'],
-    ] as const) {
-      t.equal(await read(client, withToken(await signed(keys, claims))), answer, JSON.stringify(claims));
+    for (const claims of [
+      { username: 'root' },
+      { revision: 3 },
+      { username: 'root', revision: '3' },
+      { username: 1 },
+    ]) {
+      t.equal(await read(client, withToken(await signed(keys, claims))), badToken, JSON.stringify(claims));
     }
-    const stranger = await signed({ ...keys, sign: pairFor('RS256').privateKey }, { username: 'root', revision: 3 });
-    const otherMethod = await signed({ ...keys, signMethod: 'PS256' }, { username: 'root', revision: 3 });
-    const unsigned = `${Buffer.from('{"alg":"none"}').toString('base64url')}.${token.metadata['token']?.split('.')[1]}.`;
-    for (const bad of ['', 'x', 'a.b.c', stranger, otherMethod, unsigned]) {
-      t.equal(await read(client, withToken(bad)), badToken);
-    }
-    const nobody = withToken(await signed(keys, { username: 'nobody', revision: 3 }));
-    t.equal(await rejection(client.auth.UserList({}, nobody)), '9 etcdserver: user name not found');
-    const early = withToken(await signed(keys, { username: 'root', revision: 0 }));
-    t.equal(await rejection(client.auth.RoleAdd({ name: 'r' }, early)), 'ok', 'users are managed at any auth revision');
-    await client.auth.RoleDelete({ role: 'r' }, early);
-    t.equal(await read(client, token), oldRevision);
-    t.equal(await rejection(client.auth.UserList({}, token)), 'ok');
-    t.equal(await read(client, await login(client)), 'ok');
-  }
-  const [ours, theirs] = servers;
-  await t.test('tokens are exchanged with etcd', { skip: !hasEtcd && 'etcd is not installed' }, async (t) => {
-    if (!ours || !theirs) throw new Error('a server is missing');
-    t.equal(await read(ours, await login(theirs)), 'ok', 'ours takes the token of etcd');
-    t.equal(await read(theirs, await login(ours)), 'ok', 'etcd takes the token of ours');
-  });
-});
+  },
+);
 
-t.test('a JSON web token without user or revision is invalid', async (t) => {
-  // etcd 3.4 does not live through this.
-  const keys = makeKeys(t);
-  const client = await startOne(t, { 'auth-token': keys.option });
-  await enable(client);
-  for (const claims of [{ username: 'root' }, { revision: 3 }, { username: 'root', revision: '3' }, { username: 1 }]) {
-    t.equal(await read(client, withToken(await signed(keys, claims))), badToken, JSON.stringify(claims));
-  }
-});
-
-t.test('a write with an old JSON web token is refused', async (t) => {
+t.test('a member rejects a write whose JSON Web Token is from an older auth revision', async (t) => {
   const client = await startOne(t, { 'auth-token': makeKeys(t).option });
   await enable(client);
   const token = await login(client);
@@ -207,7 +229,7 @@ t.test('a write with an old JSON web token is refused', async (t) => {
   t.equal(await put(client, token), oldRevision);
 });
 
-t.test('every sign method', async (t) => {
+t.test('a member issues and verifies JSON Web Tokens with the RS, PS, ES, HS and EdDSA signing methods', async (t) => {
   for (const signMethod of ['RS512', 'PS384', 'ES256', 'ES384', 'ES512', 'HS256', 'HS512', 'EdDSA']) {
     const client = await startOne(t, { 'auth-token': makeKeys(t, signMethod).option });
     await enable(client);
@@ -217,7 +239,7 @@ t.test('every sign method', async (t) => {
   }
 });
 
-t.test('a member with the public key alone takes tokens and gives none', async (t) => {
+t.test('a member with only the public key verifies JSON Web Tokens but refuses to issue them', async (t) => {
   const keys = makeKeys(t);
   const client = await startOne(t, { 'auth-token': `jwt,sign-method=RS256,pub-key=${keys.publicFile}` });
   await enable(client);
@@ -226,7 +248,7 @@ t.test('a member with the public key alone takes tokens and gives none', async (
   t.equal(await put(client, withToken(await signed(keys, { username: 'root', revision: 3 }))), 'ok');
 });
 
-t.test('bad token options stop the start and say why', async (t) => {
+t.test('a member refuses to start with an invalid --auth-token value, and the error names the problem', async (t) => {
   const keys = makeKeys(t);
   const other = makeKeys(t);
   for (const [option, problem] of [
@@ -253,7 +275,7 @@ t.test('bad token options stop the start and say why', async (t) => {
   }
 });
 
-t.test('no password is in the log at any level, whether a login succeeds or fails', async (t) => {
+t.test('a member never logs a password at any log level, whether the login succeeds or fails', async (t) => {
   const lines: string[] = [];
   const record = (...entry: unknown[]): void => void lines.push(inspect(entry, { depth: 10 }));
   const logger: Logger = { debug: record, info: record, warn: record, error: record, child: () => logger };

@@ -1,4 +1,7 @@
-/** npm `etcd3` with credentials: it logs in by itself, manages users, and learns what it may not do. */
+/**
+ * Tests authentication with the npm client `etcd3`: it logs in automatically, manages users and roles, and is denied
+ * operations that it lacks permission for.
+ */
 import { once } from 'node:events';
 import { Etcd3, type Lease, Range } from 'etcd3';
 import t from 'tap';
@@ -30,11 +33,14 @@ const servers: Readonly<Record<string, () => Promise<Server>>> = {
   }),
 };
 
-/** An answer to a keep-alive that comes after the revocation makes `etcd3` keep the process for a whole TTL. */
+/**
+ * Waits for a lease's first keep-alive response. If that response arrived after the revocation, `etcd3` would keep the
+ * process alive for a whole TTL.
+ */
 const keptAlive = (lease: Lease): Promise<unknown> => once(lease, 'keepaliveSucceeded');
 
 for (const [name, start] of Object.entries(servers)) {
-  t.test(name, async (t) => {
+  t.test(`the npm client etcd3 logs in, manages users and is held to its permissions by ${name}`, async (t) => {
     const { hosts, stop } = await start();
     t.teardown(stop);
     const connect = (username?: string): Etcd3 => {

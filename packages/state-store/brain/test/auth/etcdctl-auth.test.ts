@@ -1,4 +1,7 @@
-/** `etcdctl user`, `role`, `auth`, and what users see of the other commands: the same output from a member and from a real etcd. */
+/**
+ * Runs `etcdctl user`, `role` and `auth`, and other commands as various users, against a member and a real etcd, and
+ * compares the output.
+ */
 import { spawn } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import t from 'tap';
@@ -8,7 +11,10 @@ import { planCluster, startAll } from '../support/cluster.ts';
 const etcdctl = '/usr/bin/etcdctl';
 const skip = hasEtcd && existsSync(etcdctl) ? false : 'etcd or etcdctl is not installed';
 
-/** Exit code, output, and the lines of the error that are not the client's own log. */
+/**
+ * Runs etcdctl, and returns its exit code, stdout and stderr as one string. The client's own JSON log lines are
+ * dropped.
+ */
 function run(endpoint: string, args: readonly string[], input: string): Promise<string> {
   const child = spawn(etcdctl, [`--endpoints=${endpoint}`, '--command-timeout=60s', ...args], {
     env: { ...process.env, ETCDCTL_API: '3' },
@@ -17,7 +23,7 @@ function run(endpoint: string, args: readonly string[], input: string): Promise<
   const [output, errors]: [Buffer[], Buffer[]] = [[], []];
   child.stdout.on('data', (data: Buffer) => output.push(data));
   child.stderr.on('data', (data: Buffer) => errors.push(data));
-  // A command that reads nothing may be gone before.
+  // Ignore EPIPE: a command that does not read stdin may exit before the input is written.
   child.stdin.on('error', () => undefined);
   child.stdin.end(input);
   return new Promise((resolve) => {
@@ -29,7 +35,7 @@ function run(endpoint: string, args: readonly string[], input: string): Promise<
   });
 }
 
-/** One after the other; a text after `<` is the input. */
+/** The etcdctl commands to run in order, one per line. Text after `<` is passed on stdin. */
 const commands = `
 auth enable
 user add root:root
@@ -102,7 +108,7 @@ put b 1
 auth disable
 `;
 
-t.test('etcdctl can not tell the difference', { skip }, async (t) => {
+t.test("etcdctl's auth commands print the same output against a member as against a real etcd", { skip }, async (t) => {
   const [plan, etcd] = [await planCluster(1, { 'bcrypt-cost': 4 }), await startEtcd(['--bcrypt-cost=4'])];
   const brains = await startAll(plan);
   t.teardown(async () => {

@@ -1,3 +1,7 @@
+/**
+ * Tests failover and recovery with members as real processes: killed leaders, simulated power loss, catching up by
+ * snapshot, and corrupt data directories.
+ */
 import fs from 'node:fs/promises';
 import path from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
@@ -23,7 +27,7 @@ interface Teardown {
   teardown(end: () => Promise<void>): void;
 }
 
-/** A process for each member, clients to each, and their end. */
+/** Starts one process and one client for each member, and stops them when the test ends. */
 async function openProcesses(
   t: Teardown,
   plan: ClusterPlan,
@@ -51,7 +55,10 @@ async function leaderOf(clients: readonly TestClient[], alive: (i: number) => bo
   }
 }
 
-/** Writes rising numbers until the test ends, one after the other, through whichever member answers; remembers what was acknowledged. */
+/**
+ * Starts four workers that keep writing numbered keys through the given clients until stopped, and records which writes
+ * were acknowledged.
+ */
 function writeStream(
   t: Teardown,
   clients: readonly TestClient[],
@@ -75,7 +82,7 @@ function writeStream(
         longest = Math.max(longest, performance.now() - last);
         last = performance.now();
       } catch {
-        // Not acknowledged: it may or may not be there.
+        // The write was not acknowledged and may or may not have been applied, so it is not recorded.
         await delay(10);
       }
     }
@@ -96,7 +103,7 @@ async function missingFrom(client: TestClient, acknowledged: ReadonlyMap<string,
   return [...acknowledged.keys()].filter((name) => !there.has(name));
 }
 
-t.test('kill -9 of the leader under a stream of writes loses nothing, and writes go on', async (t) => {
+t.test('after kill -9 of the leader under write load, writes resume and no acknowledged write is lost', async (t) => {
   const plan = await planCluster(3);
   const { members, clients } = await openProcesses(t, plan);
   const leader = await leaderOf(clients);
@@ -118,7 +125,7 @@ t.test('kill -9 of the leader under a stream of writes loses nothing, and writes
   for (const client of clients) t.strictSame(await missingFrom(client, stream.acknowledged), []);
 });
 
-t.test('after a kill -9 of all members at once everything is back', async (t) => {
+t.test('after kill -9 of all members at once, the restarted cluster has every acknowledged write', async (t) => {
   const plan = await planCluster(3);
   const { members, clients } = await openProcesses(t, plan);
   const stream = writeStream(t, clients, 'all/');
@@ -130,7 +137,7 @@ t.test('after a kill -9 of all members at once everything is back', async (t) =>
   for (const client of clients) t.strictSame(await missingFrom(client, stream.acknowledged), []);
 });
 
-t.test('SIGTERM hands leadership over first: no write waits for an election', async (t) => {
+t.test('a leader exits cleanly on SIGTERM under write load, and writes continue under a new leader', async (t) => {
   const plan = await planCluster(3);
   const { members, clients } = await openProcesses(t, plan);
   const leader = await leaderOf(clients);
@@ -151,7 +158,10 @@ t.test('SIGTERM hands leadership over first: no write waits for an election', as
   t.not(next, leader);
 });
 
-/** Writes, kills all members at once, and starts them on what their mirrors hold. */
+/**
+ * Simulates a power loss: writes keys, kills all members at once, and restarts each from its mirror directory, which
+ * holds only the synced bytes of its log.
+ */
 async function rebuildFromMirrors(
   t: Teardown,
   env: Record<string, string>,
@@ -164,7 +174,8 @@ async function rebuildFromMirrors(
   await Promise.all(members.map((member) => stopProcess(member)));
   await stream.stop();
   for (const [i, member] of plan.members.entries()) {
-    // The state is LevelDB's, which the store's own tests cut: here it is what the killed process left.
+    // The mirror does not cover the LevelDB state, so copy it as the killed process left it. The store's own tests
+    // cover torn state writes.
     await fs.cp(path.join(member.dataDir, 'state'), path.join(mirror(member.name), 'state'), { recursive: true });
     await fs.rm(member.dataDir, { recursive: true });
     members[i] = spawnMember({ ...member, options: { ...member.options, 'data-dir': mirror(member.name) } });
@@ -179,7 +190,7 @@ async function rebuildFromMirrors(
 }
 
 t.test(
-  'syncs: directories rebuilt from only the bytes that returned syncs cover hold every acknowledged write',
+  'a cluster restarted from only the log bytes covered by completed syncs has every acknowledged write',
   async (t) => {
     const { members, missing } = await rebuildFromMirrors(t, {});
     await Promise.all(members.map((member) => member.ready));
@@ -187,12 +198,12 @@ t.test(
   },
 );
 
-t.test('syncs: the same rebuild fails when syncs cover nothing', async (t) => {
+t.test('control for the power loss test: members fail to restart when their syncs persist nothing', async (t) => {
   const { members } = await rebuildFromMirrors(t, { BRAIN_MIRROR_SYNCS: 'no' });
   for (const member of members) await t.rejects(member.ready, { message: /ended with 1/ });
 });
 
-t.test('a member that was away longer than the log reaches back catches up by snapshot', async (t) => {
+t.test('a restarted member whose next log entry has been compacted catches up from a snapshot', async (t) => {
   const plan = await planCluster(3, { 'snapshot-count': 50, 'snapshot-catchup-entries': 10 });
   const { members, clients } = await openProcesses(t, plan);
   const leader = await leaderOf(clients);
@@ -223,32 +234,37 @@ t.test('a member that was away longer than the log reaches back catches up by sn
   t.strictSame(await missingFrom(client, new Map([...stream.acknowledged, ['after', 0]])), []);
 });
 
-t.test('a member that comes back under load gets one snapshot, and from then on the log', fullSizeOnly, async (t) => {
-  const plan = await planCluster(3, { 'snapshot-count': 50, 'snapshot-catchup-entries': 10 });
-  const { members, clients } = await openProcesses(t, plan);
-  const leader = await leaderOf(clients);
-  const away = (leader + 1) % 3;
-  const [victim, plannedMember, client] = [members[away], plan.members[away], clients[leader]];
-  if (!victim || !plannedMember || !client) throw new Error('no follower');
-  // Such a state takes longer to send than the log reaches back under the load that follows.
-  const value = Buffer.alloc(100_000, 'v');
-  for (let i = 0; i < 500; i++) await client.kv.Put({ key: key(`large/${i}`), value });
-  await stopProcess(victim);
-  const streams = Array.from({ length: 8 }, (_, i) => writeStream(t, [client], `load${i}/`));
-  await until(() => streams.every(({ acknowledged }) => acknowledged.size > 100));
-  const again = spawnMember(plannedMember);
-  members[away] = again;
-  const appliedBy = async (i: number): Promise<number> => {
-    const status = await clients[i]?.maintenance.Status({}).catch(() => undefined);
-    return status ? toSafeInteger(status.raftAppliedIndex) : NaN;
-  };
-  await until(async () => (await appliedBy(away)) + 40 > (await appliedBy(leader)));
-  t.equal(again.log.filter((line) => line.includes('installed a snapshot')).length, 1);
-  for (const stream of streams) await stream.stop();
-  await again.ready;
-});
+t.test(
+  'a member that restarts under write load needs only one snapshot, and then catches up from the log',
+  fullSizeOnly,
+  async (t) => {
+    const plan = await planCluster(3, { 'snapshot-count': 50, 'snapshot-catchup-entries': 10 });
+    const { members, clients } = await openProcesses(t, plan);
+    const leader = await leaderOf(clients);
+    const away = (leader + 1) % 3;
+    const [victim, plannedMember, client] = [members[away], plan.members[away], clients[leader]];
+    if (!victim || !plannedMember || !client) throw new Error('no follower');
+    // Make the state so large that, under the load below, the log would normally be compacted before the snapshot
+    // transfer ends.
+    const value = Buffer.alloc(100_000, 'v');
+    for (let i = 0; i < 500; i++) await client.kv.Put({ key: key(`large/${i}`), value });
+    await stopProcess(victim);
+    const streams = Array.from({ length: 8 }, (_, i) => writeStream(t, [client], `load${i}/`));
+    await until(() => streams.every(({ acknowledged }) => acknowledged.size > 100));
+    const again = spawnMember(plannedMember);
+    members[away] = again;
+    const appliedBy = async (i: number): Promise<number> => {
+      const status = await clients[i]?.maintenance.Status({}).catch(() => undefined);
+      return status ? toSafeInteger(status.raftAppliedIndex) : NaN;
+    };
+    await until(async () => (await appliedBy(away)) + 40 > (await appliedBy(leader)));
+    t.equal(again.log.filter((line) => line.includes('installed a snapshot')).length, 1);
+    for (const stream of streams) await stream.stop();
+    await again.ready;
+  },
+);
 
-t.test('watches go on through the snapshot that a member gets after a long sleep', async (t) => {
+t.test('a watch on a paused follower misses no revision when the follower catches up from a snapshot', async (t) => {
   const plan = await planCluster(3, { 'snapshot-count': 50, 'snapshot-catchup-entries': 10 });
   const { members, clients } = await openProcesses(t, plan);
   const leader = await leaderOf(clients);
@@ -259,18 +275,19 @@ t.test('watches go on through the snapshot that a member gets after a long sleep
   watch.create({ key: key('\0'), range_end: key('\0') });
   await watch.next();
   const others = clients.filter((_, i) => i !== asleep);
-  // The entries on their way may be enough for the sleeper: then the sleeper has to sleep longer.
+  // Entries already in flight may let the paused member catch up without a snapshot. In that case, repeat with twice as
+  // many writes.
   for (let writes = 1500; !sleeper.log.some((line) => line.includes('installed a snapshot')); writes *= 2) {
     sleeper.child.kill('SIGSTOP');
     const stream = writeStream(t, others, `w${writes}/`);
     await until(() => stream.acknowledged.size > writes);
     await stream.stop();
     sleeper.child.kill('SIGCONT');
-    // A linearizable read: it is answered when the sleeper has caught up.
+    // This linearizable read succeeds only once the resumed member has caught up.
     await until(async () => (await client.kv.Range({ key: key('w') }).catch(() => undefined)) !== undefined);
   }
   let last: etcdserverpb.PutResponse | undefined;
-  // A write that the snapshot may have covered has no certain answer.
+  // Retry the write, because a write that is pending while a snapshot is installed fails with an unknown outcome.
   while (!last) last = await client.kv.Put({ key: key('last') }).catch(() => undefined);
   const revisions: number[] = [];
   while (revisions.at(-1) !== toSafeInteger(last.header?.revision)) {
@@ -285,53 +302,60 @@ t.test('watches go on through the snapshot that a member gets after a long sleep
   watch.close();
 });
 
-t.test('a lease expires although the leader dies, and not before its time', fullSizeOnly, async (t) => {
-  const plan = await planCluster(3);
-  const { members, clients } = await openProcesses(t, plan);
-  const leader = await leaderOf(clients);
-  const client = clients[(leader + 1) % 3];
-  const victim = members[leader];
-  if (!client || !victim) throw new Error('no leader');
-  const granted = performance.now();
-  const { ID } = await client.lease.LeaseGrant({ TTL: 2 });
-  await client.kv.Put({ key: key('leased'), lease: ID });
-  await stopProcess(victim);
-  await until(async () => {
-    const answer = await client.kv.Range({ key: key('leased') }).catch(() => undefined);
-    return answer?.kvs.length === 0;
-  });
-  t.ok(performance.now() - granted > 2000);
-});
+t.test(
+  'a lease still expires after the leader is killed, but not before its TTL has passed',
+  fullSizeOnly,
+  async (t) => {
+    const plan = await planCluster(3);
+    const { members, clients } = await openProcesses(t, plan);
+    const leader = await leaderOf(clients);
+    const client = clients[(leader + 1) % 3];
+    const victim = members[leader];
+    if (!client || !victim) throw new Error('no leader');
+    const granted = performance.now();
+    const { ID } = await client.lease.LeaseGrant({ TTL: 2 });
+    await client.kv.Put({ key: key('leased'), lease: ID });
+    await stopProcess(victim);
+    await until(async () => {
+      const answer = await client.kv.Range({ key: key('leased') }).catch(() => undefined);
+      return answer?.kvs.length === 0;
+    });
+    t.ok(performance.now() - granted > 2000);
+  },
+);
 
-t.test("a damaged log, another cluster's directory and a directory in use are refused", async (t) => {
-  const plan = await planCluster(1);
-  t.teardown(() => plan.clean());
-  const [member] = plan.members;
-  if (!member) throw new Error('no member');
-  const first = await startMember(member);
-  await first.ready;
-  const client = connect(plan.endpoints[0] ?? '');
-  for (let i = 0; i < 20; i++) await client.kv.Put({ key: key(`k${i}`), value: key('v') });
-  client.close();
+t.test(
+  "a member refuses to start with another cluster's data directory, a port in use, or a corrupt log",
+  async (t) => {
+    const plan = await planCluster(1);
+    t.teardown(() => plan.clean());
+    const [member] = plan.members;
+    if (!member) throw new Error('no member');
+    const first = await startMember(member);
+    await first.ready;
+    const client = connect(plan.endpoints[0] ?? '');
+    for (let i = 0; i < 20; i++) await client.kv.Put({ key: key(`k${i}`), value: key('v') });
+    client.close();
 
-  const other = await planCluster(1);
-  t.teardown(() => other.clean());
-  const [stranger] = other.members;
-  if (!stranger) throw new Error('no member');
-  await t.rejects(startMember({ ...stranger, options: { ...stranger.options, 'data-dir': member.dataDir } }), {
-    code: 'DATA_FOREIGN',
-    message: /belongs to cluster .*use another --data-dir/,
-  });
-  await t.rejects(startMember(member), { code: 'LISTEN_FAILED', message: /is in use by another program/ });
-  await first.close();
+    const other = await planCluster(1);
+    t.teardown(() => other.clean());
+    const [stranger] = other.members;
+    if (!stranger) throw new Error('no member');
+    await t.rejects(startMember({ ...stranger, options: { ...stranger.options, 'data-dir': member.dataDir } }), {
+      code: 'DATA_FOREIGN',
+      message: /belongs to cluster .*use another --data-dir/,
+    });
+    await t.rejects(startMember(member), { code: 'LISTEN_FAILED', message: /is in use by another program/ });
+    await first.close();
 
-  const log = path.join(member.dataDir, 'log', '0000000000000001.log');
-  const bytes = await fs.readFile(log);
-  // In the first of the records, which begin at 12,288.
-  bytes[12_300] = (bytes[12_300] ?? 0) ^ 4;
-  await fs.writeFile(log, bytes);
-  await t.rejects(startMember(member), {
-    code: 'DATA_CORRUPT',
-    message: /0001\.log, offset \d+: .*replace this member/,
-  });
-});
+    const log = path.join(member.dataDir, 'log', '0000000000000001.log');
+    const bytes = await fs.readFile(log);
+    // Flip a bit in the first log record. Records begin at offset 12,288.
+    bytes[12_300] = (bytes[12_300] ?? 0) ^ 4;
+    await fs.writeFile(log, bytes);
+    await t.rejects(startMember(member), {
+      code: 'DATA_CORRUPT',
+      message: /0001\.log, offset \d+: .*replace this member/,
+    });
+  },
+);

@@ -1,4 +1,7 @@
-/** `--force-new-cluster`: the last member of a dead cluster goes on alone, with all that it has. As real processes. */
+/**
+ * Tests `--force-new-cluster` with real processes: the surviving member of a lost cluster continues alone with all its
+ * data.
+ */
 import { cp, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { sampledTests } from '@flotilla/base/test/support/test-run';
@@ -19,7 +22,7 @@ import {
 } from '../support/cluster.ts';
 import { addMember, planNewcomer, whenHealthy } from '../support/growing.ts';
 
-// Each test has a cluster of its own, and mostly waits for it.
+// Run the tests in parallel, because each has its own cluster and spends most of its time waiting.
 t.jobs = 3;
 
 const key = (text: string): Buffer => Buffer.from(text);
@@ -29,7 +32,7 @@ interface Started {
   readonly client: TestClient;
 }
 
-/** Starts members, which end with the test. */
+/** Starts a process and a client for each member, and stops them when the test ends. */
 async function started(t: Test, ...plans: readonly MemberPlan[]): Promise<readonly Started[]> {
   const members = plans.map((plan) => {
     const process = spawnMember(plan);
@@ -58,7 +61,7 @@ const forced = (plan: MemberPlan): MemberPlan => ({
   options: { ...plan.options, 'force-new-cluster': true },
 });
 
-/** The visible state of one member. */
+/** A member's state as a client sees it: ids, revision and key-value pairs. */
 interface Holdings {
   readonly id: string;
   readonly cluster: string;
@@ -89,15 +92,15 @@ async function membersOf({ client }: Pick<Started, 'client'>): Promise<string> {
 }
 
 /**
- * All die but for one, which then ends in good order: what a member answers may be durable on two others, and not in its
- * own log yet.
+ * Kills all members except `last`, and then shuts `last` down cleanly. It needs a clean shutdown because data that it
+ * has served may be durable only on the two other members, and not yet in its own log.
  */
 async function stopAll(members: readonly Started[], { last }: { readonly last: Started }): Promise<void> {
   await Promise.all(members.filter((member) => member !== last).map(({ process }) => stopProcess(process)));
   await stopProcess(last.process, 'SIGTERM');
 }
 
-/** Some writes that leave traces of many kinds. */
+/** Writes varied test data: a lease, overwritten keys with and without the lease, and a deletion. */
 async function write({ client }: Started): Promise<void> {
   await client.lease.LeaseGrant({ ID: fromUnsignedId(77n), TTL: 3600 }, { waitForReady: true });
   for (let i = 0; i < 20; i++)
@@ -107,73 +110,81 @@ async function write({ client }: Started): Promise<void> {
 
 for (const [options, sample] of sampledTests([{}, { 'snapshot-count': 5, 'snapshot-catchup-entries': 2 }], 2)) {
   const how = 'snapshot-count' in options ? 'with a short log' : 'with the whole log';
-  t.test(`a survivor of three goes on alone, ${how}: keys, revisions, leases and ids stay`, sample, async (t) => {
-    const plan = await planCluster(3, options);
-    t.teardown(plan.clean);
-    const cluster = await started(t, ...plan.members);
-    const [first, second] = cluster;
-    const [, survivorPlan, otherPlan] = plan.members;
-    if (!first || !second || !survivorPlan || !otherPlan) throw new Error('no members');
-    await write(first);
-    const before = await holdingsOf(second, { serializable: false });
-    t.equal(before.pairs.length, 6);
-    await stopAll(cluster, { last: second });
+  t.test(
+    `--force-new-cluster on one survivor of three (${how}) preserves keys, revisions, leases and ids`,
+    sample,
+    async (t) => {
+      const plan = await planCluster(3, options);
+      t.teardown(plan.clean);
+      const cluster = await started(t, ...plan.members);
+      const [first, second] = cluster;
+      const [, survivorPlan, otherPlan] = plan.members;
+      if (!first || !second || !survivorPlan || !otherPlan) throw new Error('no members');
+      await write(first);
+      const before = await holdingsOf(second, { serializable: false });
+      t.equal(before.pairs.length, 6);
+      await stopAll(cluster, { last: second });
 
-    const alone = await startedOne(t, forced(survivorPlan));
-    t.ok(alone.process.log.some((line) => line.includes('"warn"') && line.includes('this member continues alone')));
-    t.strictSame(await holdingsOf(alone, { serializable: false }), before);
-    t.equal(await membersOf(alone), 'm2');
-    const { TTL } = await alone.client.lease.LeaseTimeToLive({ ID: fromUnsignedId(77n) });
-    t.ok(Number(TTL) > 0, 'the lease lives');
-    await alone.client.kv.Put({ key: key('k9'), value: key('alone') });
-    await stopProcess(alone.process);
+      const alone = await startedOne(t, forced(survivorPlan));
+      t.ok(alone.process.log.some((line) => line.includes('"warn"') && line.includes('this member continues alone')));
+      t.strictSame(await holdingsOf(alone, { serializable: false }), before);
+      t.equal(await membersOf(alone), 'm2');
+      const { TTL } = await alone.client.lease.LeaseTimeToLive({ ID: fromUnsignedId(77n) });
+      t.ok(Number(TTL) > 0, 'the lease lives');
+      await alone.client.kv.Put({ key: key('k9'), value: key('alone') });
+      await stopProcess(alone.process);
 
-    const again = await startedOne(t, survivorPlan);
-    t.notOk(again.process.log.some((line) => line.includes('force-new-cluster')));
-    t.equal(await membersOf(again), 'm2', 'a start without the flag is like any other');
-    t.match(await holdingsOf(again, { serializable: false }), { id: before.id, revision: before.revision + 1 });
+      const again = await startedOne(t, survivorPlan);
+      t.notOk(again.process.log.some((line) => line.includes('force-new-cluster')));
+      t.equal(await membersOf(again), 'm2', 'a start without the flag is like any other');
+      t.match(await holdingsOf(again, { serializable: false }), { id: before.id, revision: before.revision + 1 });
 
-    const newcomer = await addMember(again.client, await planNewcomer(plan, 'new'));
-    const grown = await startedOne(t, newcomer.member);
-    t.equal(await membersOf(grown), 'm2 new', 'others can be added');
-    const [here, there] = [
-      await holdingsOf(again, { serializable: false }),
-      await holdingsOf(grown, { serializable: false }),
-    ];
-    t.strictSame(there, { ...here, id: there.id });
-    await stopProcess(again.process);
-    await stopProcess(grown.process);
+      const newcomer = await addMember(again.client, await planNewcomer(plan, 'new'));
+      const grown = await startedOne(t, newcomer.member);
+      t.equal(await membersOf(grown), 'm2 new', 'others can be added');
+      const [here, there] = [
+        await holdingsOf(again, { serializable: false }),
+        await holdingsOf(grown, { serializable: false }),
+      ];
+      t.strictSame(there, { ...here, id: there.id });
+      await stopProcess(again.process);
+      await stopProcess(grown.process);
 
-    const twice = await startedOne(t, forced(survivorPlan));
-    t.equal(await membersOf(twice), 'm2', 'with the flag, they are gone again');
-    t.strictSame(await holdingsOf(twice, { serializable: false }), here);
-  });
+      const twice = await startedOne(t, forced(survivorPlan));
+      t.equal(await membersOf(twice), 'm2', 'with the flag, they are gone again');
+      t.strictSame(await holdingsOf(twice, { serializable: false }), here);
+    },
+  );
 }
 
-t.test('what only this member has is kept: it may have been acknowledged', async (t) => {
-  const plan = await planCluster(3);
-  t.teardown(plan.clean);
-  const cluster = await started(t, ...plan.members);
-  const statuses = await Promise.all(cluster.map(({ client }) => client.maintenance.Status({})));
-  const at = statuses.findIndex(({ leader, header }) => leader.equals(header?.member_id ?? 0));
-  const [leader, leaderPlan] = [cluster[at], plan.members[at]];
-  if (!leader || !leaderPlan) throw new Error('nobody leads');
-  await leader.client.kv.Put({ key: key('k1'), value: key('known') });
-  for (const member of cluster) if (member !== leader) await stopProcess(member.process);
-  // The member itself gives up, after it has written it: a client that did might come before the write.
-  const late = leader.client.kv.Put({ key: key('k2'), value: key('unknown') });
-  await t.rejects(late, { message: /request timed out/ }, 'nobody confirms it');
-  await stopAll(cluster, { last: leader });
+t.test(
+  '--force-new-cluster keeps log entries that are not known to be committed, since they may have been acknowledged',
+  async (t) => {
+    const plan = await planCluster(3);
+    t.teardown(plan.clean);
+    const cluster = await started(t, ...plan.members);
+    const statuses = await Promise.all(cluster.map(({ client }) => client.maintenance.Status({})));
+    const at = statuses.findIndex(({ leader, header }) => leader.equals(header?.member_id ?? 0));
+    const [leader, leaderPlan] = [cluster[at], plan.members[at]];
+    if (!leader || !leaderPlan) throw new Error('nobody leads');
+    await leader.client.kv.Put({ key: key('k1'), value: key('known') });
+    for (const member of cluster) if (member !== leader) await stopProcess(member.process);
+    // Wait for the member's own timeout, which comes after it has logged the entry. A client-side timeout might fire
+    // before the entry is written.
+    const late = leader.client.kv.Put({ key: key('k2'), value: key('unknown') });
+    await t.rejects(late, { message: /request timed out/ }, 'nobody confirms it');
+    await stopAll(cluster, { last: leader });
 
-  const alone = await startedOne(t, forced(leaderPlan));
-  const { pairs } = await holdingsOf(alone, { serializable: false });
-  t.strictSame(
-    pairs.map((pair) => pair.replace(/@.*/, '')),
-    ['k1=known', 'k2=unknown'],
-  );
-});
+    const alone = await startedOne(t, forced(leaderPlan));
+    const { pairs } = await holdingsOf(alone, { serializable: false });
+    t.strictSame(
+      pairs.map((pair) => pair.replace(/@.*/, '')),
+      ['k1=known', 'k2=unknown'],
+    );
+  },
+);
 
-t.test('a learner gets its vote', async (t) => {
+t.test('--force-new-cluster promotes a surviving learner to the only voter', async (t) => {
   const plan = await planCluster(1);
   t.teardown(plan.clean);
   const [member] = plan.members;
@@ -197,11 +208,14 @@ t.test('a learner gets its vote', async (t) => {
 });
 
 interface CutFiles extends Files {
-  /** From now on writes succeed. */
+  /** Lets all further writes succeed. */
   release(): void;
 }
 
-/** Real files whose writes fail from the `count`th on, as those of a process that is killed there. */
+/**
+ * Returns real files on which every write after the first `count` fails, to simulate a process that is killed at that
+ * point.
+ */
 function filesUntil(count: number): CutFiles {
   const files = createSystemFiles();
   let left = count;
@@ -228,51 +242,54 @@ function succeeds(promise: Promise<unknown>): Promise<boolean> {
   );
 }
 
-t.test('a start that is cut short anywhere is made good by the next one', async (t) => {
-  const plan = await planCluster(3);
-  t.teardown(plan.clean);
-  const cluster = await started(t, ...plan.members);
-  const [, survivor] = cluster;
-  const [, survivorPlan] = plan.members;
-  if (!survivor || !survivorPlan) throw new Error('no members');
-  await write(survivor);
-  const before = await holdingsOf(survivor, { serializable: false });
-  await stopAll(cluster, { last: survivor });
-  const image = join(plan.directory, 'image');
-  await cp(survivorPlan.dataDir, image, { recursive: true });
-  const seen = new Set<string>();
-  let endsBefore = true;
-  for (let writes = 0; endsBefore; writes++) {
-    await rm(survivorPlan.dataDir, { recursive: true });
-    await cp(image, survivorPlan.dataDir, { recursive: true });
-    const files = filesUntil(writes);
-    endsBefore = await startMember(forced(survivorPlan), { files }).then(
-      async (brain) => {
-        const hasStarted = await succeeds(Promise.race([brain.ready, brain.stopped]));
-        files.release();
-        await brain.close();
-        return !hasStarted;
-      },
-      () => true,
-    );
-    // Without the flag it is of the old cluster, or of the new one, and takes part in that as ever.
-    const plain = await startMember(survivorPlan);
-    const client = createTestClient(
-      openChannel({ target: `127.0.0.1:${survivorPlan.clientPort}`, maxReceiveBytes: largestMessageBytes }),
-    );
-    const { memberCount } = plain.status();
-    seen.add(memberCount === 1 ? 'alone' : 'not alone');
-    if (memberCount === 1) await plain.ready;
-    await plain.close();
-    const again = await startMember(forced(survivorPlan));
-    await again.ready;
-    t.equal(await membersOf({ client }), 'm2', `cut before write ${writes}`);
-    t.strictSame(await holdingsOf({ client }, { serializable: false }), before);
-    client.close();
-    await again.close();
-  }
-  t.strictSame([...seen].toSorted(), ['alone', 'not alone']);
-});
+t.test(
+  'a --force-new-cluster start that is interrupted at any write is completed by the next such start',
+  async (t) => {
+    const plan = await planCluster(3);
+    t.teardown(plan.clean);
+    const cluster = await started(t, ...plan.members);
+    const [, survivor] = cluster;
+    const [, survivorPlan] = plan.members;
+    if (!survivor || !survivorPlan) throw new Error('no members');
+    await write(survivor);
+    const before = await holdingsOf(survivor, { serializable: false });
+    await stopAll(cluster, { last: survivor });
+    const image = join(plan.directory, 'image');
+    await cp(survivorPlan.dataDir, image, { recursive: true });
+    const seen = new Set<string>();
+    let endsBefore = true;
+    for (let writes = 0; endsBefore; writes++) {
+      await rm(survivorPlan.dataDir, { recursive: true });
+      await cp(image, survivorPlan.dataDir, { recursive: true });
+      const files = filesUntil(writes);
+      endsBefore = await startMember(forced(survivorPlan), { files }).then(
+        async (brain) => {
+          const hasStarted = await succeeds(Promise.race([brain.ready, brain.stopped]));
+          files.release();
+          await brain.close();
+          return !hasStarted;
+        },
+        () => true,
+      );
+      // After the interruption, the member must still start without the flag, either in the old cluster or already alone.
+      const plain = await startMember(survivorPlan);
+      const client = createTestClient(
+        openChannel({ target: `127.0.0.1:${survivorPlan.clientPort}`, maxReceiveBytes: largestMessageBytes }),
+      );
+      const { memberCount } = plain.status();
+      seen.add(memberCount === 1 ? 'alone' : 'not alone');
+      if (memberCount === 1) await plain.ready;
+      await plain.close();
+      const again = await startMember(forced(survivorPlan));
+      await again.ready;
+      t.equal(await membersOf({ client }), 'm2', `cut before write ${writes}`);
+      t.strictSame(await holdingsOf({ client }, { serializable: false }), before);
+      client.close();
+      await again.close();
+    }
+    t.strictSame([...seen].toSorted(), ['alone', 'not alone']);
+  },
+);
 
 async function rejection(plan: MemberPlan): Promise<string> {
   try {
@@ -285,28 +302,31 @@ async function rejection(plan: MemberPlan): Promise<string> {
   return 'started';
 }
 
-t.test('it is refused where there are no data to go on with', async (t) => {
-  const plan = await planCluster(1, { 'strict-reconfig-check': false });
-  t.teardown(plan.clean);
-  const [member] = plan.members;
-  if (!member) throw new Error('no member');
-  t.match(await rejection(member), /^FORCE_REFUSED .*contains no member data/);
-  const voter = await startedOne(t, member);
-  t.equal(await membersOf(voter), 'm1', 'nothing was begun: the cluster can be');
-  await stopProcess(voter.process);
+t.test(
+  "--force-new-cluster is refused for a member that has no data or never received the cluster's state",
+  async (t) => {
+    const plan = await planCluster(1, { 'strict-reconfig-check': false });
+    t.teardown(plan.clean);
+    const [member] = plan.members;
+    if (!member) throw new Error('no member');
+    t.match(await rejection(member), /^FORCE_REFUSED .*contains no member data/);
+    const voter = await startedOne(t, member);
+    t.equal(await membersOf(voter), 'm1', 'nothing was begun: the cluster can be');
+    await stopProcess(voter.process);
 
-  const newcomer = await planNewcomer(plan, 'new');
-  const { 'initial-cluster': _, ...options } = newcomer.options;
-  const settings = brainSettings({ ...options, 'initial-cluster-state': 'new' });
-  // It knows its id, and nobody has sent it a snapshot.
-  const waiting = await startBrain({
-    settings: { ...settings, membership: { ...settings.membership, isInitial: false } },
-  });
-  await waiting.close();
-  t.match(await rejection({ ...newcomer, options }), /^FORCE_REFUSED .*never received the cluster's data/);
-});
+    const newcomer = await planNewcomer(plan, 'new');
+    const { 'initial-cluster': _, ...options } = newcomer.options;
+    const settings = brainSettings({ ...options, 'initial-cluster-state': 'new' });
+    // Create a data directory for a member that has an id but has never received a snapshot.
+    const waiting = await startBrain({
+      settings: { ...settings, membership: { ...settings.membership, isInitial: false } },
+    });
+    await waiting.close();
+    t.match(await rejection({ ...newcomer, options }), /^FORCE_REFUSED .*never received the cluster's data/);
+  },
+);
 
-t.test('a member that was removed stays so', async (t) => {
+t.test('--force-new-cluster is refused for a member that was removed from its cluster', async (t) => {
   const plan = await planCluster(3);
   t.teardown(plan.clean);
   const cluster = await started(t, ...plan.members);

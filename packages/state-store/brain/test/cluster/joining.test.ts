@@ -1,4 +1,7 @@
-/** A newcomer finds its identity: when its first start was cut short, and when the others do not say the same. */
+/**
+ * Tests how a joining member determines its id, including after an interrupted first start and when the other members
+ * disagree.
+ */
 import t from 'tap';
 import { createManualClock } from '@flotilla/base';
 import { type KnownCluster, brainSettings, settleMembership } from '@flotilla/brain';
@@ -35,43 +38,55 @@ function settle(image: readonly (readonly [path: string, bytes: Uint8Array])[]) 
 
 const torn = new Uint8Array(50);
 
-t.test('a newcomer whose witness was torn as it was begun asks again who it is', async (t) => {
-  for (const image of [[], [['/data/witness', torn] as const]]) {
-    const { settled, asked } = settle(image);
+t.test(
+  'a joining member whose witness file was torn during its first start queries the cluster for its id again',
+  async (t) => {
+    for (const image of [[], [['/data/witness', torn] as const]]) {
+      const { settled, asked } = settle(image);
+      t.equal((await settled).membership.self.id, 0xa2n);
+      t.equal(asked(), 1);
+    }
+  },
+);
+
+t.test(
+  'a joining member retries unreachable peers until one responds, and fails with JOIN_FAILED after the timeout',
+  async (t) => {
+    const clock = createManualClock();
+    let answersFromMs = 1000;
+    const ask = (): Promise<KnownCluster> =>
+      clock.monotonicMs() < answersFromMs ? Promise.reject(new Error('away')) : Promise.resolve(cluster);
+    const files = createMemoryFiles();
+    const settle = () => settleMembership(settings, { files, ask, timeout: { clock, ms: 3000 } });
+    const settled = settle();
+    await clock.advance(1000);
     t.equal((await settled).membership.self.id, 0xa2n);
-    t.equal(asked(), 1);
-  }
-});
+    answersFromMs = Infinity;
+    const rejected = t.rejects(settle(), { code: 'JOIN_FAILED', message: /away/ });
+    await clock.advance(2999);
+    t.equal(clock.pending, 1, 'still asking');
+    await clock.advance(1);
+    await rejected;
+    t.equal(clock.pending, 0);
+  },
+);
 
-t.test('others that are all away are asked again until one answers, but not for ever', async (t) => {
-  const clock = createManualClock();
-  let answersFromMs = 1000;
-  const ask = (): Promise<KnownCluster> =>
-    clock.monotonicMs() < answersFromMs ? Promise.reject(new Error('away')) : Promise.resolve(cluster);
-  const files = createMemoryFiles();
-  const settle = () => settleMembership(settings, { files, ask, timeout: { clock, ms: 3000 } });
-  const settled = settle();
-  await clock.advance(1000);
-  t.equal((await settled).membership.self.id, 0xa2n);
-  answersFromMs = Infinity;
-  const rejected = t.rejects(settle(), { code: 'JOIN_FAILED', message: /away/ });
-  await clock.advance(2999);
-  t.equal(clock.pending, 1, 'still asking');
-  await clock.advance(1);
-  await rejected;
-  t.equal(clock.pending, 0);
-});
+t.test(
+  'a member with a log and a corrupt witness file fails with DATA_CORRUPT instead of querying its peers',
+  async (t) => {
+    const { settled, asked } = settle([
+      ['/data/witness', torn],
+      ['/data/log/0000000000000001.log', new Uint8Array(9)],
+    ]);
+    await t.rejects(settled, { code: 'DATA_CORRUPT' });
+    t.equal(asked(), 0);
+  },
+);
 
-t.test('a damaged witness beside a log is refused, and nobody is asked', async (t) => {
-  const { settled, asked } = settle([
-    ['/data/witness', torn],
-    ['/data/log/0000000000000001.log', new Uint8Array(9)],
-  ]);
-  await t.rejects(settled, { code: 'DATA_CORRUPT' });
-  t.equal(asked(), 0);
-});
-
-/** Five members as one of the first four describes them; the last one is the newcomer, unless it is told otherwise. */
+/**
+ * Returns the membership response of member `from`: members 1 to 4 plus the joining member, which has id 5 unless the
+ * options say otherwise.
+ */
 function described(
   from: number,
   { name = '', id = 5, isChanging = false, isLearner = false, without = 0 } = {},
@@ -86,7 +101,7 @@ function urlOf(i: number): string {
   return `http://127.0.0.1:${1000 + i}`;
 }
 
-/** The id that the last of so many members takes after these answers; whoever is missing does not answer. */
+/** Returns the id that the joining member adopts given these responses. Members without a response are unreachable. */
 async function idAfter(answers: readonly KnownCluster[], members = [1, 2, 3, 4, 5]): Promise<bigint> {
   const flags = brainSettings({
     name: 'new',
@@ -104,29 +119,38 @@ async function idAfter(answers: readonly KnownCluster[], members = [1, 2, 3, 4, 
   return settled.membership.self.id;
 }
 
-t.test('one that is behind does not give a newcomer the id of a removed member that was at its URL', async (t) => {
-  const behind = [described(1), described(2)];
-  const know = [described(3, { without: 5 }), described(4, { without: 5 })];
-  await t.rejects(idAfter([...behind, ...know]), { code: 'JOIN_FAILED', message: /2 of 5 voters agree .* but 3 must/ });
-  await t.rejects(idAfter(behind), { code: 'JOIN_FAILED' }, 'nor when nobody else answers');
-  const joins = { ...described(3), members: [] };
-  const message = /it has not learned the member list yet; 2 of 5/;
-  await t.rejects(idAfter([...behind, joins]), { code: 'JOIN_FAILED', message }, 'one without a state knows nothing');
-  const added = [2, 3, 4].map((from) => described(from, { id: 6 }));
-  t.equal(await idAfter([described(1), ...added]), 6n, 'the member that was added since');
-  const learners = [1, 2].map((from) => described(from, { isLearner: true }));
-  t.equal(await idAfter(learners), 5n, 'half of four voters, where the newcomer has no vote');
-});
+t.test(
+  'a joining member does not adopt the id of a removed member with the same URL when only lagging members report it',
+  async (t) => {
+    const behind = [described(1), described(2)];
+    const know = [described(3, { without: 5 }), described(4, { without: 5 })];
+    await t.rejects(idAfter([...behind, ...know]), {
+      code: 'JOIN_FAILED',
+      message: /2 of 5 voters agree .* but 3 must/,
+    });
+    await t.rejects(idAfter(behind), { code: 'JOIN_FAILED' }, 'nor when nobody else answers');
+    const joins = { ...described(3), members: [] };
+    const message = /it has not learned the member list yet; 2 of 5/;
+    await t.rejects(idAfter([...behind, joins]), { code: 'JOIN_FAILED', message }, 'one without a state knows nothing');
+    const added = [2, 3, 4].map((from) => described(from, { id: 6 }));
+    t.equal(await idAfter([described(1), ...added]), 6n, 'the member that was added since');
+    const learners = [1, 2].map((from) => described(from, { isLearner: true }));
+    t.equal(await idAfter(learners), 5n, 'half of four voters, where the newcomer has no vote');
+  },
+);
 
-t.test('a newcomer waits while those who can decide without it have not applied a change of the members', async (t) => {
-  const three = [described(1), described(2), described(3, { isChanging: true })];
-  await t.rejects(idAfter(three), { code: 'JOIN_FAILED', message: /a membership change is in progress/ });
-  t.equal(await idAfter([...three.slice(0, 2), described(3)]), 5n);
-  const four = [1, 2].map((from) => described(from, { without: 4, isChanging: true }));
-  t.equal(await idAfter(four, [1, 2, 3, 5]), 5n, 'two of four may need the third to get any further');
-});
+t.test(
+  'a joining member is refused during a pending membership change, unless the change may need its vote',
+  async (t) => {
+    const three = [described(1), described(2), described(3, { isChanging: true })];
+    await t.rejects(idAfter(three), { code: 'JOIN_FAILED', message: /a membership change is in progress/ });
+    t.equal(await idAfter([...three.slice(0, 2), described(3)]), 5n);
+    const four = [1, 2].map((from) => described(from, { without: 4, isChanging: true }));
+    t.equal(await idAfter(four, [1, 2, 3, 5]), 5n, 'two of four may need the third to get any further');
+  },
+);
 
-t.test('a member that any of the others knows to have started does not start again without its data', async (t) => {
+t.test('a member without data cannot join again if any peer knows that it has started before', async (t) => {
   const answers = [described(1), described(2), described(3), described(4, { name: 'm5' })];
   await t.rejects(idAfter(answers), { code: 'JOIN_FAILED', message: /already been started, and has lost its data/ });
 });

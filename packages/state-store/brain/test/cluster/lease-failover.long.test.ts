@@ -1,4 +1,4 @@
-/** How long leases live while leaders change: real processes that are killed, stopped and handed over from. */
+/** Tests lease expiry across leader changes, with members as real processes whose leaders are killed or shut down. */
 import t from 'tap';
 import { checkpointStepMs } from '@flotilla/store';
 import type { etcdserverpb } from '@flotilla/wire';
@@ -13,7 +13,7 @@ import {
   until,
 } from '../support/cluster.ts';
 
-// Both tests wait most of their time.
+// Run both tests in parallel, because they spend most of their time waiting.
 t.jobs = 2;
 
 const key = (text: string): Uint8Array => Buffer.from(text);
@@ -40,7 +40,7 @@ async function openProcesses(t: { teardown(end: () => Promise<void>): void }): P
   return { plan, members, clients };
 }
 
-/** The member that leads, once one does and can say so. */
+/** Polls the members until one reports itself as the leader, and returns its index. */
 async function leaderOf(clients: readonly TestClient[]): Promise<number> {
   for (;;) {
     for (const [i, client] of clients.entries()) {
@@ -50,7 +50,7 @@ async function leaderOf(clients: readonly TestClient[]): Promise<number> {
   }
 }
 
-/** Ends a leader by SIGKILL or SIGTERM, and starts it again. */
+/** Stops the leader with the given signal, waits until writes succeed again, and restarts that member. */
 async function changeLeader({ plan, members, clients }: Processes, signal: NodeJS.Signals): Promise<void> {
   const leader = await leaderOf(clients);
   const planned = plan.members[leader];
@@ -67,7 +67,7 @@ async function changeLeader({ plan, members, clients }: Processes, signal: NodeJ
   await again.ready;
 }
 
-/** A lease with a key; its id. */
+/** Grants a lease, attaches the key `name` to it, and returns the lease id. */
 async function grant([client]: readonly TestClient[], name: string, ttlSeconds: number): Promise<LeaseId> {
   if (!client) throw new Error('no client');
   const { ID } = await client.lease.LeaseGrant({ TTL: ttlSeconds });
@@ -83,7 +83,7 @@ async function renewedTtl(client: TestClient, ID: LeaseId): Promise<number> {
   return 0;
 }
 
-/** Undefined when no member answers. */
+/** Reads a key through the first member that responds. Returns undefined if none does. */
 async function read(clients: readonly TestClient[], name: string): Promise<etcdserverpb.RangeResponse | undefined> {
   for (const client of clients) {
     const answer = await client.kv.Range({ key: key(name) }, { timeoutMs: 1000 }).catch(() => undefined);
@@ -93,8 +93,8 @@ async function read(clients: readonly TestClient[], name: string): Promise<etcds
 }
 
 /**
- * Reads a key until it is gone. A busy machine adds elections and stalls to the planned ones, so both are taken from the answers.
- * Times count from `grantedMs`.
+ * Polls a key until it is deleted, and returns timings relative to `grantedMs`. The number of leader changes and the
+ * stalled time are measured from the responses, because a busy machine adds unplanned elections and stalls.
  */
 async function observeLease(clients: readonly TestClient[], name: string, grantedMs: number) {
   const terms = new Set<number>();
@@ -116,60 +116,66 @@ async function observeLease(clients: readonly TestClient[], name: string, grante
   return { livedMs, goneMs: answeredMs, stalledMs, lastChangeMs, changes: Math.max(...terms) - Math.min(...terms) };
 }
 
-t.test('a lease ends within its bound although leaders change several times, and not before its time', async (t) => {
-  const processes = await openProcesses(t);
-  const { clients } = processes;
-  const grantedMs = performance.now();
-  await grant(clients, 'leased', 8);
-  let hasEnded = false;
-  const observed = observeLease(clients, 'leased', grantedMs).finally(() => (hasEnded = true));
-  // The first change comes after the remaining time was written down; the last two come close together.
-  for (const [afterMs, signal] of [
-    [checkpointStepMs({ ttlSeconds: 8 }) + 1300, 'SIGKILL'],
-    [6500, 'SIGTERM'],
-    [7500, 'SIGKILL'],
-    [7600, 'SIGKILL'],
-  ] as const) {
-    await until(() => performance.now() - grantedMs > afterMs);
-    if (!hasEnded) await changeLeader(processes, signal);
-  }
-  const { livedMs, goneMs, stalledMs, lastChangeMs, changes } = await observed;
-  t.comment(`${changes} changes of leader`);
-  t.ok(goneMs >= 8000, `${goneMs} ms`);
-  const boundMs = 8000 + 1500 + changes * (2000 + electionTimeoutMs) + stalledMs;
-  t.ok(livedMs <= boundMs, `${livedMs} ms of at most ${boundMs} ms`);
-  t.ok(livedMs - stalledMs < lastChangeMs + 8000, 'its time did not begin anew with the last leader');
-});
-
-t.test('a lease that is kept alive through changes of leader never ends before its time', async (t) => {
-  const ttlSeconds = 8;
-  const processes = await openProcesses(t);
-  const { clients } = processes;
-  let renewedMs = performance.now();
-  const ID = await grant(clients, 'kept', ttlSeconds);
-  let renewals = 0;
-  /** False when the lease has ended. */
-  const renew = async (): Promise<boolean> => {
-    for (;;) {
-      for (const client of clients) {
-        const askedMs = performance.now();
-        const ttl = await renewedTtl(client, ID).catch(() => undefined);
-        if (ttl === 0) return false;
-        if (ttl !== ttlSeconds) continue;
-        renewedMs = askedMs;
-        renewals++;
-        return true;
-      }
+t.test(
+  'a lease expires no earlier than its TTL and within a bounded delay, despite several leader changes',
+  async (t) => {
+    const processes = await openProcesses(t);
+    const { clients } = processes;
+    const grantedMs = performance.now();
+    await grant(clients, 'leased', 8);
+    let hasEnded = false;
+    const observed = observeLease(clients, 'leased', grantedMs).finally(() => (hasEnded = true));
+    // The first leader change comes after the lease's remaining TTL was checkpointed. The last two come close together.
+    for (const [afterMs, signal] of [
+      [checkpointStepMs({ ttlSeconds: 8 }) + 1300, 'SIGKILL'],
+      [6500, 'SIGTERM'],
+      [7500, 'SIGKILL'],
+      [7600, 'SIGKILL'],
+    ] as const) {
+      await until(() => performance.now() - grantedMs > afterMs);
+      if (!hasEnded) await changeLeader(processes, signal);
     }
-  };
-  for (const signal of ['SIGKILL', 'SIGTERM', 'SIGKILL'] as const) {
-    // Late enough for what is left to have been written down: the renewal must take it back.
-    const beganMs = performance.now();
-    await until(() => performance.now() - beganMs > checkpointStepMs({ ttlSeconds }) + 700);
-    if (!(await renew())) break;
-    await changeLeader(processes, signal);
-    if (!(await renew())) break;
-  }
-  await until(async () => (await read(clients, 'kept'))?.kvs.length === 0);
-  t.ok(performance.now() - renewedMs >= ttlSeconds * 1000, `after ${renewals} renewals`);
-});
+    const { livedMs, goneMs, stalledMs, lastChangeMs, changes } = await observed;
+    t.comment(`${changes} changes of leader`);
+    t.ok(goneMs >= 8000, `${goneMs} ms`);
+    const boundMs = 8000 + 1500 + changes * (2000 + electionTimeoutMs) + stalledMs;
+    t.ok(livedMs <= boundMs, `${livedMs} ms of at most ${boundMs} ms`);
+    t.ok(livedMs - stalledMs < lastChangeMs + 8000, 'its time did not begin anew with the last leader');
+  },
+);
+
+t.test(
+  'a lease that is renewed across leader changes never expires earlier than one TTL after its last renewal',
+  async (t) => {
+    const ttlSeconds = 8;
+    const processes = await openProcesses(t);
+    const { clients } = processes;
+    let renewedMs = performance.now();
+    const ID = await grant(clients, 'kept', ttlSeconds);
+    let renewals = 0;
+    /** Renews the lease, retrying until a member responds. Returns false if the lease has expired. */
+    const renew = async (): Promise<boolean> => {
+      for (;;) {
+        for (const client of clients) {
+          const askedMs = performance.now();
+          const ttl = await renewedTtl(client, ID).catch(() => undefined);
+          if (ttl === 0) return false;
+          if (ttl !== ttlSeconds) continue;
+          renewedMs = askedMs;
+          renewals++;
+          return true;
+        }
+      }
+    };
+    for (const signal of ['SIGKILL', 'SIGTERM', 'SIGKILL'] as const) {
+      // Wait until a reduced TTL has been checkpointed, so that the renewal has to undo that checkpoint.
+      const beganMs = performance.now();
+      await until(() => performance.now() - beganMs > checkpointStepMs({ ttlSeconds }) + 700);
+      if (!(await renew())) break;
+      await changeLeader(processes, signal);
+      if (!(await renew())) break;
+    }
+    await until(async () => (await read(clients, 'kept'))?.kvs.length === 0);
+    t.ok(performance.now() - renewedMs >= ttlSeconds * 1000, `after ${renewals} renewals`);
+  },
+);

@@ -1,4 +1,7 @@
-/** The members of a cluster change: as real processes. membership-process.long.test.ts does it for longer, and kills them. */
+/**
+ * Tests membership changes with members as real processes. `membership-process.long.test.ts` adds longer scenarios and
+ * kills members.
+ */
 import t from 'tap';
 import { errorCodeOf } from '@flotilla/base';
 import { fromUnsignedId } from '@flotilla/wire';
@@ -6,10 +9,10 @@ import { startMember, stopProcess, until } from '../support/cluster.ts';
 import { addMember, planNewcomer, whenHealthy } from '../support/growing.ts';
 import { key, findMissingKeys, openLive, startWriting } from '../support/live-cluster.ts';
 
-// Each test has a cluster of its own, and mostly waits for it.
+// Run the tests in parallel, because each has its own cluster and spends most of its time waiting.
 t.jobs = 3;
 
-t.test('a removed member stops with a clear message, and does not come back', async (t) => {
+t.test('a removed member exits with a clear message, and refuses to start again', async (t) => {
   const live = await openLive(t, 3);
   const id = await live.idOf('m3');
   const leaving = await live.shrink('m3');
@@ -21,56 +24,65 @@ t.test('a removed member stops with a clear message, and does not come back', as
   await t.rejects(startMember({ ...leaving.plan, options: existing }), { code: 'MEMBER_REMOVED' });
 });
 
-t.test('a member that was away when it was removed is told when it comes back', async (t) => {
-  const live = await openLive(t, 3);
-  const away = live.get('m2');
-  const ID = fromUnsignedId(await live.idOf('m2'));
-  await stopProcess(away.process);
-  await whenHealthy(() => live.get('m1').client.cluster.MemberRemove({ ID }));
-  live.start(away.plan);
-  t.equal(await away.process.exited, 1);
-  t.match(away.process.log.at(-1), 'has been permanently removed from the cluster');
-});
+t.test(
+  'a member that was removed while it was down learns of the removal and exits when it is restarted',
+  async (t) => {
+    const live = await openLive(t, 3);
+    const away = live.get('m2');
+    const ID = fromUnsignedId(await live.idOf('m2'));
+    await stopProcess(away.process);
+    await whenHealthy(() => live.get('m1').client.cluster.MemberRemove({ ID }));
+    live.start(away.plan);
+    t.equal(await away.process.exited, 1);
+    t.match(away.process.log.at(-1), 'has been permanently removed from the cluster');
+  },
+);
 
-t.test('a leader that removes itself hands over', async (t) => {
-  const live = await openLive(t, 3);
-  const writing = startWriting(t, live);
-  const first = await live.leader();
-  await live.shrink(first.plan.name, { through: first.plan.name });
-  const next = await live.leader();
-  t.not(next.plan.name, first.plan.name);
-  const before = writing.acknowledged.length;
-  await until(() => writing.acknowledged.length > before + 100);
-  await writing.stop();
-  t.strictSame(await findMissingKeys(live, writing.acknowledged), []);
-});
+t.test(
+  'a leader that removes itself from the cluster is succeeded by another member, and no write is lost',
+  async (t) => {
+    const live = await openLive(t, 3);
+    const writing = startWriting(t, live);
+    const first = await live.leader();
+    await live.shrink(first.plan.name, { through: first.plan.name });
+    const next = await live.leader();
+    t.not(next.plan.name, first.plan.name);
+    const before = writing.acknowledged.length;
+    await until(() => writing.acknowledged.length > before + 100);
+    await writing.stop();
+    t.strictSame(await findMissingKeys(live, writing.acknowledged), []);
+  },
+);
 
-t.test('a member that was away while all others changed is told by those that it does not know', async (t) => {
-  const live = await openLive(t, 3, { 'strict-reconfig-check': false });
-  const away = live.get('m3');
-  await stopProcess(away.process);
-  live.members.delete('m3');
-  await live.grow('n1');
-  await live.grow('n2');
-  await live.shrink('m1');
-  await live.shrink('m2');
-  await live.get('n1').client.kv.Put({ key: key('late'), value: key('1') });
-  live.members.set('m3', away);
-  live.start(away.plan);
-  await away.process.ready;
-  const { kvs } = await away.client.kv.Range({ key: key('late') });
-  t.equal(kvs.length, 1);
-  t.equal(await live.names(), 'm3 n1 n2');
-  await stopProcess(live.get('n1').process);
-  await until(() =>
-    away.client.kv.Put({ key: key('later') }, { timeoutMs: 3000 }).then(
-      () => true,
-      () => false,
-    ),
-  );
-});
+t.test(
+  'a member that was down while all other members were replaced catches up from peers that it does not know',
+  async (t) => {
+    const live = await openLive(t, 3, { 'strict-reconfig-check': false });
+    const away = live.get('m3');
+    await stopProcess(away.process);
+    live.members.delete('m3');
+    await live.grow('n1');
+    await live.grow('n2');
+    await live.shrink('m1');
+    await live.shrink('m2');
+    await live.get('n1').client.kv.Put({ key: key('late'), value: key('1') });
+    live.members.set('m3', away);
+    live.start(away.plan);
+    await away.process.ready;
+    const { kvs } = await away.client.kv.Range({ key: key('late') });
+    t.equal(kvs.length, 1);
+    t.equal(await live.names(), 'm3 n1 n2');
+    await stopProcess(live.get('n1').process);
+    await until(() =>
+      away.client.kv.Put({ key: key('later') }, { timeoutMs: 3000 }).then(
+        () => true,
+        () => false,
+      ),
+    );
+  },
+);
 
-t.test('peer URLs that change are where the others go', async (t) => {
+t.test("after MemberUpdate changes a member's peer URL, the other members reach it at the new URL", async (t) => {
   const live = await openLive(t, 3);
   const moving = live.get('m3');
   const { peerPort } = await planNewcomer(live.plan, 'elsewhere');
@@ -94,7 +106,7 @@ t.test('peer URLs that change are where the others go', async (t) => {
   t.equal((await live.get('m1').client.kv.Range({ key: key('moved') })).kvs.length, 1);
 });
 
-t.test('who can not join is told why', async (t) => {
+t.test('a member that cannot join a cluster fails with an error that names the reason', async (t) => {
   const live = await openLive(t, 1);
   const newcomer = await planNewcomer(live.plan, 'n1');
   const one = `m1=${live.get('m1').plan.options['initial-advertise-peer-urls']?.[0] ?? ''}`;

@@ -1,4 +1,4 @@
-/** The members of a cluster change under load, while members are killed: as real processes. */
+/** Tests membership changes under write load and while members are killed, with members as real processes. */
 import { fullSizeOnly } from '@flotilla/base/test/support/test-run';
 import t from 'tap';
 import { fromUnsignedId } from '@flotilla/wire';
@@ -7,7 +7,7 @@ import { addMember, planNewcomer } from '../support/growing.ts';
 import { findMissingKeys, openLive, startWriting } from '../support/live-cluster.ts';
 
 t.test(
-  'three members grow to five and shrink to one under load, and nothing acknowledged is lost',
+  'a cluster grows from three members to five and shrinks to one under load without losing an acknowledged write',
   fullSizeOnly,
   async (t) => {
     const live = await openLive(t, 3);
@@ -17,7 +17,7 @@ t.test(
     t.equal(await live.names(), 'm1 m2 m3 n1 n2');
     const grown = writing.acknowledged.length;
     t.ok(grown > 0);
-    // A member removes itself; then the leader is removed, then any member that is left.
+    // First a member removes itself, then the leader is removed, and then all remaining members but one.
     await live.shrink('m1', { through: 'm1' });
     await live.shrink((await live.leader()).plan.name);
     for (const name of [...live.members.keys()].slice(1)) await live.shrink(name);
@@ -37,7 +37,7 @@ t.test(
   },
 );
 
-t.test('kill -9 of everybody between the steps of a change is recovered from', async (t) => {
+t.test('a cluster recovers from kill -9 of all members between the steps of a membership change', async (t) => {
   const live = await openLive(t, 3);
   const writing = startWriting(t, live);
   const { member, id } = await addMember(live.get('m1').client, await planNewcomer(live.plan, 'n1'), {
@@ -48,7 +48,8 @@ t.test('kill -9 of everybody between the steps of a change is recovered from', a
     for (const { plan } of live.members.values()) live.start(plan);
     await live.any();
   };
-  // Added, not started; then started, and killed while it gets its snapshot; then a learner; then a voter.
+  // Kill all members at each stage of the new member: added but not started, receiving its snapshot, and promoted to
+  // voter.
   await killAll();
   t.equal(await live.names(), '? m1 m2 m3');
   live.start(member);
@@ -61,7 +62,7 @@ t.test('kill -9 of everybody between the steps of a change is recovered from', a
   const removal = live.get('m2').client.cluster.MemberRemove({ ID: fromUnsignedId(await live.idOf('m1')) });
   await Promise.all([removal.catch(ignoreTransient()), killAll()]);
   await writing.stop();
-  // The removal may or may not have been decided before they died.
+  // The removal may or may not have been committed before the members were killed.
   const names = await live.names();
   t.ok(['m1 m2 m3 n1', 'm2 m3 n1'].includes(names), names);
   t.strictSame(await findMissingKeys(live, writing.acknowledged), []);

@@ -1,3 +1,4 @@
+/** Tests automatic compaction in periodic and revision mode, with a fake clock. */
 import t from 'tap';
 import { silentLogger } from '@flotilla/base';
 import { toRpcError } from '@flotilla/store';
@@ -24,7 +25,7 @@ function begin(rule: AutoCompactionRule) {
       throw error;
     },
   });
-  /** Lets time pass, a hundred revisions a minute. */
+  /** Advances the clock by `count` minutes, adding 100 revisions per minute. */
   const minutes = async (count: number): Promise<void> => {
     for (let i = 0; i < count; i++) {
       state.revision += 100;
@@ -35,7 +36,7 @@ function begin(rule: AutoCompactionRule) {
   return { state, compacted, minutes, timer };
 }
 
-t.test('periodic: the revision of a period ago, once a period', async (t) => {
+t.test('periodic auto-compaction compacts once per period, up to the revision of one period ago', async (t) => {
   const { compacted, minutes, timer } = begin({ mode: 'periodic', periodMs: 10 * minuteMs });
   await minutes(9);
   t.strictSame(compacted, []);
@@ -48,31 +49,37 @@ t.test('periodic: the revision of a period ago, once a period', async (t) => {
   timer.cancel();
 });
 
-t.test('periodic: long periods are kept whole, and compacted each hour', async (t) => {
-  const { compacted, minutes, timer } = begin({ mode: 'periodic', periodMs: 180 * minuteMs });
-  await minutes(179);
-  t.strictSame(compacted, []);
-  await minutes(1);
-  t.strictSame(compacted, [1]);
-  await minutes(59);
-  t.strictSame(compacted, [1]);
-  await minutes(1);
-  t.strictSame(compacted, [1, 5401], 'three hours and a sample stay');
-  timer.cancel();
-});
+t.test(
+  'periodic auto-compaction with a period above an hour retains the whole period and compacts hourly',
+  async (t) => {
+    const { compacted, minutes, timer } = begin({ mode: 'periodic', periodMs: 180 * minuteMs });
+    await minutes(179);
+    t.strictSame(compacted, []);
+    await minutes(1);
+    t.strictSame(compacted, [1]);
+    await minutes(59);
+    t.strictSame(compacted, [1]);
+    await minutes(1);
+    t.strictSame(compacted, [1, 5401], 'three hours and a sample stay');
+    timer.cancel();
+  },
+);
 
-t.test('periodic: nothing new, nothing to compact; who does not lead does not', async (t) => {
-  const { state, compacted, minutes, timer } = begin({ mode: 'periodic', periodMs: 10 * minuteMs });
-  state.leads = false;
-  await minutes(30);
-  t.strictSame(compacted, []);
-  state.leads = true;
-  await minutes(1);
-  t.strictSame(compacted, [2001], 'a new leader goes on at once with what it has sampled');
-  timer.cancel();
-});
+t.test(
+  'periodic auto-compaction does nothing on a follower, and starts immediately when the member becomes leader',
+  async (t) => {
+    const { state, compacted, minutes, timer } = begin({ mode: 'periodic', periodMs: 10 * minuteMs });
+    state.leads = false;
+    await minutes(30);
+    t.strictSame(compacted, []);
+    state.leads = true;
+    await minutes(1);
+    t.strictSame(compacted, [2001], 'a new leader goes on at once with what it has sampled');
+    timer.cancel();
+  },
+);
 
-t.test('revision: all but the newest, each five minutes', async (t) => {
+t.test('auto-compaction in revision mode compacts all but the newest revisions every five minutes', async (t) => {
   const { compacted, minutes, timer } = begin({ mode: 'revision', retention: 700 });
   await minutes(5);
   t.strictSame(compacted, []);
@@ -83,18 +90,21 @@ t.test('revision: all but the newest, each five minutes', async (t) => {
   timer.cancel();
 });
 
-t.test('what failed is tried again; what was compacted already counts as done', async (t) => {
-  const { state, compacted, minutes, timer } = begin({ mode: 'revision', retention: 100 });
-  state.rejection = toRpcError('timeout');
-  await minutes(5);
-  state.revision -= 500;
-  await minutes(5);
-  t.strictSame(compacted, [401, 401]);
-  state.rejection = toRpcError('compacted');
-  state.revision -= 500;
-  await minutes(5);
-  state.revision -= 500;
-  await minutes(5);
-  t.strictSame(compacted, [401, 401, 401]);
-  timer.cancel();
-});
+t.test(
+  'auto-compaction retries a failed compaction, and treats an already compacted revision as success',
+  async (t) => {
+    const { state, compacted, minutes, timer } = begin({ mode: 'revision', retention: 100 });
+    state.rejection = toRpcError('timeout');
+    await minutes(5);
+    state.revision -= 500;
+    await minutes(5);
+    t.strictSame(compacted, [401, 401]);
+    state.rejection = toRpcError('compacted');
+    state.revision -= 500;
+    await minutes(5);
+    state.revision -= 500;
+    await minutes(5);
+    t.strictSame(compacted, [401, 401, 401]);
+    timer.cancel();
+  },
+);

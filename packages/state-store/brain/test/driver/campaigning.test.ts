@@ -1,4 +1,4 @@
-/** Tests which member campaigns when there is no leader to wait for. */
+/** Tests when each member starts an election if no leader is known. */
 import t from 'tap';
 import { Campaigning } from '@flotilla/brain';
 import { createManualClock, seededRandomness } from '@flotilla/base';
@@ -6,7 +6,7 @@ import { type Message, type NodeId, createRaft, noNode } from '@flotilla/raft';
 
 const voters = [1n, 2n, 3n];
 
-/** A voter that has just started, and is told whom it can reach. */
+/** Creates a voter that has just started and can reach the given members. */
 function start(id: NodeId, reachable: readonly NodeId[]) {
   const clock = createManualClock();
   const randomness = seededRandomness(Number(id));
@@ -25,7 +25,7 @@ function start(id: NodeId, reachable: readonly NodeId[]) {
   return {
     raft,
     campaigning,
-    /** Whether it has asked for pre-votes since the last question, that many milliseconds later. */
+    /** Advances the clock by `ms`, and returns whether the voter has requested pre-votes since the previous call. */
     async asksAfter(ms: number): Promise<boolean> {
       await clock.advance(ms);
       return raft.ready()?.messages.some(({ type }) => type === 'preVote') ?? false;
@@ -33,26 +33,23 @@ function start(id: NodeId, reachable: readonly NodeId[]) {
   };
 }
 
-t.test(
-  'of the voters that can be reached, the one of the lowest id asks first, each other one in its turn',
-  async (t) => {
-    const [first, second, third] = [start(1n, [2n, 3n]), start(2n, [1n, 3n]), start(3n, [1n, 2n])];
-    t.equal(await first.asksAfter(4), false, 'a little time for the others to see what it has seen');
-    t.equal(await first.asksAfter(4), true);
-    t.equal(await second.asksAfter(19), false);
-    t.equal(await second.asksAfter(4), true);
-    t.equal(await third.asksAfter(34), false);
-    t.equal(await third.asksAfter(4), true);
-    t.equal(await start(3n, [2n]).asksAfter(19), false, 'nobody waits for one that is not there');
-    t.equal(await start(3n, [2n]).asksAfter(23), true);
-  },
-);
+t.test('without a leader, reachable voters request pre-votes at staggered times, lowest id first', async (t) => {
+  const [first, second, third] = [start(1n, [2n, 3n]), start(2n, [1n, 3n]), start(3n, [1n, 2n])];
+  t.equal(await first.asksAfter(4), false, 'a little time for the others to see what it has seen');
+  t.equal(await first.asksAfter(4), true);
+  t.equal(await second.asksAfter(19), false);
+  t.equal(await second.asksAfter(4), true);
+  t.equal(await third.asksAfter(34), false);
+  t.equal(await third.asksAfter(4), true);
+  t.equal(await start(3n, [2n]).asksAfter(19), false, 'nobody waits for one that is not there');
+  t.equal(await start(3n, [2n]).asksAfter(23), true);
+});
 
-t.test('without a majority nobody asks', async (t) => {
+t.test('a voter that cannot reach a majority does not campaign', async (t) => {
   t.equal(await start(1n, []).asksAfter(10_000), false);
 });
 
-t.test('who gets no leader asks again, sooner or later', async (t) => {
+t.test('a voter campaigns again if no leader was elected, until Campaigning is stopped', async (t) => {
   const one = start(1n, [2n]);
   t.equal(await one.asksAfter(8), true);
   t.equal(await one.asksAfter(55), true);
@@ -60,13 +57,16 @@ t.test('who gets no leader asks again, sooner or later', async (t) => {
   t.equal(await one.asksAfter(10_000), false);
 });
 
-t.test('who has heard of a leader meanwhile does not ask', async (t) => {
+t.test("a voter cancels its scheduled campaign when it receives a leader's heartbeat", async (t) => {
   const member = start(2n, [1n, 3n]);
   member.raft.step({ type: 'heartbeat', from: 1n, to: 2n, term: 1, commit: 0, round: 0 });
   t.equal(await member.asksAfter(10_000), false);
 });
 
-/** Runs three voters, whose syncs take these times, as a member does. @returns the seconds until one leads, or Infinity after a minute */
+/**
+ * Simulates three voters whose disk syncs take the given times, driven as in a real member.
+ * @returns the seconds until all know a leader, or Infinity after a minute
+ */
 async function secondsToElect(syncMs: readonly number[], seed: number): Promise<number> {
   const clock = createManualClock(0, () => Promise.resolve());
   const members = voters.map((id, i) => {
@@ -127,7 +127,7 @@ for (const [syncMs, boundSeconds] of [
   [[1, 500, 500], 5],
   [[1500, 1500, 1500], 15],
 ] as const) {
-  t.test(`voters whose syncs take ${syncMs.join(', ')} ms elect a leader within ${boundSeconds} s`, async (t) => {
+  t.test(`voters whose disk syncs take ${syncMs.join(', ')} ms elect a leader within ${boundSeconds} s`, async (t) => {
     for (let seed = 1; seed <= 10; seed++) {
       const seconds = await secondsToElect(syncMs, seed);
       t.ok(seconds <= boundSeconds, `seed ${seed}: ${seconds} s`);

@@ -1,3 +1,4 @@
+/** Tests CommitNotifier, which delays append messages that carry only a new commit index. */
 import t from 'tap';
 import { CommitNotifier } from '@flotilla/brain';
 import { createManualClock } from '@flotilla/base';
@@ -18,7 +19,7 @@ function setup() {
   return { clock, news, released };
 }
 
-t.test('news of a commit alone wait, and leave by themselves', async (t) => {
+t.test('CommitNotifier holds an append without entries for 2 ms, and then sends it once', async (t) => {
   const { clock, news, released } = setup();
   t.notOk(news.leaves(append(follower, 8)));
   t.notOk(news.leaves(append(other, 8)));
@@ -30,7 +31,7 @@ t.test('news of a commit alone wait, and leave by themselves', async (t) => {
   t.equal(clock.pending, 0);
 });
 
-t.test('the last news count, and entries take them along', async (t) => {
+t.test('CommitNotifier drops a held append when a newer append to the same follower replaces it', async (t) => {
   const { clock, news, released } = setup();
   news.leaves(append(follower, 7));
   news.leaves(append(follower, 8));
@@ -40,18 +41,21 @@ t.test('the last news count, and entries take them along', async (t) => {
   t.strictSame(released, [append(follower, 8)]);
 });
 
-t.test('a member that has passed on a request gets its news at once, for a while', async (t) => {
-  const { clock, news } = setup();
-  news.received({ type: 'propose', from: follower, to: self, term: 1, data: [Buffer.of(1)] });
-  t.ok(news.leaves(append(follower, 8)));
-  t.notOk(news.leaves(append(other, 8)));
-  await clock.advance(100);
-  t.notOk(news.leaves(append(follower, 9)));
-  news.received({ type: 'readIndex', from: follower, to: self, term: 1, context: 'r' });
-  t.ok(news.leaves(append(follower, 9)));
-});
+t.test(
+  'CommitNotifier sends commit updates without delay for 100 ms to a follower that has forwarded a request',
+  async (t) => {
+    const { clock, news } = setup();
+    news.received({ type: 'propose', from: follower, to: self, term: 1, data: [Buffer.of(1)] });
+    t.ok(news.leaves(append(follower, 8)));
+    t.notOk(news.leaves(append(other, 8)));
+    await clock.advance(100);
+    t.notOk(news.leaves(append(follower, 9)));
+    news.received({ type: 'readIndex', from: follower, to: self, term: 1, context: 'r' });
+    t.ok(news.leaves(append(follower, 9)));
+  },
+);
 
-t.test('everything else leaves at once, and nothing is left when it stops', async (t) => {
+t.test('CommitNotifier never delays a heartbeat, and discards held appends and its timer when stopped', async (t) => {
   const { clock, news, released } = setup();
   t.ok(news.leaves({ type: 'heartbeat', from: self, to: follower, term: 1, commit: 8, round: 1 }));
   t.notOk(news.leaves(append(follower, 8)));

@@ -1,4 +1,4 @@
-/** How a removed member hears of it, without a network. */
+/** Tests how a member finds out that it was removed from the cluster, using a fake transport. */
 import t from 'tap';
 import { createManualClock } from '@flotilla/base';
 import {
@@ -56,29 +56,32 @@ const noVote: Config = { voters: [other], votersOutgoing: [], learners: [self] }
 const vote: Config = { voters: [self, other], votersOutgoing: [], learners: [] };
 const nobody: Config = { voters: [], votersOutgoing: [], learners: [] };
 
-t.test('a voter that knows a leader asks nobody', async (t) => {
+t.test('a voter that knows a leader never asks its peers whether it was removed', async (t) => {
   const { state, pass } = begin({ config: vote });
   await pass(2000);
   t.equal(state.asked, 0);
 });
 
-t.test('a voter that has heard of no leader for long asks, and leaves when it is told so', async (t) => {
-  const { state, pass } = begin({ config: vote, isLeaderKnown: false });
-  await pass(2 * electionTimeoutMs);
-  t.equal(state.asked, 0);
-  await pass(2 * electionTimeoutMs);
-  t.ok(state.asked > 0);
-  t.equal(state.left, 0);
-  state.isRemoved = true;
-  await pass(electionTimeoutMs);
-  t.equal(state.left, 1);
-});
+t.test(
+  'a voter without a leader for two election timeouts asks whether it was removed, and leaves if so',
+  async (t) => {
+    const { state, pass } = begin({ config: vote, isLeaderKnown: false });
+    await pass(2 * electionTimeoutMs);
+    t.equal(state.asked, 0);
+    await pass(2 * electionTimeoutMs);
+    t.ok(state.asked > 0);
+    t.equal(state.left, 0);
+    state.isRemoved = true;
+    await pass(electionTimeoutMs);
+    t.equal(state.left, 1);
+  },
+);
 
 for (const [who, config] of [
   ['a learner', noVote],
-  ['a newcomer that waits for its first snapshot', nobody],
+  ['a joining member that is waiting for its first snapshot', nobody],
 ] as const) {
-  t.test(`${who} asks now and then, because it does not notice that its leader is silent`, async (t) => {
+  t.test(`${who} periodically asks whether it was removed, and leaves if so`, async (t) => {
     const { state, pass } = begin({ config });
     await pass(20 * electionTimeoutMs);
     t.ok(state.asked >= 3 && state.asked <= 5, `${state.asked} times in twenty election timeouts`);
@@ -89,7 +92,7 @@ for (const [who, config] of [
 }
 
 t.test(
-  'only a voter that knows it durably says that a member was removed, and not while that has a vote in the old half',
+  "a member confirms a peer's removal only if it is a voter, the removal is durable, and the peer has no vote left",
   async (t) => {
     const answer = (config: Config, { removed = [other], durable = 5 } = {}): unknown => {
       const state = { durable: { index: durable }, flush: () => Promise.resolve() };
@@ -114,30 +117,33 @@ t.test(
   },
 );
 
-t.test('a removed voter of the old half is answered after a restart too, when its record is gone', (t) => {
-  const peersOf = (config: Config): readonly bigint[] => {
-    let peers: readonly bigint[] = [];
-    const peerList = new PeerList({
-      machine: {
-        state: { durable: { index: 5 } },
-        store: {
-          appliedIndex: 5,
-          membership: { config: new Uint8Array(1), removed: new Set([other]), members: new Map() },
+t.test(
+  'after a restart, PeerList re-adds a removed member only while it still votes in the outgoing joint configuration',
+  (t) => {
+    const peersOf = (config: Config): readonly bigint[] => {
+      let peers: readonly bigint[] = [];
+      const peerList = new PeerList({
+        machine: {
+          state: { durable: { index: 5 } },
+          store: {
+            appliedIndex: 5,
+            membership: { config: new Uint8Array(1), removed: new Set([other]), members: new Map() },
+          },
         },
-      },
-      raft: { config },
-      membership: { self: { id: self }, members: [] },
-      leadership: { leader: 0n },
-      clock: createManualClock(),
-      electionTimeoutMs,
-      transport: { setPeers: (next: readonly { id: bigint }[]) => (peers = next.map(({ id }) => id)) },
-    } as unknown as PeerListOptions);
-    peerList.refresh();
-    t.strictSame(peers, []);
-    peerList.standing({ id: other, peerUrls: ['http://127.0.0.1:1'] });
-    return peers;
-  };
-  t.strictSame(peersOf({ voters: [self], votersOutgoing: [self, other], learners: [] }), [other]);
-  t.strictSame(peersOf({ voters: [self], votersOutgoing: [], learners: [] }), []);
-  t.end();
-});
+        raft: { config },
+        membership: { self: { id: self }, members: [] },
+        leadership: { leader: 0n },
+        clock: createManualClock(),
+        electionTimeoutMs,
+        transport: { setPeers: (next: readonly { id: bigint }[]) => (peers = next.map(({ id }) => id)) },
+      } as unknown as PeerListOptions);
+      peerList.refresh();
+      t.strictSame(peers, []);
+      peerList.standing({ id: other, peerUrls: ['http://127.0.0.1:1'] });
+      return peers;
+    };
+    t.strictSame(peersOf({ voters: [self], votersOutgoing: [self, other], learners: [] }), [other]);
+    t.strictSame(peersOf({ voters: [self], votersOutgoing: [], learners: [] }), []);
+    t.end();
+  },
+);

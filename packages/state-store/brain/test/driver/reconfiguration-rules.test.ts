@@ -1,20 +1,23 @@
-/** Which changes of the members a member refuses because they would endanger the quorum, as etcd 3.7 does. */
+/** Tests which membership changes a member rejects because they would endanger the quorum, following etcd 3.7. */
 import t from 'tap';
 import { createManualClock } from '@flotilla/base';
 import { ReconfigurationRules, type ReconfigurationRulesOptions } from '@flotilla/brain';
 
 interface Voters {
   readonly voters: number;
-  /** That can't be reached. */
+  /** Number of voters that are unreachable. */
   readonly down?: number;
-  /** That were added and never started. */
+  /** Number of voters that were added but never started. */
   readonly unstarted?: number;
   readonly learners?: number;
 }
 
 const self = 1n;
 
-/** As member 1 sees the cluster; who is down, and then who has not started, are the last of the voters. */
+/**
+ * Returns the rules as member 1 sees the described cluster. The unreachable and unstarted voters are those with the
+ * highest ids.
+ */
 function rulesOf({ voters, down = 0, unstarted = 0, learners = 0 }: Voters): ReconfigurationRules {
   const ids = Array.from({ length: voters + learners }, (_, i) => BigInt(i + 1));
   const members = new Map(
@@ -29,7 +32,7 @@ function rulesOf({ voters, down = 0, unstarted = 0, learners = 0 }: Voters): Rec
   return new ReconfigurationRules(options as unknown as ReconfigurationRulesOptions);
 }
 
-t.test('a member may come while a majority of the members that there are then can be reached', async (t) => {
+t.test('adding a member is allowed only if the reachable voters are a majority of the enlarged cluster', async (t) => {
   const allowed: readonly Voters[] = [
     { voters: 1 },
     { voters: 2 },
@@ -51,7 +54,7 @@ t.test('a member may come while a majority of the members that there are then ca
   }
 });
 
-t.test('a voter may come only while a majority of the voters that there are then has started', async (t) => {
+t.test('adding a voter is allowed only if the started voters are a majority of the enlarged cluster', async (t) => {
   const [two, three] = [
     { voters: 2, unstarted: 1 },
     { voters: 4, unstarted: 1 },
@@ -62,7 +65,7 @@ t.test('a voter may come only while a majority of the voters that there are then
 });
 
 t.test(
-  'a voter may go while a majority of those that stay can be reached; one that is down may always go',
+  'removing a voter is allowed if it is down or a majority of the remaining voters is reachable, and enough have started',
   async (t) => {
     t.equal(rulesOf({ voters: 3 }).rejectedRemoval(2n), undefined);
     t.equal(rulesOf({ voters: 3, down: 1 }).rejectedRemoval(2n), 'unhealthy');

@@ -1,3 +1,4 @@
+/** Tests `startTicking`, which drives Raft's ticks from the clock with as few wakeups as possible. */
 import t from 'tap';
 import { createManualClock } from '@flotilla/base';
 import { startTicking } from '@flotilla/brain';
@@ -6,7 +7,7 @@ import type { Raft } from '@flotilla/raft';
 const tickMs = 100;
 const electionTicks = 5;
 
-/** A member without raft: only what counts its ticks. */
+/** Starts ticking for a fake Raft core that only records the time of each tick. */
 function startMember(role: 'leader' | 'follower') {
   const manual = createManualClock();
   let wakeUps = 0;
@@ -35,7 +36,7 @@ function startMember(role: 'leader' | 'follower') {
   return { clock: manual, raft, ticking, ticksAtMs, delaysMs, wakeUps: () => wakeUps };
 }
 
-t.test('a follower that hears its leader is seldom woken by its own timer', async (t) => {
+t.test('a follower that receives regular heartbeats counts every tick, but its tick timer rarely fires', async (t) => {
   const { clock, ticking, ticksAtMs, wakeUps } = startMember('follower');
   await clock.advance(tickMs - 10);
   for (let heartbeat = 0; heartbeat < 100; heartbeat++) {
@@ -48,36 +49,42 @@ t.test('a follower that hears its leader is seldom woken by its own timer', asyn
   t.equal(clock.pending, 0);
 });
 
-t.test('when heartbeats fail to come, the ticks of an election come at their time', async (t) => {
-  const { clock, ticking, ticksAtMs } = startMember('follower');
-  for (let heartbeat = 0; heartbeat < 10; heartbeat++) {
+t.test(
+  "when heartbeats stop, a follower's ticks are on time from the tick before the election timeout onward",
+  async (t) => {
+    const { clock, ticking, ticksAtMs } = startMember('follower');
+    for (let heartbeat = 0; heartbeat < 10; heartbeat++) {
+      await clock.advance(tickMs + 1);
+      ticking.heard();
+    }
+    const lastMs = clock.monotonicMs();
+    const heard = ticksAtMs.length;
+    await clock.advance(20 * tickMs);
+    const silent = ticksAtMs.slice(heard).map((atMs) => atMs - lastMs);
+    t.equal(silent.length, 20);
+    for (const [i, atMs] of silent.entries()) {
+      const number = i + 1;
+      if (number >= electionTicks - 1) t.ok(atMs <= number * tickMs + 2, `tick ${number} after ${atMs} ms`);
+    }
+    ticking.stop();
+  },
+);
+
+t.test(
+  'a member that becomes leader immediately catches up on missed ticks, and then ticks at every interval',
+  async (t) => {
+    const { clock, raft, ticking, ticksAtMs, delaysMs } = startMember('follower');
     await clock.advance(tickMs + 1);
     ticking.heard();
-  }
-  const lastMs = clock.monotonicMs();
-  const heard = ticksAtMs.length;
-  await clock.advance(20 * tickMs);
-  const silent = ticksAtMs.slice(heard).map((atMs) => atMs - lastMs);
-  t.equal(silent.length, 20);
-  for (const [i, atMs] of silent.entries()) {
-    const number = i + 1;
-    if (number >= electionTicks - 1) t.ok(atMs <= number * tickMs + 2, `tick ${number} after ${atMs} ms`);
-  }
-  ticking.stop();
-});
-
-t.test('a new leader sends its heartbeats from its first tick on', async (t) => {
-  const { clock, raft, ticking, ticksAtMs, delaysMs } = startMember('follower');
-  await clock.advance(tickMs + 1);
-  ticking.heard();
-  // Longer than a tick after it has counted the last one.
-  await clock.advance(2.5 * tickMs);
-  raft.role = 'leader';
-  ticking.leaderChanged();
-  await clock.advance(2);
-  t.equal(ticksAtMs.length, 3, 'what has passed is counted at once');
-  await clock.advance(3 * tickMs);
-  t.equal(ticksAtMs.length, 6);
-  t.ok(Math.min(...delaysMs) > 0, 'Node warns of timers that lie behind');
-  ticking.stop();
-});
+    // Let more than one tick interval pass since the follower last counted its ticks.
+    await clock.advance(2.5 * tickMs);
+    raft.role = 'leader';
+    ticking.leaderChanged();
+    await clock.advance(2);
+    t.equal(ticksAtMs.length, 3, 'what has passed is counted at once');
+    await clock.advance(3 * tickMs);
+    t.equal(ticksAtMs.length, 6);
+    t.ok(Math.min(...delaysMs) > 0, 'Node warns of timers that lie behind');
+    ticking.stop();
+  },
+);

@@ -1,3 +1,6 @@
+/**
+ * Tests Turns, which decides whether the Raft driver runs immediately or after the event loop has polled the sockets.
+ */
 import t from 'tap';
 import { Turns } from '@flotilla/brain';
 
@@ -23,23 +26,26 @@ function turnsWith(isCalm: () => boolean): {
   return { turns, asked, ran: () => ran };
 }
 
-t.test('an entry that is alone has its turn soon, one among others waits for the sockets', async (t) => {
-  let isCalm = true;
-  const { turns, asked, ran } = turnsWith(() => isCalm);
-  turns.hurry();
-  turns.hurry();
-  turns.schedule();
-  t.equal(asked.soon.length, 1, 'one turn for all that asked');
-  asked.soon.pop()?.();
-  t.equal(ran(), 1);
-  isCalm = false;
-  turns.hurry();
-  t.equal(asked.soon.length, 0);
-  asked.endOfTurn.pop()?.();
-  t.equal(ran(), 2);
-});
+t.test(
+  'Turns.hurry runs the driver immediately for a lone entry, and after the socket poll if other entries are in flight',
+  async (t) => {
+    let isCalm = true;
+    const { turns, asked, ran } = turnsWith(() => isCalm);
+    turns.hurry();
+    turns.hurry();
+    turns.schedule();
+    t.equal(asked.soon.length, 1, 'one turn for all that asked');
+    asked.soon.pop()?.();
+    t.equal(ran(), 1);
+    isCalm = false;
+    turns.hurry();
+    t.equal(asked.soon.length, 0);
+    asked.endOfTurn.pop()?.();
+    t.equal(ran(), 2);
+  },
+);
 
-t.test('however many hurry, the sockets are asked now and then', async (t) => {
+t.test('Turns.hurry lets the event loop poll the sockets after at most 64 consecutive early turns', async (t) => {
   const { turns, asked } = turnsWith(() => true);
   let row = 0;
   let longest = 0;

@@ -1,4 +1,7 @@
-/** A data directory that is damaged, incomplete or another member's is refused, unless nothing in it was ever used. */
+/**
+ * Tests that a member refuses a data directory that is corrupt, incomplete or belongs to another member, unless the
+ * directory never held any data.
+ */
 import t from 'tap';
 import type { HardState } from '@flotilla/raft';
 import {
@@ -18,7 +21,7 @@ const firstSegment = '/data/log/0000000000000001.log';
 const hardState = (term: number, vote = 0n): HardState => ({ term, vote, commit: 0 });
 
 t.test(
-  'a log that is cut below the mark is refused, with file, offset and the way out, and left as it is',
+  'recovery refuses a log truncated below its sync mark, names the file, offset and remedy, and leaves it unmodified',
   async (t) => {
     const files = createMemoryFiles();
     const { log } = await openLog(files, { segmentBytes: 2000 });
@@ -35,7 +38,7 @@ t.test(
     ]) {
       for (const zerosFollow of [false, true]) {
         const cut = whole.slice(0, zerosFollow ? whole.length : size).fill(0, size);
-        // The padding of the last record is zeros.
+        // Skip a cut that changes nothing. That happens in the last record's padding, which is already zeros.
         if (whole.every((byte, i) => byte === cut[i])) continue;
         const damaged = createMemoryFiles(new Map(image).set(firstSegment, cut));
         await t.rejects(openLog(damaged), {
@@ -48,119 +51,131 @@ t.test(
   },
 );
 
-t.test('the loss of synced batches shows at once, before the mark of the witness has followed', async (t) => {
-  const files = createMemoryFiles();
-  const { log } = await openLog(files);
-  const ends: number[] = [];
-  for (let i = 1; i < 6; i++) {
-    await log.append({ hardState: hardState(1), entries: buildEntries(1, i, i + 1) });
-    ends.push(recordsEnd(files.image().get(firstSegment)));
-  }
-  const image = files.image();
-  const bytes = image.get(firstSegment) ?? new Uint8Array();
-  const open = async (content: Uint8Array): Promise<unknown> => {
-    const opened = await openLog(createMemoryFiles(new Map(image).set(firstSegment, content)));
-    return opened.log.close();
-  };
-  const rejection = { code: 'DATA_CORRUPT', message: /had been synced/ };
-  for (const [i, end] of ends.entries()) {
-    const lost = Uint8Array.from(bytes).fill(0, end);
-    if (i < 3) await t.rejects(open(lost), rejection);
-    else await open(lost);
-    // Either mark alone still shows the loss of one batch more.
-    if (i < 2) for (const mark of [4096, 8192]) await t.rejects(open(flip(lost, mark * 8)), rejection);
-  }
-  await log.close();
-});
+t.test(
+  "a segment's own sync marks reveal lost synced batches even before the witness file has recorded them",
+  async (t) => {
+    const files = createMemoryFiles();
+    const { log } = await openLog(files);
+    const ends: number[] = [];
+    for (let i = 1; i < 6; i++) {
+      await log.append({ hardState: hardState(1), entries: buildEntries(1, i, i + 1) });
+      ends.push(recordsEnd(files.image().get(firstSegment)));
+    }
+    const image = files.image();
+    const bytes = image.get(firstSegment) ?? new Uint8Array();
+    const open = async (content: Uint8Array): Promise<unknown> => {
+      const opened = await openLog(createMemoryFiles(new Map(image).set(firstSegment, content)));
+      return opened.log.close();
+    };
+    const rejection = { code: 'DATA_CORRUPT', message: /had been synced/ };
+    for (const [i, end] of ends.entries()) {
+      const lost = Uint8Array.from(bytes).fill(0, end);
+      if (i < 3) await t.rejects(open(lost), rejection);
+      else await open(lost);
+      // With either mark corrupted, the remaining mark still reveals a loss that is one batch larger.
+      if (i < 2) for (const mark of [4096, 8192]) await t.rejects(open(flip(lost, mark * 8)), rejection);
+    }
+    await log.close();
+  },
+);
 
-t.test('the mark of the witness follows a log that rests at once, and one that never does every second', async (t) => {
-  const files = createMemoryFiles();
-  const clock = createManualClock();
-  const { log } = await openLog(files, { clock });
-  let index = 0;
-  const append = async (): Promise<void> => {
-    index++;
-    await log.append({ hardState: hardState(0), entries: buildEntries(0, index, index + 1) });
-  };
-  let before = '';
-  /** Whether the witness was written since this was last asked. */
-  const isWritten = (): boolean => {
-    const bytes = Buffer.from(files.image().get('/data/witness') ?? []).toString('hex');
-    const changed = bytes !== before;
-    before = bytes;
-    return changed;
-  };
-  isWritten();
-  const moments: number[] = [];
-  for (let ms = 50; ms <= 2500; ms += 50) {
+t.test(
+  "the witness file's sync mark is updated after 100 ms of log idleness, and once per second under constant writes",
+  async (t) => {
+    const files = createMemoryFiles();
+    const clock = createManualClock();
+    const { log } = await openLog(files, { clock });
+    let index = 0;
+    const append = async (): Promise<void> => {
+      index++;
+      await log.append({ hardState: hardState(0), entries: buildEntries(0, index, index + 1) });
+    };
+    let before = '';
+    /** Returns true if the witness file has changed since the previous call. */
+    const isWritten = (): boolean => {
+      const bytes = Buffer.from(files.image().get('/data/witness') ?? []).toString('hex');
+      const changed = bytes !== before;
+      before = bytes;
+      return changed;
+    };
+    isWritten();
+    const moments: number[] = [];
+    for (let ms = 50; ms <= 2500; ms += 50) {
+      await append();
+      await clock.advance(50);
+      if (isWritten()) moments.push(ms);
+    }
+    t.strictSame(moments, [1000, 2000], 'a log that is written every 50 ms');
+    await clock.advance(1000);
+    isWritten();
     await append();
-    await clock.advance(50);
-    if (isWritten()) moments.push(ms);
-  }
-  t.strictSame(moments, [1000, 2000], 'a log that is written every 50 ms');
-  await clock.advance(1000);
-  isWritten();
-  await append();
-  await clock.advance(99);
-  t.notOk(isWritten());
-  await clock.advance(1);
-  t.ok(isWritten(), 'one that rests');
-  await log.close();
-});
+    await clock.advance(99);
+    t.notOk(isWritten());
+    await clock.advance(1);
+    t.ok(isWritten(), 'one that rests');
+    await log.close();
+  },
+);
 
-t.test('damage before a whole batch is refused, although no mark speaks of it', async (t) => {
-  const files = createMemoryFiles();
-  const { log } = await openLog(files);
-  for (let i = 1; i < 3; i++) await log.append({ hardState: hardState(0), entries: buildEntries(0, i, i + 1) });
-  const end = recordsEnd(files.image().get(firstSegment));
-  await log.append({ hardState: hardState(0), entries: buildEntries(0, 3, 4) });
-  const image = files.image();
-  const bytes = Uint8Array.from(image.get(firstSegment) ?? []).fill(0, 4096, 12_288);
-  for (const bit of range(12_288 * 8, end * 8, 23)) {
-    const damaged = createMemoryFiles(new Map(image).set(firstSegment, flip(bytes, bit)));
-    await t.rejects(openLog(damaged), { code: 'DATA_CORRUPT', message: /synced records follow it/ });
-  }
-  await log.close();
-});
-
-t.test('a flipped bit in anything that was synced is refused, or changes nothing', async (t) => {
-  const files = createMemoryFiles();
-  const { log } = await openLog(files, { segmentBytes: 300 });
-  for (let i = 0; i < 8; i++)
-    await log.append({ hardState: hardState(i + 1), entries: buildEntries(i + 1, i * 2 + 1, i * 2 + 3) });
-  await log.close();
-  const image = files.image();
-  const names = [...image.keys()].filter((path) => path.endsWith('.log')).sort();
-  t.ok(names.length > 2);
-  const whole = comparableLogContent(await openLog(createMemoryFiles(image)));
-  for (const path of names) {
-    const bytes = image.get(path) ?? new Uint8Array();
-    const end = recordsEnd(bytes);
-    for (const bit of [...range(0, 80 * 8, 19), ...range(12_288 * 8, end * 8, 19)]) {
-      const flipped = createMemoryFiles(new Map(image).set(path, flip(bytes, bit)));
-      const error: unknown = await openLog(flipped).then(
-        () => t.fail(`opened with bit ${bit} of ${path} flipped`),
-        (thrown: unknown) => thrown,
-      );
-      t.match(error, { code: /^DATA_(CORRUPT|FOREIGN|FORMAT|MISSING)$/ });
+t.test(
+  'recovery refuses a corrupt record that is followed by an intact later batch, even without sync marks',
+  async (t) => {
+    const files = createMemoryFiles();
+    const { log } = await openLog(files);
+    for (let i = 1; i < 3; i++) await log.append({ hardState: hardState(0), entries: buildEntries(0, i, i + 1) });
+    const end = recordsEnd(files.image().get(firstSegment));
+    await log.append({ hardState: hardState(0), entries: buildEntries(0, 3, 4) });
+    const image = files.image();
+    const bytes = Uint8Array.from(image.get(firstSegment) ?? []).fill(0, 4096, 12_288);
+    for (const bit of range(12_288 * 8, end * 8, 23)) {
+      const damaged = createMemoryFiles(new Map(image).set(firstSegment, flip(bytes, bit)));
+      await t.rejects(openLog(damaged), { code: 'DATA_CORRUPT', message: /synced records follow it/ });
     }
-    // Marks, the gaps beside them, and the zeros ahead of the records.
-    for (const bit of [
-      ...range(4096 * 8, 4112 * 8, 5),
-      ...range(8192 * 8, 8208 * 8, 5),
-      ...range(640, 98_304, 7919),
-      ...range(end * 8, bytes.length * 8, 97),
-    ]) {
-      const opened = await openLog(createMemoryFiles(new Map(image).set(path, flip(bytes, bit)))).catch(errorCodeOf);
-      if (typeof opened === 'object') {
-        t.strictSame(comparableLogContent(opened), whole, `bit ${bit} of ${path}`);
-        await opened.log.close();
-      } else t.equal(opened, 'DATA_CORRUPT');
-    }
-  }
-});
+    await log.close();
+  },
+);
 
-t.test('a segment whose marks are both damaged is refused', async (t) => {
+t.test(
+  'a flipped bit in a synced log segment either makes recovery fail or has no effect on the recovered log',
+  async (t) => {
+    const files = createMemoryFiles();
+    const { log } = await openLog(files, { segmentBytes: 300 });
+    for (let i = 0; i < 8; i++)
+      await log.append({ hardState: hardState(i + 1), entries: buildEntries(i + 1, i * 2 + 1, i * 2 + 3) });
+    await log.close();
+    const image = files.image();
+    const names = [...image.keys()].filter((path) => path.endsWith('.log')).sort();
+    t.ok(names.length > 2);
+    const whole = comparableLogContent(await openLog(createMemoryFiles(image)));
+    for (const path of names) {
+      const bytes = image.get(path) ?? new Uint8Array();
+      const end = recordsEnd(bytes);
+      for (const bit of [...range(0, 80 * 8, 19), ...range(12_288 * 8, end * 8, 19)]) {
+        const flipped = createMemoryFiles(new Map(image).set(path, flip(bytes, bit)));
+        const error: unknown = await openLog(flipped).then(
+          () => t.fail(`opened with bit ${bit} of ${path} flipped`),
+          (thrown: unknown) => thrown,
+        );
+        t.match(error, { code: /^DATA_(CORRUPT|FOREIGN|FORMAT|MISSING)$/ });
+      }
+      // Flips in the sync marks, the unused space around them, and the zeros after the records may be harmless.
+      for (const bit of [
+        ...range(4096 * 8, 4112 * 8, 5),
+        ...range(8192 * 8, 8208 * 8, 5),
+        ...range(640, 98_304, 7919),
+        ...range(end * 8, bytes.length * 8, 97),
+      ]) {
+        const opened = await openLog(createMemoryFiles(new Map(image).set(path, flip(bytes, bit)))).catch(errorCodeOf);
+        if (typeof opened === 'object') {
+          t.strictSame(comparableLogContent(opened), whole, `bit ${bit} of ${path}`);
+          await opened.log.close();
+        } else t.equal(opened, 'DATA_CORRUPT');
+      }
+    }
+  },
+);
+
+t.test('recovery refuses a log segment whose two sync marks are both corrupt', async (t) => {
   const files = createMemoryFiles();
   const { log } = await openLog(files);
   for (let i = 1; i < 4; i++) await log.append({ hardState: hardState(1), entries: buildEntries(1, i, i + 1) });
@@ -174,28 +189,31 @@ t.test('a segment whose marks are both damaged is refused', async (t) => {
   });
 });
 
-t.test('a flipped bit in either slot of the witness changes neither term nor vote', async (t) => {
-  const files = createMemoryFiles();
-  const { log } = await openLog(files, { segmentBytes: 2000 });
-  await log.append({ hardState: hardState(4, 0xa2n), entries: buildEntries(4, 1, 3) });
-  await log.append({ hardState: hardState(5, 0xa3n) });
-  await log.close();
-  const image = files.image();
-  const bytes = image.get('/data/witness') ?? new Uint8Array();
-  // The slots are 96 bytes at 0 and at 4096.
-  const bits = [0, 4096].flatMap((slot) => Array.from({ length: 96 * 2 }, (_, i) => slot * 8 + i * 4 + (i % 4)));
-  const harmful: number[] = [];
-  for (const bit of bits) {
-    const flipped = Uint8Array.from(bytes);
-    flipped[bit >> 3] = (flipped[bit >> 3] ?? 0) ^ (1 << (bit & 7));
-    const opened = await openLog(createMemoryFiles(new Map(image).set('/data/witness', flipped)));
-    if (opened.recovered.hardState.term !== 5 || opened.recovered.hardState.vote !== 0xa3n) harmful.push(bit);
-    await opened.log.close();
-  }
-  t.strictSame(harmful, []);
-});
+t.test(
+  'a flipped bit in either slot of the witness file changes neither the recovered term nor the vote',
+  async (t) => {
+    const files = createMemoryFiles();
+    const { log } = await openLog(files, { segmentBytes: 2000 });
+    await log.append({ hardState: hardState(4, 0xa2n), entries: buildEntries(4, 1, 3) });
+    await log.append({ hardState: hardState(5, 0xa3n) });
+    await log.close();
+    const image = files.image();
+    const bytes = image.get('/data/witness') ?? new Uint8Array();
+    // The slots are 96 bytes at 0 and at 4096.
+    const bits = [0, 4096].flatMap((slot) => Array.from({ length: 96 * 2 }, (_, i) => slot * 8 + i * 4 + (i % 4)));
+    const harmful: number[] = [];
+    for (const bit of bits) {
+      const flipped = Uint8Array.from(bytes);
+      flipped[bit >> 3] = (flipped[bit >> 3] ?? 0) ^ (1 << (bit & 7));
+      const opened = await openLog(createMemoryFiles(new Map(image).set('/data/witness', flipped)));
+      if (opened.recovered.hardState.term !== 5 || opened.recovered.hardState.vote !== 0xa3n) harmful.push(bit);
+      await opened.log.close();
+    }
+    t.strictSame(harmful, []);
+  },
+);
 
-t.test('a missing file is refused', async (t) => {
+t.test('recovery refuses a data directory from which the witness file or a log segment is missing', async (t) => {
   const files = createMemoryFiles();
   const { log } = await openLog(files, { segmentBytes: 200 });
   for (let i = 1; i < 12; i++) await log.append({ hardState: hardState(i), entries: buildEntries(i, i, i + 1) });
@@ -204,7 +222,8 @@ t.test('a missing file is refused', async (t) => {
   const paths = [...image.keys()];
   t.ok(paths.length > 4);
   for (const path of paths) {
-    // Whether the first segment was removed on purpose, only the state can tell.
+    // Skip the first segment: the log alone cannot tell its loss from a compaction. Only a comparison with the state
+    // can.
     if (path === firstSegment) continue;
     const without = new Map(image);
     without.delete(path);
@@ -214,7 +233,7 @@ t.test('a missing file is refused', async (t) => {
   await t.rejects(openLog(createMemoryFiles(onlyWitness)), { code: 'DATA_MISSING' });
 });
 
-t.test('a directory that was only begun is made anew', async (t) => {
+t.test('a data directory whose initialization was interrupted is recreated on the next start', async (t) => {
   const files = createMemoryFiles();
   await t.rejects(
     openDataDirectory({
@@ -235,54 +254,63 @@ t.test('a directory that was only begun is made anew', async (t) => {
   await torn.log.close();
 });
 
-t.test('the log is read while the state is loaded, and stays as it was when the state is refused', async (t) => {
-  const written = createMemoryFiles();
-  const { log } = await openLog(written);
-  await log.append({ hardState: hardState(3, 0xa1n), entries: buildEntries(3, 1, 4) });
-  await log.close();
-  const image = written.image();
-  const segment = image.get(firstSegment) ?? new Uint8Array();
-  const torn = Uint8Array.from(segment);
-  torn[recordsEnd(segment)] = 1;
-  const files = createMemoryFiles(new Map([...image, [firstSegment, torn]]));
-  const reads: string[] = [];
-  const watched = { ...files, read: (path: string) => (reads.push(path), files.read(path)) };
-  const opening = openDataDirectory({
-    files: watched,
-    directory: '/data',
-    identity,
-    clock: systemClock,
-    logger: silentLogger,
-    async openState({ onLocked }) {
-      t.notOk(reads.includes(firstSegment), 'not before no other process can write to it');
-      onLocked();
-      while (!reads.includes(firstSegment)) await new Promise(setImmediate);
-      throw new Error('refused');
-    },
-    onFailure: () => undefined,
-  });
-  await t.rejects(opening, { message: 'refused' });
-  t.strictSame(files.image().get(firstSegment), torn);
-  const { recovered, warnings, log: again } = await openLog(files);
-  t.equal(recovered.entries.length, 3);
-  t.strictSame(warnings, ['truncated the unsynced tail of the log']);
-  await again.close();
-});
-
-t.test("another member's directory is refused with what to do", async (t) => {
-  const files = createMemoryFiles();
-  const { log } = await openLog(files);
-  await log.close();
-  const open = (other: typeof identity): Promise<unknown> =>
-    openDataDirectory({
-      files,
+t.test(
+  'openDataDirectory reads the log while the state loads, and does not repair the log if the state is rejected',
+  async (t) => {
+    const written = createMemoryFiles();
+    const { log } = await openLog(written);
+    await log.append({ hardState: hardState(3, 0xa1n), entries: buildEntries(3, 1, 4) });
+    await log.close();
+    const image = written.image();
+    const segment = image.get(firstSegment) ?? new Uint8Array();
+    const torn = Uint8Array.from(segment);
+    torn[recordsEnd(segment)] = 1;
+    const files = createMemoryFiles(new Map([...image, [firstSegment, torn]]));
+    const reads: string[] = [];
+    const watched = { ...files, read: (path: string) => (reads.push(path), files.read(path)) };
+    const opening = openDataDirectory({
+      files: watched,
       directory: '/data',
-      identity: other,
+      identity,
       clock: systemClock,
       logger: silentLogger,
-      openState: () => Promise.resolve(undefined),
+      async openState({ onLocked }) {
+        t.notOk(reads.includes(firstSegment), 'not before no other process can write to it');
+        onLocked();
+        while (!reads.includes(firstSegment)) await new Promise(setImmediate);
+        throw new Error('refused');
+      },
       onFailure: () => undefined,
     });
-  await t.rejects(open({ ...identity, clusterId: 0xc2n }), { code: 'DATA_FOREIGN', message: /cluster c1.*--data-dir/ });
-  await t.rejects(open({ ...identity, memberId: 0xa2n }), { code: 'DATA_FOREIGN', message: /member a1.*--data-dir/ });
-});
+    await t.rejects(opening, { message: 'refused' });
+    t.strictSame(files.image().get(firstSegment), torn);
+    const { recovered, warnings, log: again } = await openLog(files);
+    t.equal(recovered.entries.length, 3);
+    t.strictSame(warnings, ['truncated the unsynced tail of the log']);
+    await again.close();
+  },
+);
+
+t.test(
+  'openDataDirectory rejects the directory of another member or cluster, and the error suggests a remedy',
+  async (t) => {
+    const files = createMemoryFiles();
+    const { log } = await openLog(files);
+    await log.close();
+    const open = (other: typeof identity): Promise<unknown> =>
+      openDataDirectory({
+        files,
+        directory: '/data',
+        identity: other,
+        clock: systemClock,
+        logger: silentLogger,
+        openState: () => Promise.resolve(undefined),
+        onFailure: () => undefined,
+      });
+    await t.rejects(open({ ...identity, clusterId: 0xc2n }), {
+      code: 'DATA_FOREIGN',
+      message: /cluster c1.*--data-dir/,
+    });
+    await t.rejects(open({ ...identity, memberId: 0xa2n }), { code: 'DATA_FOREIGN', message: /member a1.*--data-dir/ });
+  },
+);

@@ -1,4 +1,7 @@
-/** A disk without room, under a log and under whole members: they wait, say so, and go on. */
+/**
+ * Tests a full disk, both for the log alone and for whole members. They must wait, report the condition, and resume
+ * once there is space.
+ */
 import { markHandled } from '@flotilla/base';
 import { type Brain, type Files, createSystemFiles } from '@flotilla/brain';
 import { type OpenDatabase, openDiskDatabase, stateSpentError } from '@flotilla/store';
@@ -9,14 +12,16 @@ import { comparableLogContent, buildEntries, openLog } from '../support/log-harn
 import { type MemoryFiles, createMemoryFiles } from '../support/memory-files.ts';
 
 interface Filling {
-  /** Why the next writes fail, after having written a part; undefined: they don't. */
+  /** The error with which writes fail after a partial write, or undefined if writes succeed. */
   error: NodeJS.ErrnoException | undefined;
   rejections: number;
 }
 
 const errorOf = (code: string): NodeJS.ErrnoException => Object.assign(new Error(`${code}: a test`), { code });
 
-/** Files on a disk that can be full: a write leaves half of its bytes there, and fails. */
+/**
+ * Wraps `files` to simulate a full disk: while `disk.error` is set, a write stores half of its bytes and then fails.
+ */
 function filling<F extends Files>(files: F, disk: Filling, isIt = (_path: string): boolean => true): F {
   return {
     ...files,
@@ -30,7 +35,7 @@ function filling<F extends Files>(files: F, disk: Filling, isIt = (_path: string
       return {
         ...file,
         async write(writes) {
-          // It may have room again before this has failed.
+          // Capture the error first, because the test may clear `disk.error` during the partial write.
           const { error } = disk;
           if (!error || writes.length === 0 || !isIt(path)) return await file.write(writes);
           disk.rejections++;
@@ -46,7 +51,7 @@ function filling<F extends Files>(files: F, disk: Filling, isIt = (_path: string
 }
 
 for (const code of ['ENOSPC', 'EDQUOT']) {
-  t.test(`a log that finds no room (${code}) waits, and holds what was appended then`, async (t) => {
+  t.test(`a log append that fails with ${code} waits for disk space, and is then durable`, async (t) => {
     const disk: Filling = { error: undefined, rejections: 0 };
     const memory: MemoryFiles = createMemoryFiles();
     const { log } = await openLog(filling(memory, disk), { segmentBytes: 400 });
@@ -87,7 +92,7 @@ for (const code of ['ENOSPC', 'EDQUOT']) {
   });
 }
 
-t.test('a log whose sync fails, or whose disk is broken, does not try again', async (t) => {
+t.test('the log fails permanently, without a retry, after a failed sync or an I/O error', async (t) => {
   for (const code of ['SYNC_FAILED', 'EIO']) {
     const disk: Filling = { error: undefined, rejections: 0 };
     const { log } = await openLog(filling(createMemoryFiles(), disk, (path) => path.endsWith('.log')));
@@ -104,7 +109,7 @@ t.test('a log whose sync fails, or whose disk is broken, does not try again', as
   }
 });
 
-t.test('a log that is given up while it waits fails', async (t) => {
+t.test('a log append that is waiting for disk space fails after giveUpWaiting', async (t) => {
   const disk: Filling = { error: undefined, rejections: 0 };
   const { log } = await openLog(filling(createMemoryFiles(), disk, (path) => path.endsWith('.log')));
   disk.error = errorOf('ENOSPC');
@@ -115,121 +120,129 @@ t.test('a log that is given up while it waits fails', async (t) => {
   await log.close();
 });
 
-t.test('a lone member without room answers with timeouts, says why, and goes on when there is room', async (t) => {
-  const plan = await planCluster(1);
-  t.teardown(() => plan.clean());
-  const [first] = plan.members;
-  if (!first) throw new Error('a cluster of one');
-  const disk: Filling = { error: undefined, rejections: 0 };
-  const files = (): Files => filling(createSystemFiles(), disk);
-  const brain = await startMember(first, { files: files() });
-  await brain.ready;
-  const client = connect(plan.endpoints[0] ?? '');
-  const url = `http://${plan.endpoints[0]}`;
-  await client.kv.Put({ key: Buffer.from('a') });
-  disk.error = errorOf('ENOSPC');
-  await t.rejects(client.kv.Put({ key: Buffer.from('b') }), /etcdserver: request timed out/);
-  t.equal(
-    Number((await client.kv.Range({ key: Buffer.from('a'), serializable: true })).count),
-    1,
-    'it goes on reading',
-  );
-  t.match(await (await fetch(`${url}/health`)).text(), /DISK FULL: no space left on the disk/);
-  const readyz = await fetch(`${url}/readyz?verbose`);
-  t.equal(readyz.status, 503);
-  t.match(await readyz.text(), /\[-\]disk_space failed: no space left on the disk/);
-  t.equal((await fetch(`${url}/livez`)).status, 200, 'to start it again would not help');
-  disk.error = undefined;
-  await client.kv.Put({ key: Buffer.from('c') });
-  t.equal(
-    Number((await client.kv.Range({ key: Buffer.from('b') })).count),
-    1,
-    'what had timed out was written in the end',
-  );
-  await until(async () => (await fetch(`${url}/readyz`)).status === 200);
-  disk.error = errorOf('ENOSPC');
-  const last = client.kv.Put({ key: Buffer.from('d') });
-  markHandled(last);
-  const before = disk.rejections;
-  await until(() => disk.rejections > before);
-  await brain.close();
-  await t.rejects(
-    last,
-    { message: /etcdserver: server stopped|UNAVAILABLE|closed|dropped|cancel/i },
-    'it stops while it waits',
-  );
-  client.close();
-  disk.error = undefined;
-  const again = await startMember(first, { files: files() });
-  await again.ready;
-  const reader = connect(plan.endpoints[0] ?? '');
-  for (const key of ['a', 'b', 'c']) t.equal(Number((await reader.kv.Range({ key: Buffer.from(key) })).count), 1, key);
-  reader.close();
-  await again.close();
-});
-
-t.test('a member whose state was caught says so, answers on, and goes on or stops as it is told', async (t) => {
-  const plan = await planCluster(1);
-  t.teardown(() => plan.clean());
-  const [first] = plan.members;
-  if (!first) throw new Error('a cluster of one');
-  const disk: Filling = { error: undefined, rejections: 0 };
-  const openDatabase: OpenDatabase = async (options) => {
-    const database = await openDiskDatabase(options);
-    let failure: Error | undefined;
-    return {
-      get: (key) => database.get(key),
-      snapshot: () => database.snapshot(),
-      compact: () => database.compact(),
-      close: () => database.close(),
-      async batch(changes, how) {
-        if (disk.error) disk.rejections++;
-        failure ??= disk.error && stateSpentError(options.directory, disk.error);
-        if (failure) throw failure;
-        await database.batch(changes, how);
-      },
-    };
-  };
-  const start = async (): Promise<Brain> => {
-    const brain = await startMember(first, { openDatabase });
-    brain.stopped.catch((error: Error) => t.fail(`it stopped: ${error.message}`));
+t.test(
+  'a single member on a full disk times out writes, reports the cause in its health checks, and resumes once space is freed',
+  async (t) => {
+    const plan = await planCluster(1);
+    t.teardown(() => plan.clean());
+    const [first] = plan.members;
+    if (!first) throw new Error('a cluster of one');
+    const disk: Filling = { error: undefined, rejections: 0 };
+    const files = (): Files => filling(createSystemFiles(), disk);
+    const brain = await startMember(first, { files: files() });
     await brain.ready;
-    return brain;
-  };
-  const readyz = async (): Promise<string> => await (await fetch(`http://${plan.endpoints[0]}/readyz?verbose`)).text();
-  let brain = await start();
-  const client = connect(plan.endpoints[0] ?? '');
-  const put = (key: string) => client.kv.Put({ key: Buffer.from(key) });
-  await put('a');
-  disk.error = errorOf('ENOSPC');
-  await put('b');
-  await until(() => disk.rejections > 2);
-  t.match(await readyz(), /\[-\]disk_space failed: no space left on the disk/);
-  await put('c');
-  t.equal(
-    Number((await client.kv.Range({ key: Buffer.from('c') })).count),
-    1,
-    'the log has room, and calls are answered',
-  );
-  disk.error = undefined;
-  await until(async () => !(await readyz()).includes('disk_space'));
-  await client.maintenance.HashKV({});
-  disk.error = errorOf('ENOSPC');
-  await put('d');
-  const before = disk.rejections;
-  await until(() => disk.rejections > before);
-  await brain.close();
-  client.close();
-  disk.error = undefined;
-  brain = await start();
-  const reader = connect(plan.endpoints[0] ?? '');
-  for (const key of ['a', 'b', 'c', 'd'])
-    t.equal(Number((await reader.kv.Range({ key: Buffer.from(key) })).count), 1, key);
-  reader.close();
-  await brain.close();
-});
+    const client = connect(plan.endpoints[0] ?? '');
+    const url = `http://${plan.endpoints[0]}`;
+    await client.kv.Put({ key: Buffer.from('a') });
+    disk.error = errorOf('ENOSPC');
+    await t.rejects(client.kv.Put({ key: Buffer.from('b') }), /etcdserver: request timed out/);
+    t.equal(
+      Number((await client.kv.Range({ key: Buffer.from('a'), serializable: true })).count),
+      1,
+      'it goes on reading',
+    );
+    t.match(await (await fetch(`${url}/health`)).text(), /DISK FULL: no space left on the disk/);
+    const readyz = await fetch(`${url}/readyz?verbose`);
+    t.equal(readyz.status, 503);
+    t.match(await readyz.text(), /\[-\]disk_space failed: no space left on the disk/);
+    t.equal((await fetch(`${url}/livez`)).status, 200, 'to start it again would not help');
+    disk.error = undefined;
+    await client.kv.Put({ key: Buffer.from('c') });
+    t.equal(
+      Number((await client.kv.Range({ key: Buffer.from('b') })).count),
+      1,
+      'what had timed out was written in the end',
+    );
+    await until(async () => (await fetch(`${url}/readyz`)).status === 200);
+    disk.error = errorOf('ENOSPC');
+    const last = client.kv.Put({ key: Buffer.from('d') });
+    markHandled(last);
+    const before = disk.rejections;
+    await until(() => disk.rejections > before);
+    await brain.close();
+    await t.rejects(
+      last,
+      { message: /etcdserver: server stopped|UNAVAILABLE|closed|dropped|cancel/i },
+      'it stops while it waits',
+    );
+    client.close();
+    disk.error = undefined;
+    const again = await startMember(first, { files: files() });
+    await again.ready;
+    const reader = connect(plan.endpoints[0] ?? '');
+    for (const key of ['a', 'b', 'c'])
+      t.equal(Number((await reader.kv.Range({ key: Buffer.from(key) })).count), 1, key);
+    reader.close();
+    await again.close();
+  },
+);
 
-t.test('a removed member that finds no room to write that down leaves once there is', async (t) => {
+t.test(
+  'a member whose state database hits a full disk reports it in /readyz, keeps serving, and loses no write',
+  async (t) => {
+    const plan = await planCluster(1);
+    t.teardown(() => plan.clean());
+    const [first] = plan.members;
+    if (!first) throw new Error('a cluster of one');
+    const disk: Filling = { error: undefined, rejections: 0 };
+    const openDatabase: OpenDatabase = async (options) => {
+      const database = await openDiskDatabase(options);
+      let failure: Error | undefined;
+      return {
+        get: (key) => database.get(key),
+        snapshot: () => database.snapshot(),
+        compact: () => database.compact(),
+        close: () => database.close(),
+        async batch(changes, how) {
+          if (disk.error) disk.rejections++;
+          failure ??= disk.error && stateSpentError(options.directory, disk.error);
+          if (failure) throw failure;
+          await database.batch(changes, how);
+        },
+      };
+    };
+    const start = async (): Promise<Brain> => {
+      const brain = await startMember(first, { openDatabase });
+      brain.stopped.catch((error: Error) => t.fail(`it stopped: ${error.message}`));
+      await brain.ready;
+      return brain;
+    };
+    const readyz = async (): Promise<string> =>
+      await (await fetch(`http://${plan.endpoints[0]}/readyz?verbose`)).text();
+    let brain = await start();
+    const client = connect(plan.endpoints[0] ?? '');
+    const put = (key: string) => client.kv.Put({ key: Buffer.from(key) });
+    await put('a');
+    disk.error = errorOf('ENOSPC');
+    await put('b');
+    await until(() => disk.rejections > 2);
+    t.match(await readyz(), /\[-\]disk_space failed: no space left on the disk/);
+    await put('c');
+    t.equal(
+      Number((await client.kv.Range({ key: Buffer.from('c') })).count),
+      1,
+      'the log has room, and calls are answered',
+    );
+    disk.error = undefined;
+    await until(async () => !(await readyz()).includes('disk_space'));
+    await client.maintenance.HashKV({});
+    disk.error = errorOf('ENOSPC');
+    await put('d');
+    const before = disk.rejections;
+    await until(() => disk.rejections > before);
+    await brain.close();
+    client.close();
+    disk.error = undefined;
+    brain = await start();
+    const reader = connect(plan.endpoints[0] ?? '');
+    for (const key of ['a', 'b', 'c', 'd'])
+      t.equal(Number((await reader.kv.Range({ key: Buffer.from(key) })).count), 1, key);
+    reader.close();
+    await brain.close();
+  },
+);
+
+t.test('a removed member that cannot record its removal on a full disk stops once space is freed', async (t) => {
   const plan = await planCluster(2);
   t.teardown(() => plan.clean());
   const disk: Filling = { error: undefined, rejections: 0 };
@@ -244,7 +257,8 @@ t.test('a removed member that finds no room to write that down leaves once there
   const { members } = await client.cluster.MemberList({});
   const ID = members.find(({ clientURLs }) => clientURLs?.some((url) => url.includes(plan.endpoints[1] ?? '')))?.ID;
   if (ID === undefined || ID === null) throw new Error('the second is a member');
-  // Until both have been up for long enough, the strict check refuses; what is answered too late has happened all the same.
+  // Retry, because the strict reconfiguration check rejects the removal until both members have been up long enough.
+  // Check the member list, because a removal that times out may still be applied.
   await until(async () => {
     await client.cluster.MemberRemove({ ID }).catch(ignoreTransient());
     return (await client.cluster.MemberList({})).members.every((member) => toId(member.ID ?? 0) !== toId(ID));
@@ -262,7 +276,7 @@ t.test('a removed member that finds no room to write that down leaves once there
   await stays.close();
 });
 
-t.test('a leader without room lets another lead, and catches up when there is room', async (t) => {
+t.test('a leader with a full disk transfers leadership, and catches up once space is freed', async (t) => {
   const plan = await planCluster(3);
   t.teardown(() => plan.clean());
   const disks = plan.members.map((): Filling => ({ error: undefined, rejections: 0 }));
@@ -276,7 +290,7 @@ t.test('a leader without room lets another lead, and catches up when there is ro
   const others = plan.endpoints.filter((_, i) => i !== at).map((target) => connect(target));
   const [client] = others;
   if (!client) throw new Error('there are others');
-  // A leader that has nothing to write does not notice.
+  // Keep writing, because a leader notices a full disk only when it has something to write.
   while (!brains.some((brain, i) => i !== at && brain.status().isLeader))
     await client.kv.Put({ key: Buffer.from('first') }, { timeoutMs: 1000 }).catch(ignoreTransient());
   for (let i = 0; i < 50; i++) await client.kv.Put({ key: Buffer.from(`k${i}`) });

@@ -1,4 +1,4 @@
-/** The log keeps its entries through restarts, crashes, trimming and snapshots. */
+/** Tests that the durable log keeps its entries across restarts, crashes, compaction and snapshots. */
 import fc from 'fast-check';
 import t from 'tap';
 import type { HardState } from '@flotilla/raft';
@@ -8,7 +8,7 @@ import { createMemoryFiles } from '../support/memory-files.ts';
 const firstSegment = '/data/log/0000000000000001.log';
 const hardState = (term: number, vote = 0n): HardState => ({ term, vote, commit: 0 });
 
-t.test('a log holds after a restart what was appended before', async (t) => {
+t.test('a reopened log has the appended entries and hard state, including a replaced suffix', async (t) => {
   const files = createMemoryFiles();
   const { log } = await openLog(files);
   await log.append({ hardState: hardState(1, 0xa1n), entries: buildEntries(1, 1, 4) });
@@ -32,7 +32,7 @@ t.test('a log holds after a restart what was appended before', async (t) => {
   await again.log.close();
 });
 
-t.test('everything that was appended survives the loss of all bytes that no sync covers', async (t) => {
+t.test('every completed log append survives a crash that loses all unsynced bytes', async (t) => {
   const files = createMemoryFiles();
   const { log } = await openLog(files, { segmentBytes: 400 });
   for (let index = 1; index < 40; index++) {
@@ -49,11 +49,12 @@ t.test('everything that was appended survives the loss of all bytes that no sync
   await log.close();
 });
 
-t.test('a log that is cut at any byte of its last write opens with what was synced before', async (t) => {
+t.test('a log truncated at any byte of its last write opens with all previously synced entries', async (t) => {
   const files = createMemoryFiles();
   const { log } = await openLog(files, { segmentBytes: 2000 });
   await log.append({ hardState: hardState(1), entries: buildEntries(1, 1, 5) });
-  // The witness's mark follows once the log rests; here it is still at 0, which must make no difference.
+  // The witness's sync mark is updated only when the log is idle, so it is still 0 here. Recovery must not depend on
+  // it.
   const synced = files.image();
   const before = recordsEnd(synced.get(firstSegment));
   await log.append({ hardState: hardState(1), entries: [...buildEntries(1, 5, 8), ...buildEntries(2, 8, 9)] });
@@ -73,7 +74,7 @@ t.test('a log that is cut at any byte of its last write opens with what was sync
   await log.close();
 });
 
-t.test('no zeros are written ahead of large batches', async (t) => {
+t.test('the log zero-fills a segment ahead of small batches, but not ahead of large ones', async (t) => {
   const files = createMemoryFiles();
   const { log } = await openLog(files);
   const lengths = async (padding: number): Promise<{ readonly file: number; readonly records: number }> => {
@@ -94,31 +95,34 @@ t.test('no zeros are written ahead of large batches', async (t) => {
   await again.log.close();
 });
 
-t.test('however a write is torn, the commit index names no entry that the write was to replace', async (t) => {
-  const suffix = { hardState: { term: 2, vote: 0n, commit: 8 }, entries: buildEntries(2, 5, 10) };
-  const snapshot = { hardState: { term: 2, vote: 0n, commit: 20 }, installing: { index: 20, term: 2 } };
-  for (const batch of [suffix, snapshot]) {
-    const files = createMemoryFiles();
-    const { log } = await openLog(files, { segmentBytes: 2000 });
-    await log.append({ hardState: { term: 1, vote: 0n, commit: 4 }, entries: buildEntries(1, 1, 11) });
-    await log.append({ hardState: { term: 2, vote: 0n, commit: 4 } });
-    const before = files.image().get(firstSegment) ?? new Uint8Array();
-    await log.append(batch);
-    const after = files.image().get(firstSegment) ?? new Uint8Array();
-    for (const end of range(recordsEnd(before), recordsEnd(after) + 1, 4)) {
-      const torn = Buffer.concat([after.subarray(0, end), before.subarray(end)]);
-      const { recovered, log: again } = await openLog(createMemoryFiles(files.image().set(firstSegment, torn)));
-      const wrong = recovered.entries.find(
-        ({ index, term }) => index > 4 && index <= recovered.hardState.commit && term === 1,
-      );
-      t.equal(wrong, undefined, `cut at ${end}`);
-      await again.close();
+t.test(
+  'after a torn write at any offset, the recovered commit index never covers an entry that the write was replacing',
+  async (t) => {
+    const suffix = { hardState: { term: 2, vote: 0n, commit: 8 }, entries: buildEntries(2, 5, 10) };
+    const snapshot = { hardState: { term: 2, vote: 0n, commit: 20 }, installing: { index: 20, term: 2 } };
+    for (const batch of [suffix, snapshot]) {
+      const files = createMemoryFiles();
+      const { log } = await openLog(files, { segmentBytes: 2000 });
+      await log.append({ hardState: { term: 1, vote: 0n, commit: 4 }, entries: buildEntries(1, 1, 11) });
+      await log.append({ hardState: { term: 2, vote: 0n, commit: 4 } });
+      const before = files.image().get(firstSegment) ?? new Uint8Array();
+      await log.append(batch);
+      const after = files.image().get(firstSegment) ?? new Uint8Array();
+      for (const end of range(recordsEnd(before), recordsEnd(after) + 1, 4)) {
+        const torn = Buffer.concat([after.subarray(0, end), before.subarray(end)]);
+        const { recovered, log: again } = await openLog(createMemoryFiles(files.image().set(firstSegment, torn)));
+        const wrong = recovered.entries.find(
+          ({ index, term }) => index > 4 && index <= recovered.hardState.commit && term === 1,
+        );
+        t.equal(wrong, undefined, `cut at ${end}`);
+        await again.close();
+      }
+      await log.close();
     }
-    await log.close();
-  }
-});
+  },
+);
 
-t.test('what was not written yet is not reported, what was torn is', async (t) => {
+t.test('recovery accepts a zero-filled segment tail silently, and truncates a torn tail with a warning', async (t) => {
   const files = createMemoryFiles();
   const { log } = await openLog(files);
   await log.append({ hardState: hardState(1), entries: buildEntries(1, 1, 5) });
@@ -143,7 +147,7 @@ t.test('what was not written yet is not reported, what was torn is', async (t) =
   await log.close();
 });
 
-t.test('what a killed process had written without a sync is durable once the log is open again', async (t) => {
+t.test('opening the log syncs the writes that a killed process left unsynced', async (t) => {
   let reached = (): void => undefined;
   const underWay = new Promise<void>((resolve) => {
     reached = resolve;
@@ -153,7 +157,7 @@ t.test('what a killed process had written without a sync is durable once the log
   const files = createMemoryFiles(new Map(), {
     onChange: async () => {
       if (!hang) return;
-      // Log and witness both.
+      // Wait until two writes hang: the one to the log and the one to the witness file.
       if (++waiting === 2) reached();
       await new Promise(() => undefined);
     },
@@ -173,119 +177,130 @@ t.test('what a killed process had written without a sync is durable once the log
   await again.log.close();
 });
 
-t.test('the front is removed by whole segments, and the log opens behind it', async (t) => {
-  const files = createMemoryFiles();
-  const { log } = await openLog(files, { segmentBytes: 200 });
-  for (let i = 1; i < 30; i++) await log.append({ hardState: hardState(3, 0xa1n), entries: buildEntries(3, i, i + 1) });
-  const before = log.segmentCount;
-  await log.truncateFront(20);
-  t.ok(log.segmentCount < before);
-  await log.append({ entries: buildEntries(3, 30, 31) });
-  await log.close();
-  const again = await openLog(files);
-  t.ok(again.recovered.base.index <= 20 && again.recovered.base.index > 10);
-  t.equal(again.recovered.base.term, 3);
-  t.equal(again.recovered.entries.at(-1)?.index, 30);
-  t.strictSame(again.recovered.hardState, hardState(3, 0xa1n));
-  await again.log.close();
-});
+t.test(
+  'truncateFront removes whole segments, and the log reopens with the remaining entries and hard state',
+  async (t) => {
+    const files = createMemoryFiles();
+    const { log } = await openLog(files, { segmentBytes: 200 });
+    for (let i = 1; i < 30; i++)
+      await log.append({ hardState: hardState(3, 0xa1n), entries: buildEntries(3, i, i + 1) });
+    const before = log.segmentCount;
+    await log.truncateFront(20);
+    t.ok(log.segmentCount < before);
+    await log.append({ entries: buildEntries(3, 30, 31) });
+    await log.close();
+    const again = await openLog(files);
+    t.ok(again.recovered.base.index <= 20 && again.recovered.base.index > 10);
+    t.equal(again.recovered.base.term, 3);
+    t.equal(again.recovered.entries.at(-1)?.index, 30);
+    t.strictSame(again.recovered.hardState, hardState(3, 0xa1n));
+    await again.log.close();
+  },
+);
 
-t.test('a snapshot restarts the log, wherever it is interrupted', async (t) => {
-  const files = createMemoryFiles();
-  const { log } = await openLog(files);
-  await log.append({ hardState: hardState(2), entries: buildEntries(2, 1, 5) });
-  await log.append({ hardState: hardState(3), installing: { index: 90, term: 3 } });
-  const announced = await openLog(createMemoryFiles(files.durableImage()));
-  t.strictSame(announced.recovered.installing, { index: 90, term: 3 });
-  t.equal(announced.recovered.entries.length, 4);
-  await announced.log.close();
-  await log.restart({ index: 90, term: 3 });
-  t.strictSame(log.synced, { index: 90, term: 3 });
-  await log.append({ entries: buildEntries(3, 91, 93) });
-  const crashed = await openLog(createMemoryFiles(files.durableImage()));
-  t.strictSame(comparableLogContent(crashed), {
-    hardState: hardState(3),
-    base: { index: 90, term: 3 },
-    entries: ['91:3:91@3', '92:3:92@3'],
-  });
-  await crashed.log.close();
-  await log.close();
-});
+t.test(
+  'the log recovers both after a snapshot install is announced and after the log restarts at the snapshot',
+  async (t) => {
+    const files = createMemoryFiles();
+    const { log } = await openLog(files);
+    await log.append({ hardState: hardState(2), entries: buildEntries(2, 1, 5) });
+    await log.append({ hardState: hardState(3), installing: { index: 90, term: 3 } });
+    const announced = await openLog(createMemoryFiles(files.durableImage()));
+    t.strictSame(announced.recovered.installing, { index: 90, term: 3 });
+    t.equal(announced.recovered.entries.length, 4);
+    await announced.log.close();
+    await log.restart({ index: 90, term: 3 });
+    t.strictSame(log.synced, { index: 90, term: 3 });
+    await log.append({ entries: buildEntries(3, 91, 93) });
+    const crashed = await openLog(createMemoryFiles(files.durableImage()));
+    t.strictSame(comparableLogContent(crashed), {
+      hardState: hardState(3),
+      base: { index: 90, term: 3 },
+      entries: ['91:3:91@3', '92:3:92@3'],
+    });
+    await crashed.log.close();
+    await log.close();
+  },
+);
 
-t.test('random histories: the log equals a list, through restarts and crashes in the middle of a write', async (t) => {
-  const operation = fc.oneof(
-    fc.record({
-      kind: fc.constant('append' as const),
-      back: fc.integer({ min: 0, max: 3 }),
-      count: fc.integer({ min: 0, max: 4 }),
-      raise: fc.boolean(),
-    }),
-    fc.record({ kind: fc.constant('truncate' as const), back: fc.integer({ min: 0, max: 6 }) }),
-    // A snapshot may also end before the last entry, which was never committed then.
-    fc.record({ kind: fc.constant('restart' as const), ahead: fc.integer({ min: -3, max: 5 }) }),
-    fc.record({
-      kind: fc.constant('crash' as const),
-      keep: fc.double({ min: 0, max: 1, noNaN: true }),
-      zerosFollow: fc.boolean(),
-    }),
-  );
-  await fc.assert(
-    fc.asyncProperty(fc.array(operation, { maxLength: 40 }), async (operations) => {
-      let files = createMemoryFiles();
-      let { log } = await openLog(files, { segmentBytes: 300 });
-      let model: { index: number; term: number }[] = [];
-      let base = 0;
-      let compacted = 0;
-      // As in a member, whose entries always follow the term in which they were proposed.
-      let state = hardState(1);
-      await log.append({ hardState: state, entries: [] });
-      const last = (): number => model.at(-1)?.index ?? base;
-      for (const op of operations) {
-        if (op.kind === 'append') {
-          if (op.raise) state = hardState(state.term + 1);
-          const first = Math.max(compacted + 1, last() + 1 - op.back);
-          const entries = buildEntries(state.term, first, first + op.count);
-          if (entries.length > 0) model = model.filter(({ index }) => index < first).concat(entries);
-          await log.append({ hardState: state, entries });
-        } else if (op.kind === 'truncate') {
-          compacted = Math.max(compacted, last() - op.back);
-          await log.truncateFront(compacted);
-        } else if (op.kind === 'restart') {
-          base = Math.max(compacted + 1, last() + op.ahead);
-          compacted = base;
-          model = [];
-          await log.restart({ index: base, term: state.term });
-        } else {
-          // A write that never returned leaves a part of its bytes, and zeros or the end of the file behind them.
-          const durable = files.durableImage();
-          const name =
-            [...durable.keys()]
-              .filter((path) => path.endsWith('.log'))
-              .sort()
-              .at(-1) ?? '';
-          const from = recordsEnd(durable.get(name));
-          const pending = buildEntries(state.term, last() + 1, last() + 4);
-          await log.append({ entries: pending });
-          const written = files.image().get(name) ?? new Uint8Array();
-          const to = recordsEnd(written);
-          const kept = from + Math.floor((to - from) * op.keep);
-          const torn = written.slice(0, op.zerosFollow ? written.length : kept).fill(0, kept);
-          if (op.keep < 1) durable.set(name, torn);
-          files = createMemoryFiles(op.keep < 1 ? durable : files.durableImage());
-          const opened = await openLog(files, { segmentBytes: 300 });
-          log = opened.log;
-          const got = opened.recovered.entries
-            .filter(({ index }) => index > compacted)
-            .map(({ index, term }) => ({ index, term }));
-          const want = model.filter(({ index }) => index > compacted).map(({ index, term }) => ({ index, term }));
-          const full = want.concat(pending.map(({ index, term }) => ({ index, term })));
-          if (op.keep === 1 || got.length > want.length) model = model.concat(pending);
-          t.strictSame(got, got.length > want.length ? full : want);
-          t.equal(opened.recovered.hardState.term, state.term);
+t.test(
+  'the log matches a list model under random appends, compactions, snapshot restarts and torn writes',
+  async (t) => {
+    const operation = fc.oneof(
+      fc.record({
+        kind: fc.constant('append' as const),
+        back: fc.integer({ min: 0, max: 3 }),
+        count: fc.integer({ min: 0, max: 4 }),
+        raise: fc.boolean(),
+      }),
+      fc.record({ kind: fc.constant('truncate' as const), back: fc.integer({ min: 0, max: 6 }) }),
+      // A negative `ahead` models a snapshot that ends before the log's last entry, which then was never committed.
+      fc.record({ kind: fc.constant('restart' as const), ahead: fc.integer({ min: -3, max: 5 }) }),
+      fc.record({
+        kind: fc.constant('crash' as const),
+        keep: fc.double({ min: 0, max: 1, noNaN: true }),
+        zerosFollow: fc.boolean(),
+      }),
+    );
+    await fc.assert(
+      fc.asyncProperty(fc.array(operation, { maxLength: 40 }), async (operations) => {
+        let files = createMemoryFiles();
+        let { log } = await openLog(files, { segmentBytes: 300 });
+        let model: { index: number; term: number }[] = [];
+        let base = 0;
+        let compacted = 0;
+        // Write a hard state first, because a real member always persists a term before any entries of that term.
+        let state = hardState(1);
+        await log.append({ hardState: state, entries: [] });
+        const last = (): number => model.at(-1)?.index ?? base;
+        for (const op of operations) {
+          if (op.kind === 'append') {
+            if (op.raise) state = hardState(state.term + 1);
+            const first = Math.max(compacted + 1, last() + 1 - op.back);
+            const entries = buildEntries(state.term, first, first + op.count);
+            if (entries.length > 0) model = model.filter(({ index }) => index < first).concat(entries);
+            await log.append({ hardState: state, entries });
+          } else if (op.kind === 'truncate') {
+            compacted = Math.max(compacted, last() - op.back);
+            await log.truncateFront(compacted);
+          } else if (op.kind === 'restart') {
+            base = Math.max(compacted + 1, last() + op.ahead);
+            compacted = base;
+            model = [];
+            await log.restart({ index: base, term: state.term });
+          } else {
+            // Simulate a crash during a write: only a prefix of its bytes persists, followed by zeros or the end of the
+            // file.
+            const durable = files.durableImage();
+            const name =
+              [...durable.keys()]
+                .filter((path) => path.endsWith('.log'))
+                .sort()
+                .at(-1) ?? '';
+            const from = recordsEnd(durable.get(name));
+            const pending = buildEntries(state.term, last() + 1, last() + 4);
+            await log.append({ entries: pending });
+            const written = files.image().get(name) ?? new Uint8Array();
+            const to = recordsEnd(written);
+            const kept = from + Math.floor((to - from) * op.keep);
+            const torn = written.slice(0, op.zerosFollow ? written.length : kept).fill(0, kept);
+            if (op.keep < 1) durable.set(name, torn);
+            files = createMemoryFiles(op.keep < 1 ? durable : files.durableImage());
+            const opened = await openLog(files, { segmentBytes: 300 });
+            log = opened.log;
+            const got = opened.recovered.entries
+              .filter(({ index }) => index > compacted)
+              .map(({ index, term }) => ({ index, term }));
+            const want = model.filter(({ index }) => index > compacted).map(({ index, term }) => ({ index, term }));
+            const full = want.concat(pending.map(({ index, term }) => ({ index, term })));
+            if (op.keep === 1 || got.length > want.length) model = model.concat(pending);
+            t.strictSame(got, got.length > want.length ? full : want);
+            t.equal(opened.recovered.hardState.term, state.term);
+          }
         }
-      }
-      await log.close();
-    }),
-    { numRuns: 80 },
-  );
-});
+        await log.close();
+      }),
+      { numRuns: 80 },
+    );
+  },
+);

@@ -1,7 +1,8 @@
+/** Tests Mailbox, which passes a write to the file thread through shared memory. */
 import t from 'tap';
 import { Mailbox, mailboxBytes } from '@flotilla/brain';
 
-/** The two ends of one memory. */
+/** Returns the writer's and the file thread's Mailbox over the same shared memory. */
 function ends(): { readonly writer: Mailbox; readonly thread: Mailbox } {
   const memory = new SharedArrayBuffer(mailboxBytes);
   return { writer: new Mailbox(memory), thread: new Mailbox(memory) };
@@ -13,7 +14,7 @@ const shared = (text: string): Buffer => {
   return bytes;
 };
 
-t.test('a write of known memory is taken once, as it was left', async (t) => {
+t.test('Mailbox delivers a write from a known shared buffer exactly once and unchanged', async (t) => {
   const { writer, thread } = ends();
   const memory = shared('mark, record');
   t.equal(thread.take(), undefined);
@@ -31,22 +32,25 @@ t.test('a write of known memory is taken once, as it was left', async (t) => {
   t.equal(thread.take(), undefined);
 });
 
-t.test('memory of its own, other memory and many parts go by message', async (t) => {
-  const { writer, thread } = ends();
-  const memory = shared('bytes');
-  writer.learn([0, memory, 1]);
-  t.notOk(writer.put(7, [0, memory, 1, 64, Buffer.from('own'), 1]));
-  t.notOk(writer.put(7, [0, shared('other'), 1]));
-  t.notOk(writer.put(7, Array.from({ length: 5 }, () => [0, memory, 1]).flat()));
-  t.equal(thread.take(), undefined);
-  const grown = shared('grown');
-  writer.learn([0, grown, 1]);
-  thread.learn([0, grown, 1]);
-  t.ok(writer.put(7, [0, grown.subarray(8, 13), 1]));
-  t.strictSame(thread.take(), { fd: 7, writes: [0, new Uint8Array(Buffer.from('grown')), 1] });
-});
+t.test(
+  'Mailbox.put declines a write with unshared memory, an unknown shared buffer, or more than four parts',
+  async (t) => {
+    const { writer, thread } = ends();
+    const memory = shared('bytes');
+    writer.learn([0, memory, 1]);
+    t.notOk(writer.put(7, [0, memory, 1, 64, Buffer.from('own'), 1]));
+    t.notOk(writer.put(7, [0, shared('other'), 1]));
+    t.notOk(writer.put(7, Array.from({ length: 5 }, () => [0, memory, 1]).flat()));
+    t.equal(thread.take(), undefined);
+    const grown = shared('grown');
+    writer.learn([0, grown, 1]);
+    thread.learn([0, grown, 1]);
+    t.ok(writer.put(7, [0, grown.subarray(8, 13), 1]));
+    t.strictSame(thread.take(), { fd: 7, writes: [0, new Uint8Array(Buffer.from('grown')), 1] });
+  },
+);
 
-t.test('who sleeps hears a bell that rang since', async (t) => {
+t.test('Mailbox.sleep returns immediately if ring was called after the counter was read', async (t) => {
   const { writer, thread } = ends();
   const heard = thread.rings;
   writer.ring();

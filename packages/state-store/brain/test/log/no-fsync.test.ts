@@ -1,8 +1,11 @@
-/** `--unsafe-no-fsync`: a process that is killed loses nothing all the same. That nothing is synced is seen under strace. */
+/**
+ * Tests that a member with `--unsafe-no-fsync` loses nothing when its process is killed. The absence of syncs is not
+ * checked here; it can be seen with strace.
+ */
 import t from 'tap';
 import { connect, planCluster, spawnMember, stopProcess } from '../support/cluster.ts';
 
-t.test('a member that does not sync warns, and has everything again after a kill', async (t) => {
+t.test('a member with --unsafe-no-fsync logs a warning, and still has all its data after kill -9', async (t) => {
   const plan = await planCluster(1, { 'unsafe-no-fsync': true });
   const [member] = plan.members;
   if (!member) throw new Error('no member');

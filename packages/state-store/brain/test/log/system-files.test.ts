@@ -1,3 +1,4 @@
+/** Tests the log's file access on the real disk, including the file thread, and the in-memory files. */
 import { execFileSync } from 'node:child_process';
 import fs from 'node:fs';
 import os from 'node:os';
@@ -19,7 +20,10 @@ function directoryOf(t: Test): string {
   return directory;
 }
 
-/** The thread's own entry point, with a statement before each write, and one before it serves. */
+/**
+ * Returns a patched copy of the file thread's entry point, which runs `statement` before each write and `before` before
+ * it starts serving.
+ */
 function threadThat(directory: string, statement: string, before = ''): URL {
   const dist = new URL('../../dist/log/', import.meta.url);
   const source = fs
@@ -33,50 +37,53 @@ function threadThat(directory: string, statement: string, before = ''): URL {
   return new URL(`file://${entryPoint}`);
 }
 
-/** A thread that says in a file when it is about to write. */
+/** Returns a file thread that creates the marker file `told` before each write. */
 function threadThatTells(directory: string, statement = ''): { readonly thread: URL; readonly told: string } {
   const told = path.join(directory, 'told');
   return { told, thread: threadThat(directory, `fs.writeFileSync('${told}', ''); ${statement}`) };
 }
 
-/** Until the thread has started, others do its work: lets them, until it has done a sync of this file. */
+/** Syncs the file repeatedly until the file thread has started and handled one of the syncs. */
 async function untilThreaded(file: OpenFile, told: string): Promise<void> {
   while (!fs.existsSync(told)) await file.write([]);
 }
 
-/** On the spot, if that is quick. */
+/** Writes synchronously if `writeNow` accepts the write, and asynchronously otherwise. */
 async function writeQuickly(file: OpenFile, writes: readonly FileWrite[]): Promise<void> {
   if (file.writeNow?.(writes) !== true) await file.write(writes);
 }
 
-t.test('writes, repetitions and cuts arrive where they should', async (t) => {
-  const name = path.join(directoryOf(t), 'file');
-  const files = createSystemFiles();
-  t.equal(await files.read(name), undefined);
-  await t.rejects(files.open(name, 'existing'), { code: 'ENOENT' });
-  const file = await files.open(name, 'create');
-  await t.rejects(files.open(name, 'create'), { code: 'EEXIST' });
-  await Promise.all([
-    file.write([
-      { position: 2, bytes: Buffer.from('abc') },
-      { position: 6, bytes: Buffer.from('xy'), times: 3 },
-    ]),
-    file.write([{ position: 4, bytes: Buffer.from('C') }]),
-  ]);
-  t.equal(fs.readFileSync(name, 'latin1'), '\0\0abC\0xyxyxy');
-  await file.truncate(5);
-  t.equal(fs.readFileSync(name, 'latin1'), '\0\0abC');
-  await file.close();
-  const again = await files.open(name, 'existing');
-  await again.write([{ position: 0, bytes: Buffer.alloc(3_000_000, 7) }]);
-  t.equal(fs.statSync(name).size, 3_000_000);
-  await again.close();
-  const unsyncable = await files.open('/dev/null', 'existing');
-  await t.rejects(unsyncable.write([]), { code: 'SYNC_FAILED', message: /EINVAL/ });
-  await unsyncable.close();
-});
+t.test(
+  'createSystemFiles applies writes, repeated writes and truncations at the right offsets, and reports errors',
+  async (t) => {
+    const name = path.join(directoryOf(t), 'file');
+    const files = createSystemFiles();
+    t.equal(await files.read(name), undefined);
+    await t.rejects(files.open(name, 'existing'), { code: 'ENOENT' });
+    const file = await files.open(name, 'create');
+    await t.rejects(files.open(name, 'create'), { code: 'EEXIST' });
+    await Promise.all([
+      file.write([
+        { position: 2, bytes: Buffer.from('abc') },
+        { position: 6, bytes: Buffer.from('xy'), times: 3 },
+      ]),
+      file.write([{ position: 4, bytes: Buffer.from('C') }]),
+    ]);
+    t.equal(fs.readFileSync(name, 'latin1'), '\0\0abC\0xyxyxy');
+    await file.truncate(5);
+    t.equal(fs.readFileSync(name, 'latin1'), '\0\0abC');
+    await file.close();
+    const again = await files.open(name, 'existing');
+    await again.write([{ position: 0, bytes: Buffer.alloc(3_000_000, 7) }]);
+    t.equal(fs.statSync(name).size, 3_000_000);
+    await again.close();
+    const unsyncable = await files.open('/dev/null', 'existing');
+    await t.rejects(unsyncable.write([]), { code: 'SYNC_FAILED', message: /EINVAL/ });
+    await unsyncable.close();
+  },
+);
 
-t.test('a write does not wait for a thread pool that is busy for good', async (t) => {
+t.test('a write through the file thread completes even while the libuv thread pool is blocked', async (t) => {
   const directory = directoryOf(t);
   const pipe = path.join(directory, 'pipe');
   execFileSync('mkfifo', [pipe]);
@@ -84,7 +91,7 @@ t.test('a write does not wait for a thread pool that is busy for good', async (t
   const files = createSystemFiles({ thread });
   const file = await files.open(path.join(directory, 'file'), 'create');
   await untilThreaded(file, told);
-  // Nobody writes into the pipe: each reader that opens it blocks one thread of the pool.
+  // The FIFO has no writer, so each attempt to open it for reading blocks one thread of the pool.
   const readers = Array.from({ length: 8 }, () => fs.promises.open(pipe, 'r'));
   await file.write([{ position: 0, bytes: Buffer.from('through') }]);
   await files.syncDirectory(directory);
@@ -95,28 +102,31 @@ t.test('a write does not wait for a thread pool that is busy for good', async (t
   await file.close();
 });
 
-t.test('a caller that may wait has its small write done on the spot, once the disk has been fast', async (t) => {
-  const name = path.join(directoryOf(t), 'file');
-  const files = createSystemFiles();
-  const file = await files.open(name, 'create');
-  const writeNow = (text: string): { readonly there: boolean; readonly done: Promise<void> } => {
-    const done = writeQuickly(file, [{ position: 0, bytes: Buffer.from(text) }]);
-    return { there: fs.readFileSync(name, 'latin1').startsWith(text), done };
-  };
-  let spot = writeNow('first');
-  for (let i = 10; !spot.there; i++) {
+t.test(
+  'writeNow performs a small write synchronously once the disk has been fast, but never overtakes a pending write',
+  async (t) => {
+    const name = path.join(directoryOf(t), 'file');
+    const files = createSystemFiles();
+    const file = await files.open(name, 'create');
+    const writeNow = (text: string): { readonly there: boolean; readonly done: Promise<void> } => {
+      const done = writeQuickly(file, [{ position: 0, bytes: Buffer.from(text) }]);
+      return { there: fs.readFileSync(name, 'latin1').startsWith(text), done };
+    };
+    let spot = writeNow('first');
+    for (let i = 10; !spot.there; i++) {
+      await spot.done;
+      spot = writeNow(`write ${i}`);
+    }
     await spot.done;
-    spot = writeNow(`write ${i}`);
-  }
-  await spot.done;
-  const large = file.write([{ position: 0, bytes: Buffer.alloc(3_000_000, 'x') }]);
-  const small = writeQuickly(file, [{ position: 0, bytes: Buffer.from('after') }]);
-  await Promise.all([large, small]);
-  t.equal(fs.readFileSync(name, 'latin1').slice(0, 8), 'afterxxx', 'a write that is under way comes first');
-  await file.close();
-});
+    const large = file.write([{ position: 0, bytes: Buffer.alloc(3_000_000, 'x') }]);
+    const small = writeQuickly(file, [{ position: 0, bytes: Buffer.from('after') }]);
+    await Promise.all([large, small]);
+    t.equal(fs.readFileSync(name, 'latin1').slice(0, 8), 'afterxxx', 'a write that is under way comes first');
+    await file.close();
+  },
+);
 
-t.test('on a slow disk, nobody is held up', async (t) => {
+t.test('writeNow never blocks the caller on a slow disk', async (t) => {
   const directory = directoryOf(t);
   const gate = path.join(directory, 'gate');
   const { thread, told } = threadThatTells(
@@ -139,9 +149,9 @@ t.test('on a slow disk, nobody is held up', async (t) => {
   await file.close();
 });
 
-t.test('a thread that ends by itself fails the log, with a message that says so', async (t) => {
+t.test('when the file thread exits unexpectedly, the log fails with an error that names the thread', async (t) => {
   const directory = directoryOf(t);
-  // Some writes later than the start, the thread breaks.
+  // Make the thread exit on its ninth write.
   const broken = threadThat(directory, 'if ((globalThis.count = (globalThis.count ?? 0) + 1) > 8) process.exit(3);');
   const files = createSystemFiles({ thread: broken });
   const { log } = await openDataDirectory({
@@ -165,7 +175,7 @@ t.test('a thread that ends by itself fails the log, with a message that says so'
   await log.close();
 });
 
-t.test('what is asked before the thread has started is done all the same, in the order of each file', async (t) => {
+t.test('file requests made before the file thread has started are executed, in order for each file', async (t) => {
   const directory = directoryOf(t);
   const gate = path.join(directory, 'gate');
   const waits = `while (!fs.existsSync('${gate}')) Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 3);`;
@@ -187,7 +197,7 @@ t.test('what is asked before the thread has started is done all the same, in the
   for (const file of opened) await file.close();
 });
 
-t.test('files in memory are listed and removed by paths of Windows too', async (t) => {
+t.test('createMemoryFiles lists and removes files by Windows-style paths', async (t) => {
   const files = createMemoryFiles();
   const directory = path.win32.join('/memory', 'log');
   await files.open(path.win32.join(directory, 'first'), 'create');

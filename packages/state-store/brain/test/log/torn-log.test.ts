@@ -1,6 +1,6 @@
 /**
- * Every write of a scripted history is torn in many ways while it is under way: any part of its bytes may have reached the disk,
- * in any order, with the new size of the file or without it. Whatever had returned before is there afterwards.
+ * Tears every write of a scripted log history in many ways: any subset of its bytes may have reached the disk, with or
+ * without the new file size. Recovery must find everything whose write had completed before.
  */
 import t from 'tap';
 import { seededRandomness } from '@flotilla/base';
@@ -9,7 +9,7 @@ import { type Change, type Image, createMemoryFiles } from '../support/memory-fi
 
 interface Crash {
   readonly image: Image;
-  /** The log's content after the finished writes, and after the write under way: either may be found. */
+  /** Two acceptable states of the log: after the completed writes, and after the torn write too. */
   readonly expected: readonly Expected[];
 }
 
@@ -21,7 +21,7 @@ interface Expected {
 
 const sectorBytes = 64;
 
-/** Each sector as it was or as it was to be. */
+/** Returns the content of a file after a torn write, in which each sector randomly has its old or its new content. */
 function torn({ before, after }: Change, random: () => number): Uint8Array {
   const grown = random() < 0.7;
   const content = new Uint8Array(grown ? Math.max(before.length, after.length) : before.length);
@@ -44,7 +44,7 @@ async function crashesOf(seed: number): Promise<readonly Crash[]> {
       if (!open) return;
       for (let i = 0; i < 3; i++) {
         const image = files.durableImage();
-        // A name that no sync covers may be there all the same.
+        // A new file may survive the crash even though its directory was not synced yet.
         if (image.has(change.path) || random.next() < 0.5)
           image.set(
             change.path,
@@ -67,7 +67,8 @@ async function crashesOf(seed: number): Promise<readonly Crash[]> {
     done = next;
     if (term % 8 === 0) await log.truncateFront(done.last - 2);
     if (term % 11 !== 0) continue;
-    // The second one ends before what was synced, and was never committed.
+    // The snapshot in term 11 is ahead of the log. The second snapshot ends before the last synced entries, which were
+    // never committed.
     const at = { index: term === 11 ? done.last + 3 : done.last - 4, term };
     next = { term, last: at.index, lastTerm: term };
     await log.append({ hardState: { term, vote: 0n, commit: 0 }, installing: at });
@@ -79,57 +80,64 @@ async function crashesOf(seed: number): Promise<readonly Crash[]> {
   return crashes;
 }
 
-t.test('whatever part of a write reaches the disk, all that had returned before is found', async (t) => {
-  let checked = 0;
-  for (let seed = 1; seed <= 8; seed++) {
-    for (const { image, expected } of await crashesOf(seed)) {
-      const [done, next] = expected;
-      if (!done || !next) throw new Error('two states');
-      const { recovered, log } = await openLog(createMemoryFiles(image), { segmentBytes: 700 });
-      const last = recovered.entries.at(-1) ?? recovered.base;
-      const { term } = recovered.hardState;
-      // A batch that never returned may stand whole, in part or not at all; one that replaces a suffix may have removed it.
-      const rewrites = last.term === next.term && last.index <= next.last;
-      const isDone = last.index === done.last && last.term === done.lastTerm;
-      const removed = last.index < done.last && term === next.term;
-      if (term < done.term || term > next.term || !(isDone || rewrites || removed)) {
-        t.fail(`seed ${seed}: term ${term}, ends with ${last.index}@${last.term}`, { done, next });
+t.test(
+  'whichever sectors of a torn write reach the disk, log recovery finds all writes that completed before it',
+  async (t) => {
+    let checked = 0;
+    for (let seed = 1; seed <= 8; seed++) {
+      for (const { image, expected } of await crashesOf(seed)) {
+        const [done, next] = expected;
+        if (!done || !next) throw new Error('two states');
+        const { recovered, log } = await openLog(createMemoryFiles(image), { segmentBytes: 700 });
+        const last = recovered.entries.at(-1) ?? recovered.base;
+        const { term } = recovered.hardState;
+        // A torn batch may be recovered completely, partly or not at all. A batch that replaces a suffix may only have
+        // removed that suffix.
+        const rewrites = last.term === next.term && last.index <= next.last;
+        const isDone = last.index === done.last && last.term === done.lastTerm;
+        const removed = last.index < done.last && term === next.term;
+        if (term < done.term || term > next.term || !(isDone || rewrites || removed)) {
+          t.fail(`seed ${seed}: term ${term}, ends with ${last.index}@${last.term}`, { done, next });
+        }
+        await log.append({
+          hardState: { term: 99, vote: 0n, commit: 0 },
+          entries: buildEntries(99, last.index + 1, last.index + 3),
+        });
+        await log.close();
+        checked++;
       }
-      await log.append({
-        hardState: { term: 99, vote: 0n, commit: 0 },
-        entries: buildEntries(99, last.index + 1, last.index + 3),
-      });
-      await log.close();
-      checked++;
     }
-  }
-  t.ok(checked > 800, `${checked} crashes`);
-});
+    t.ok(checked > 800, `${checked} crashes`);
+  },
+);
 
-t.test('power that is lost while a restart of the log is recovered leaves a log', async (t) => {
-  let killed = false;
-  const files = createMemoryFiles(new Map(), {
-    // The process is killed in the first write after the restart began: the system has its bytes, and the disk does not.
-    onChange: () => (killed ? new Promise<void>(() => undefined) : undefined),
-  });
-  const { log } = await openLog(files);
-  await log.append({ hardState: { term: 1, vote: 0n, commit: 0 }, entries: buildEntries(1, 1, 5) });
-  killed = true;
-  const before = files.image().size;
-  void log.restart({ index: 9, term: 1 });
-  while (files.image().size === before || [...files.image().values()].some(({ length }) => length === 0)) {
-    await new Promise((resolve) => setImmediate(resolve));
-  }
-  killed = false;
+t.test(
+  'the log stays recoverable if power is lost while recovery cleans up an interrupted snapshot restart',
+  async (t) => {
+    let killed = false;
+    const files = createMemoryFiles(new Map(), {
+      // Simulate a kill during the first write of the log restart: the bytes reach the page cache but are never synced.
+      onChange: () => (killed ? new Promise<void>(() => undefined) : undefined),
+    });
+    const { log } = await openLog(files);
+    await log.append({ hardState: { term: 1, vote: 0n, commit: 0 }, entries: buildEntries(1, 1, 5) });
+    killed = true;
+    const before = files.image().size;
+    void log.restart({ index: 9, term: 1 });
+    while (files.image().size === before || [...files.image().values()].some(({ length }) => length === 0)) {
+      await new Promise((resolve) => setImmediate(resolve));
+    }
+    killed = false;
 
-  const images: Image[] = [];
-  await openLog({
-    ...files,
-    async syncDirectory(path) {
-      await files.syncDirectory(path);
-      images.push(files.durableImage());
-    },
-  });
-  t.ok(images.length > 0);
-  for (const image of images) await t.resolves(openLog(createMemoryFiles(image)));
-});
+    const images: Image[] = [];
+    await openLog({
+      ...files,
+      async syncDirectory(path) {
+        await files.syncDirectory(path);
+        images.push(files.durableImage());
+      },
+    });
+    t.ok(images.length > 0);
+    for (const image of images) await t.resolves(openLog(createMemoryFiles(image)));
+  },
+);

@@ -1,3 +1,4 @@
+/** Tests that the Raft log is compacted by size as well as by entry count. */
 import fs from 'node:fs/promises';
 import path from 'node:path';
 import t from 'tap';
@@ -5,7 +6,7 @@ import { connect, planCluster, startAll, until } from '../support/cluster.ts';
 
 const mebibyte = 1024 ** 2;
 
-t.test('a log of few but large entries is trimmed by its size', async (t) => {
+t.test('a member compacts a Raft log of few but large entries based on its size', async (t) => {
   const plan = await planCluster(1);
   const brains = await startAll(plan, { segmentBytes: 8 * mebibyte });
   const client = connect(plan.endpoints[0] ?? '');

@@ -1,4 +1,4 @@
-/** The flags about connections of clients, and durations as Go writes them. */
+/** Tests the flags for client connections, and the parsing of Go-style durations. */
 import { once } from 'node:events';
 import { type Settings, connect } from 'node:http2';
 import type { BrainOptionValues } from '@flotilla/brain';
@@ -6,7 +6,7 @@ import t from 'tap';
 import { planCluster, startAll } from '../support/cluster.ts';
 import { parseBrainSettings } from '../support/parse-settings.ts';
 
-t.test('a client is told how many calls it may have under way, by both servers', async (t) => {
+t.test('both gRPC server implementations advertise --max-concurrent-streams in their HTTP/2 settings', async (t) => {
   for (const server of ['flotilla', 'grpc-js']) {
     const flags: Partial<BrainOptionValues> = { 'max-concurrent-streams': 3, 'grpc-server': server };
     const plan = await planCluster(1, flags);
@@ -20,7 +20,7 @@ t.test('a client is told how many calls it may have under way, by both servers',
   }
 });
 
-t.test('durations have all units of Go', async (t) => {
+t.test("a member's duration flags accept all of Go's units, and reject malformed or negative durations", async (t) => {
   const intervalOf = (text: string): number | undefined =>
     parseBrainSettings({ argv: [`--grpc-keepalive-min-time=${text}`], env: {} }).clientConnections.minPingIntervalMs;
   const cases = {

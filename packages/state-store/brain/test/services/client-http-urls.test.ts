@@ -1,4 +1,6 @@
-/** `--listen-client-http-urls`: HTTP/1.1 for clients has ports of its own, and the other client ports serve gRPC alone. */
+/**
+ * Tests `--listen-client-http-urls`: those ports serve only HTTP/1.1, and the other client ports then serve only gRPC.
+ */
 import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
 import http from 'node:http';
@@ -18,10 +20,12 @@ interface Serving {
   readonly http: readonly string[];
 }
 
-/** Node hands what concerns TLS on to the connection. */
+/**
+ * HTTPS request options plus `ALPNProtocols`, which Node.js passes on to the TLS connection although its types omit it.
+ */
 type RequestOptions = https.RequestOptions & { readonly ALPNProtocols?: readonly string[] };
 
-/** A member as a process, with two ports for HTTP. */
+/** Starts a member as a child process, with one gRPC port and two HTTP ports. */
 async function start(t: Test, scheme: string, options: Partial<BrainOptionValues>): Promise<Serving> {
   const plan = await planCluster(1);
   const [member] = plan.members;
@@ -52,7 +56,7 @@ async function ask(url: string, options: RequestOptions = {}, body?: string): Pr
   return `${response.statusCode} ${text}`;
 }
 
-/** A request for a websocket: the status that it gets. */
+/** Sends a WebSocket upgrade request, and returns the HTTP status of the response. */
 async function upgrade(url: string): Promise<number | undefined> {
   const headers = {
     connection: 'Upgrade',
@@ -70,51 +74,57 @@ async function upgrade(url: string): Promise<number | undefined> {
 }
 
 for (const kind of rpcServerKinds) {
-  t.test(`${kind}: HTTP has its ports, gRPC has the others`, async (t) => {
-    const { grpc, http } = await start(t, 'http', { 'grpc-server': kind });
-    t.equal(await put(grpc), 'ok');
-    for (const target of http) {
-      const url = `http://${target}`;
-      t.match(await ask(`${url}/health`), /^200 {"health":"true"/);
-      t.match(await ask(`${url}/readyz`), /^200 ok/);
-      t.match(await ask(`${url}/version`), /^200 {"etcdserver"/);
-      t.match(await ask(`${url}/metrics`), /^200 [^]*etcd_server_has_leader 1/);
-      t.match(await ask(`${url}/debug/vars`), /^200 {/);
-      t.match(await ask(`${url}/v3/kv/range`, {}, '{"key":"YQ=="}'), /^200 .*"value":"Yg=="/, 'the gateway');
-      t.equal(await upgrade(`${url}/v3/watch`), 101);
-      t.equal(await put(target), 'RpcError', 'no gRPC');
-    }
-    for (const path of ['/health', '/version', '/metrics', '/v3/kv/range']) {
-      await t.rejects(ask(`http://${grpc}${path}`), { code: 'ECONNRESET' }, `${path} has no answer beside gRPC`);
-    }
-    t.equal(await put(grpc), 'ok', 'and nobody else minds');
-  });
+  t.test(
+    `${kind}: with --listen-client-http-urls, those ports serve only HTTP and the other client ports only gRPC`,
+    async (t) => {
+      const { grpc, http } = await start(t, 'http', { 'grpc-server': kind });
+      t.equal(await put(grpc), 'ok');
+      for (const target of http) {
+        const url = `http://${target}`;
+        t.match(await ask(`${url}/health`), /^200 {"health":"true"/);
+        t.match(await ask(`${url}/readyz`), /^200 ok/);
+        t.match(await ask(`${url}/version`), /^200 {"etcdserver"/);
+        t.match(await ask(`${url}/metrics`), /^200 [^]*etcd_server_has_leader 1/);
+        t.match(await ask(`${url}/debug/vars`), /^200 {/);
+        t.match(await ask(`${url}/v3/kv/range`, {}, '{"key":"YQ=="}'), /^200 .*"value":"Yg=="/, 'the gateway');
+        t.equal(await upgrade(`${url}/v3/watch`), 101);
+        t.equal(await put(target), 'RpcError', 'no gRPC');
+      }
+      for (const path of ['/health', '/version', '/metrics', '/v3/kv/range']) {
+        await t.rejects(ask(`http://${grpc}${path}`), { code: 'ECONNRESET' }, `${path} has no answer beside gRPC`);
+      }
+      t.equal(await put(grpc), 'ok', 'and nobody else minds');
+    },
+  );
 }
 
-t.test('over TLS it is the same', async (t) => {
-  const files = await certificateFiles(t);
-  const [server, client] = [await files.make('server'), await files.make('client')];
-  const { grpc, http } = await start(t, 'https', {
-    'cert-file': server.cert,
-    'key-file': server.key,
-    'trusted-ca-file': files.ca,
-  });
-  const { ca } = files.authority;
-  const caller = { ca, cert: readFileSync(client.cert, 'utf8'), key: readFileSync(client.key, 'utf8') };
-  t.equal(await put(grpc, caller), 'ok');
-  await t.rejects(ask(`https://${grpc}/health`, caller), { code: 'ECONNRESET' }, 'a client without ALPN');
-  await t.rejects(
-    ask(`https://${grpc}/health`, { ...caller, ALPNProtocols: ['http/1.1'] }),
-    /no application protocol/,
-    'one that wants HTTP/1.1',
-  );
-  for (const target of http) {
-    t.match(await ask(`https://${target}/health`, caller), /^200 {"health":"true"/);
+t.test(
+  '--listen-client-http-urls also separates HTTP from gRPC over TLS, and requires client certificates',
+  async (t) => {
+    const files = await certificateFiles(t);
+    const [server, client] = [await files.make('server'), await files.make('client')];
+    const { grpc, http } = await start(t, 'https', {
+      'cert-file': server.cert,
+      'key-file': server.key,
+      'trusted-ca-file': files.ca,
+    });
+    const { ca } = files.authority;
+    const caller = { ca, cert: readFileSync(client.cert, 'utf8'), key: readFileSync(client.key, 'utf8') };
+    t.equal(await put(grpc, caller), 'ok');
+    await t.rejects(ask(`https://${grpc}/health`, caller), { code: 'ECONNRESET' }, 'a client without ALPN');
     await t.rejects(
-      ask(`https://${target}/health`, { ca }),
-      { code: /CERTIFICATE_REQUIRED|ECONNRESET/ },
-      'who shows no certificate is not let in',
+      ask(`https://${grpc}/health`, { ...caller, ALPNProtocols: ['http/1.1'] }),
+      /no application protocol/,
+      'one that wants HTTP/1.1',
     );
-    t.equal(await put(target, caller), 'RpcError', 'no gRPC');
-  }
-});
+    for (const target of http) {
+      t.match(await ask(`https://${target}/health`, caller), /^200 {"health":"true"/);
+      await t.rejects(
+        ask(`https://${target}/health`, { ca }),
+        { code: /CERTIFICATE_REQUIRED|ECONNRESET/ },
+        'who shows no certificate is not let in',
+      );
+      t.equal(await put(target, caller), 'RpcError', 'no gRPC');
+    }
+  },
+);

@@ -1,4 +1,7 @@
-/** The same requests over the wire to a member and to a real etcd: codes, texts and fields must be the same. */
+/**
+ * Differential tests that send the same requests to a member and to a real etcd. Status codes, error texts and response
+ * fields must be equal.
+ */
 import { isDeepStrictEqual } from 'node:util';
 import { seed, sized } from '@flotilla/base/test/support/test-run';
 import fc from 'fast-check';
@@ -25,7 +28,7 @@ const skip = hasEtcd ? false : 'there is no etcd';
 interface Both {
   readonly ours: TestClient;
   readonly theirs: TestClient;
-  /** The release of the real one. */
+  /** The version of the real etcd. */
   readonly level: string;
 }
 
@@ -51,13 +54,17 @@ async function outcomeOf(call: Promise<object>): Promise<unknown> {
   }
 }
 
-t.test('random requests', { skip }, async (t) => {
+t.test('a member and a real etcd give the same responses to random requests', { skip }, async (t) => {
   await compareRandom(t, operation, sized({ small: 500, full: 2000 }));
 });
 
-t.test('random requests with several faults', { skip }, async (t) => {
-  await compareRandom(t, faultyOperation, sized({ small: 300, full: 1000 }));
-});
+t.test(
+  'a member and a real etcd give the same responses to random requests that have several errors at once',
+  { skip },
+  async (t) => {
+    await compareRandom(t, faultyOperation, sized({ small: 300, full: 1000 }));
+  },
+);
 
 async function compareRandom(t: Test, drawn: fc.Arbitrary<OperationAt>, count: number): Promise<void> {
   await withBoth(t, async ({ ours, theirs, level }) => {
@@ -90,7 +97,7 @@ const range = (key: string, rest: etcdserverpb.RangeRequest.$Properties = {}) =>
 const remove = (key: string, end = '') => ({ request_delete_range: { key: b(key), range_end: b(end) } });
 const many = <T>(count: number, make: (i: number) => T): T[] => Array.from({ length: count }, (_, i) => make(i));
 
-/** One after the other: each finds what those before it left. */
+/** The KV requests to compare. They are sent in order, so each one sees the effects of the earlier ones. */
 const requests: readonly (readonly [type: 'Range' | 'Put' | 'DeleteRange' | 'Txn' | 'Compact', request: object])[] = [
   ['Range', {}],
   ['Range', { key: b('a') }],
@@ -152,21 +159,25 @@ const requests: readonly (readonly [type: 'Range' | 'Put' | 'DeleteRange' | 'Txn
   ['Range', { key: b('a'), revision: 3 }],
 ];
 
-t.test('every refusal and every kind of answer of KV', { skip }, async (t) => {
-  await withBoth(t, async ({ ours, theirs }) => {
-    for (const [i, [name, request]] of requests.entries()) {
-      const [our, their] = await Promise.all([ours, theirs].map(({ kv }) => outcomeOf(kv[name](request))));
-      const text = JSON.stringify(request, (_, value: unknown) => (value instanceof Uint8Array ? '…' : value));
-      t.strictSame(our, their, `${i}: ${name} ${text.slice(0, 100)}`);
-    }
-    for (const { kv } of [ours, theirs]) {
-      // The text is that of each gRPC library.
-      await t.rejects(kv.Put({ key: b('a'), value: new Uint8Array(2.5 * 2 ** 20) }), { name: 'RpcError', status: 8 });
-    }
-  });
-});
+t.test(
+  'a member and a real etcd give the same responses and errors for a scripted list of KV requests',
+  { skip },
+  async (t) => {
+    await withBoth(t, async ({ ours, theirs }) => {
+      for (const [i, [name, request]] of requests.entries()) {
+        const [our, their] = await Promise.all([ours, theirs].map(({ kv }) => outcomeOf(kv[name](request))));
+        const text = JSON.stringify(request, (_, value: unknown) => (value instanceof Uint8Array ? '…' : value));
+        t.strictSame(our, their, `${i}: ${name} ${text.slice(0, 100)}`);
+      }
+      for (const { kv } of [ours, theirs]) {
+        // Compare only the status code, because the error text comes from each server's gRPC library.
+        await t.rejects(kv.Put({ key: b('a'), value: new Uint8Array(2.5 * 2 ** 20) }), { name: 'RpcError', status: 8 });
+      }
+    });
+  },
+);
 
-t.test('leases', { skip }, async (t) => {
+t.test('a member and a real etcd give the same responses to lease requests', { skip }, async (t) => {
   await withBoth(t, async (both) => {
     const [ours, theirs] = await Promise.all([both.ours, both.theirs].map(leaseWalk));
     t.strictSame(ours, theirs);
@@ -179,7 +190,7 @@ async function leaseWalk({ lease, kv }: TestClient): Promise<unknown> {
     void seen.push(await outcomeOf(lease.LeaseGrant({ ID, TTL })));
   const timeToLive = async (ID: number, keys: boolean): Promise<void> => {
     const answer = (await outcomeOf(lease.LeaseTimeToLive({ ID, keys }))) as { TTL?: string };
-    // A second may have passed.
+    // Round the TTL up to hundreds of seconds, because a second may have passed on one server and not the other.
     seen.push({ ...answer, TTL: Math.ceil(Number(answer.TTL) / 100) });
   };
   for (const TTL of [-1, 0, 1, 2, 3]) await grant(TTL + 10, TTL);
@@ -222,14 +233,17 @@ async function keepAlives(lease: TestClient['lease'], ids: readonly number[]): P
   return answers;
 }
 
-t.test('watches', { skip }, async (t) => {
+t.test('a member and a real etcd send the same watch responses', { skip }, async (t) => {
   await withBoth(t, async (both) => {
     const [ours, theirs] = await Promise.all([both.ours, both.theirs].map(watchWalk));
     t.strictSame(ours, theirs);
   });
 });
 
-/** Each step says how many responses it has; the last one shows that no others came. */
+/**
+ * Runs a scripted series of watch requests and writes, and returns the responses as text. Each step reads a fixed
+ * number of responses, and the final step proves that no extra ones arrived.
+ */
 async function watchWalk(client: TestClient): Promise<readonly string[]> {
   const { kv } = client;
   const lines: string[] = [];
@@ -254,7 +268,8 @@ async function watchWalk(client: TestClient): Promise<readonly string[]> {
   await see(1);
   await kv.DeleteRange({ key: b('p'), range_end: b('q') });
   await see(1);
-  // Old revisions, one at a time, so that none is caught up while another is asked for.
+  // Create watches on past revisions one at a time, so that one watch's catch-up does not interleave with the next
+  // one's creation.
   await ask({ ...everything, start_revision: 2 });
   await see(1);
   await ask({ key: b('p'), range_end: b('q'), start_revision: 4, filters: [1], prev_kv: true });

@@ -1,3 +1,4 @@
+/** Runs the real etcdctl against a three-member cluster. */
 import { type ChildProcess, execFile, spawn } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import { createInterface } from 'node:readline';
@@ -10,7 +11,7 @@ const env = { ...process.env, ETCDCTL_API: '3' };
 const run = promisify(execFile);
 
 t.test(
-  'etcdctl works unchanged against three members',
+  'an unmodified etcdctl works against a three-member cluster',
   { skip: existsSync(etcdctl) ? false : 'etcdctl is not installed' },
   async (t) => {
     const plan = await planCluster(3);
@@ -40,7 +41,7 @@ t.test(
     createInterface({ input: watch.stdout }).on('line', (line) => lines.push(line));
     let written = 0;
     await until(async () => {
-      // The watch begins some time after its process does.
+      // Keep writing until an event arrives, because the watch is established some time after etcdctl starts.
       if (lines.length === 0) await ctl('put', `w${written++}`, 'x');
       return lines.length >= 3;
     });

@@ -1,9 +1,9 @@
-/** Whoever watches a member's health learns that it stops before it is gone. */
+/** Tests that a client of the gRPC health service is told when the member begins to stop. */
 import t from 'tap';
 import { StatusCode, connectService, healthService, isRpcError, openChannel } from '@flotilla/wire';
 import { planCluster, startAll } from '../support/cluster.ts';
 
-t.test('a watch of the health says SERVING, and NOT_SERVING once the member stops', async (t) => {
+t.test('a gRPC health watch reports SERVING, and then NOT_SERVING when the member stops', async (t) => {
   const plan = await planCluster(1);
   const [brain] = await startAll(plan);
   const channel = openChannel({ target: plan.endpoints[0] ?? '' });

@@ -1,3 +1,4 @@
+/** Tests the limits with which Proposals protects a member from overload. */
 import t from 'tap';
 import { Proposals } from '@flotilla/brain';
 import { systemRandomness } from '@flotilla/base';
@@ -24,7 +25,7 @@ function begin() {
 
 const tooMany = { status: 2, message: 'etcdserver: too many requests' };
 
-t.test('more than 5,000 committed entries that are not applied refuse every proposal', async (t) => {
+t.test('Proposals rejects new proposals while more than 5,000 committed entries are unapplied', async (t) => {
   const { state, proposals, submit } = begin();
   state.applyLag = 5001;
   await t.rejects(submit(), tooMany);
@@ -35,7 +36,7 @@ t.test('more than 5,000 committed entries that are not applied refuse every prop
   await t.rejects(taken, { status: 14, message: 'etcdserver: server stopped' });
 });
 
-t.test('as many calls wait as there is room for, and the next is refused', async (t) => {
+t.test('Proposals queues 65,536 pending proposals, and rejects the next with "too many requests"', async (t) => {
   const { proposals, submit } = begin();
   const waiting: Promise<unknown>[] = [];
   for (let i = 0; i < 65_536; i++) waiting.push(submit());
@@ -47,7 +48,7 @@ t.test('as many calls wait as there is room for, and the next is refused', async
   t.equal(proposals.pendingCount, 0, 'then there is room again');
 });
 
-t.test('what was never given to a leader ends as a call without an answer does', async (t) => {
+t.test('a proposal that was never sent to a leader times out with "context deadline exceeded"', async (t) => {
   const { proposals, clock, submit } = begin();
   const waiting = submit();
   proposals.expire(clock.monotonicMs() + 6999);
@@ -56,7 +57,7 @@ t.test('what was never given to a leader ends as a call without an answer does',
   await t.rejects(waiting, { status: 4, message: 'context deadline exceeded' });
 });
 
-t.test('a request that is too large is refused', async (t) => {
+t.test('Proposals rejects a request above maxRequestBytes with "request is too large"', async (t) => {
   const { proposals, submit } = begin();
   await t.rejects(submit(1001), { status: 3, message: 'etcdserver: request is too large' });
   t.equal(proposals.pendingCount, 0);

@@ -1,3 +1,4 @@
+/** Tests the KV, Watch and Lease services and the HTTP endpoints of in-process clusters. */
 import { decodeUtf8, markHandled } from '@flotilla/base';
 import t from 'tap';
 import type { Brain, BrainOptionValues } from '@flotilla/brain';
@@ -33,7 +34,7 @@ async function withCluster(
 }
 
 for (const kind of rpcServerKinds) {
-  t.test(`${kind}: every member serves reads and writes, and all agree`, async (t) => {
+  t.test(`${kind}: every member of a cluster serves reads and writes, and all see the same data`, async (t) => {
     await withCluster(
       3,
       async ({ clients, brains }) => {
@@ -69,7 +70,7 @@ for (const kind of rpcServerKinds) {
 }
 
 for (const kind of rpcServerKinds) {
-  t.test(`${kind}: bad requests are refused with the texts that clients match on`, async (t) => {
+  t.test(`${kind}: a member rejects invalid requests with etcd's status codes and error texts`, async (t) => {
     await withCluster(
       1,
       async ({ clients: [client] }) => {
@@ -107,7 +108,7 @@ for (const kind of rpcServerKinds) {
   });
 }
 
-t.test('a physical compaction answers when what it drops is gone from the disk', async (t) => {
+t.test('a physical compaction responds only after the compacted revisions are removed from disk', async (t) => {
   await withCluster(1, async ({ clients: [client] }) => {
     if (!client) throw new Error('no client');
     for (let i = 0; i < 300; i++) await client.kv.Put({ key: key('hot'), value: new Uint8Array(1000) });
@@ -120,7 +121,7 @@ t.test('a physical compaction answers when what it drops is gone from the disk',
   });
 });
 
-t.test('a live watch response is of the revision of its last event, in the term of its member', async (t) => {
+t.test("the header of a watch response has the revision of its last event and the member's Raft term", async (t) => {
   await withCluster(1, async ({ clients: [client] }) => {
     if (!client) throw new Error('no client');
     const watch = openWatch(client);
@@ -139,7 +140,7 @@ t.test('a live watch response is of the revision of its last event, in the term 
   });
 });
 
-t.test('a streamed range brings the same keys as a unary one, in chunks of one revision', async (t) => {
+t.test('RangeStream returns the same keys as Range, in chunks that are all read at one revision', async (t) => {
   await withCluster(1, async ({ clients: [client] }) => {
     if (!client) throw new Error('no client');
     for (let i = 0; i < 95; i++) await client.kv.Put({ key: key(`s${i}`), value: key(String(i)) });
@@ -149,7 +150,7 @@ t.test('a streamed range brings the same keys as a unary one, in chunks of one r
       const chunks: etcdserverpb.RangeResponse.$Properties[] = [];
       for await (const { range_response } of client.kv.RangeStream(request)) {
         if (range_response) chunks.push(range_response);
-        // A later write is not part of the range.
+        // Write during the stream, to check that later writes do not appear in its chunks.
         await client.kv.Put({ key: key('s~') });
         await client.kv.DeleteRange({ key: key('s~') });
       }
@@ -181,37 +182,40 @@ t.test('a streamed range brings the same keys as a unary one, in chunks of one r
   });
 });
 
-t.test('leases: granted, kept alive and listed through a follower, revoked with their keys', async (t) => {
-  await withCluster(3, async ({ clients, leader }) => {
-    const follower = clients[(leader + 1) % 3];
-    if (!follower) throw new Error('no follower');
-    const shortest = await follower.lease.LeaseGrant({ TTL: 1 });
-    t.equal(toSafeInteger(shortest.TTL), 2, 'the shortest TTL is one and a half election timeouts, rounded up');
-    await until(async () => (await follower.lease.LeaseLeases({})).leases.length === 0);
-    // Long enough for a disk that stalls.
-    const { ID: lease } = await follower.lease.LeaseGrant({ TTL: 10 });
-    await follower.kv.Put({ key: key('a'), value: key('1'), lease });
-    await follower.kv.Put({ key: key('b'), value: key('2'), lease });
-    async function* requests(): AsyncGenerator<{ ID: typeof lease }, void> {
-      yield { ID: lease };
-      yield { ID: fromId(404n) as typeof lease };
-      await Promise.resolve();
-    }
-    const ttls: number[] = [];
-    for await (const answer of follower.lease.LeaseKeepAlive(requests())) ttls.push(toSafeInteger(answer.TTL));
-    t.strictSame(ttls, [10, 0], 'a keep-alive of an unknown lease answers 0');
-    const left = await follower.lease.LeaseTimeToLive({ ID: lease, keys: true });
-    t.strictSame(left.keys.map(decodeUtf8), ['a', 'b']);
-    t.equal(toSafeInteger(left.grantedTTL), 10);
-    t.equal((await follower.lease.LeaseLeases({})).leases.length, 1);
-    // Nobody keeps it alive any more.
-    await until(async () => (await follower.kv.Range({ key: key('a') })).kvs.length === 0);
-    t.equal((await follower.kv.Range({ key: key('b') })).kvs.length, 0);
-    t.equal((await follower.lease.LeaseTimeToLive({ ID: lease })).TTL.toString(), '-1');
-  });
-});
+t.test(
+  'a lease can be granted, renewed and listed through a follower, and its keys are deleted when it expires',
+  async (t) => {
+    await withCluster(3, async ({ clients, leader }) => {
+      const follower = clients[(leader + 1) % 3];
+      if (!follower) throw new Error('no follower');
+      const shortest = await follower.lease.LeaseGrant({ TTL: 1 });
+      t.equal(toSafeInteger(shortest.TTL), 2, 'the shortest TTL is one and a half election timeouts, rounded up');
+      await until(async () => (await follower.lease.LeaseLeases({})).leases.length === 0);
+      // A TTL of 10 s keeps the lease alive through the next steps even if the disk stalls.
+      const { ID: lease } = await follower.lease.LeaseGrant({ TTL: 10 });
+      await follower.kv.Put({ key: key('a'), value: key('1'), lease });
+      await follower.kv.Put({ key: key('b'), value: key('2'), lease });
+      async function* requests(): AsyncGenerator<{ ID: typeof lease }, void> {
+        yield { ID: lease };
+        yield { ID: fromId(404n) as typeof lease };
+        await Promise.resolve();
+      }
+      const ttls: number[] = [];
+      for await (const answer of follower.lease.LeaseKeepAlive(requests())) ttls.push(toSafeInteger(answer.TTL));
+      t.strictSame(ttls, [10, 0], 'a keep-alive of an unknown lease answers 0');
+      const left = await follower.lease.LeaseTimeToLive({ ID: lease, keys: true });
+      t.strictSame(left.keys.map(decodeUtf8), ['a', 'b']);
+      t.equal(toSafeInteger(left.grantedTTL), 10);
+      t.equal((await follower.lease.LeaseLeases({})).leases.length, 1);
+      // The lease is no longer renewed, so it expires and its keys are deleted.
+      await until(async () => (await follower.kv.Range({ key: key('a') })).kvs.length === 0);
+      t.equal((await follower.kv.Range({ key: key('b') })).kvs.length, 0);
+      t.equal((await follower.lease.LeaseTimeToLive({ ID: lease })).TTL.toString(), '-1');
+    });
+  },
+);
 
-t.test('a watch through a follower sees every change in order, and outlives a change of leader', async (t) => {
+t.test('a watch on a follower delivers every change in order, and survives a leader change', async (t) => {
   await withCluster(3, async ({ clients, leader, brains }) => {
     const follower = clients[(leader + 1) % 3];
     const writer = clients[(leader + 2) % 3];
@@ -248,34 +252,37 @@ t.test('a watch through a follower sees every change in order, and outlives a ch
   });
 });
 
-t.test('counters that many clients increment through all members lose nothing and read back at once', async (t) => {
-  await withCluster(3, async ({ clients }) => {
-    const rounds = 5;
-    const work = async (client: TestClient): Promise<void> => {
-      for (let done = 0; done < rounds;) {
-        const { kvs } = await client.kv.Range({ key: key('n') });
-        const now = Number(decodeUtf8(kvs[0]?.value) || '0');
-        const mod_revision = kvs[0]?.mod_revision ?? 0;
-        const txn = await client.kv.Txn({
-          compare: [{ key: key('n'), target: etcdserverpb.Compare.CompareTarget.MOD, mod_revision }],
-          success: [{ request_put: { key: key('n'), value: key(String(now + 1)) } }],
-        });
-        if (!txn.succeeded) continue;
-        done++;
-        const after = await client.kv.Range({ key: key('n') });
-        t.ok(
-          Number(decodeUtf8(after.kvs[0]?.value)) > now,
-          'a read after an acknowledged write sees it or a later one',
-        );
-      }
-    };
-    await Promise.all([...clients, ...clients].map(work));
-    for (const client of clients)
-      t.equal(decodeUtf8((await client.kv.Range({ key: key('n') })).kvs[0]?.value), String(6 * rounds));
-  });
-});
+t.test(
+  'concurrent compare-and-swap increments through all members lose no update, and each is visible to the next read',
+  async (t) => {
+    await withCluster(3, async ({ clients }) => {
+      const rounds = 5;
+      const work = async (client: TestClient): Promise<void> => {
+        for (let done = 0; done < rounds;) {
+          const { kvs } = await client.kv.Range({ key: key('n') });
+          const now = Number(decodeUtf8(kvs[0]?.value) || '0');
+          const mod_revision = kvs[0]?.mod_revision ?? 0;
+          const txn = await client.kv.Txn({
+            compare: [{ key: key('n'), target: etcdserverpb.Compare.CompareTarget.MOD, mod_revision }],
+            success: [{ request_put: { key: key('n'), value: key(String(now + 1)) } }],
+          });
+          if (!txn.succeeded) continue;
+          done++;
+          const after = await client.kv.Range({ key: key('n') });
+          t.ok(
+            Number(decodeUtf8(after.kvs[0]?.value)) > now,
+            'a read after an acknowledged write sees it or a later one',
+          );
+        }
+      };
+      await Promise.all([...clients, ...clients].map(work));
+      for (const client of clients)
+        t.equal(decodeUtf8((await client.kv.Range({ key: key('n') })).kvs[0]?.value), String(6 * rounds));
+    });
+  },
+);
 
-t.test('metrics and health are served on ports of their own too', async (t) => {
+t.test('a member serves metrics and health checks, but not the gateway, on --listen-metrics-urls', async (t) => {
   const [metricsPort] = await reservePorts(1);
   const plan = await planCluster(1, { 'listen-metrics-urls': [`http://127.0.0.1:${metricsPort}`] });
   const brains = await startAll(plan);
@@ -290,7 +297,7 @@ t.test('metrics and health are served on ports of their own too', async (t) => {
 });
 
 for (const kind of rpcServerKinds) {
-  t.test(`${kind}: HTTP on the client port: health, version, metrics`, async (t) => {
+  t.test(`${kind}: a member serves health checks, version and metrics over HTTP on its client port`, async (t) => {
     await withCluster(
       1,
       async ({ plan, clients: [client] }) => {

@@ -1,4 +1,7 @@
-/** Unix sockets as URLs of clients, as etcd has them: what is served there, and what becomes of the file. */
+/**
+ * Tests Unix sockets as client URLs, as etcd supports them: what they serve, and how the socket file is created and
+ * removed.
+ */
 import { execFile, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { existsSync, lstatSync, readFileSync, writeFileSync } from 'node:fs';
@@ -18,7 +21,9 @@ interface Place {
   readonly directory: string;
   /** The path of a socket in the directory. */
   readonly path: string;
-  /** Starts a member, which ends with the test if not before; gives what ends it. */
+  /**
+   * Starts a member, and returns a function that closes it. The member is closed at the end of the test at the latest.
+   */
   start(options?: Partial<BrainOptionValues>): Promise<() => Promise<void>>;
 }
 
@@ -55,23 +60,26 @@ async function ask(socketPath: string, path: string, body?: string): Promise<str
 }
 
 for (const kind of rpcServerKinds) {
-  t.test(`${kind}: gRPC, HTTP and the gateway are served on a socket, whose file goes with the member`, async (t) => {
-    const { path, start } = await place(t);
-    const end = await start({ 'grpc-server': kind });
-    t.ok(lstatSync(path).isSocket());
-    t.equal(await put(`unix:${path}`), 'ok');
-    t.match(await ask(path, '/health'), /^200 {"health":"true"/);
-    t.match(await ask(path, '/v3/kv/range', '{"key":"YQ=="}'), /^200 .*"value":"Yg=="/);
-    const channel = openChannel({ target: `unix:${path}` });
-    const { members } = await connectService(channel, clusterService).MemberList({});
-    channel.close();
-    t.strictSame(members[0]?.clientURLs, [`unix://${path}`], 'clients are told of it');
-    await end();
-    t.notOk(existsSync(path));
-  });
+  t.test(
+    `${kind}: a member serves gRPC, HTTP and the gateway on a Unix socket, and removes the socket file on close`,
+    async (t) => {
+      const { path, start } = await place(t);
+      const end = await start({ 'grpc-server': kind });
+      t.ok(lstatSync(path).isSocket());
+      t.equal(await put(`unix:${path}`), 'ok');
+      t.match(await ask(path, '/health'), /^200 {"health":"true"/);
+      t.match(await ask(path, '/v3/kv/range', '{"key":"YQ=="}'), /^200 .*"value":"Yg=="/);
+      const channel = openChannel({ target: `unix:${path}` });
+      const { members } = await connectService(channel, clusterService).MemberList({});
+      channel.close();
+      t.strictSame(members[0]?.clientURLs, [`unix://${path}`], 'clients are told of it');
+      await end();
+      t.notOk(existsSync(path));
+    },
+  );
 }
 
-t.test('host and port of a URL are the name of a file in the working directory', async (t) => {
+t.test('a client URL such as unix://localhost:2379 names a socket file in the working directory', async (t) => {
   const { directory, start } = await place(t);
   const before = process.cwd();
   process.chdir(directory);
@@ -82,18 +90,21 @@ t.test('host and port of a URL are the name of a file in the working directory',
   t.match(await ask(join(directory, 'localhost:1'), '/metrics'), /^200 /);
 });
 
-t.test('unixs:// is TLS, and a file that is named with both schemes serves both', async (t) => {
-  const { path, start } = await place(t);
-  const end = await start({ 'auto-tls': true, 'listen-client-urls': [`unixs://${path}`] });
-  t.equal(await put(`unix:${path}`, unverified), 'ok');
-  t.equal(await put(`unix:${path}`), 'RpcError');
-  await end();
-  await start({ 'auto-tls': true, 'listen-client-urls': [`unixs://${path}`, `unix://${path}`] });
-  t.equal(await put(`unix:${path}`, unverified), 'ok');
-  t.equal(await put(`unix:${path}`), 'ok');
-});
+t.test(
+  'a unixs:// client URL serves TLS, and a socket listed as both unix:// and unixs:// serves plaintext too',
+  async (t) => {
+    const { path, start } = await place(t);
+    const end = await start({ 'auto-tls': true, 'listen-client-urls': [`unixs://${path}`] });
+    t.equal(await put(`unix:${path}`, unverified), 'ok');
+    t.equal(await put(`unix:${path}`), 'RpcError');
+    await end();
+    await start({ 'auto-tls': true, 'listen-client-urls': [`unixs://${path}`, `unix://${path}`] });
+    t.equal(await put(`unix:${path}`, unverified), 'ok');
+    t.equal(await put(`unix:${path}`), 'ok');
+  },
+);
 
-t.test('HTTP may have a socket of its own', async (t) => {
+t.test('--listen-client-http-urls can put HTTP on a separate Unix socket', async (t) => {
   const { path, directory, start } = await place(t);
   const other = join(directory, 'http.sock');
   await start({ 'listen-client-http-urls': [`unix://${other}`] });
@@ -102,7 +113,7 @@ t.test('HTTP may have a socket of its own', async (t) => {
   await t.rejects(ask(path, '/version'), { code: /ECONNRESET|HPE_/ });
 });
 
-t.test('what a dead process left is replaced; what somebody listens on, or is no socket, stays', async (t) => {
+t.test('a member replaces a stale Unix socket file, but leaves a live socket or a regular file alone', async (t) => {
   const { path, start } = await place(t);
   const script = `require('net').createServer().listen(process.argv[1], () => console.log('listens'))`;
   const dead = spawn(process.execPath, ['-e', script, path], { stdio: ['ignore', 'pipe', 'inherit'] });
@@ -114,7 +125,7 @@ t.test('what a dead process left is replaced; what somebody listens on, or is no
   t.equal(await put(`unix:${path}`), 'ok');
   await end();
 
-  // Whoever only looks whether somebody listens hangs up at once.
+  // Handle socket errors, because the member's probe for a stale socket disconnects immediately.
   const living = net.createServer((socket) => socket.on('error', () => socket.destroy()).end('mine')).listen(path);
   await once(living, 'listening');
   await t.rejects(start(), { code: 'LISTEN_FAILED', message: /x\.sock is in use by another program/ });
@@ -129,7 +140,7 @@ t.test('what a dead process left is replaced; what somebody listens on, or is no
 });
 
 t.test(
-  'etcdctl reaches a member by its socket',
+  'etcdctl reaches a member through its unix:// and unixs:// sockets',
   { skip: existsSync(etcdctl) ? false : 'etcdctl is not installed' },
   async (t) => {
     const { path, directory, start } = await place(t);

@@ -1,4 +1,7 @@
-/** A member as a process of its own, for tests; the real command is the cli's. */
+/**
+ * A small program that runs one member as a process, for tests that need mirrored files or small log segments. The real
+ * command is `flotilla brain` in the cli package.
+ */
 import { createLogger, errorMessageOf } from '@flotilla/base';
 import { type Brain, startBrain } from '@flotilla/brain';
 import { mirroredFiles } from './mirrored-files.ts';
@@ -18,7 +21,7 @@ async function main(): Promise<void> {
   await brain.stopped;
 }
 
-// Whoever started this process is gone.
+// Exit when the parent process is gone, so that no member outlives its test.
 process.once('disconnect', () => process.exit(1));
 process.channel?.unref();
 

@@ -1,4 +1,7 @@
-/** Clusters for tests: members in this process, or as child processes, on ports and directories of their own. */
+/**
+ * Plans and starts test clusters, with members in this process or as child processes. Each member has its own ports and
+ * directory.
+ */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import fs from 'node:fs/promises';
@@ -29,9 +32,9 @@ export interface MemberPlan {
   readonly clientPort: number;
   readonly peerPort: number;
   readonly dataDir: string;
-  /** `--flag value` pairs as option values. */
+  /** The member's flags, by name. */
   readonly options: Partial<BrainOptionValues>;
-  /** Command that runs its process somewhere else, in front of it. */
+  /** A command prefix that launches the member's process in another environment. */
   readonly launcher?: readonly string[];
 }
 
@@ -86,7 +89,7 @@ export async function startAll(
   return brains;
 }
 
-/** Resolves once `condition` holds; looks at it again and again. */
+/** Polls `condition` every 5 ms, and resolves once it is true. */
 export async function until(condition: () => boolean | Promise<boolean>): Promise<void> {
   while (!(await condition())) await new Promise((resolve) => setTimeout(resolve, 5));
 }
@@ -104,7 +107,7 @@ export interface TestClient {
 }
 
 export function connect(target: string): TestClient {
-  // No pings: a member that a test stops for a while must not lose its clients.
+  // Effectively disable keepalive pings, so that a client stays connected to a member that a test pauses.
   return createTestClient(openChannel({ target, maxReceiveBytes: largestMessageBytes, keepaliveMs: 3_600_000 }));
 }
 
@@ -124,21 +127,26 @@ export function createTestClient(channel: Channel): TestClient {
 /** A member as a child process. */
 export interface MemberProcess {
   readonly child: ChildProcess;
-  /** Lines it logged so far. */
+  /** The lines that the member has logged so far. */
   readonly log: string[];
-  /** Resolves when it serves. */
+  /** Resolves when the member is ready to serve clients. */
   readonly ready: Promise<void>;
-  /** Resolves with its exit code or signal. */
+  /** Resolves with the process's exit code, or the signal that killed it. */
   readonly exited: Promise<number | NodeJS.Signals>;
 }
 
-/** `flotilla brain` starts in a fifth of the time that this package's own small program takes to load. */
+/**
+ * The arguments that run `flotilla brain`. It is preferred because it starts in a fifth of the time that
+ * `brain-process.ts` takes to load.
+ */
 const flotillaBrain = [fileURLToPath(new URL('../../../../cli/bin/flotilla.js', import.meta.url)), 'brain'];
 const ownProgram = [fileURLToPath(new URL('brain-process.js', import.meta.url))];
 
 /**
- * @param env variables for this package's own program (`brain-process.ts`), or for `command`.
- * @param command runs a member with the flags that follow. Default: `flotilla brain`, or the own program if there are variables for it.
+ * Starts a member as a child process.
+ * @param env extra environment variables, such as those that `brain-process.ts` reads
+ * @param command the program that runs a member; the flags are appended. Default: `flotilla brain`, or
+ *   `brain-process.ts` if `env` is not empty.
  */
 export function spawnMember(
   plan: MemberPlan,
@@ -150,7 +158,7 @@ export function spawnMember(
   );
   const [file = '', ...args] = [...(plan.launcher ?? []), process.execPath, ...command, ...argv];
   const child = spawn(file, args, {
-    // The channel tells the child when this process is gone.
+    // The IPC channel lets the child detect that this process has exited.
     stdio: ['ignore', 'ignore', 'pipe', 'ipc'],
     env: { ...process.env, ...env },
   });

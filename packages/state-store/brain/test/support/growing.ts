@@ -1,10 +1,13 @@
-/** Members that come to a cluster that runs: planned, added through a client, and started as etcd's documents say it. */
+/**
+ * Test helpers that add members to a running cluster in the way that etcd's documentation describes: add the member
+ * through a client, then start it.
+ */
 import path from 'node:path';
 import { RpcError, toId } from '@flotilla/wire';
 import { reservePorts } from '@flotilla/wire/test/support/reserve-ports';
 import { type ClusterPlan, type MemberPlan, type TestClient, until } from './cluster.ts';
 
-/** Plans a member beside those that there are. */
+/** Reserves ports and builds the flags for a member that will join the planned cluster. */
 export async function planNewcomer(plan: ClusterPlan, name: string): Promise<MemberPlan> {
   const [clientPort = 0, peerPort = 0] = await reservePorts(2);
   const clientUrl = `http://127.0.0.1:${clientPort}`;
@@ -26,11 +29,11 @@ export async function planNewcomer(plan: ClusterPlan, name: string): Promise<Mem
 
 export interface Added {
   readonly id: bigint;
-  /** With the flags that it is to be started with. */
+  /** The member's plan, including the `--initial-cluster` flag with which it must be started. */
   readonly member: MemberPlan;
 }
 
-/** Adds a planned member, once the cluster is healthy enough for it. */
+/** Calls MemberAdd for a planned member, retrying until the cluster is healthy enough to accept it. */
 export async function addMember(
   client: TestClient,
   member: MemberPlan,
@@ -45,7 +48,10 @@ export async function addMember(
   return { id, member: { ...member, options: { ...member.options, 'initial-cluster': initialCluster.join() } } };
 }
 
-/** Asks again as long as the members have not been connected for the time that etcd asks for. */
+/**
+ * Retries a membership call while it fails with "unhealthy cluster", which happens until the members have been
+ * connected for five seconds.
+ */
 export async function whenHealthy<T>(call: () => Promise<T>): Promise<T> {
   let answer: T | undefined;
   await until(async () => {

@@ -1,4 +1,7 @@
-/** A cluster of real processes whose members come and go, and clients that write to it all the while. */
+/**
+ * Test helpers for a cluster of real processes whose members are added and removed, and for clients that write to it
+ * continuously.
+ */
 import { setTimeout as delay } from 'node:timers/promises';
 import { sized } from '@flotilla/base/test/support/test-run';
 import type { Test } from 'tap';
@@ -26,7 +29,7 @@ interface RunningMember {
   process: MemberProcess;
 }
 
-/** A cluster of processes that come and go. */
+/** A cluster of member processes that a test can start, add and remove. */
 export class LiveCluster {
   readonly plan: ClusterPlan;
   readonly members = new Map<string, RunningMember>();
@@ -39,7 +42,7 @@ export class LiveCluster {
     const running = this.members.get(member.name);
     const process = spawnMember(member);
     if (running) running.process = process;
-    // Members go away again and again: a client must not wait long before it tries one again.
+    // Use a short reconnect backoff, because the tests stop and restart members repeatedly.
     const target = `127.0.0.1:${member.clientPort}`;
     const client = (): TestClient =>
       createTestClient(openChannel({ target, maxReceiveBytes: largestMessageBytes, maxReconnectBackoffMs: 100 }));
@@ -54,7 +57,7 @@ export class LiveCluster {
     return member;
   }
 
-  /** One that answers, whichever. */
+  /** Waits until any member serves a linearizable read, and returns that member. */
   async any(): Promise<RunningMember> {
     for (;;) {
       for (const member of this.members.values()) {
@@ -98,7 +101,10 @@ export class LiveCluster {
     return started;
   }
 
-  /** Promotes a learner when it has caught up; one whose promotion was not answered in time may be a voter already. */
+  /**
+   * Promotes a learner, retrying until the member list shows it as a voter. A promotion that timed out may still have
+   * succeeded.
+   */
   async promote(id: bigint): Promise<void> {
     const ID = fromUnsignedId(id);
     await until(async () => {
@@ -139,7 +145,9 @@ export async function openLive(t: Test, size: number, options: Partial<BrainOpti
   return live;
 }
 
-/** Writes through whoever answers, and remembers what was acknowledged. */
+/**
+ * Starts four workers that keep writing keys through the cluster's members, and records which writes were acknowledged.
+ */
 export function startWriting(t: Test, live: LiveCluster): { readonly acknowledged: string[]; stop(): Promise<void> } {
   const acknowledged: string[] = [];
   const pauseMs = sized({ small: 5, full: 0 });
@@ -151,10 +159,10 @@ export function startWriting(t: Test, live: LiveCluster): { readonly acknowledge
       try {
         await members[(worker + i) % members.length]?.client.kv.Put({ key: key(name) }, { timeoutMs: 3000 });
         acknowledged.push(name);
-        // Without a pause the writers take both cores, also while members start.
+        // Pause between writes, or the writers would use up both CPU cores and starve members that are starting.
         if (pauseMs > 0) await delay(pauseMs);
       } catch {
-        // Not acknowledged: it may or may not be there.
+        // The write was not acknowledged and may or may not have been applied, so it is not recorded.
         await delay(10);
       }
     }

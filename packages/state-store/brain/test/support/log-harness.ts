@@ -1,4 +1,4 @@
-/** Opens logs on memory files, and writes entries that tell where they came from. */
+/** Test helpers that open a log on in-memory files, and build entries whose data shows their index and term. */
 import { type Clock, type Logger, type LogFields, silentLogger, systemClock } from '@flotilla/base';
 import { type DataDirectory, type Files, openDataDirectory } from '@flotilla/brain';
 import type { Entry } from '@flotilla/raft';
@@ -33,7 +33,7 @@ export async function openLog(
   return { ...opened, warnings };
 }
 
-/** Entries [first, end) of `term`; their data says index and term. */
+/** Returns the entries [first, end) of `term`. The data of each is `INDEX@TERM`, followed by `padding` dots. */
 export function buildEntries(term: number, first: number, end: number, padding = 0): Entry[] {
   return Array.from({ length: end - first }, (_, i) => ({
     term,
@@ -52,7 +52,7 @@ export function comparableLogContent({ recovered }: Pick<LogHarness, 'recovered'
   };
 }
 
-/** Numbers from `start` up to `end`, which is left out. */
+/** Returns the numbers from `start` up to, but not including, `end`. */
 export function range(start: number, end: number, step = 1): number[] {
   return Array.from({ length: Math.max(0, Math.ceil((end - start) / step)) }, (_, i) => start + i * step);
 }
@@ -63,11 +63,13 @@ export function flip(bytes: Uint8Array, bit: number): Uint8Array {
   return flipped;
 }
 
-/** The offset at which the records of a segment end and the zeros ahead of them begin, found by walking from one record to the next. */
+/**
+ * Returns the offset at which a segment's records end and its zero-filled tail begins, by walking the record headers.
+ */
 export function recordsEnd(segment: Uint8Array = new Uint8Array()): number {
   const view = new DataView(segment.buffer, segment.byteOffset, segment.byteLength);
   let at = 12_288;
-  // A record's kind is never 0.
+  // The kind byte at offset 16 is never 0 in a record, so a 0 there marks the end.
   while (at + 48 <= segment.length && view.getUint8(at + 16) !== 0) at += (48 + view.getUint32(at + 8, true) + 7) & ~7;
   return Math.min(at, segment.length);
 }

@@ -1,6 +1,7 @@
 /**
- * Files in memory that remember what is durable: the twin of the machine's files for tests that cut, flip and lose bytes. A
- * tearing can be told of each write while it is under way, and leave any part of it.
+ * An in-memory implementation of `Files` that tracks which bytes are durable, for tests that truncate, flip and lose
+ * bytes. The `onChange` hook sees each write while it is in progress, so a test can simulate a crash that keeps any
+ * part of it.
  */
 import { dirname } from 'node:path';
 import type { Files, OpenFile } from '@flotilla/brain';
@@ -8,13 +9,13 @@ import type { Files, OpenFile } from '@flotilla/brain';
 export type Image = ReadonlyMap<string, Uint8Array>;
 
 export interface MemoryFiles extends Files {
-  /** Everything as written. */
+  /** Returns the content of all files as written, whether synced or not. */
   image(): Map<string, Uint8Array>;
-  /** Only what a returned sync covers; names are durable once their directory was synced. */
+  /** Returns only the content that completed syncs cover. A new file appears once its directory has been synced. */
   durableImage(): Map<string, Uint8Array>;
 }
 
-/** A write, or a cut, that has not returned: what the file was and what it is becoming. */
+/** A write or truncation in progress, with the file's content before and after it. */
 export interface Change {
   readonly path: string;
   readonly before: Uint8Array;
@@ -22,7 +23,7 @@ export interface Change {
 }
 
 export interface MemoryFilesOptions {
-  /** Called for each change while it is under way: nothing of it is durable yet. */
+  /** Called during each write or truncation, before any of it is durable. */
   readonly onChange?: (change: Change) => void | Promise<void>;
 }
 

@@ -1,6 +1,7 @@
 /**
- * Real files that keep a second directory in step with exactly what returned writes cover: after a kill, the mirror is what a
- * power loss would have left of the log and the witness. With `syncs: false` they cover nothing, as if nobody synced.
+ * Wraps the real files and copies every completed write to a mirror directory. After a kill, the mirror holds what a
+ * power loss would have left of the log and the witness file. With `syncs: false`, no data is copied, as if syncs had
+ * no effect.
  */
 import fs from 'node:fs';
 import path from 'node:path';
@@ -32,7 +33,7 @@ function mirroredFile(file: OpenFile, { fd, syncs }: { readonly fd: number; read
   return {
     async write(writes) {
       await file.write(writes);
-      // One step of the event loop: a kill leaves all of it or none, except in the middle of these few calls.
+      // Copy synchronously, so that a kill almost always leaves either the whole write in the mirror or none of it.
       if (syncs) for (const write of writes) writeTimes(fd, write);
     },
     async truncate(size) {

@@ -1,3 +1,4 @@
+/** A test helper that parses a member's settings as the `flotilla brain` command does. */
 import { parseOptions } from '@flotilla/base';
 import { type BrainSettings, brainOptionTable, brainSettings } from '@flotilla/brain';
 

@@ -1,10 +1,10 @@
-/** Real files whose writes can be made to hang, as a sick disk does. */
+/** Wraps the real files so that a test can make writes hang, as they do on a failing disk. */
 import { type Files, createSystemFiles } from '@flotilla/brain';
 
 export interface StallingFiles extends Files {
-  /** Writes that begin from now on hang … */
+  /** Makes all writes that begin from now on hang until `release` is called. */
   stall(): void;
-  /** … until now. */
+  /** Lets the hanging writes, and all later ones, proceed. */
   release(): void;
 }
 

@@ -1,4 +1,4 @@
-/** Members with TLS, and what is said to them over it, for tests. */
+/** Test helpers that start members with TLS, and send them gRPC calls, HTTP requests and bare handshakes. */
 import { X509Certificate } from 'node:crypto';
 import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
@@ -12,7 +12,7 @@ import { type ChannelContext, type ChannelTls, connectService, kvService, openCh
 import type { PairFiles } from '@flotilla/wire/test/support/certificates';
 import type { ClusterPlan } from './cluster.ts';
 
-/** Remembers its lines. */
+/** Returns a logger that appends each info, warning and error line to `lines`. */
 export function recordingLogger(lines: string[]): Logger {
   const log = (message: string, fields?: LogFields): void => {
     lines.push(`${message} ${JSON.stringify(fields ?? {})}`);
@@ -26,14 +26,14 @@ export const pem = ({ cert, key }: PairFiles): { cert: string; key: string } => 
   key: readFileSync(key, 'utf8'),
 });
 
-/** A client that takes any certificate. */
+/** TLS options for a client that accepts any server certificate. */
 export const unverified: ChannelContext = {
   context: createSecureContext(),
   checkServerIdentity: () => undefined,
   verifies: false,
 };
 
-/** Puts a key and returns the outcome: `ok`, or the status. */
+/** Puts a key, and returns `ok` on success or the name of the error, such as `RpcError`. */
 export async function put(target: string, tls?: ChannelTls | ChannelContext): Promise<string> {
   const channel = openChannel({ target, ...(tls && { tls }) });
   try {
@@ -46,7 +46,7 @@ export async function put(target: string, tls?: ChannelTls | ChannelContext): Pr
   }
 }
 
-/** One handshake, to its end: the connection, or why there is none. */
+/** Performs a TLS handshake. Resolves with the connected socket, or rejects with the handshake error. */
 export async function shake(target: string, options: ConnectionOptions): Promise<TLSSocket> {
   const [host = '', port] = target.split(':');
   const socket = connectTls({ host, port: Number(port), ...options });
@@ -71,13 +71,13 @@ export async function get(url: string, options: https.RequestOptions = {}): Prom
   return `${response.statusCode} ${body}`;
 }
 
-/** The same plan, with more options. */
+/** Returns a copy of the plan with additional options for each member. */
 export function withOptions(plan: ClusterPlan, of: (i: number) => Partial<BrainOptionValues>): ClusterPlan {
   const members = plan.members.map((member, i) => ({ ...member, options: { ...member.options, ...of(i) } }));
   return { ...plan, members };
 }
 
-/** The same plan, with peer URLs that say https. */
+/** Returns a copy of the plan in which all peer URLs use https. */
 export function withHttpsPeers(plan: ClusterPlan): ClusterPlan {
   return withOptions(plan, (i) => {
     const { options = {} } = plan.members[i] ?? {};

@@ -1,4 +1,4 @@
-/** One Watch call that is asked and read step by step. */
+/** A test helper that opens one Watch stream, on which a test sends requests and reads responses step by step. */
 import { type CallOptions, StatusCode, clampInteger, type etcdserverpb, isRpcError } from '@flotilla/wire';
 import type { TestClient } from './cluster.ts';
 
@@ -8,7 +8,7 @@ type WatchResponse = etcdserverpb.WatchResponse;
 export interface WatchCall {
   ask(request: WatchRequest): void;
   create(request: etcdserverpb.WatchCreateRequest.$Properties): void;
-  /** The next responses, as many; rejects with what ended the stream. */
+  /** Reads the next `count` responses. Rejects if the stream fails or ends first. */
   next(count?: number): Promise<readonly WatchResponse[]>;
   close(): void;
 }
@@ -44,7 +44,7 @@ export function openWatch({ watch }: Pick<TestClient, 'watch'>, options: CallOpt
     close() {
       abort.abort();
       wake?.();
-      // Ends the iterator. Only the cancellation may be its error.
+      // Read once more to finish the iterator. Any error other than the expected cancellation is rethrown.
       void responses.next().catch((error: unknown) => {
         if (!isRpcError(error, StatusCode.CANCELLED)) throw error;
       });
@@ -52,7 +52,7 @@ export function openWatch({ watch }: Pick<TestClient, 'watch'>, options: CallOpt
   };
 }
 
-/** A response in one line: revision, id, what it says, events. */
+/** Formats a watch response as one line: revision, watch id, flags and events. */
 export function formatWatchResponse(response: WatchResponse): string {
   const compacted = clampInteger(response.compact_revision);
   const parts = [

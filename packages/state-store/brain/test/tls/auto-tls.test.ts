@@ -1,4 +1,4 @@
-/** Certificates that members make for themselves: `--auto-tls` and `--peer-auto-tls`, as etcd has them. */
+/** Tests the self-signed certificates of `--auto-tls` and `--peer-auto-tls`, which must behave like etcd's. */
 import { execFile } from 'node:child_process';
 import { X509Certificate } from 'node:crypto';
 import { existsSync, mkdirSync, readFileSync, readdirSync, rmSync, statSync, writeFileSync } from 'node:fs';
@@ -39,12 +39,12 @@ function withAutoTls(plan: ClusterPlan): ClusterPlan {
   });
 }
 
-/** One member whose clients speak TLS, with its log; not started yet. */
+/** Plans, but does not start, one member with `--auto-tls` on its client URL, and records its log. */
 async function planOne(t: Test): Promise<{
   readonly pair: PairFiles;
   readonly target: string;
   readonly log: string[];
-  /** Starts it, asks something of it, and stops it. */
+  /** Starts the member, runs `ask` against it, and then closes the member. */
   run(options?: Partial<BrainOptionValues>, ask?: () => Promise<unknown>): Promise<void>;
 }> {
   const plan = withAutoTls(await planCluster(1));
@@ -68,123 +68,140 @@ async function planOne(t: Test): Promise<{
   };
 }
 
-t.test('three members make their certificates, and each other, clients and a restart find them', async (t) => {
-  const plan = withOptions(withHttpsPeers(withAutoTls(await planCluster(3))), () => ({ 'peer-auto-tls': true }));
-  const { brains, logs } = await startMembers(t, plan);
-  await Promise.all(brains.map((brain) => brain.ready));
-  for (const [i, target] of plan.endpoints.entries()) {
-    t.equal(await put(target, caOf(madeIn(plan, i))), 'ok', 'with its certificate as the CA');
-    t.equal(await put(target, unverified), 'ok', 'whatever its certificate is');
-    t.equal(await put(target, caOf(madeIn(plan, (i + 1) % 3))), 'RpcError', 'each has its own');
-    t.equal(await put(target), 'RpcError', 'in clear text');
-    t.match(await get(`https://${target}/health`, caOf(madeIn(plan, i))), /^200 {"health":"true"/);
-    const peerTarget = new URL(brains[i]?.peerUrls[0] ?? '').host;
-    t.equal(
-      await readCertificateSerial(peerTarget, { rejectUnauthorized: false }),
-      serialIn(madeIn(plan, i, 'peer').cert),
+t.test(
+  'with auto TLS, three members generate certificates that work for peers and clients, and reuse them after a restart',
+  async (t) => {
+    const plan = withOptions(withHttpsPeers(withAutoTls(await planCluster(3))), () => ({ 'peer-auto-tls': true }));
+    const { brains, logs } = await startMembers(t, plan);
+    await Promise.all(brains.map((brain) => brain.ready));
+    for (const [i, target] of plan.endpoints.entries()) {
+      t.equal(await put(target, caOf(madeIn(plan, i))), 'ok', 'with its certificate as the CA');
+      t.equal(await put(target, unverified), 'ok', 'whatever its certificate is');
+      t.equal(await put(target, caOf(madeIn(plan, (i + 1) % 3))), 'RpcError', 'each has its own');
+      t.equal(await put(target), 'RpcError', 'in clear text');
+      t.match(await get(`https://${target}/health`, caOf(madeIn(plan, i))), /^200 {"health":"true"/);
+      const peerTarget = new URL(brains[i]?.peerUrls[0] ?? '').host;
+      t.equal(
+        await readCertificateSerial(peerTarget, { rejectUnauthorized: false }),
+        serialIn(madeIn(plan, i, 'peer').cert),
+      );
+      t.match(await get(`https://${peerTarget}/version`, caOf(madeIn(plan, i, 'peer'))), /^200 /);
+      await t.rejects(get(`http://${peerTarget}/version`), { code: 'ECONNRESET' }, 'in clear text');
+      t.ok(logs[i]?.some((line) => line.startsWith('--peer-auto-tls: peers are not verified')));
+      t.ok(logs[i]?.some((line) => line.startsWith('automatically generate certificates')));
+    }
+    const before = [0, 1, 2].map((i) => serialIn(madeIn(plan, i).cert));
+    t.equal(new Set(before).size, 3);
+
+    await brains[1]?.close();
+    const [, member] = plan.members;
+    if (!member) throw new Error('no second member');
+    const back = await startMember(member);
+    brains[1] = back;
+    await back.ready;
+    t.strictSame(
+      [0, 1, 2].map((i) => serialIn(madeIn(plan, i).cert)),
+      before,
     );
-    t.match(await get(`https://${peerTarget}/version`, caOf(madeIn(plan, i, 'peer'))), /^200 /);
-    await t.rejects(get(`http://${peerTarget}/version`), { code: 'ECONNRESET' }, 'in clear text');
-    t.ok(logs[i]?.some((line) => line.startsWith('--peer-auto-tls: peers are not verified')));
-    t.ok(logs[i]?.some((line) => line.startsWith('automatically generate certificates')));
-  }
-  const before = [0, 1, 2].map((i) => serialIn(madeIn(plan, i).cert));
-  t.equal(new Set(before).size, 3);
+    t.equal(await put(plan.endpoints[1] ?? '', caOf(madeIn(plan, 1))), 'ok');
+  },
+);
 
-  await brains[1]?.close();
-  const [, member] = plan.members;
-  if (!member) throw new Error('no second member');
-  const back = await startMember(member);
-  brains[1] = back;
-  await back.ready;
-  t.strictSame(
-    [0, 1, 2].map((i) => serialIn(madeIn(plan, i).cert)),
-    before,
-  );
-  t.equal(await put(plan.endpoints[1] ?? '', caOf(madeIn(plan, 1))), 'ok');
-});
+t.test(
+  "a certificate generated by --auto-tls has the same subject, key type, names and validity as etcd's",
+  async (t) => {
+    const { pair, run, target } = await planOne(t);
+    const localhost = `https://localhost:${target.split(':')[1]}`;
+    await run({ 'listen-client-urls': [localhost], 'listen-client-http-urls': ['https://0.0.0.0:0'] });
+    const certificate = new X509Certificate(readFileSync(pair.cert));
+    t.equal(certificate.subject, 'O=etcd');
+    t.equal(certificate.issuer, 'O=etcd');
+    t.ok(certificate.verify(certificate.publicKey));
+    t.strictSame(certificate.keyUsage, ['1.3.6.1.5.5.7.3.1'], 'for servers');
+    t.equal(certificate.publicKey.asymmetricKeyDetails?.namedCurve, 'secp521r1');
+    t.strictSame((certificate.subjectAltName ?? '').split(', ').sort(), ['DNS:localhost', 'IP Address:0.0.0.0']);
+    const days = (Date.parse(certificate.validTo) - Date.parse(certificate.validFrom)) / 86_400_000;
+    t.equal(days, 365);
+    t.equal(statSync(pair.key).mode & 0o777, 0o600);
+    t.equal(statSync(join(pair.cert, '..')).mode & 0o777, 0o700);
+    t.strictSame(readdirSync(join(pair.cert, '..')).sort(), ['cert.pem', 'key.pem'], 'nothing is left beside them');
+  },
+);
 
-t.test('what is made is what etcd makes', async (t) => {
-  const { pair, run, target } = await planOne(t);
-  const localhost = `https://localhost:${target.split(':')[1]}`;
-  await run({ 'listen-client-urls': [localhost], 'listen-client-http-urls': ['https://0.0.0.0:0'] });
-  const certificate = new X509Certificate(readFileSync(pair.cert));
-  t.equal(certificate.subject, 'O=etcd');
-  t.equal(certificate.issuer, 'O=etcd');
-  t.ok(certificate.verify(certificate.publicKey));
-  t.strictSame(certificate.keyUsage, ['1.3.6.1.5.5.7.3.1'], 'for servers');
-  t.equal(certificate.publicKey.asymmetricKeyDetails?.namedCurve, 'secp521r1');
-  t.strictSame((certificate.subjectAltName ?? '').split(', ').sort(), ['DNS:localhost', 'IP Address:0.0.0.0']);
-  const days = (Date.parse(certificate.validTo) - Date.parse(certificate.validFrom)) / 86_400_000;
-  t.equal(days, 365);
-  t.equal(statSync(pair.key).mode & 0o777, 0o600);
-  t.equal(statSync(join(pair.cert, '..')).mode & 0o777, 0o700);
-  t.strictSame(readdirSync(join(pair.cert, '..')).sort(), ['cert.pem', 'key.pem'], 'nothing is left beside them');
-});
+t.test(
+  "--self-signed-cert-validity sets the certificate's lifetime, and an expired one is still used, with a warning",
+  async (t) => {
+    const { pair, run, log, target } = await planOne(t);
+    await run({ 'self-signed-cert-validity': 10 });
+    const { validFrom, validTo } = new X509Certificate(readFileSync(pair.cert));
+    t.equal(Date.parse(validTo) - Date.parse(validFrom), 10 * 365 * 86_400_000);
+    const ended = await makeCertificate({
+      subject: { organization: 'etcd' },
+      purpose: { type: 'self-signed-server', hosts: ['127.0.0.1'] },
+      notBefore: new Date(Date.now() - 2_000_000),
+      notAfter: new Date(Date.now() - 1_000_000),
+    });
+    writeFileSync(pair.cert, ended.certificate);
+    writeFileSync(pair.key, ended.key);
+    const serial = serialIn(pair.cert);
+    await run({}, async () => {
+      t.equal(await put(target, unverified), 'ok');
+      t.equal(await put(target, caOf(pair)), 'RpcError');
+    });
+    t.equal(serialIn(pair.cert), serial);
+    t.ok(log.some((line) => line.startsWith('a self-signed certificate has expired')));
+  },
+);
 
-t.test('certificates live as long as told, and are used after that, with a warning', async (t) => {
-  const { pair, run, log, target } = await planOne(t);
-  await run({ 'self-signed-cert-validity': 10 });
-  const { validFrom, validTo } = new X509Certificate(readFileSync(pair.cert));
-  t.equal(Date.parse(validTo) - Date.parse(validFrom), 10 * 365 * 86_400_000);
-  const ended = await makeCertificate({
-    subject: { organization: 'etcd' },
-    purpose: { type: 'self-signed-server', hosts: ['127.0.0.1'] },
-    notBefore: new Date(Date.now() - 2_000_000),
-    notAfter: new Date(Date.now() - 1_000_000),
-  });
-  writeFileSync(pair.cert, ended.certificate);
-  writeFileSync(pair.key, ended.key);
-  const serial = serialIn(pair.cert);
-  await run({}, async () => {
-    t.equal(await put(target, unverified), 'ok');
-    t.equal(await put(target, caOf(pair)), 'RpcError');
-  });
-  t.equal(serialIn(pair.cert), serial);
-  t.ok(log.some((line) => line.startsWith('a self-signed certificate has expired')));
-});
-
-t.test('half a pair is made anew, and one that does not fit is refused with the way out', async (t) => {
-  const { pair, run, target } = await planOne(t);
-  await run();
-  for (const file of [pair.cert, pair.key]) {
-    const first = serialIn(pair.cert);
-    rmSync(file);
+t.test(
+  '--auto-tls regenerates a pair with one file missing, and refuses to start with an invalid or mismatched pair',
+  async (t) => {
+    const { pair, run, target } = await planOne(t);
+    await run();
+    for (const file of [pair.cert, pair.key]) {
+      const first = serialIn(pair.cert);
+      rmSync(file);
+      await run({}, async () => t.equal(await put(target, caOf(pair)), 'ok'));
+      t.not(serialIn(pair.cert), first);
+    }
+    const { cert, key } = pem(pair);
+    const other = await makeCertificate({
+      subject: { organization: 'etcd' },
+      purpose: { type: 'self-signed-server', hosts: [] },
+      notBefore: new Date(),
+      notAfter: new Date(Date.now() + 1_000_000),
+    });
+    for (const broken of ['', cert.slice(0, 100), other.certificate]) {
+      writeFileSync(pair.cert, broken);
+      await t.rejects(run(), { code: 'TLS_FILES', message: /client\/cert\.pem.*Remove both and restart to generate/ });
+    }
+    writeFileSync(pair.cert, cert);
+    t.equal(pem(pair).key, key, 'nothing was written meanwhile');
     await run({}, async () => t.equal(await put(target, caOf(pair)), 'ok'));
-    t.not(serialIn(pair.cert), first);
-  }
-  const { cert, key } = pem(pair);
-  const other = await makeCertificate({
-    subject: { organization: 'etcd' },
-    purpose: { type: 'self-signed-server', hosts: [] },
-    notBefore: new Date(),
-    notAfter: new Date(Date.now() + 1_000_000),
-  });
-  for (const broken of ['', cert.slice(0, 100), other.certificate]) {
-    writeFileSync(pair.cert, broken);
-    await t.rejects(run(), { code: 'TLS_FILES', message: /client\/cert\.pem.*Remove both and restart to generate/ });
-  }
-  writeFileSync(pair.cert, cert);
-  t.equal(pem(pair).key, key, 'nothing was written meanwhile');
-  await run({}, async () => t.equal(await put(target, caOf(pair)), 'ok'));
-});
+  },
+);
 
-t.test('a data directory with certificates is like any other', async (t) => {
-  const { pair, run, target } = await planOne(t);
-  // As when a start died before it began its log.
-  mkdirSync(join(pair.cert, '..'), { recursive: true });
-  writeFileSync(pair.cert, 'half');
-  await run({}, async () => t.equal(await put(target, caOf(pair)), 'ok'));
-  const serial = serialIn(pair.cert);
-  await run({ 'force-new-cluster': true }, async () => t.equal(await put(target, caOf(pair)), 'ok'));
-  await run({ 'feature-gates': 'InitialCorruptCheck=true' }, async () => t.equal(await put(target, caOf(pair)), 'ok'));
-  t.equal(serialIn(pair.cert), serial);
-  const dataDir = join(pair.cert, '..', '..', '..');
-  rmSync(join(dataDir, 'witness'));
-  await t.rejects(run(), /witness/, 'what is missing beside them is missed');
-});
+t.test(
+  'auto TLS certificates in the data directory do not affect its initialization, recovery or integrity checks',
+  async (t) => {
+    const { pair, run, target } = await planOne(t);
+    // Simulate a start that crashed while writing the certificate, before it created the log.
+    mkdirSync(join(pair.cert, '..'), { recursive: true });
+    writeFileSync(pair.cert, 'half');
+    await run({}, async () => t.equal(await put(target, caOf(pair)), 'ok'));
+    const serial = serialIn(pair.cert);
+    await run({ 'force-new-cluster': true }, async () => t.equal(await put(target, caOf(pair)), 'ok'));
+    await run({ 'feature-gates': 'InitialCorruptCheck=true' }, async () =>
+      t.equal(await put(target, caOf(pair)), 'ok'),
+    );
+    t.equal(serialIn(pair.cert), serial);
+    const dataDir = join(pair.cert, '..', '..', '..');
+    rmSync(join(dataDir, 'witness'));
+    await t.rejects(run(), /witness/, 'what is missing beside them is missed');
+  },
+);
 
-t.test('certificates that are given count for more', async (t) => {
+t.test('--cert-file and --key-file take precedence over --auto-tls, with a warning', async (t) => {
   const files = await certificateFiles(t);
   const server = await files.make('server');
   const { pair, run, target, log } = await planOne(t);
@@ -195,18 +212,21 @@ t.test('certificates that are given count for more', async (t) => {
   t.ok(log.some((line) => line.startsWith('ignoring client auto TLS since certs given')));
 });
 
-t.test('clients need a certificate of their CA, whoever made that of the member', async (t) => {
-  const files = await certificateFiles(t);
-  const client = pem(await files.make('client'));
-  const { pair, run, target } = await planOne(t);
-  await run({ 'trusted-ca-file': files.ca, 'client-cert-auth': true }, async () => {
-    t.equal(await put(target, { ...caOf(pair), ...client }), 'ok');
-    t.equal(await put(target, caOf(pair)), 'RpcError');
-  });
-});
+t.test(
+  'a member with --auto-tls and --client-cert-auth still requires a client certificate from the trusted CA',
+  async (t) => {
+    const files = await certificateFiles(t);
+    const client = pem(await files.make('client'));
+    const { pair, run, target } = await planOne(t);
+    await run({ 'trusted-ca-file': files.ca, 'client-cert-auth': true }, async () => {
+      t.equal(await put(target, { ...caOf(pair), ...client }), 'ok');
+      t.equal(await put(target, caOf(pair)), 'RpcError');
+    });
+  },
+);
 
 t.test(
-  'etcdctl takes what was made, or anything',
+  'etcdctl connects to an --auto-tls member, either trusting its certificate or skipping verification',
   { skip: existsSync(etcdctl) ? false : 'etcdctl is not installed' },
   async (t) => {
     const { pair, run, target } = await planOne(t);

@@ -1,4 +1,4 @@
-/** This test waits for the member's own time limit of ten seconds. */
+/** Tests the TLS handshake timeout. It is a long test because it waits for the member's real limit of ten seconds. */
 import { once } from 'node:events';
 import { connect } from 'node:net';
 import t from 'tap';
@@ -7,7 +7,7 @@ import { certificateFiles } from '@flotilla/wire/test/support/certificate-files'
 import { planCluster } from '../support/cluster.ts';
 import { put } from '../support/tls-members.ts';
 
-void t.test('a client that never finishes its TLS handshake is disconnected', async (t) => {
+void t.test('a member disconnects a client that never finishes its TLS handshake', async (t) => {
   const files = await certificateFiles(t);
   const { cert, key } = await files.make('server');
   const plan = await planCluster(1);

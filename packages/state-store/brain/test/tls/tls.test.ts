@@ -1,4 +1,7 @@
-/** TLS of members: who gets in, what is spoken on one port, and certificates that are renewed while everything runs. */
+/**
+ * Tests a member's TLS: which clients and peers are admitted, which protocols share a port, and certificate rotation
+ * without a restart.
+ */
 import { readFileSync } from 'node:fs';
 import { copyFile, rename, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -24,14 +27,15 @@ import { openWatch } from '../support/watch-client.ts';
 
 interface Serving {
   readonly brain: Brain;
-  /** `host:port` of the clients. */
+  /** The member's client endpoint, as `host:port`. */
   readonly target: string;
   readonly log: readonly string[];
 }
 
 async function startOne(t: Test, options: Partial<BrainOptionValues>): Promise<Serving> {
   const plan = await planCluster(1);
-  // Before the member, which may refuse to start; the last of these comes first.
+  // Register the cleanup before starting the member, which may fail to start. Teardowns run in reverse order, so the
+  // member is closed first.
   t.teardown(() => plan.clean());
   const [member] = plan.members;
   const target = plan.endpoints[0] ?? '';
@@ -47,34 +51,38 @@ async function startOne(t: Test, options: Partial<BrainOptionValues>): Promise<S
 }
 
 for (const kind of rpcServerKinds) {
-  t.test(`${kind}: one port for gRPC and HTTP/1.1 over TLS, for those with a certificate of the CA`, async (t) => {
-    const files = await certificateFiles(t);
-    const [server, client] = [await files.make('server'), await files.make('client')];
-    const stranger = await (await createAuthority('another')).issue({ commonName: 'client' });
-    const { target, log } = await startOne(t, {
-      'cert-file': server.cert,
-      'key-file': server.key,
-      'trusted-ca-file': files.ca,
-      'grpc-server': kind,
-    });
-    const { ca } = files.authority;
-    t.equal(await put(target, { ca, ...pem(client) }), 'ok');
-    t.match(await get(`https://${target}/health`, { ca, ...pem(client) }), /^200 {"health":"true"/);
-    t.match(await get(`https://${target}/v3/kv/range`, { ca, ...pem(client) }), /^501/, 'the gateway answers too');
-    const rejections = {
-      'without a certificate': { ca },
-      'with one of another CA': { ca, ...stranger },
-      'that does not trust the member': { ca: (await createAuthority()).ca, ...pem(client) },
-      'in clear text': undefined,
-    };
-    for (const [who, tls] of Object.entries(rejections)) t.equal(await put(target, tls), 'RpcError', `a client ${who}`);
-    await t.rejects(get(`https://${target}/health`, { ca }), { code: /CERTIFICATE_REQUIRED|ECONNRESET/ });
-    t.ok(log.some((line) => line.includes('the client presented no certificate')));
-    t.ok(log.some((line) => line.includes('is not trusted')));
-  });
+  t.test(
+    `${kind}: a TLS port serves both gRPC and HTTP/1.1, only to clients with a certificate from the trusted CA`,
+    async (t) => {
+      const files = await certificateFiles(t);
+      const [server, client] = [await files.make('server'), await files.make('client')];
+      const stranger = await (await createAuthority('another')).issue({ commonName: 'client' });
+      const { target, log } = await startOne(t, {
+        'cert-file': server.cert,
+        'key-file': server.key,
+        'trusted-ca-file': files.ca,
+        'grpc-server': kind,
+      });
+      const { ca } = files.authority;
+      t.equal(await put(target, { ca, ...pem(client) }), 'ok');
+      t.match(await get(`https://${target}/health`, { ca, ...pem(client) }), /^200 {"health":"true"/);
+      t.match(await get(`https://${target}/v3/kv/range`, { ca, ...pem(client) }), /^501/, 'the gateway answers too');
+      const rejections = {
+        'without a certificate': { ca },
+        'with one of another CA': { ca, ...stranger },
+        'that does not trust the member': { ca: (await createAuthority()).ca, ...pem(client) },
+        'in clear text': undefined,
+      };
+      for (const [who, tls] of Object.entries(rejections))
+        t.equal(await put(target, tls), 'RpcError', `a client ${who}`);
+      await t.rejects(get(`https://${target}/health`, { ca }), { code: /CERTIFICATE_REQUIRED|ECONNRESET/ });
+      t.ok(log.some((line) => line.includes('the client presented no certificate')));
+      t.ok(log.some((line) => line.includes('is not trusted')));
+    },
+  );
 }
 
-t.test('without a CA of clients nobody is asked for a certificate', async (t) => {
+t.test('a member without --trusted-ca-file does not require client certificates', async (t) => {
   const files = await certificateFiles(t);
   const server = await files.make('server');
   const { target } = await startOne(t, { 'cert-file': server.cert, 'key-file': server.key });
@@ -82,7 +90,7 @@ t.test('without a CA of clients nobody is asked for a certificate', async (t) =>
   t.match(await get(`https://${target}/version`, { ca: files.authority.ca }), /^200 /);
 });
 
-t.test('an address that is named with both schemes serves both, as etcd does', async (t) => {
+t.test('a client address listed as both http and https serves both plaintext and TLS, as in etcd', async (t) => {
   const files = await certificateFiles(t);
   const server = await files.make('server');
   const plan = await planCluster(1);
@@ -101,45 +109,57 @@ t.test('an address that is named with both schemes serves both, as etcd does', a
   t.match(await get(`http://${target}/health`), /^200 /);
 });
 
-t.test('certificates of clients may be held to names', async (t) => {
-  const files = await certificateFiles(t);
-  const server = await files.make('server');
-  const { target } = await startOne(t, {
-    'cert-file': server.cert,
-    'key-file': server.key,
-    'trusted-ca-file': files.ca,
-    'client-cert-allowed-hostname': ['ops.example', '192.0.2.1'],
-  });
-  const { ca } = files.authority;
-  const ops = await files.make('ops', { hosts: ['ops.example'] });
-  const address = await files.make('address', { hosts: ['192.0.2.1'] });
-  const other = await files.make('other', { hosts: ['dev.example'] });
-  t.equal(await put(target, { ca, ...pem(ops) }), 'ok');
-  t.equal(await put(target, { ca, ...pem(address) }), 'ok');
-  t.equal(await put(target, { ca, ...pem(other) }), 'RpcError');
-});
+t.test(
+  '--client-cert-allowed-hostname admits only client certificates for the listed names or addresses',
+  async (t) => {
+    const files = await certificateFiles(t);
+    const server = await files.make('server');
+    const { target } = await startOne(t, {
+      'cert-file': server.cert,
+      'key-file': server.key,
+      'trusted-ca-file': files.ca,
+      'client-cert-allowed-hostname': ['ops.example', '192.0.2.1'],
+    });
+    const { ca } = files.authority;
+    const ops = await files.make('ops', { hosts: ['ops.example'] });
+    const address = await files.make('address', { hosts: ['192.0.2.1'] });
+    const other = await files.make('other', { hosts: ['dev.example'] });
+    t.equal(await put(target, { ca, ...pem(ops) }), 'ok');
+    t.equal(await put(target, { ca, ...pem(address) }), 'ok');
+    t.equal(await put(target, { ca, ...pem(other) }), 'RpcError');
+  },
+);
 
-t.test('a list of revoked certificates needs a CA, must be one, and its last good content stays', async (t) => {
-  const files = await certificateFiles(t);
-  const [server, gone] = [await files.make('server'), await files.make('gone')];
-  const list = join(files.directory, 'list.crl');
-  const flags = { 'cert-file': server.cert, 'key-file': server.key, 'client-crl-file': list };
-  t.throws(() => brainSettings({ 'listen-client-urls': ['https://127.0.0.1:1'], ...flags }), /needs --trusted-ca-file/);
-  await writeFile(list, 'no list');
-  await t.rejects(startOne(t, { ...flags, 'trusted-ca-file': files.ca }), { code: 'TLS_FILES', message: /list\.crl/ });
-  const pemList = await files.authority.revoke([pem(gone).cert]);
-  await writeFile(list, Buffer.from(pemList.replace(/-----.*-----/g, ''), 'base64'));
-  const { target, log } = await startOne(t, { ...flags, 'trusted-ca-file': files.ca });
-  const { ca } = files.authority;
-  t.equal(await put(target, { ca, ...pem(gone) }), 'RpcError', 'DER is read too');
-  t.ok(log.some((line) => /the certificate with the serial number [0-9A-F]+ is revoked/.test(line)));
-  await writeFile(list, 'no list');
-  t.equal(await put(target, { ca, ...pem(gone) }), 'RpcError');
-  t.equal(await put(target, { ca, ...pem(server) }), 'ok');
-  t.ok(log.some((line) => line.includes('keeping the previous ones')));
-});
+t.test(
+  '--client-crl-file needs a CA and a valid list, rejects revoked clients, and keeps the last valid list on a bad reload',
+  async (t) => {
+    const files = await certificateFiles(t);
+    const [server, gone] = [await files.make('server'), await files.make('gone')];
+    const list = join(files.directory, 'list.crl');
+    const flags = { 'cert-file': server.cert, 'key-file': server.key, 'client-crl-file': list };
+    t.throws(
+      () => brainSettings({ 'listen-client-urls': ['https://127.0.0.1:1'], ...flags }),
+      /needs --trusted-ca-file/,
+    );
+    await writeFile(list, 'no list');
+    await t.rejects(startOne(t, { ...flags, 'trusted-ca-file': files.ca }), {
+      code: 'TLS_FILES',
+      message: /list\.crl/,
+    });
+    const pemList = await files.authority.revoke([pem(gone).cert]);
+    await writeFile(list, Buffer.from(pemList.replace(/-----.*-----/g, ''), 'base64'));
+    const { target, log } = await startOne(t, { ...flags, 'trusted-ca-file': files.ca });
+    const { ca } = files.authority;
+    t.equal(await put(target, { ca, ...pem(gone) }), 'RpcError', 'DER is read too');
+    t.ok(log.some((line) => /the certificate with the serial number [0-9A-F]+ is revoked/.test(line)));
+    await writeFile(list, 'no list');
+    t.equal(await put(target, { ca, ...pem(gone) }), 'RpcError');
+    t.equal(await put(target, { ca, ...pem(server) }), 'ok');
+    t.ok(log.some((line) => line.includes('keeping the previous ones')));
+  },
+);
 
-t.test('a revoked certificate is refused on both ports if HTTP has a port of its own', async (t) => {
+t.test('a revoked client certificate is rejected on both the gRPC port and a separate HTTP port', async (t) => {
   const files = await certificateFiles(t);
   const [server, gone] = [await files.make('server'), await files.make('gone')];
   const list = join(files.directory, 'list.crl');
@@ -161,7 +181,7 @@ t.test('a revoked certificate is refused on both ports if HTTP has a port of its
   await t.rejects(get(`${httpUrl}/version`, { ca, ...pem(gone) }), { code: /ECONNRESET|EPIPE/ });
 });
 
-t.test('versions and cipher suites are those that were asked for', async (t) => {
+t.test('a member enforces --tls-min-version, --tls-max-version and --cipher-suites', async (t) => {
   const files = await certificateFiles(t);
   const server = await files.make('server');
   const pair = { 'cert-file': server.cert, 'key-file': server.key };
@@ -176,7 +196,7 @@ t.test('versions and cipher suites are those that were asked for', async (t) => 
   socket.destroy();
 });
 
-t.test('a member whose certificates are no good does not start', async (t) => {
+t.test('a member refuses to start with a missing certificate, a mismatched key or an invalid CA file', async (t) => {
   const files = await certificateFiles(t);
   const [server, other] = [await files.make('server'), await files.make('other')];
   const start = (options: Partial<BrainOptionValues>): Promise<unknown> => startOne(t, options);
@@ -190,52 +210,58 @@ t.test('a member whose certificates are no good does not start', async (t) => {
   });
 });
 
-t.test('a renewed certificate is used from the next handshake on, and connections stay', async (t) => {
-  const files = await certificateFiles(t);
-  const server = await files.make('server');
-  const { target, log } = await startOne(t, {
-    'cert-file': server.cert,
-    'key-file': server.key,
-    'trusted-ca-file': files.ca,
-  });
-  const { ca } = files.authority;
-  const client = pem(await files.make('client'));
-  const first = serialIn(server.cert);
-  t.equal(await readCertificateSerial(target, { ca, ...client }), first);
-  const channel = openChannel({ target, tls: { ca, ...client } });
-  t.teardown(() => channel.close());
-  const watch = openWatch({ watch: connectService(channel, watchService) });
-  watch.create({ key: Buffer.from('k') });
-  await watch.next();
+t.test(
+  'a member uses rotated certificate and CA files from the next handshake on, and keeps existing connections',
+  async (t) => {
+    const files = await certificateFiles(t);
+    const server = await files.make('server');
+    const { target, log } = await startOne(t, {
+      'cert-file': server.cert,
+      'key-file': server.key,
+      'trusted-ca-file': files.ca,
+    });
+    const { ca } = files.authority;
+    const client = pem(await files.make('client'));
+    const first = serialIn(server.cert);
+    t.equal(await readCertificateSerial(target, { ca, ...client }), first);
+    const channel = openChannel({ target, tls: { ca, ...client } });
+    t.teardown(() => channel.close());
+    const watch = openWatch({ watch: connectService(channel, watchService) });
+    watch.create({ key: Buffer.from('k') });
+    await watch.next();
 
-  const renewed = await files.make('renewed');
-  await copyFile(renewed.key, server.key);
-  t.equal(await readCertificateSerial(target, { ca, ...client }), first, 'half of a pair is no pair');
-  t.equal(await readCertificateSerial(target, { ca, ...client }), first);
-  t.equal(log.filter((line) => line.includes('keeping the previous ones')).length, 1, 'said once');
-  await writeFile(server.cert, readFileSync(renewed.cert, 'utf8').slice(0, 100));
-  t.equal(await readCertificateSerial(target, { ca, ...client }), first, 'half of a certificate is none');
-  await copyFile(renewed.cert, server.cert);
-  t.equal(await readCertificateSerial(target, { ca, ...client }), serialIn(renewed.cert));
+    const renewed = await files.make('renewed');
+    await copyFile(renewed.key, server.key);
+    t.equal(await readCertificateSerial(target, { ca, ...client }), first, 'half of a pair is no pair');
+    t.equal(await readCertificateSerial(target, { ca, ...client }), first);
+    t.equal(log.filter((line) => line.includes('keeping the previous ones')).length, 1, 'said once');
+    await writeFile(server.cert, readFileSync(renewed.cert, 'utf8').slice(0, 100));
+    t.equal(await readCertificateSerial(target, { ca, ...client }), first, 'half of a certificate is none');
+    await copyFile(renewed.cert, server.cert);
+    t.equal(await readCertificateSerial(target, { ca, ...client }), serialIn(renewed.cert));
 
-  const next = await createAuthority('next');
-  const [nextClient, nextServer] = [await next.issue({ commonName: 'client' }), await next.issue({ commonName: 's' })];
-  t.equal(await put(target, { ca, ...nextClient }), 'RpcError', 'of a CA that is not known yet');
-  await writeFile(`${files.ca}.new`, `${ca}\n${next.ca}\n`);
-  await rename(`${files.ca}.new`, files.ca);
-  t.equal(await put(target, { ca, ...nextClient }), 'ok');
-  await writePair(files.directory, 'server', nextServer);
-  t.equal(await put(target, { ca: next.ca, ...nextClient }), 'ok');
-  t.equal(await put(target, { ca, ...client }), 'RpcError', 'which trusts the CA before alone');
+    const next = await createAuthority('next');
+    const [nextClient, nextServer] = [
+      await next.issue({ commonName: 'client' }),
+      await next.issue({ commonName: 's' }),
+    ];
+    t.equal(await put(target, { ca, ...nextClient }), 'RpcError', 'of a CA that is not known yet');
+    await writeFile(`${files.ca}.new`, `${ca}\n${next.ca}\n`);
+    await rename(`${files.ca}.new`, files.ca);
+    t.equal(await put(target, { ca, ...nextClient }), 'ok');
+    await writePair(files.directory, 'server', nextServer);
+    t.equal(await put(target, { ca: next.ca, ...nextClient }), 'ok');
+    t.equal(await put(target, { ca, ...client }), 'RpcError', 'which trusts the CA before alone');
 
-  const kv = connectService(channel, kvService);
-  await kv.Put({ key: Buffer.from('k'), value: Buffer.from('v') });
-  const [event] = await watch.next();
-  t.equal(Buffer.from(event?.events[0]?.kv?.value ?? []).toString(), 'v', 'a stream from before goes on');
-  watch.close();
-});
+    const kv = connectService(channel, kvService);
+    await kv.Put({ key: Buffer.from('k'), value: Buffer.from('v') });
+    const [event] = await watch.next();
+    t.equal(Buffer.from(event?.events[0]?.kv?.value ?? []).toString(), 'v', 'a stream from before goes on');
+    watch.close();
+  },
+);
 
-/** The same plan, with members that speak TLS to each other. */
+/** Returns a copy of the plan in which the members use mutual TLS with each other. */
 function withPeerTls(plan: ClusterPlan, files: CertificateFiles, pairs: readonly PairFiles[]): ClusterPlan {
   return withOptions(withHttpsPeers(plan), (i) => ({
     'peer-cert-file': pairs[i]?.cert ?? '',
@@ -245,57 +271,60 @@ function withPeerTls(plan: ClusterPlan, files: CertificateFiles, pairs: readonly
   }));
 }
 
-t.test('members know each other by certificate, and nobody else gets at the peer port', async (t) => {
-  const files = await certificateFiles(t);
-  const own = await files.make('m1');
-  const pairs = [own, await files.make('m2'), await files.make('m3')];
-  const plan = withPeerTls(await planCluster(3), files, pairs);
-  const { brains, logs } = await startMembers(t, plan);
-  await Promise.all(brains.map((brain) => brain.ready));
-  for (const target of plan.endpoints) t.equal(await put(target), 'ok');
-  const peerTarget = new URL(brains[0]?.peerUrls[0] ?? '').host;
-  const { ca } = files.authority;
-  const stranger = await (await createAuthority()).issue({ commonName: 'm1' });
-  t.match(await get(`https://${peerTarget}/version`, { ca, ...pem(own) }), /^200/);
-  await t.rejects(
-    get(`https://${peerTarget}/version`, { ca }),
-    { code: /CERTIFICATE_REQUIRED|ECONNRESET/ },
-    'without a certificate',
-  );
-  await t.rejects(
-    get(`https://${peerTarget}/version`, { ca, ...stranger }),
-    { code: 'ECONNRESET' },
-    'with one of another CA',
-  );
-  await t.rejects(get(`http://${peerTarget}/version`), { code: 'ECONNRESET' }, 'in clear text');
-  const elsewhere = pem(await files.make('elsewhere', { hosts: ['192.0.2.7'] }));
-  await t.rejects(
-    get(`https://${peerTarget}/version`, { ca, ...elsewhere }),
-    { code: 'ECONNRESET' },
-    'from an address that it does not name',
-  );
-  t.ok(logs[0]?.some((line) => line.includes('but came from 127.0.0.1')));
+t.test(
+  'the peer port admits only certificates from the peer CA that match the source address, also across a CA rotation',
+  async (t) => {
+    const files = await certificateFiles(t);
+    const own = await files.make('m1');
+    const pairs = [own, await files.make('m2'), await files.make('m3')];
+    const plan = withPeerTls(await planCluster(3), files, pairs);
+    const { brains, logs } = await startMembers(t, plan);
+    await Promise.all(brains.map((brain) => brain.ready));
+    for (const target of plan.endpoints) t.equal(await put(target), 'ok');
+    const peerTarget = new URL(brains[0]?.peerUrls[0] ?? '').host;
+    const { ca } = files.authority;
+    const stranger = await (await createAuthority()).issue({ commonName: 'm1' });
+    t.match(await get(`https://${peerTarget}/version`, { ca, ...pem(own) }), /^200/);
+    await t.rejects(
+      get(`https://${peerTarget}/version`, { ca }),
+      { code: /CERTIFICATE_REQUIRED|ECONNRESET/ },
+      'without a certificate',
+    );
+    await t.rejects(
+      get(`https://${peerTarget}/version`, { ca, ...stranger }),
+      { code: 'ECONNRESET' },
+      'with one of another CA',
+    );
+    await t.rejects(get(`http://${peerTarget}/version`), { code: 'ECONNRESET' }, 'in clear text');
+    const elsewhere = pem(await files.make('elsewhere', { hosts: ['192.0.2.7'] }));
+    await t.rejects(
+      get(`https://${peerTarget}/version`, { ca, ...elsewhere }),
+      { code: 'ECONNRESET' },
+      'from an address that it does not name',
+    );
+    t.ok(logs[0]?.some((line) => line.includes('but came from 127.0.0.1')));
 
-  // Renewed by another CA, one member after the other, none restarted.
-  const next = await createAuthority('next');
-  await writeFile(files.ca, `${ca}\n${next.ca}\n`);
-  for (const [i, pair] of pairs.entries()) {
-    const name = `m${i + 1}`;
-    await writePair(files.directory, name, await next.issue({ commonName: name }));
-    const target = new URL(brains[i]?.peerUrls[0] ?? '').host;
-    t.equal(await readCertificateSerial(target, { ca: next.ca, ...pem(pair) }), serialIn(pair.cert));
-  }
-  await writeFile(files.ca, next.ca);
-  for (const target of plan.endpoints) t.equal(await put(target), 'ok', 'streams from before go on');
-  // A member that comes back connects and is connected to with what is in the files now.
-  await brains[2]?.close();
-  const back = await startBrain({ settings: brainSettings(plan.members[2]?.options ?? {}) });
-  brains[2] = back;
-  await back.ready;
-  t.equal(await put(plan.endpoints[2] ?? ''), 'ok');
-});
+    // Rotate the members' certificates to a new CA one at a time, without restarting any member.
+    const next = await createAuthority('next');
+    await writeFile(files.ca, `${ca}\n${next.ca}\n`);
+    for (const [i, pair] of pairs.entries()) {
+      const name = `m${i + 1}`;
+      await writePair(files.directory, name, await next.issue({ commonName: name }));
+      const target = new URL(brains[i]?.peerUrls[0] ?? '').host;
+      t.equal(await readCertificateSerial(target, { ca: next.ca, ...pem(pair) }), serialIn(pair.cert));
+    }
+    await writeFile(files.ca, next.ca);
+    for (const target of plan.endpoints) t.equal(await put(target), 'ok', 'streams from before go on');
+    // A restarted member must be able to connect, and accept connections, with the rotated certificates.
+    await brains[2]?.close();
+    const back = await startBrain({ settings: brainSettings(plan.members[2]?.options ?? {}) });
+    brains[2] = back;
+    await back.ready;
+    t.equal(await put(plan.endpoints[2] ?? ''), 'ok');
+  },
+);
 
-t.test('a member whose certificate is revoked does not reach the others', async (t) => {
+t.test('members reject a peer whose certificate is listed in --peer-crl-file', async (t) => {
   const files = await certificateFiles(t);
   const pairs = [await files.make('m1'), await files.make('m2'), await files.make('gone')];
   const list = join(files.directory, 'peers.crl');
@@ -309,7 +338,7 @@ t.test('a member whose certificate is revoked does not reach the others', async 
   t.equal(await put(plan.endpoints[0] ?? ''), 'ok');
 });
 
-t.test('a member whose common name is not allowed stays outside', async (t) => {
+t.test('members neither accept nor dial a peer whose common name is not in --peer-cert-allowed-cn', async (t) => {
   const files = await certificateFiles(t);
   const pairs = [await files.make('m1'), await files.make('m2'), await files.make('intruder')];
   const plan = withPeerTls(await planCluster(3), files, pairs);
@@ -327,7 +356,7 @@ t.test('a member whose common name is not allowed stays outside', async (t) => {
   t.equal(await put(plan.endpoints[0] ?? ''), 'ok');
 });
 
-t.test('a member shows another certificate to the members that it calls, where it is told to', async (t) => {
+t.test('a cluster forms when members dial each other with a separate --peer-client-cert-file', async (t) => {
   const files = await certificateFiles(t);
   const pairs = [await files.make('m1'), await files.make('m2'), await files.make('m3')];
   const caller = await files.make('caller');

@@ -1,3 +1,4 @@
+/** Tests the encoding of Raft messages into the frames that members exchange. */
 import fc from 'fast-check';
 import t from 'tap';
 import { createFrameEncoder, decodeFrame, encodeFrames } from '@flotilla/brain';
@@ -84,7 +85,7 @@ const messages = fc.array(
   { minLength: 1, maxLength: 8 },
 );
 
-/** Buffers and plain arrays of bytes are the same to us. */
+/** Converts Buffers and Uint8Arrays to plain arrays, recursively, so that the two types compare as equal. */
 function plain(value: unknown): unknown {
   if (value instanceof Uint8Array) return [...value];
   if (Array.isArray(value)) return value.map(plain);
@@ -92,7 +93,7 @@ function plain(value: unknown): unknown {
   return Object.fromEntries(Object.entries(value).map(([key, field]) => [key, plain(field)]));
 }
 
-t.test('messages come out of frames as they went in', (t) => {
+t.test('decodeFrame returns exactly the Raft messages that encodeFrames encoded', (t) => {
   fc.assert(
     fc.property(messages, (sent) => {
       const received = encodeFrames(sent).flatMap((frame) => decodeFrame(frame, route));
@@ -103,7 +104,7 @@ t.test('messages come out of frames as they went in', (t) => {
   t.end();
 });
 
-t.test('large batches are split over frames, and a larger message still travels', (t) => {
+t.test('encodeFrames splits a large batch into several frames, and gives an oversized message its own frame', (t) => {
   const data = new Uint8Array(3 * 1024 * 1024);
   const propose = (count: number): Message => ({
     type: 'propose',
@@ -117,13 +118,13 @@ t.test('large batches are split over frames, and a larger message still travels'
   t.end();
 });
 
-t.test('anything else than a frame is an error, never a message', (t) => {
+t.test('decodeFrame throws on random, truncated or overlong input, and never returns a message from it', (t) => {
   fc.assert(
     fc.property(fc.uint8Array({ maxLength: 60 }), (noise) => {
       try {
         return decodeFrame(noise, route).length === 0;
       } catch (error) {
-        // A TypeError or RangeError would be a read that nothing had checked.
+        // A TypeError or RangeError would mean that the decoder read something without validating it first.
         return !(error instanceof TypeError || error instanceof RangeError);
       }
     }),
@@ -136,7 +137,7 @@ t.test('anything else than a frame is an error, never a message', (t) => {
   t.end();
 });
 
-t.test('appends that differ in their receiver only are encoded once', (t) => {
+t.test('createFrameEncoder encodes an append only once for several receivers', (t) => {
   const entries: Entry[] = [{ term: 2, index: 8, type: 'normal', data: Buffer.of(1, 2) }];
   const to = (id: bigint, fields: { commit?: number; entries?: Entry[] } = {}): Message[] => [
     { type: 'append', from: 1n, to: id, term: 2, prevIndex: 7, prevTerm: 1, commit: 6, entries, ...fields },

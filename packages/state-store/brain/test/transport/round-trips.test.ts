@@ -1,8 +1,9 @@
+/** Tests the metric for round-trip times between members. */
 import t from 'tap';
 import { type Clock, systemClock } from '@flotilla/base';
 import { planCluster, startAll, until } from '../support/cluster.ts';
 
-/** Members look at each other once more, soon. */
+/** A clock that fires the 6 s round-trip timer one extra time after 500 ms, so that the test need not wait for it. */
 const hurried: Clock = {
   ...systemClock,
   every(periodMs, callback, options) {
@@ -11,7 +12,7 @@ const hurried: Clock = {
   },
 };
 
-t.test('each member measures its way to each other one, and stops with it', async (t) => {
+t.test('each member reports a round-trip time to every other member in its metrics', async (t) => {
   const plan = await planCluster(3);
   const brains = await startAll(plan, { clock: hurried });
   const countsOf = async (endpoint: string): Promise<readonly string[]> => {

@@ -1,3 +1,4 @@
+/** Tests the gRPC peer transport between two endpoints with fake receivers. */
 import t from 'tap';
 import { silentLogger, systemClock, systemRandomness } from '@flotilla/base';
 import {
@@ -13,12 +14,12 @@ import type { Message } from '@flotilla/raft';
 import { createRpcServer, largestMessageBytes } from '@flotilla/wire';
 import { reservePorts } from '@flotilla/wire/test/support/reserve-ports';
 
-/** One end of a transport, and what it was told. */
+/** One end of a transport, with a record of the messages and events that it received. */
 interface End {
   readonly transport: PeerTransport;
   readonly received: Message[];
   readonly events: string[];
-  /** Resolves once `condition` holds; looked at whenever the end is told something. */
+  /** Resolves once `condition` is true. It is checked whenever this end receives a message or an event. */
   until(condition: () => boolean): Promise<void>;
   snapshotBytes: Buffer;
   admit: (lastIndex: number) => string | undefined;
@@ -121,56 +122,62 @@ const heartbeat = (from: bigint, to: bigint, round: number): Message => ({
   round,
 });
 
-t.test('messages, questions and snapshots reach the other member', async (t) => {
-  const [portA = 0, portB = 0] = await reservePorts(2);
-  const a = await openEnd({ id: 1n, peer: 2n, port: portA, peerPort: portB });
-  const b = await openEnd({ id: 2n, peer: 1n, port: portB, peerPort: portA });
-  await Promise.all([a.until(() => a.transport.connected(2n)), b.until(() => b.transport.connected(1n))]);
-  for (let round = 0; round < 100; round++) a.transport.send([heartbeat(1n, 2n, round)]);
-  await b.until(() => b.received.length === 100);
-  t.strictSame(
-    b.received.map((message) => message.type === 'heartbeat' && message.round),
-    Array.from({ length: 100 }, (_, i) => i),
-  );
+t.test(
+  'the peer transport delivers messages, queries and snapshots, and reports a peer whose process has died',
+  async (t) => {
+    const [portA = 0, portB = 0] = await reservePorts(2);
+    const a = await openEnd({ id: 1n, peer: 2n, port: portA, peerPort: portB });
+    const b = await openEnd({ id: 2n, peer: 1n, port: portB, peerPort: portA });
+    await Promise.all([a.until(() => a.transport.connected(2n)), b.until(() => b.transport.connected(1n))]);
+    for (let round = 0; round < 100; round++) a.transport.send([heartbeat(1n, 2n, round)]);
+    await b.until(() => b.received.length === 100);
+    t.strictSame(
+      b.received.map((message) => message.type === 'heartbeat' && message.round),
+      Array.from({ length: 100 }, (_, i) => i),
+    );
 
-  const answer = await a.transport.ask(2n, Buffer.from('abc'), new AbortController().signal);
-  t.equal(Buffer.from(answer).toString(), 'cba');
+    const answer = await a.transport.ask(2n, Buffer.from('abc'), new AbortController().signal);
+    t.equal(Buffer.from(answer).toString(), 'cba');
 
-  async function* chunks(): AsyncGenerator<Uint8Array, void> {
-    for (let i = 0; i < 50; i++) yield Buffer.alloc(64 * 1024, i);
-    await Promise.resolve();
-  }
-  const snapshot = { index: 9, term: 1, config: { voters: [1n, 2n], votersOutgoing: [], learners: [] } };
-  const message = { type: 'snapshot' as const, from: 1n, to: 2n, term: 1, snapshot };
-  await a.transport.sendSnapshot({ message, chunks: chunks() }, new AbortController().signal);
-  t.equal(b.snapshotBytes.length, 50 * 64 * 1024);
-  t.equal(b.snapshotBytes.at(-1), 49);
+    async function* chunks(): AsyncGenerator<Uint8Array, void> {
+      for (let i = 0; i < 50; i++) yield Buffer.alloc(64 * 1024, i);
+      await Promise.resolve();
+    }
+    const snapshot = { index: 9, term: 1, config: { voters: [1n, 2n], votersOutgoing: [], learners: [] } };
+    const message = { type: 'snapshot' as const, from: 1n, to: 2n, term: 1, snapshot };
+    await a.transport.sendSnapshot({ message, chunks: chunks() }, new AbortController().signal);
+    t.equal(b.snapshotBytes.length, 50 * 64 * 1024);
+    t.equal(b.snapshotBytes.at(-1), 49);
 
-  await b.close();
-  await a.until(() => a.events.includes('dead'));
-  t.equal(a.transport.connected(2n), false, 'a broken connection and a refused port are evidence of death');
-  a.transport.send([heartbeat(1n, 2n, 0)]);
-  t.equal(a.events.at(-1), 'unreachable');
-  const again = await openEnd({ id: 2n, peer: 1n, port: portB, peerPort: portA });
-  await a.until(() => a.transport.connected(2n));
-  await Promise.all([a.close(), again.close()]);
-});
+    await b.close();
+    await a.until(() => a.events.includes('dead'));
+    t.equal(a.transport.connected(2n), false, 'a broken connection and a refused port are evidence of death');
+    a.transport.send([heartbeat(1n, 2n, 0)]);
+    t.equal(a.events.at(-1), 'unreachable');
+    const again = await openEnd({ id: 2n, peer: 1n, port: portB, peerPort: portA });
+    await a.until(() => a.transport.connected(2n));
+    await Promise.all([a.close(), again.close()]);
+  },
+);
 
-t.test('a member of another cluster, and one that expects somebody else, are refused', async (t) => {
-  const [portA = 0, portB = 0] = await reservePorts(2);
-  const a = await openEnd({ id: 1n, peer: 2n, port: portA, peerPort: portB });
-  const stranger = await openEnd({ id: 2n, peer: 1n, port: portB, peerPort: portA, clusterId: 8n });
-  await stranger.until(() => stranger.events.filter((event) => event === 'unreachable').length >= 2);
-  t.equal(stranger.transport.connected(1n), false);
-  t.strictSame(a.received, []);
-  await stranger.close();
-  const mistaken = await openEnd({ id: 2n, peer: 3n, port: portB, peerPort: portA });
-  await mistaken.until(() => mistaken.events.filter((event) => event === 'unreachable').length >= 2);
-  t.equal(mistaken.transport.connected(3n), false);
-  await Promise.all([a.close(), mistaken.close()]);
-});
+t.test(
+  'the peer transport rejects a peer from another cluster, and a peer that expects a different member id',
+  async (t) => {
+    const [portA = 0, portB = 0] = await reservePorts(2);
+    const a = await openEnd({ id: 1n, peer: 2n, port: portA, peerPort: portB });
+    const stranger = await openEnd({ id: 2n, peer: 1n, port: portB, peerPort: portA, clusterId: 8n });
+    await stranger.until(() => stranger.events.filter((event) => event === 'unreachable').length >= 2);
+    t.equal(stranger.transport.connected(1n), false);
+    t.strictSame(a.received, []);
+    await stranger.close();
+    const mistaken = await openEnd({ id: 2n, peer: 3n, port: portB, peerPort: portA });
+    await mistaken.until(() => mistaken.events.filter((event) => event === 'unreachable').length >= 2);
+    t.equal(mistaken.transport.connected(3n), false);
+    await Promise.all([a.close(), mistaken.close()]);
+  },
+);
 
-t.test('a member whose disk was rolled back is told to stop', async () => {
+t.test('the peer transport tells a member whose log was rolled back to stop', async () => {
   const [portA = 0, portB = 0] = await reservePorts(2);
   const leader = await openEnd({ id: 1n, peer: 2n, port: portA, peerPort: portB });
   leader.admit = (lastIndex) => (lastIndex < 10 ? `log ends with ${lastIndex}, but had acknowledged 10` : undefined);
@@ -179,7 +186,7 @@ t.test('a member whose disk was rolled back is told to stop', async () => {
   await Promise.all([leader.close(), b.close()]);
 });
 
-t.test('a member that was removed is told so', async () => {
+t.test('the peer transport tells a connecting member that it was removed', async () => {
   const [portA = 0, portB = 0] = await reservePorts(2);
   const a = await openEnd({ id: 1n, peer: 2n, port: portA, peerPort: portB });
   a.standing = 'removed';
@@ -188,28 +195,31 @@ t.test('a member that was removed is told so', async () => {
   await Promise.all([a.close(), b.close()]);
 });
 
-t.test('ways to members are opened, moved and closed as the members change', async (t) => {
-  const [portA = 0, portB = 0, portC = 0] = await reservePorts(3);
-  const a = await openEnd({ id: 1n, peer: 2n, port: portA, peerPort: portB });
-  const b = await openEnd({ id: 2n, peer: 1n, port: portB, peerPort: portA });
-  await a.until(() => a.transport.connected(2n));
-  const moved = await openEnd({ id: 2n, peer: 1n, port: portC, peerPort: portA });
-  a.transport.setPeers([{ id: 2n, peerUrls: [`http://127.0.0.1:${portC}`] }]);
-  t.equal(a.transport.connected(2n), false, 'other URLs are another way');
-  await a.until(() => a.transport.connected(2n));
-  a.transport.send([heartbeat(1n, 2n, 7)]);
-  await moved.until(() => moved.received.length === 1);
-  t.strictSame(b.received, []);
-  a.transport.setPeers([{ id: 2n, peerUrls: [`http://127.0.0.1:${portC}`] }]);
-  t.equal(a.transport.connected(2n), true, 'what stays is left alone');
-  a.transport.setPeers([]);
-  t.equal(a.transport.connected(2n), false);
-  a.transport.send([heartbeat(1n, 2n, 8)]);
-  t.equal(a.events.at(-1), 'unreachable');
-  await Promise.all([a.close(), b.close(), moved.close()]);
-});
+t.test(
+  "setPeers reconnects when a peer's URL changes, keeps an unchanged link, and closes the link of a removed peer",
+  async (t) => {
+    const [portA = 0, portB = 0, portC = 0] = await reservePorts(3);
+    const a = await openEnd({ id: 1n, peer: 2n, port: portA, peerPort: portB });
+    const b = await openEnd({ id: 2n, peer: 1n, port: portB, peerPort: portA });
+    await a.until(() => a.transport.connected(2n));
+    const moved = await openEnd({ id: 2n, peer: 1n, port: portC, peerPort: portA });
+    a.transport.setPeers([{ id: 2n, peerUrls: [`http://127.0.0.1:${portC}`] }]);
+    t.equal(a.transport.connected(2n), false, 'other URLs are another way');
+    await a.until(() => a.transport.connected(2n));
+    a.transport.send([heartbeat(1n, 2n, 7)]);
+    await moved.until(() => moved.received.length === 1);
+    t.strictSame(b.received, []);
+    a.transport.setPeers([{ id: 2n, peerUrls: [`http://127.0.0.1:${portC}`] }]);
+    t.equal(a.transport.connected(2n), true, 'what stays is left alone');
+    a.transport.setPeers([]);
+    t.equal(a.transport.connected(2n), false);
+    a.transport.send([heartbeat(1n, 2n, 8)]);
+    t.equal(a.events.at(-1), 'unreachable');
+    await Promise.all([a.close(), b.close(), moved.close()]);
+  },
+);
 
-t.test('a port in use is an error that says what to do', async (t) => {
+t.test('listening on a peer port that is in use fails with LISTEN_FAILED and a remedy', async (t) => {
   const [port = 0, other = 0] = await reservePorts(2);
   const a = await openEnd({ id: 1n, peer: 2n, port, peerPort: other });
   await t.rejects(openEnd({ id: 1n, peer: 2n, port, peerPort: other }), {
