@@ -1,7 +1,8 @@
 /**
- * Unary calls with failover. A read is tried on one endpoint after the other until its time is over. A write is
- * tried again only when the attempt certainly changed nothing: it never left this process, or the server said that
- * it had no leader to propose to. Otherwise nobody knows, and the caller is told so (`ETCD_UNKNOWN_OUTCOME`).
+ * Makes unary calls with failover between endpoints. A read is retried on one endpoint after another until its timeout.
+ * A write is retried only if the attempt certainly had no effect: it never left this process, or the server reported
+ * that it had no leader to propose to. Otherwise the write's outcome is unknown, and the call fails with
+ * `ETCD_UNKNOWN_OUTCOME`.
  */
 import { type Backoff, type Clock, OperatingError, type Randomness, createBackoff, sleep } from '@flotilla/base';
 import { type CallOptions, RpcError, StatusCode } from '@flotilla/wire';
@@ -10,9 +11,9 @@ import { mayHaveHappened, toOperatingError, unknownOutcome } from './errors.ts';
 import type { CallLimits } from './kv-shapes.ts';
 
 export interface UnaryCall<Res> {
-  /** Whether it can be repeated freely: reads, and writes whose repetition changes nothing more. */
+  /** Whether the call is safe to retry: true for reads and idempotent writes. */
   readonly repeatable: boolean;
-  /** Refuse to be served by a member that knows no leader; false only for reads of a member's own state. */
+  /** If true, a member that knows no leader rejects the call. False only for reads of a member's local state. */
   readonly needsLeader: boolean;
   attempt(endpoint: Endpoint, options: CallOptions): Promise<Res>;
   readonly limits: CallLimits | undefined;
@@ -20,7 +21,7 @@ export interface UnaryCall<Res> {
 
 export interface Caller {
   call<Res>(call: UnaryCall<Res>): Promise<Res>;
-  /** One attempt on one endpoint. */
+  /** Makes a single attempt on the named endpoint, without retries or failover. */
   callOn<Res>(endpoint: string, call: UnaryCall<Res>): Promise<Res>;
 }
 
@@ -34,7 +35,7 @@ export interface CallerOptions {
 
 const leaderRequired: Readonly<Record<string, string>> = { hasleader: 'true' };
 
-/** Statuses after which an attempt on another endpoint may succeed. */
+/** The gRPC statuses after which an attempt on another endpoint may succeed. */
 const passing: ReadonlySet<StatusCode> = new Set([
   StatusCode.UNAVAILABLE,
   StatusCode.DEADLINE_EXCEEDED,
@@ -44,7 +45,7 @@ const passing: ReadonlySet<StatusCode> = new Set([
 
 const rejectedByLearner = 'etcdserver: rpc not supported for learner';
 
-/** Whether the failure says something about the endpoint, so that another one is worth a try. */
+/** Returns true if the error is transient or specific to the endpoint, so that another endpoint is worth trying. */
 export function isPassing(error: unknown): error is RpcError {
   return error instanceof RpcError && (passing.has(error.status) || error.message === rejectedByLearner);
 }
@@ -71,7 +72,7 @@ export function createCaller(options: CallerOptions): Caller {
             await endpoint.connect({ timeoutMs: leftMs(), signal: limits?.signal });
           }
           throwIfAborted(limits?.signal);
-          // A write has no time limit for the single attempt, because aborting it would leave its outcome unknown.
+          // A write gets no per-attempt timeout, because aborting an attempt would leave its outcome unknown.
           const attemptMs =
             repeatable && endpoints.all.length > 1 ? Math.min(leftMs(), options.attemptTimeoutMs) : leftMs();
           return await call.attempt(endpoint, attemptOptions(call, attemptMs));
@@ -80,7 +81,7 @@ export function createCaller(options: CallerOptions): Caller {
           if (limits?.signal?.aborted === true) throw verdict(error, repeatable);
           endpoints.failed(endpoint, error.message);
           if (!repeatable && mayHaveHappened(error)) throw verdict(error, repeatable);
-          // Pause only after every endpoint was tried.
+          // Back off only after each full round of endpoints.
           backoff ??= createBackoff({ initialMs: 20, maxMs: 250 }, randomness);
           const pauseMs = attempts % endpoints.all.length === 0 ? backoff.nextMs() : 0;
           if (pauseMs >= leftMs()) throw verdict(error, repeatable);

@@ -1,5 +1,6 @@
 /**
- * The client: one set of endpoints, and the etcd services over it.
+ * Creates the etcd client, which provides the KV, Watch, Lease, Maintenance and Cluster services over one set of
+ * endpoints.
  */
 import { type Clock, type Logger, type Randomness, silentLogger, systemClock, systemRandomness } from '@flotilla/base';
 import type { ChannelTls } from '@flotilla/wire';
@@ -17,9 +18,9 @@ import { openWatch } from './watch.ts';
 import type { Watch, WatchOptions } from './watch-shapes.ts';
 
 export interface EtcdClientOptions {
-  /** `host:port`, `http://host:port` or `https://host:port`, at least one. */
+  /** The endpoints, each as `host:port`, `http://host:port` or `https://host:port`. At least one is required. */
   readonly endpoints: readonly string[];
-  /** Required for `https://`. If set, endpoints without a scheme also use TLS. */
+  /** The TLS configuration, required for `https://` endpoints. If set, endpoints without a scheme also use TLS. */
   readonly tls?: ChannelTls;
   /** Timeout of a call including all retries, in milliseconds, unless the call overrides it. Default: 10,000. */
   readonly timeoutMs?: number;
@@ -31,9 +32,10 @@ export interface EtcdClientOptions {
    */
   readonly isHeavyWriter?: boolean;
   /**
-   * For a client beside a member: uses the first endpoint whenever it is a voter that answers reads, and the others only
-   * meanwhile. It then does not follow the leader, and refuses endpoints with another cluster ID than the first that
-   * answered. Voters that join later become endpoints too. Default: false.
+   * For a client that runs on the same machine as a member. The client uses the first endpoint whenever that is a voter
+   * that serves reads, and the other endpoints only while it is not. In this mode, the client does not follow the
+   * leader, rejects endpoints whose cluster ID differs from that of the first responder, and adds voters that join
+   * later as endpoints. Default: false.
    */
   readonly prefersFirst?: boolean;
   readonly clock?: Clock;
@@ -46,18 +48,21 @@ export interface EtcdClient {
   readonly lease: Lease;
   readonly maintenance: Maintenance;
   readonly cluster: Cluster;
-  /** The watch starts when it is iterated. */
+  /** Creates a watch. It starts only when it is iterated. */
   watch(options: WatchOptions): Watch;
   /** The endpoints, as given. */
   readonly endpoints: readonly string[];
-  /** With `prefersFirst`: defined while the client uses other endpoints because the first one fails. */
+  /**
+   * With `prefersFirst`, describes the outage while the first endpoint is failing and the client uses another.
+   * Otherwise returns undefined.
+   */
   firstEndpointOutage(): EndpointOutage | undefined;
   /** Cancels all watches and lease keepers, and closes all connections. Idempotent. */
   close(): void;
 }
 
 /**
- * Connects lazily, on the first call.
+ * Creates an etcd client. It connects lazily, on the first call.
  * @throws OperatingError `ETCD_ENDPOINTS`, listing every invalid endpoint.
  */
 export function createEtcdClient(options: EtcdClientOptions): EtcdClient {

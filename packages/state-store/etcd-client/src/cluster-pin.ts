@@ -1,14 +1,17 @@
-/** Keeps a client with one cluster, also if one of its endpoints has come to belong to another, as after a restore. */
+/**
+ * Pins a client to one cluster ID, so that it rejects an endpoint that now belongs to another cluster, for example
+ * after a restore.
+ */
 import { type Channel, RpcError, StatusCode, connectService, maintenanceService, toId } from '@flotilla/wire';
 
 export interface ClusterPin {
   isChecked(channel: Channel): boolean;
   /**
-   * Asks the member for its cluster ID. The first answer sets the pin.
-   * @throws RpcError `UNAVAILABLE` if it is another, or the member does not answer
+   * Asks the member for its cluster ID. The first response sets the pinned ID.
+   * @throws RpcError `UNAVAILABLE` if the member's ID differs from the pinned ID, or the member does not respond
    */
   check(channel: Channel): Promise<void>;
-  /** Forgets which channels were checked: an unused one may have reconnected to another member. */
+  /** Marks all channels as unchecked, because an unused channel may have reconnected to a different member. */
   recheck(): void;
 }
 
@@ -19,7 +22,10 @@ const refusal = (reason: string): RpcError => new RpcError(StatusCode.UNAVAILABL
 export function createClusterPin(): ClusterPin {
   let pinned: bigint | undefined;
   const checked = new Set<Channel>();
-  /** After a failover all waiting calls check at once. */
+  /**
+   * The checks in flight, by channel. Concurrent callers share one check, because after a failover all waiting calls
+   * need it at once.
+   */
   const pending = new Map<Channel, Promise<void>>();
 
   async function ask(channel: Channel): Promise<void> {

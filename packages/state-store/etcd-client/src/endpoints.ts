@@ -1,7 +1,7 @@
 /**
- * The set of endpoints, and which of them is in use. A client stays with one endpoint while it serves (so that it reads
- * its own writes from one place and batches well) and moves to the next when a call fails because of it. The first
- * endpoint is random, so that many clients spread over the members.
+ * Manages the client's endpoints, and tracks which one is in use. A client stays with one endpoint while it works, so
+ * that it reads its own writes from one member and batches well. It moves to the next endpoint when a call fails
+ * because of the current one. The initial endpoint is random, so that many clients spread over the members.
  */
 import { setMaxListeners } from 'node:events';
 import { type Logger, OperatingError, type Randomness } from '@flotilla/base';
@@ -24,13 +24,13 @@ import {
 } from '@flotilla/wire';
 import { type ClusterPin, createClusterPin } from './cluster-pin.ts';
 
-/** An endpoint that has not taken the connection after this time is passed over, if there is another. */
+/** Milliseconds to wait for an endpoint to accept a connection before trying the next endpoint, if there is one. */
 const connectTimeoutMs = 1000;
 
 export interface Endpoint {
-  /** As the caller named it. */
+  /** The endpoint string as the caller gave it. */
   readonly name: string;
-  /** Whether a call can leave at once. */
+  /** True if the endpoint is connected, so that a call can be sent immediately. */
   readonly isConnected: boolean;
   readonly kv: ServiceClient<typeof kvService>;
   readonly lease: ServiceClient<typeof leaseService>;
@@ -38,25 +38,34 @@ export interface Endpoint {
   readonly maintenance: ServiceClient<typeof maintenanceService>;
   readonly cluster: ServiceClient<typeof clusterService>;
   /**
-   * Connects to the endpoint, if it is not connected. Resolves early when the signal is aborted.
-   * @throws RpcError `UNAVAILABLE` (as a rejection) when the endpoint neither accepts nor refuses the connection within
-   * `timeoutMs` (a second at most). A member that has not caught up behaves like that. Nothing was sent then. With
-   * `pinsCluster`, also unless it shows that it belongs to the cluster.
+   * Connects to the endpoint if it is not connected. Resolves early if the signal is aborted.
+   * @throws RpcError `UNAVAILABLE` (as a rejection) if the endpoint neither accepts nor refuses the connection within
+   *   `timeoutMs` (at most one second), as happens with a member that has not caught up. With `pinsCluster`, also if
+   *   the endpoint does not report the pinned cluster ID. No call was sent in either case.
    */
   connect(limits: ConnectLimits): Promise<void>;
-  /** Ends the connection. The calls on it fail with `UNAVAILABLE`, and the next call connects anew. */
+  /** Closes the connection. Its calls in flight fail with `UNAVAILABLE`, and the next call reconnects. */
   disconnect(reason: string): void;
 }
 
 export interface Endpoints {
   readonly all: readonly Endpoint[];
-  /** The endpoint in use. @throws OperatingError `ETCD_CLOSED` */
+  /**
+   * Returns the endpoint in use.
+   * @throws OperatingError `ETCD_CLOSED` if the client is closed.
+   */
   current(): Endpoint;
-  /** The endpoint of that name. @throws OperatingError `ETCD_ENDPOINTS` when the client has none such. */
+  /**
+   * Returns the endpoint with the given name.
+   * @throws OperatingError `ETCD_ENDPOINTS` if the client has no such endpoint.
+   */
   named(name: string): Endpoint;
   /** Reports that a call failed because of `endpoint`. If it is still in use, the client moves to the next one. */
   failed(endpoint: Endpoint, reason: string): void;
-  /** Adds an endpoint behind the others, unless it is known. @throws OperatingError `ETCD_ENDPOINTS` */
+  /**
+   * Appends an endpoint to the list, unless it is already there.
+   * @throws OperatingError `ETCD_ENDPOINTS` if the name is not a valid endpoint.
+   */
   add(name: string): void;
   /** Uses this endpoint from now on. */
   moveTo(endpoint: Endpoint, reason: string): void;
@@ -70,7 +79,7 @@ export interface Endpoints {
 export interface EndpointsOptions {
   readonly endpoints: readonly string[];
   readonly tls: ChannelTls | undefined;
-  /** Whether `connect` refuses an endpoint with another cluster ID than the first that answered. */
+  /** If true, `connect` rejects an endpoint whose cluster ID differs from that of the first endpoint that responded. */
   readonly pinsCluster: boolean;
   readonly randomness: Randomness;
   readonly logger: Logger;
@@ -90,7 +99,7 @@ export function createEndpoints(options: EndpointsOptions): Endpoints {
   };
   open(options.endpoints);
   const closing = new AbortController();
-  // Calls to all endpoints may listen to this signal at the same time.
+  // Disable Node's listener leak warning, because any number of concurrent calls may listen to this signal.
   setMaxListeners(0, closing.signal);
   let moving = new AbortController();
   let inUse = Math.floor(randomness.next() * endpoints.length);
@@ -166,7 +175,7 @@ function connectEndpoint(name: string, channel: Channel, pin: ClusterPin | undef
 
 interface ParsedEndpoint {
   readonly name: string;
-  /** `host:port` */
+  /** The address to dial, as `host:port`. */
   readonly target: string;
   readonly tls: ChannelTls | undefined;
 }

@@ -1,9 +1,9 @@
 /**
- * The errors of a call. A server's errors are told apart by their text, as all etcd clients do: the text is
- * part of the protocol and the status code alone is not enough. Everything thrown is an `OperatingError`.
+ * Converts the errors of etcd calls to `OperatingError`s. As in all etcd clients, server errors are identified by their
+ * text, which is part of the protocol; the gRPC status code alone is not specific enough.
  *
- * The distinction that matters to a writer: `ETCD_UNKNOWN_OUTCOME` says that the write may have happened, now or
- * later. Every other code of a write says that it did not happen.
+ * For a write, `ETCD_UNKNOWN_OUTCOME` means that the write may have been applied, or may still be. Every other code
+ * means that it was not applied.
  */
 import { OperatingError, errorMessageOf } from '@flotilla/base';
 import { RpcError, StatusCode } from '@flotilla/wire';
@@ -49,7 +49,7 @@ const codeOfStatus: Partial<Record<StatusCode, string>> = {
   [StatusCode.RESOURCE_EXHAUSTED]: 'ETCD_RESOURCE_EXHAUSTED',
 };
 
-/** Statuses that leave it unknown whether the request was carried out. */
+/** The gRPC statuses after which it is unknown whether the request was applied. */
 const undecided: ReadonlySet<StatusCode> = new Set([
   StatusCode.CANCELLED,
   StatusCode.UNKNOWN,
@@ -60,7 +60,10 @@ const undecided: ReadonlySet<StatusCode> = new Set([
   StatusCode.DATA_LOSS,
 ]);
 
-/** Texts of undecided statuses that a server only gives before it proposes anything. */
+/**
+ * Error texts that a server returns only before it proposes the request. They prove that a write had no effect, even if
+ * their status is in `undecided`.
+ */
 const rejectedBeforeProposal: ReadonlySet<string> = new Set([
   'etcdserver: no leader',
   'etcdserver: too many requests',
@@ -73,7 +76,7 @@ export function mayHaveHappened(error: RpcError): boolean {
   return undecided.has(error.status) && !rejectedBeforeProposal.has(error.message) && !error.wasNeverSent;
 }
 
-/** The operating error for a failed call that changed nothing, or was a read. */
+/** Converts the error of a failed read, or of a write that certainly had no effect, to an OperatingError. */
 export function toOperatingError(error: unknown): OperatingError {
   if (error instanceof OperatingError) return error;
   if (!(error instanceof RpcError)) return new OperatingError('ETCD_FAILED', errorMessageOf(error), { cause: error });
@@ -82,7 +85,7 @@ export function toOperatingError(error: unknown): OperatingError {
   return new OperatingError(code, error.message, { cause: error });
 }
 
-/** The operating error for a write of which nobody can say whether it happened. */
+/** Returns the `ETCD_UNKNOWN_OUTCOME` error for a write that may or may not have been applied. */
 export function unknownOutcome(error: RpcError): OperatingError {
   return new OperatingError(
     'ETCD_UNKNOWN_OUTCOME',

@@ -1,11 +1,11 @@
-/** The write path of a client that writes much: writes are batched, and sent to the leader. */
+/** The write path of a write-heavy client: writes are batched and sent to the leader. */
 import type { Clock } from '@flotilla/base';
 import type { Caller, UnaryCall } from './caller.ts';
 import type { Endpoints } from './endpoints.ts';
 import { LeaderFollowing, type Written } from './leader-following.ts';
 import { batchWrites } from './write-batching.ts';
 
-/** A plain `Caller` is one too. */
+/** Sends write calls. A plain `Caller` also satisfies this interface. */
 export interface Writer {
   call<Res extends Written>(call: UnaryCall<Res>): Promise<Res>;
 }

@@ -1,4 +1,6 @@
-/** Key-value requests to the wire. What a request leaves out is null here, and encodes to nothing. */
+/**
+ * Converts the client's key-value requests to their protobuf form. An omitted field becomes null, which is not encoded.
+ */
 import { assert } from '@flotilla/base';
 import { etcdserverpb, fromId } from '@flotilla/wire';
 import { toBytes } from './key-range.ts';
@@ -42,14 +44,15 @@ const compareResults: Readonly<Record<CompareResult, etcdserverpb.Compare.Compar
   notEqual: wireResult.NOT_EQUAL,
 };
 
-/** The wire's fields of a range of keys. */
+/** Converts a key range to the protobuf fields `key` and `range_end`. */
 export function rangeToWire(range: KeyRange): { key: Uint8Array; range_end: Uint8Array | null } {
   return { key: toBytes(range.key), range_end: optionalBytes(range.rangeEnd) };
 }
 
 export function rangeRequestToWire(request: RangeRequest): etcdserverpb.RangeRequest.$Properties {
   return {
-    // Not spread from `rangeToWire`: on Node 20 each field after a spread costs more than a microsecond.
+    // These two fields duplicate `rangeToWire` instead of spreading its result, because on Node 20 each field after a
+    // spread costs more than a microsecond.
     key: toBytes(request.key),
     range_end: optionalBytes(request.rangeEnd),
     limit: optionalInteger(request.limit),
@@ -89,7 +92,7 @@ export function txnRequestToWire(request: TxnRequest): etcdserverpb.TxnRequest.$
   };
 }
 
-/** Whether the transaction can change nothing, whichever branch runs. */
+/** Returns true if both branches of the transaction contain only reads. */
 export function isReadOnly(request: TxnRequest): boolean {
   return [...(request.success ?? []), ...(request.failure ?? [])].every(
     (operation) => operation.type === 'range' || (operation.type === 'txn' && isReadOnly(operation)),
@@ -144,7 +147,10 @@ function operationToWire(operation: Operation): etcdserverpb.RequestOp.$Properti
   }
 }
 
-/** A number of a caller, checked: a fraction or a number beyond 2^53 would silently become another one. */
+/**
+ * Asserts that a number from the caller is a safe integer, and returns it. Encoding would silently change a fraction or
+ * a number beyond 2^53.
+ */
 export function requireSafeInteger(value: number): number {
   assert(Number.isSafeInteger(value), `${value} is not a safe integer`);
   return value;

@@ -1,4 +1,4 @@
-/** Key-value answers from the wire. */
+/** Converts protobuf key-value responses to the client's plain response types. */
 import { OperatingError } from '@flotilla/base';
 import { type etcdserverpb, toSafeInteger } from '@flotilla/wire';
 import { toResponseHeader, toKeyValue, toOptionalKeyValue } from './header.ts';

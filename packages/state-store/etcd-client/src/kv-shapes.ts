@@ -1,10 +1,11 @@
 /**
- * The arguments and results of the key-value calls: plain objects, no wire types. Keys and values are
- * bytes; a string stands for its UTF-8 bytes wherever bytes are accepted. Revisions, counts and versions are
- * safe integers, lease ids bigint. Bytes in answers are views into the received message: copy what is kept long.
+ * Declares the arguments and results of the key-value calls as plain objects, without protobuf types. Keys and values
+ * are bytes; wherever bytes are accepted, a string is encoded as UTF-8. Revisions, counts and versions are safe
+ * integers, and lease ids are bigints. Bytes in responses are views into the received message, so copy any that you
+ * keep for long.
  */
 
-/** Bytes, or a string for its UTF-8 bytes. */
+/** Bytes, or a string that is encoded as UTF-8. */
 export type BytesLike = Uint8Array | string;
 
 /** Per-call timeout and cancellation. */
@@ -28,7 +29,7 @@ export interface KeyValue {
   readonly value: Uint8Array;
   readonly createRevision: number;
   readonly modRevision: number;
-  /** Changes since creation, from 1. */
+  /** The key's version: 1 when the key is created, and incremented by each put. */
   readonly version: number;
   /** The attached lease; 0n if none. */
   readonly lease: bigint;
@@ -99,7 +100,7 @@ export interface DeleteRangeResponse {
 
 export type CompareResult = 'equal' | 'notEqual' | 'greater' | 'less';
 
-/** A condition of a transaction; with `rangeEnd` it must hold for every key of the range. */
+/** A condition of a transaction. With `rangeEnd`, the condition must be true for every key in the range. */
 export type Compare = KeyRange & { readonly result: CompareResult } & (
     | { readonly target: 'version' | 'createRevision' | 'modRevision'; readonly operand: number }
     | { readonly target: 'value'; readonly operand: BytesLike }
@@ -113,7 +114,7 @@ export type Operation =
   | ({ readonly type: 'txn' } & TxnRequest);
 
 export interface TxnRequest {
-  /** All must hold for `success` to run; if there are none, it always runs. */
+  /** The conditions. `success` runs if all of them are true, or if there are none; otherwise `failure` runs. */
   readonly compare?: readonly Compare[];
   readonly success?: readonly Operation[];
   readonly failure?: readonly Operation[];
@@ -134,7 +135,7 @@ export interface TxnResponse {
 }
 
 export interface CompactRequest {
-  /** Versions superseded below this revision are dropped. */
+  /** The revision to compact to. Key versions that were superseded before it are dropped. */
   readonly revision: number;
   /** Respond only after the space has been reclaimed. */
   readonly physical?: boolean;

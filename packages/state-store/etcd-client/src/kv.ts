@@ -1,4 +1,4 @@
-/** The KV service. */
+/** Implements the client's KV calls: range, put, deleteRange, txn and compact. */
 import type { Caller } from './caller.ts';
 import {
   deleteRangeRequestToWire,
@@ -13,7 +13,10 @@ import type { Writer } from './heavy-writer.ts';
 import type { Kv } from './kv-shapes.ts';
 import { toResponseHeader } from './header.ts';
 
-/** @param writer makes the calls that change keys. */
+/**
+ * Creates the client's KV service.
+ * @param writer sends the calls that modify keys; `caller` sends all other calls
+ */
 export function createKv(caller: Caller, writer: Writer): Kv {
   return {
     async range(request, limits) {

@@ -1,45 +1,48 @@
 /**
- * Moves a client that writes much to the leader. A follower passes each write on to the leader and waits to hear that
- * it is committed, which doubles the messages on the way of a write.
+ * Moves a write-heavy client to the leader. A follower forwards each write to the leader and waits to learn that it is
+ * committed, which doubles the number of messages per write.
  *
- * A leader that hangs would then stop all such clients. So a client whose writes stay unanswered looks for the leader
- * too, and gives up its connection when the other members have elected a new one.
+ * A leader that hangs would then stall all such clients. So a client whose writes get no response also searches for the
+ * leader, and drops its connection if the other members have elected a new one.
  */
 import { type Clock, type Timer, assert } from '@flotilla/base';
 import { RpcError, type etcdserverpb, toId, toSafeInteger } from '@flotilla/wire';
 import type { Endpoint, Endpoints } from './endpoints.ts';
 
-/** The client looks for the leader after so many writes to one endpoint in one term, and again whenever that count has doubled. */
+/**
+ * Number of writes to one endpoint in one term after which the client searches for the leader. It searches again each
+ * time the count doubles.
+ */
 const writesUntilSearch = 32;
 /**
- * The client looks for a new leader when no write is answered for this time, milliseconds. A member gets the same time
- * to report its role.
+ * Milliseconds without any write response after which the client searches for a new leader. It is also the timeout of
+ * each Status call in that search.
  */
 const silenceMs = 500;
 
-/** The answer to a write. */
+/** The part of a write's response that leader following needs: the header with the Raft term. */
 export interface Written {
   readonly header?: etcdserverpb.ResponseHeader.$Properties | null;
 }
 
-/** A member's own view. A deposed leader may still say that it leads, with an older term. */
+/** A member's role as it reports it. A deposed leader may still claim to lead, but with an older term. */
 interface Role {
   readonly endpoint: Endpoint;
   readonly term: number;
   readonly leads: boolean;
 }
 
-/** The last answers, as far back as they came from one endpoint in one term. */
+/** Counts the consecutive write responses from one endpoint in one term. */
 interface Streak {
   readonly endpoint: Endpoint | undefined;
   readonly term: number;
   writes: number;
 }
 
-/** A period in which an endpoint has unanswered writes. Each answer starts a new period. */
+/** A period in which an endpoint has writes awaiting a response. Each response starts a new period. */
 interface Silence {
   unanswered: number;
-  /** The last term that the client had heard of when the silence began; 0 for none. */
+  /** The latest Raft term that the client had seen when the period began, or 0 if it had seen none. */
   readonly term: number;
   readonly timer: Timer;
 }
@@ -93,7 +96,11 @@ export class LeaderFollowing {
     if (leader && leader.term >= this.#streak.term) this.#endpoints.moveTo(leader.endpoint, 'it leads');
   }
 
-  /** A member that knows the leader's term is only slow: its writes may still be answered. */
+  /**
+   * Called when an endpoint's writes have had no response for a while. If another member leads a newer term than the
+   * silent endpoint knows, switches to that leader and disconnects. An endpoint that knows the leader's term is merely
+   * slow, and may still respond.
+   */
   async #escape(silent: Endpoint): Promise<void> {
     const silence = this.#silences.get(silent);
     const roles = await this.#roles();
@@ -104,7 +111,7 @@ export class LeaderFollowing {
     silent.disconnect('the member is unresponsive, and another one was elected');
   }
 
-  /** The roles of the members that answer in time. */
+  /** Queries all endpoints for their role. Endpoints that do not respond in time are omitted. */
   async #roles(): Promise<readonly Role[]> {
     const { all, closed } = this.#endpoints;
     const roles = await Promise.all(all.map((endpoint) => roleOf(endpoint, closed)));

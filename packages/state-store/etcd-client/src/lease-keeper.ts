@@ -1,7 +1,8 @@
 /**
- * Keeps one lease alive. It counts the TTL from the moment a confirmed renewal was *sent*: the server counted from then
- * or later, so the lease exists as long as the keeper reports no loss. When a TTL has passed unconfirmed the lease may
- * be gone, and the keeper says so even if no server can be asked.
+ * Keeps one lease alive. The keeper counts the TTL from the moment a confirmed renewal was *sent*. The server starts
+ * counting at that moment or later, so the lease exists as long as the keeper has not reported it lost. If a whole TTL
+ * passes without a confirmed renewal, the lease may have expired, and the keeper reports it lost even if no server is
+ * reachable.
  */
 import { type Clock, errorCodeOf, sleep } from '@flotilla/base';
 import type { CallLimits } from './kv-shapes.ts';
@@ -19,7 +20,7 @@ interface LeaseKeeperParts {
 /** Pause after a renewal that failed on every endpoint, milliseconds. */
 const retryPauseMs = 100;
 
-/** Time for a renewal while the TTL is not known yet, milliseconds. */
+/** Timeout of a renewal in milliseconds while the lease's TTL is not known yet. */
 const firstRenewalMs = 10_000;
 
 export function startLeaseKeeper(parts: LeaseKeeperParts): LeaseKeeper {
@@ -41,7 +42,7 @@ export function startLeaseKeeper(parts: LeaseKeeperParts): LeaseKeeper {
         await sleep(clock, Math.min(retryPauseMs, leftMs), stop);
         continue;
       }
-      // The answer may have come after the lease it renewed was already given up for lost.
+      // A response that arrives after the previous TTL ran out is too late: the lease already counts as lost.
       if (ttlMs !== undefined && clock.monotonicMs() >= confirmedMs + ttlMs) return 'unconfirmed';
       confirmedMs = sentMs;
       ttlMs = ttlSeconds * 1000;
@@ -50,12 +51,15 @@ export function startLeaseKeeper(parts: LeaseKeeperParts): LeaseKeeper {
     return undefined;
   };
 
-  /** The renewed TTL, seconds; undefined when nobody confirmed in time. */
+  /**
+   * Renews the lease once. Returns the new TTL in seconds, 0 if the lease does not exist, or undefined if the renewal
+   * failed or timed out.
+   */
   const renewal = async (timeoutMs: number): Promise<number | undefined> => {
     try {
       return (await renew(id, { signal: stop, timeoutMs })).ttlSeconds;
     } catch (error) {
-      // Whatever the reason, the next attempt or the end of the TTL decides.
+      // Other errors are not fatal: the keeper retries until a renewal succeeds or the TTL runs out.
       return errorCodeOf(error) === 'ETCD_LEASE_NOT_FOUND' ? 0 : undefined;
     }
   };

@@ -14,13 +14,13 @@ export interface LeaseTimeToLive {
   /** Remaining TTL in whole seconds; -1 if the lease does not exist. */
   readonly ttlSeconds: number;
   readonly grantedTtlSeconds: number;
-  /** Only if requested. */
+  /** The keys attached to the lease. Empty unless the `keys` option was set. */
   readonly keys: readonly Uint8Array[];
 }
 
 export interface LeaseRenewal {
   readonly header: ResponseHeader;
-  /** The full TTL; 0 if the lease no longer exists. */
+  /** The lease's full TTL in seconds, or 0 if the lease no longer exists. */
   readonly ttlSeconds: number;
 }
 
@@ -32,25 +32,34 @@ export type LeaseLoss = 'expired' | 'unconfirmed';
 
 export interface KeepAliveOptions {
   readonly signal?: AbortSignal;
-  /** The granted TTL, in seconds. If set, the `unconfirmed` deadline runs from the start; otherwise from the first renewal. */
+  /**
+   * The lease's granted TTL in seconds. If set, the keeper reports `unconfirmed` when no renewal succeeds within this
+   * time of its start. Otherwise that deadline applies only after the first successful renewal.
+   */
   readonly ttlSeconds?: number;
 }
 
 /** Renews one lease every third of its TTL, through whichever member responds. */
 export interface LeaseKeeper {
   readonly id: bigint;
-  /** Aborted when the lease is lost; never by `close`. */
+  /** Aborted when the lease is lost. Closing the keeper does not abort it. */
   readonly lost: AbortSignal;
   /** Resolves with the reason when the lease is lost, or with undefined if the keeper was closed first. Never rejects. */
   readonly ended: Promise<LeaseLoss | undefined>;
-  /** Stops renewing; does not revoke. Idempotent. */
+  /** Stops renewing the lease, without revoking it. Idempotent. */
   close(): Promise<void>;
 }
 
 export interface Lease {
-  /** @param request if `id` is 0n or absent, the server picks one. */
+  /**
+   * Grants a new lease.
+   * @param request if `id` is 0n or absent, the server picks the id.
+   */
   grant(request: { ttlSeconds: number; id?: bigint }, limits?: CallLimits): Promise<LeaseGrant>;
-  /** Deletes the lease and its keys. Throws `ETCD_LEASE_NOT_FOUND` when there is none. */
+  /**
+   * Deletes the lease and its keys.
+   * @throws OperatingError `ETCD_LEASE_NOT_FOUND` if the lease does not exist.
+   */
   revoke(id: bigint, limits?: CallLimits): Promise<void>;
   timeToLive(id: bigint, options?: CallLimits & { keys?: boolean }): Promise<LeaseTimeToLive>;
   /** Ids of all leases. */

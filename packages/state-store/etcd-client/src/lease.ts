@@ -1,4 +1,7 @@
-/** The Lease service. A renewal is a short stream of its own: one request, one answer, on whichever endpoint serves. */
+/**
+ * Implements the client's Lease calls. Each renewal opens its own short keep-alive stream, with one request and one
+ * response, on the endpoint currently in use.
+ */
 import { type Clock, OperatingError } from '@flotilla/base';
 import { type CallOptions, fromId, toId, toSafeInteger } from '@flotilla/wire';
 import type { Caller } from './caller.ts';
@@ -72,7 +75,10 @@ export function createLease(parts: { caller: Caller; endpoints: Endpoints; clock
   return lease;
 }
 
-/** Reads to the end of the stream, because cancelling a call costs both sides more than its last frame. */
+/**
+ * Sends one renewal on a new keep-alive stream. It reads the stream to its end, because canceling a call costs both
+ * sides more than receiving its last frame.
+ */
 async function renew(endpoint: Endpoint, id: bigint, options: CallOptions): Promise<LeaseRenewal> {
   let renewal: LeaseRenewal | undefined;
   for await (const response of endpoint.lease.LeaseKeepAlive(single({ ID: fromId(id) }), options)) {

@@ -6,7 +6,7 @@ export interface MemberStatus {
   readonly version: string;
   readonly dbSizeBytes: number;
   readonly dbSizeInUseBytes: number;
-  /** Member id of the leader; 0n: none. */
+  /** The member id of the leader, or 0n if there is no leader. */
   readonly leader: bigint;
   readonly raftIndex: number;
   readonly raftTerm: number;
@@ -17,7 +17,7 @@ export interface MemberStatus {
 
 export interface Member {
   readonly id: bigint;
-  /** Empty if the member has never started. */
+  /** The member's name, or an empty string if it has never started. */
   readonly name: string;
   readonly peerUrls: readonly string[];
   readonly clientUrls: readonly string[];
@@ -25,7 +25,10 @@ export interface Member {
 }
 
 export interface Maintenance {
-  /** @param endpoint one of the client's endpoints, which alone is queried; undefined for the one in use. */
+  /**
+   * Returns the status of one member, without failover.
+   * @param endpoint the client endpoint to query, or undefined for the endpoint currently in use
+   */
   status(endpoint: string | undefined, limits?: CallLimits): Promise<MemberStatus>;
   /** Streams one member's snapshot file, as `etcdctl snapshot save` writes it. It has no timeout. */
   snapshot(endpoint: string, options?: Pick<CallLimits, 'signal'>): AsyncIterable<Uint8Array>;
@@ -33,9 +36,15 @@ export interface Maintenance {
 
 export interface Cluster {
   memberList(options?: CallLimits & { linearizable?: boolean }): Promise<readonly Member[]>;
-  /** @returns the id of the new member */
+  /**
+   * Adds a member to the cluster.
+   * @returns the id of the new member
+   */
   memberAdd(member: Pick<Member, 'peerUrls' | 'isLearner'>, limits?: CallLimits): Promise<bigint>;
-  /** @throws OperatingError `ETCD_MEMBER_NOT_FOUND` */
+  /**
+   * Removes a member from the cluster.
+   * @throws OperatingError `ETCD_MEMBER_NOT_FOUND` if there is no such member.
+   */
   memberRemove(id: bigint, limits?: CallLimits): Promise<void>;
   memberUpdate(member: Pick<Member, 'id' | 'peerUrls'>, limits?: CallLimits): Promise<void>;
   /** Makes a learner a voter. It must have caught up with the leader. */

@@ -1,4 +1,4 @@
-/** The Maintenance and Cluster services, as far as clients of a running cluster need them. */
+/** Implements the subset of the Maintenance and Cluster services that clients of a running cluster need. */
 import { fromUnsignedId, toId, toSafeInteger } from '@flotilla/wire';
 import type { Caller, UnaryCall } from './caller.ts';
 import type { Endpoints } from './endpoints.ts';

@@ -1,16 +1,19 @@
-/** Keeps a client with the member on its own machine, where the death of another machine does not stall it. */
+/**
+ * Makes a client prefer its first endpoint, the member on its own machine, so that the failure of another machine does
+ * not stall the client.
+ */
 import { type Clock, type Logger, errorMessageOf } from '@flotilla/base';
 import { RpcError, toId } from '@flotilla/wire';
 import type { Endpoint, Endpoints } from './endpoints.ts';
 import type { Cluster } from './maintenance-shapes.ts';
 
-/** How often a client that had to leave the first endpoint asks whether it serves again. */
+/** Milliseconds between checks of whether the first endpoint has recovered, while the client uses another endpoint. */
 const checkPeriodMs = 500;
 const checkTimeoutMs = 3_000;
 
-/** The preferred endpoint does not serve, although it should. */
+/** Describes an ongoing failure of the preferred (first) endpoint. */
 export interface EndpointOutage {
-  /** Time since the client left it. */
+  /** Milliseconds since the client stopped using the preferred endpoint. */
   readonly durationMs: number;
   readonly reason: string;
 }
@@ -18,8 +21,9 @@ export interface EndpointOutage {
 type Condition = { readonly type: 'serves' | 'learner' } | { readonly type: 'fails'; readonly reason: string };
 
 /**
- * Starts with the first endpoint, and returns to it after each failover, until the client is closed.
- * @returns a function that describes the present outage of that endpoint. Being a learner is none.
+ * Makes the client use the first endpoint, and return to it after each failover, until the client is closed.
+ * @returns a function that describes that endpoint's current outage, if any. Being a learner does not count as an
+ *   outage.
  */
 export function preferFirst(endpoints: Endpoints, clock: Clock): () => EndpointOutage | undefined {
   const [first] = endpoints.all;
@@ -55,7 +59,8 @@ async function examine(endpoint: Endpoint, signal: AbortSignal): Promise<Conditi
     const { leader, isLearner } = await endpoint.maintenance.Status({}, limits);
     if (isLearner === true) return { type: 'learner' };
     if (toId(leader) === 0n) return { type: 'fails', reason: 'it has no leader' };
-    // A member whose disk is full or hangs still knows its leader, but it can't catch up for a linearizable read.
+    // Also try a linearizable read. A member whose disk is full or stalled still knows its leader, but cannot catch up
+    // to serve one.
     await endpoint.kv.Range({ key: Uint8Array.of(0), count_only: true }, limits);
     return { type: 'serves' };
   } catch (error) {
@@ -66,7 +71,10 @@ async function examine(endpoint: Endpoint, signal: AbortSignal): Promise<Conditi
 
 const memberListPeriodMs = 10_000;
 
-/** Adds the voters that join later to the endpoints, so that the client has others to use when the first one fails. */
+/**
+ * Periodically adds the client URLs of new voters to the endpoints, so that the client can fail over to members that
+ * joined after it started.
+ */
 export function learnMembers(
   endpoints: Endpoints,
   { cluster, clock, logger }: { readonly cluster: Cluster; readonly clock: Clock; readonly logger: Logger },

@@ -17,15 +17,20 @@ export interface WatchOptions extends KeyRange {
 
 export interface WatchEvent {
   readonly type: 'put' | 'delete';
-  /** A delete sets only `key` and `modRevision`. */
+  /** The key-value pair after the event. For a delete, only `key` and `modRevision` are set. */
   readonly kv: KeyValue;
-  /** Present if it was requested, the key existed before, and that version is not compacted. */
+  /**
+   * The key-value pair before the event. It is present only if `prevKv` was requested, the key existed, and that
+   * version is not compacted.
+   */
   readonly prevKv: KeyValue | undefined;
 }
 
 /**
- * - `created`: the watch is established; it starts after `revision` when no start revision was given. Once, and first.
- * - `events`: changes in order of revision; a revision is never split over two batches, nor delivered twice.
+ * One item that a watch yields:
+ * - `created`: the watch is established. This batch comes first and only once. Without a start revision, the watch
+ *   starts after `revision`.
+ * - `events`: changes in order of revision. A revision is never split over two batches, nor delivered twice.
  * - `progress`: every event up to `revision` has been delivered.
  */
 export type WatchBatch =
@@ -40,8 +45,8 @@ export type WatchBatch =
  */
 export interface Watch extends AsyncIterable<WatchBatch> {
   /**
-   * Requests a `progress` batch. A server that is still catching up drops the request, and a lost connection loses it:
-   * retry. Before 3.4.31 and 3.5.13, etcd may report progress ahead of events that it sends later.
+   * Requests a `progress` batch. The request is lost if the server is still catching up or the connection breaks, so
+   * retry if no batch arrives. Before 3.4.31 and 3.5.13, etcd may report progress ahead of events that it sends later.
    */
   requestProgress(): void;
 }

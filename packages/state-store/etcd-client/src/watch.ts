@@ -1,13 +1,14 @@
 /**
- * A watch over one stream of its own. The position is the next revision to see; it moves only past what was handed
- * to the consumer, so a lost stream is opened again there without a gap or a repetition:
+ * Implements a resumable watch on its own gRPC stream. The watch tracks the next revision that it needs, and advances
+ * it only past batches that were delivered to the consumer. A lost stream is therefore reopened at that revision
+ * without a gap or a duplicate:
  *
- *   created@7 (asked from "now")  → next 8
+ *   created@7 (no start revision) → next 8
  *   events 8, 9                   → next 10
  *   progress@12                   → next 13
- *   fragment of 13, stream lost   → next 13: the whole of 13 comes again, and was not handed out before
+ *   fragment of 13, stream lost   → next 13: all of 13 is sent again, and none of it was delivered before
  *
- * The stream is read only as fast as the consumer iterates: memory is bounded by HTTP/2's window.
+ * The stream is read only as fast as the consumer iterates, so memory use is bounded by the HTTP/2 flow control window.
  */
 import {
   type AsyncQueue,
@@ -36,7 +37,10 @@ interface WatchParts {
 
 type Requests = AsyncQueue<etcdserverpb.WatchRequest.$Properties>;
 
-/** Requests that may wait on a stream: the creation, and progress requests that nobody answers yet. */
+/**
+ * Maximum number of requests queued on a watch stream: the create request, and progress requests that have not been
+ * sent yet.
+ */
 const requestCapacity = 16;
 
 const wireFilters = etcdserverpb.WatchCreateRequest.FilterType;
@@ -51,7 +55,7 @@ export function openWatch(options: WatchOptions, parts: WatchParts): Watch {
     const backoff = createBackoff({ initialMs: 20, maxMs: 1000 }, randomness);
     while (!signal.aborted) {
       const endpoint = endpoints.current();
-      // The watch moves with its client: the member that the client has left may hang, or hear of commits later.
+      // Reopen the watch when the client switches endpoints, because the old member may hang or learn of commits late.
       const stay = AbortSignal.any([signal, endpoints.moved]);
       requests = createAsyncQueue(requestCapacity);
       requests.push({ create_request: createRequest(options, position.next) });
@@ -82,13 +86,16 @@ export function openWatch(options: WatchOptions, parts: WatchParts): Watch {
 }
 
 interface Position {
-  /** The next revision to see; 0 until the server said where "now" is. */
+  /**
+   * The next revision to deliver. For a watch without a start revision, it is 0 until the server has reported its
+   * current revision.
+   */
   next: number;
   /** Whether the consumer has received the `created` batch. */
   created: boolean;
 }
 
-/** The batches of one stream. Moves `position` before each batch it hands out. */
+/** Yields the batches of one gRPC stream, reassembling fragments. Advances `position` before it yields each batch. */
 async function* readStream(
   endpoint: Endpoint,
   requests: Requests,
@@ -138,7 +145,7 @@ function createRequest(options: WatchOptions, next: number): etcdserverpb.WatchC
   };
 }
 
-/** Why the server ended this watch while the stream lives on. */
+/** Returns the error for a response in which the server canceled the watch. */
 function cancellation(response: etcdserverpb.WatchResponse): Error {
   const compactRevision = toSafeInteger(response.compact_revision);
   const reason = response.cancel_reason;
@@ -150,7 +157,7 @@ function cancellation(response: etcdserverpb.WatchResponse): Error {
   return new OperatingError('ETCD_WATCH_CANCELED', reason === '' ? 'the server canceled the watch' : reason);
 }
 
-/** The connection or the member failed, not the watch. */
+/** Returns true if the error is a failure of the connection or the member, so that the watch can be resumed. */
 function isWorthResuming(error: unknown): error is RpcError {
   return isPassing(error) || (error instanceof RpcError && error.status === StatusCode.UNKNOWN);
 }

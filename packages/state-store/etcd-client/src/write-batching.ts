@@ -1,18 +1,25 @@
 /**
- * Batches writes, like Nagle's algorithm. A round of the store's log costs its members about the same for one write as
- * for ten. So while several writes are unanswered, further ones wait, and leave together when the answers come:
+ * Batches writes, like Nagle's algorithm. One round of Raft replication costs the members about the same for one write
+ * as for ten. So while several writes are awaiting a response, further writes are held and then sent together when a
+ * response arrives:
  *
- *     1 2 leave at once; 3 4 5 6 7 wait
- *     1 is answered      -> 3 4 5 6 7 leave in one piece, and share a round
+ *     1 2 are sent immediately; 3 4 5 6 7 wait
+ *     1 is answered -> 3 4 5 6 7 are sent together, and share one round
  */
 import type { Clock, Timer } from '@flotilla/base';
 
-/** With fewer unanswered writes nothing waits: a client that writes little loses no time. */
+/**
+ * Number of unanswered writes from which further writes are held. Below it nothing is held, so a client that writes
+ * little gets no added latency.
+ */
 const busyWrites = 2;
-/** The longest wait, milliseconds. It bounds what a far or slow store adds to a write. */
+/**
+ * Maximum time in milliseconds for which a write is held. It bounds the added latency when the store is distant or
+ * slow.
+ */
 const waitMaxMs = 10;
 
-/** Sends a write, now or soon. */
+/** Calls `send` immediately or after a short batching delay, and returns its result. */
 export type SendWrite = <Res>(send: () => Promise<Res>) => Promise<Res>;
 
 export function batchWrites(clock: Clock): SendWrite {

@@ -1,3 +1,4 @@
+/** Tests the etcd client's failover and retries against real etcd members and faulty peers. */
 import { errorCodeOf, silentLogger, systemClock } from '@flotilla/base';
 import { type EtcdClient, createEtcdClient } from '@flotilla/etcd-client';
 import t from 'tap';
@@ -5,10 +6,10 @@ import { type EtcdMember, startEtcd } from './support/etcd-process.ts';
 import { listenMute, listenRelay } from './support/faulty-peers.ts';
 import { until } from './support/until.ts';
 
-void t.test('an endpoint that nobody listens on is passed over, for reads and for writes', async (t) => {
+void t.test('the etcd client skips an endpoint that refuses connections, for both reads and writes', async (t) => {
   const cluster = await startEtcd(1);
   t.teardown(cluster.close);
-  // Both orders: whichever is drawn first, one of the two clients meets the dead endpoint.
+  // Start once at each endpoint, so that one of the two clients tries the dead endpoint first.
   for (const start of [0, 0.9]) {
     const client = createEtcdClient({
       endpoints: ['127.0.0.1:1', ...cluster.endpoints],
@@ -21,7 +22,7 @@ void t.test('an endpoint that nobody listens on is passed over, for reads and fo
 });
 
 void t.test(
-  'with every endpoint dead a call ends when its time is over, and a write says it did not happen',
+  'with all endpoints down, the etcd client retries until the timeout, and reads and writes fail with ETCD_UNAVAILABLE',
   async (t) => {
     for (const kind of ['range', 'put'] as const) {
       const dead = deadClient((failures) => {
@@ -35,52 +36,61 @@ void t.test(
   },
 );
 
-void t.test('a write that is cancelled between two attempts says that it did not happen', async (t) => {
-  const cancel = new AbortController();
-  const dead = deadClient((failures) => {
-    // Both endpoints have failed twice: next is a pause, and this comes before its end.
-    if (failures === 4) setImmediate(() => cancel.abort());
-  });
-  t.teardown(dead.client.close);
-  await t.rejects(dead.client.kv.put({ key: 'k' }, { signal: cancel.signal }), { code: 'ETCD_CANCELLED' });
-  t.equal(dead.failures(), 4);
-});
-
-void t.test('a peer that accepts and says nothing: a write was never sent, so it did not happen', async (t) => {
-  const mute = await listenMute();
-  t.teardown(mute.close);
-  const client = createEtcdClient({ endpoints: [mute.endpoint] });
-  t.teardown(client.close);
-  // gRPC opens no stream before the peer's first settings frame.
-  await t.rejects(client.kv.put({ key: 'k' }, { timeoutMs: 200 }), { code: 'ETCD_TIMEOUT' });
-});
-
-void t.test('a peer that accepts and says nothing is passed over, by reads, writes and watches', async (t) => {
-  const mute = await listenMute();
-  t.teardown(mute.close);
-  const cluster = await startEtcd(1);
-  t.teardown(cluster.close);
-  const fromMute = (): EtcdClient => {
-    const endpoints = [mute.endpoint, ...cluster.endpoints];
-    // Neither call nor attempt ends by its time.
-    const client = createEtcdClient({
-      endpoints,
-      randomness: firstChoice,
-      timeoutMs: callMs,
-      attemptTimeoutMs: callMs,
+void t.test(
+  'a write that is canceled between two attempts fails with ETCD_CANCELLED, not with an unknown outcome',
+  async (t) => {
+    const cancel = new AbortController();
+    const dead = deadClient((failures) => {
+      // After both endpoints have failed twice, the client backs off. Cancel the call during that pause.
+      if (failures === 4) setImmediate(() => cancel.abort());
     });
-    t.teardown(client.close);
-    return client;
-  };
-  await fromMute().kv.put({ key: 'k', value: 'v' });
-  t.equal((await fromMute().kv.range({ key: 'k' })).count, 1);
-  for await (const { type } of fromMute().watch({ key: 'k' })) {
-    t.equal(type, 'created');
-    break;
-  }
-});
+    t.teardown(dead.client.close);
+    await t.rejects(dead.client.kv.put({ key: 'k' }, { signal: cancel.signal }), { code: 'ETCD_CANCELLED' });
+    t.equal(dead.failures(), 4);
+  },
+);
 
-void t.test('a write whose connection breaks after it was sent has an unknown outcome', async (t) => {
+void t.test(
+  'a write to a peer that accepts the connection but never responds fails with ETCD_TIMEOUT, since it was never sent',
+  async (t) => {
+    const mute = await listenMute();
+    t.teardown(mute.close);
+    const client = createEtcdClient({ endpoints: [mute.endpoint] });
+    t.teardown(client.close);
+    // The outcome is known, because gRPC opens no stream before it has received the peer's first SETTINGS frame.
+    await t.rejects(client.kv.put({ key: 'k' }, { timeoutMs: 200 }), { code: 'ETCD_TIMEOUT' });
+  },
+);
+
+void t.test(
+  "the etcd client's reads, writes and watches skip a peer that accepts the connection but never responds",
+  async (t) => {
+    const mute = await listenMute();
+    t.teardown(mute.close);
+    const cluster = await startEtcd(1);
+    t.teardown(cluster.close);
+    const fromMute = (): EtcdClient => {
+      const endpoints = [mute.endpoint, ...cluster.endpoints];
+      // Use very long timeouts, so that only the connect timeout can make the client skip the silent peer.
+      const client = createEtcdClient({
+        endpoints,
+        randomness: firstChoice,
+        timeoutMs: callMs,
+        attemptTimeoutMs: callMs,
+      });
+      t.teardown(client.close);
+      return client;
+    };
+    await fromMute().kv.put({ key: 'k', value: 'v' });
+    t.equal((await fromMute().kv.range({ key: 'k' })).count, 1);
+    for await (const { type } of fromMute().watch({ key: 'k' })) {
+      t.equal(type, 'created');
+      break;
+    }
+  },
+);
+
+void t.test('a write whose connection breaks after it was sent fails with ETCD_UNKNOWN_OUTCOME', async (t) => {
   const cluster = await startEtcd(1);
   t.teardown(cluster.close);
   const member = cluster.members[0] as EtcdMember;
@@ -98,11 +108,11 @@ void t.test('a write whose connection breaks after it was sent has an unknown ou
   t.equal(Buffer.from(kvs[0]?.value ?? []).toString(), '2', 'this one happened');
 });
 
-void t.test('three members', async (t) => {
+void t.test('the etcd client fails over between the members of a three-member cluster', async (t) => {
   const cluster = await startEtcd(3);
   t.teardown(cluster.close);
 
-  await t.test('reads and writes go on when the member in use is killed', async (t) => {
+  await t.test("the etcd client's reads and writes continue when the member in use is killed", async (t) => {
     const client = createEtcdClient({ endpoints: cluster.endpoints, randomness: firstChoice });
     t.teardown(client.close);
     await client.kv.put({ key: 'count', value: '0' });
@@ -113,7 +123,7 @@ void t.test('three members', async (t) => {
     await inUse.start();
   });
 
-  await t.test('a read leaves a member that hangs', async (t) => {
+  await t.test('the etcd client retries a read on another member when the member in use hangs', async (t) => {
     const client = createEtcdClient({
       endpoints: cluster.endpoints,
       randomness: firstChoice,
@@ -128,49 +138,52 @@ void t.test('three members', async (t) => {
     t.equal((await client.kv.range({ key: 'hang' })).count, 1);
   });
 
-  await t.test('a stream of writes through the death of every member in turn loses nothing acknowledged', async (t) => {
-    const client = createEtcdClient({ endpoints: cluster.endpoints, timeoutMs: callMs });
-    t.teardown(client.close);
-    const acknowledged = new Set<number>();
-    const failures: unknown[] = [];
-    const end = new AbortController();
-    const writing = (async () => {
-      for (let i = 0; !end.signal.aborted; i++) {
-        await client.kv.put({ key: `w/${i}`, value: 'x' }).then(
-          () => acknowledged.add(i),
-          (error: unknown) => failures.push(errorCodeOf(error)),
-        );
+  await t.test(
+    'the etcd client loses no acknowledged write while each member is killed and restarted in turn',
+    async (t) => {
+      const client = createEtcdClient({ endpoints: cluster.endpoints, timeoutMs: callMs });
+      t.teardown(client.close);
+      const acknowledged = new Set<number>();
+      const failures: unknown[] = [];
+      const end = new AbortController();
+      const writing = (async () => {
+        for (let i = 0; !end.signal.aborted; i++) {
+          await client.kv.put({ key: `w/${i}`, value: 'x' }).then(
+            () => acknowledged.add(i),
+            (error: unknown) => failures.push(errorCodeOf(error)),
+          );
+        }
+      })();
+      t.teardown(() => end.abort());
+      for (const member of cluster.members) {
+        const before = acknowledged.size;
+        await member.kill();
+        await until(() => acknowledged.size > before + 20, end.signal);
+        await member.start();
       }
-    })();
-    t.teardown(() => end.abort());
-    for (const member of cluster.members) {
-      const before = acknowledged.size;
-      await member.kill();
-      await until(() => acknowledged.size > before + 20, end.signal);
-      await member.start();
-    }
-    end.abort();
-    await writing;
-    t.same(
-      failures.filter((code) => code !== 'ETCD_UNKNOWN_OUTCOME'),
-      [],
-      'what failed may have happened',
-    );
-    const { kvs } = await client.kv.range({ key: 'w/', rangeEnd: 'w0', keysOnly: true });
-    const present = new Set(kvs.map(({ key }) => Number(Buffer.from(key).toString().slice(2))));
-    t.same(
-      [...acknowledged].filter((i) => !present.has(i)),
-      [],
-    );
-  });
+      end.abort();
+      await writing;
+      t.same(
+        failures.filter((code) => code !== 'ETCD_UNKNOWN_OUTCOME'),
+        [],
+        'what failed may have happened',
+      );
+      const { kvs } = await client.kv.range({ key: 'w/', rangeEnd: 'w0', keysOnly: true });
+      const present = new Set(kvs.map(({ key }) => Number(Buffer.from(key).toString().slice(2))));
+      t.same(
+        [...acknowledged].filter((i) => !present.has(i)),
+        [],
+      );
+    },
+  );
 });
 
 const firstChoice = { next: () => 0, bytes: (length: number) => new Uint8Array(length) };
 
-/** Longer than any call takes on a busy machine: what ends one is never this. */
+/** A timeout in milliseconds that is long enough never to fire, even on a busy machine. */
 const callMs = 300_000;
 
-/** A client of two endpoints that nobody listens on; `pass` lets time go by on its clock. */
+/** Returns a client whose two endpoints both refuse connections. `pass` advances the client's clock. */
 function deadClient(onFailure: (failures: number) => void) {
   let failures = 0;
   let passedMs = 0;
@@ -179,13 +192,13 @@ function deadClient(onFailure: (failures: number) => void) {
     timeoutMs: callMs,
     attemptTimeoutMs: callMs,
     clock: { ...systemClock, monotonicMs: () => systemClock.monotonicMs() + passedMs },
-    // The logger hears of each attempt that failed.
+    // The client logs each failed attempt at info level, which lets the test count them.
     logger: { ...silentLogger, info: () => onFailure(++failures) },
   });
   return { client, failures: () => failures, pass: (ms: number) => void (passedMs += ms) };
 }
 
-void t.test('a client beside a member never falls back to another cluster', async (t) => {
+void t.test('a client with prefersFirst never fails over to an endpoint of another cluster', async (t) => {
   const [own, other] = await Promise.all([startEtcd(1), startEtcd(1)]);
   const client = createEtcdClient({ endpoints: [...own.endpoints, ...other.endpoints], prefersFirst: true });
   const observer = createEtcdClient({ endpoints: other.endpoints });

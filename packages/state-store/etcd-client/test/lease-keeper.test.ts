@@ -1,3 +1,4 @@
+/** Tests the lease keeper that `lease.keepAlive` returns. */
 import { type Clock, createManualClock } from '@flotilla/base';
 import { createEtcdClient } from '@flotilla/etcd-client';
 import t from 'tap';
@@ -6,10 +7,11 @@ import { startEtcd } from './support/etcd-process.ts';
 const firstChoice = { next: () => 0, bytes: (length: number) => new Uint8Array(length) };
 
 void t.test(
-  'a kept lease has its whole TTL again and again, also when the member that renewed it is gone',
+  'a lease keeper repeatedly renews its lease to the full TTL, also after the member it used is killed',
   async (t) => {
     const cluster = await startEtcd(3);
-    // The keeper's time goes by as fast as it sleeps, the servers' as it does: neither has to keep up with the other.
+    // The keeper runs on a manual clock and the servers on real time, so the test can trigger a renewal without waiting
+    // a third of the TTL.
     const clock = createManualClock();
     const client = createEtcdClient({ endpoints: cluster.endpoints, randomness: firstChoice, clock });
     const observer = createEtcdClient({ endpoints: cluster.endpoints, timeoutMs: 300_000 });
@@ -21,7 +23,8 @@ void t.test(
     const { id, ttlSeconds } = await observer.lease.grant({ ttlSeconds: 600 });
     const keeper = client.lease.keepAlive(id, { ttlSeconds });
     const isFresh = async (): Promise<boolean> => (await observer.lease.timeToLive(id)).ttlSeconds > ttlSeconds - 2;
-    // A new leader gives leases their whole TTL too, once: what is fresh after that is so by a renewal.
+    // A new leader also resets every lease to its full TTL, but only once. The round after the kill therefore proves a
+    // real renewal.
     for (let round = 0; round < 3; round++) {
       if (round === 1) await cluster.members[0]?.kill();
       while (await isFresh()) await new Promise((resolve) => setTimeout(resolve, 100));
@@ -34,7 +37,7 @@ void t.test(
   },
 );
 
-void t.test('a lease that was revoked elsewhere is reported as expired', async (t) => {
+void t.test('a lease keeper reports its lease as expired after the lease is revoked', async (t) => {
   const cluster = await startEtcd(1);
   const client = createEtcdClient({ endpoints: cluster.endpoints });
   t.teardown(async () => {
@@ -49,7 +52,7 @@ void t.test('a lease that was revoked elsewhere is reported as expired', async (
   t.equal(keeper.lost.reason, 'expired');
 });
 
-void t.test('a lease that nobody confirms is given up when its TTL has passed', async (t) => {
+void t.test('a lease keeper reports its lease as unconfirmed when no renewal succeeds within the TTL', async (t) => {
   const clock = manualClock();
   const client = createEtcdClient({ endpoints: ['127.0.0.1:1'], clock });
   t.teardown(client.close);
@@ -61,18 +64,23 @@ void t.test('a lease that nobody confirms is given up when its TTL has passed', 
   t.ok(clock.monotonicMs() >= 5_000);
 });
 
-void t.test('a keeper ends with its signal and with its client', async (t) => {
-  const controller = new AbortController();
-  const client = createEtcdClient({ endpoints: ['127.0.0.1:1'] });
-  const bySignal = client.lease.keepAlive(7n, { signal: controller.signal });
-  const byClient = client.lease.keepAlive(7n);
-  controller.abort();
-  t.equal(await bySignal.ended, undefined);
-  client.close();
-  t.equal(await byClient.ended, undefined);
-});
+void t.test(
+  'a lease keeper stops without reporting a loss when its signal is aborted or its client is closed',
+  async (t) => {
+    const controller = new AbortController();
+    const client = createEtcdClient({ endpoints: ['127.0.0.1:1'] });
+    const bySignal = client.lease.keepAlive(7n, { signal: controller.signal });
+    const byClient = client.lease.keepAlive(7n);
+    controller.abort();
+    t.equal(await bySignal.ended, undefined);
+    client.close();
+    t.equal(await byClient.ended, undefined);
+  },
+);
 
-/** A clock whose timers fire in order as soon as they are set, as long as they lie before the allowed time. */
+/**
+ * Returns a fake clock that fires timers in order without real waiting, up to the time allowed by `advanceWhileAsked`.
+ */
 function manualClock(): Clock & { advanceWhileAsked(untilMs: number): void } {
   let nowMs = 0;
   let allowedMs = 0;

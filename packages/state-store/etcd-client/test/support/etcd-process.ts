@@ -1,4 +1,7 @@
-/** Real etcd members on free ports and a directory of their own, for the tests of this package; `ETCD_PATH` names another binary. */
+/**
+ * Starts real etcd members on free ports and in a temporary directory, for this package's tests. `ETCD_PATH` overrides
+ * the etcd binary.
+ */
 import { type ChildProcess, execFileSync, spawn } from 'node:child_process';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -11,12 +14,12 @@ const binary = process.env['ETCD_PATH'] ?? 'etcd';
 export interface EtcdMember {
   /** `host:port` for clients. */
   readonly endpoint: string;
-  /** Kills it as a power loss would. */
+  /** Kills the member with SIGKILL. */
   kill(): Promise<void>;
-  /** Freezes it: its sockets stay open and nothing answers. */
+  /** Pauses the member with SIGSTOP: its sockets stay open, but it does not respond. */
   freeze(): Promise<void>;
   thaw(): void;
-  /** Starts it again on the same ports and data. */
+  /** Starts the member, with the same ports and data as before. */
   start(): Promise<void>;
 }
 
@@ -26,7 +29,10 @@ export interface EtcdCluster {
   close(): Promise<void>;
 }
 
-/** The release of the binary: `3.7`. Flags have other names in some. */
+/**
+ * Returns the major and minor version of the etcd binary, such as `3.7`. Some flags are named differently in different
+ * versions.
+ */
 export function etcdLevel(): string {
   const text = execFileSync(binary, ['--version'], { encoding: 'utf8' });
   return /etcd Version: (\d+\.\d+)/.exec(text)?.[1] ?? '';
@@ -84,7 +90,8 @@ function createMember(place: MemberPlace): EtcdMember {
     },
     async freeze() {
       child?.kill('SIGSTOP');
-      // On a busy machine the member may serve another request before the signal takes effect.
+      // Wait until the process is really stopped, because on a busy machine it may serve another request before the
+      // signal takes effect.
       while (!execFileSync('ps', ['-o', 'state=', '-p', String(child?.pid)]).includes('T')) await delay(5);
     },
     thaw: () => void child?.kill('SIGCONT'),

@@ -1,4 +1,7 @@
-/** Peers that take connections and then fail in a way that a test chooses. */
+/**
+ * TCP servers for tests that accept connections and then misbehave: one never responds, and one is a relay that can be
+ * cut.
+ */
 import { once } from 'node:events';
 import { type AddressInfo, type Server, type Socket, createConnection, createServer } from 'node:net';
 
@@ -8,7 +11,7 @@ async function listenOn(server: Server): Promise<string> {
   return `127.0.0.1:${(server.address() as AddressInfo).port}`;
 }
 
-/** Accepts connections and never writes a byte. */
+/** Starts a server that accepts connections and never sends anything. */
 export async function listenMute(): Promise<{ endpoint: string; close(): void }> {
   const sockets = new Set<Socket>();
   const server = createServer((socket) => {
@@ -25,7 +28,7 @@ export async function listenMute(): Promise<{ endpoint: string; close(): void }>
   };
 }
 
-/** Passes bytes both ways; can hold back what the server answers, then cut all connections. */
+/** Starts a TCP relay to `target`. A test can make it withhold the server's responses, and then cut all connections. */
 export async function listenRelay(target: string) {
   const [host = '', port = ''] = target.split(':');
   const sockets = new Set<Socket>();
