@@ -1,20 +1,20 @@
 /**
- * Changes of the membership, and their encoding as the data of a `confChange` entry. The encoding is stored on disk and
- * must not change. It is little endian, canonical, and bounded, so that a reader can check every length.
+ * Defines membership changes, and their encoding as the data of a `confChange` entry. The encoding is stored on disk
+ * and must not change. It is little endian, canonical, and bounded, so that a reader can check every length.
  *
- *     0 u8   format, 1
- *     1 u8   kind: 0 leave; a change by its transition: 1 auto, 2 implicit, 3 explicit
- *     2 u16  count of the members named
+ *     0 u8   format version: 1
+ *     1 u8   kind: 0 leave; otherwise the change's transition: 1 auto, 2 implicit, 3 explicit
+ *     2 u16  number of members in the change
  *     4 u32  length of the context
- *     8      a member: u8 type (0 voter, 1 learner, 2 remove, 3 update), u64 id; then the context
+ *     8      for each member: u8 type (0 voter, 1 learner, 2 remove, 3 update), u64 id; then the context
  */
 import type { NodeId } from './entry.ts';
 import { noNode } from './entry.ts';
 
 /**
- * A change to one member. `voter` adds it or promotes a learner, `learner` adds it or demotes a voter, `update` changes
- * nothing here: it only puts a change of the driver's own data, such as a member's addresses, in order with the other
- * changes.
+ * A change to one member. `voter` adds the member or promotes a learner, `learner` adds the member or demotes a voter,
+ * and `remove` removes it. `update` does not change Raft's configuration; it only orders a change of the driver's own
+ * data, such as a member's addresses, relative to the other changes.
  */
 export interface MemberChange {
   readonly type: 'voter' | 'learner' | 'remove' | 'update';
@@ -22,9 +22,9 @@ export interface MemberChange {
 }
 
 /**
- * How several voters change together (thesis 4.3): through a joint configuration, in which both halves must agree.
- * `auto` uses one only where needed, and leaves it automatically. `implicit` always uses one, and leaves it
- * automatically. `explicit` always uses one, and stays in it until a `leave` is proposed.
+ * How a change uses joint consensus (Raft thesis 4.3), in which both the old and the new voters must agree. `auto`
+ * enters a joint configuration only when needed, and leaves it automatically. `implicit` always enters one, and leaves
+ * it automatically. `explicit` always enters one, and stays in it until a `leave` is proposed.
  */
 export type Transition = 'auto' | 'implicit' | 'explicit';
 
@@ -33,7 +33,7 @@ export type ConfChange =
   | {
       readonly kind: 'change';
       readonly transition: Transition;
-      /** Each member at most once. */
+      /** The changes to individual members. Each member may appear at most once. */
       readonly members: readonly MemberChange[];
       readonly context: Uint8Array;
     }
@@ -60,7 +60,10 @@ const kinds = ['leave', 'auto', 'implicit', 'explicit'] as const;
 const memberTypes = ['voter', 'learner', 'remove', 'update'] as const;
 const maxId = 2n ** 64n - 1n;
 
-/** @throws ConfChangeFormatError when the change does not fit the format. */
+/**
+ * Encodes a conf change as the data of a log entry.
+ * @throws ConfChangeFormatError if the change is invalid or exceeds the format's limits.
+ */
 export function encodeConfChange(change: ConfChange): Uint8Array {
   const members = change.kind === 'change' ? change.members : [];
   check(change);
@@ -80,7 +83,10 @@ export function encodeConfChange(change: ConfChange): Uint8Array {
   return bytes;
 }
 
-/** The context is a copy. @throws ConfChangeFormatError for anything that `encodeConfChange` does not produce. */
+/**
+ * Decodes a conf change. The returned context is a copy of the input bytes.
+ * @throws ConfChangeFormatError for any input that `encodeConfChange` does not produce.
+ */
 export function decodeConfChange(bytes: Uint8Array): ConfChange {
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
   if (bytes.length > 0 && view.getUint8(0) !== format) {

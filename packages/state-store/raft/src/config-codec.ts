@@ -1,9 +1,10 @@
 /**
- * A configuration as bytes, for the state that a driver keeps and the snapshots that it sends. Little endian, canonical:
+ * Encodes and decodes a Raft configuration, for the driver's persistent state and its snapshots. The encoding is little
+ * endian and canonical:
  *
- *     0 u8  format, 1
- *     1 u8  1 when the joint configuration is left by itself
- *     2     voters, outgoing voters, learners, learners to be: each a u16 count and that many u64 ids
+ *     0 u8  format version: 1
+ *     1 u8  1 if the joint configuration is left automatically (`autoLeave`)
+ *     2     voters, outgoing voters, learners, pending learners: each a u16 count and that many u64 ids
  */
 import { configProblem, maxMembers } from './config.ts';
 import type { Config, NodeId } from './entry.ts';
@@ -37,7 +38,10 @@ export function encodeConfig(config: Config): Uint8Array {
   return bytes;
 }
 
-/** @throws ConfigFormatError unless the bytes are the `encodeConfig` encoding of a valid configuration. */
+/**
+ * Decodes a Raft configuration.
+ * @throws ConfigFormatError unless the bytes are the `encodeConfig` encoding of a valid configuration.
+ */
 export function decodeConfig(bytes: Uint8Array): Config {
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
   if (bytes.length > 0 && view.getUint8(0) !== format) {

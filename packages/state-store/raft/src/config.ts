@@ -1,24 +1,25 @@
 /**
- * Configurations as values: how a change leads to the next one, and which ones are valid. Thesis chapter 4; the rules
- * of etcd's `confchange`. A change yields a new configuration with its lists in rising order, so equal configurations
- * have equal lists.
+ * Pure functions on Raft configurations: they compute the configuration after a change, and check whether a
+ * configuration is valid. They follow chapter 4 of the Raft thesis and etcd's `confchange` package. A change returns a
+ * new configuration with sorted lists, so equal configurations have equal lists.
  *
- * Worked example of a joint change, one way in and the other out again:
+ * Worked example of entering and then leaving a joint configuration:
  *
  *     voters 1 2 3                        + voter 4, learner 3 →
  *     voters 1 2 4  outgoing 1 2 3  next 3                      leave →
  *     voters 1 2 4  learners 3
  *
- * Member 3 keeps its vote in the outgoing half, so it can't be a learner yet: `learnersNext` remembers that it will be.
+ * Member 3 keeps its vote in the outgoing half, so it cannot be a learner yet. `learnersNext` records that it becomes
+ * one when the joint configuration is left.
  */
 import type { ConfChange, MemberChange } from './conf-change.ts';
 import type { Config, NodeId } from './entry.ts';
 import { noNode } from './entry.ts';
 
-/** The most members that a configuration may have after a change. This limits each of its lists. */
+/** Maximum number of members in a configuration after a change. It also bounds each of the configuration's lists. */
 export const maxMembers = 1024;
 
-/** The configuration after a change, or why there is none. */
+/** The configuration after a change, or the reason why the change was rejected. */
 export type NextConfig = { readonly config: Config } | { readonly rejected: string };
 
 /** A mutable copy of the configuration, used while a change is applied. */
@@ -30,8 +31,8 @@ interface Draft {
 }
 
 /**
- * Returns the configuration after `change`. It depends on the two arguments alone. A change that changes nothing is allowed, since
- * changes may be repeated.
+ * Returns the configuration after `change`, or the reason for rejecting it. The result depends only on the two
+ * arguments. A change without effect is allowed, because changes may be repeated.
  */
 export function nextConfig(config: Config, change: ConfChange): NextConfig {
   if (change.kind === 'leave') return leave(config);
@@ -89,7 +90,8 @@ function applyTo(draft: Draft, { type, id }: MemberChange): void {
   draft.learners.delete(id);
   draft.learnersNext.delete(id);
   if (type === 'voter') draft.voters.add(id);
-  // A vote in the outgoing half lasts until that half is gone.
+  // A demoted voter keeps its vote in the outgoing half, so it becomes a learner only when the joint configuration is
+  // left.
   if (type === 'learner') (draft.votersOutgoing.has(id) ? draft.learnersNext : draft.learners).add(id);
 }
 

@@ -1,8 +1,8 @@
 /**
- * Elections (paper section 5.2, 5.4.1; thesis 9.6 for pre-vote). A candidate asks for votes only once its own vote and
- * term are durable, and counts itself at the same moment: a candidate that forgets a campaign in a crash must not be
- * elected by the late answers to it with a log that is shorter now. A pre-vote promises nothing, so neither side of it
- * waits for a disk.
+ * Implements leader election (Raft paper 5.2 and 5.4.1; thesis 9.6 for pre-vote). A candidate sends its vote requests,
+ * and counts its own vote, only once its term and vote are durable. Otherwise a candidate could forget a campaign in a
+ * crash, and then be elected by late responses to that campaign although its log is now shorter. A pre-vote promises
+ * nothing, so neither its request nor its response waits for the disk.
  */
 import type { EntryId, NodeId } from './entry.ts';
 import { noNode } from './entry.ts';
@@ -14,8 +14,9 @@ import { isVoter, allMemberIds, voteResult } from './quorum.ts';
 import { appendNoop } from './replication.ts';
 
 /**
- * Only a voter campaigns, and only under the newest configuration that it knows to be committed: a quorum of an older
- * configuration might share no member with a quorum of a leader that is two changes ahead.
+ * Returns true if this member may campaign: it must be a voter, and must have applied every conf change that it knows
+ * to be committed. A quorum of an older configuration might not overlap with the quorum of a leader that is two changes
+ * ahead.
  */
 export function mayCampaign(member: Member): boolean {
   const { role, config, id, log } = member;
@@ -27,14 +28,14 @@ export function mayCampaign(member: Member): boolean {
 /** Starts a campaign, with a pre-vote first if `preVote` is on. */
 export function campaign(member: Member): void {
   if (!mayCampaign(member)) return;
-  // The candidate's vote requests have not been sent yet. A new campaign would only lose the votes that they will
-  // bring.
+  // This candidate's vote is not durable yet, so its vote requests have not been sent. Starting a new campaign now
+  // would only discard the votes that those requests will bring.
   if (member.role === 'candidate' && !member.votes.has(member.id)) return;
   if (member.limits.preVote) startPreVote(member);
   else startElection(member, { transfer: false });
 }
 
-/** Raises the term, votes for itself and asks for the others' votes. */
+/** Makes this member a candidate: increments the term, votes for itself, and requests the other voters' votes. */
 export function startElection(member: Member, { transfer }: { transfer: boolean }): void {
   invariant(member.role !== 'leader', 'a leader never campaigns');
   resetRole(member, { term: member.term + 1 });
@@ -43,14 +44,14 @@ export function startElection(member: Member, { transfer }: { transfer: boolean 
   askForVotes(member, { type: 'vote', term: member.term, transfer });
 }
 
-/** This candidate's own vote became durable. */
+/** Counts the candidate's own vote. Called when that vote has become durable. */
 export function ownVoteSynced(member: Member): void {
   recordVote(member, { from: member.id, granted: true });
 }
 
 /**
- * Whether `checkQuorum` is on and this member has recently heard from a leader. It then refuses votes and pre-votes, so
- * a working leader stays.
+ * Returns true if `checkQuorum` is on and this member has heard from a leader within the election timeout. The member
+ * then refuses votes and pre-votes, so that a working leader is not disrupted.
  */
 export function hearsLeader(member: Member): boolean {
   const { checkQuorum, electionTimeoutTicks } = member.limits;
@@ -64,7 +65,8 @@ export function handleVoteRequest(member: Member, message: VoteMessage): void {
   const granted = complete && mayVoteFor(member, message);
   const answer = { from: member.id, to: from, granted, ...lastCommitted(member) };
   if (message.type === 'preVote') {
-    // A grant carries the requested term. A rejection carries our term, so that a candidate that is behind catches up.
+    // A granted pre-vote carries the requested term. A rejection carries this member's term, so that a candidate with a
+    // stale term catches up.
     member.messages.push({ ...answer, type: 'preVoteResponse', term: granted ? message.term : member.term });
     return;
   }
@@ -83,11 +85,12 @@ export function handleVoteResponse(member: Member, { type, from, granted, commit
   if (!granted && committed !== undefined) learnCommitted(member, committed);
   if (member.role !== awaited) return;
   recordVote(member, { from, granted });
-  // A new leader finds the commit index itself; a member that still campaigns takes it from the answer.
+  // Take the commit index from a granted vote only if this member is still campaigning. A new leader determines the
+  // commit index itself.
   if (granted && committed !== undefined && member.role === awaited) learnCommitted(member, committed);
 }
 
-/** Returns the last committed entry, which a request for a vote and its answer carry. */
+/** Returns the id of the last committed entry, which is included in vote requests and vote responses. */
 function lastCommitted({ log }: Member): Pick<VoteResponse, 'committed'> {
   const { committed: index } = log;
   const term = log.termAt(index);
@@ -95,18 +98,21 @@ function lastCommitted({ log }: Member): Pick<VoteResponse, 'committed'> {
 }
 
 /**
- * Takes the commit index from a vote message. Without this, a membership change could leave nobody to elect. Member 2
- * leads 1 and 2, removes itself, applies that, and crashes before 1 knows that it is committed. Member 1 goes on asking
- * 2 for its vote, 2 refuses because its log is longer, and does not campaign because it is no voter any more. What 1
- * learns from the rejection makes it the only voter.
+ * Advances the commit index from the one in a vote message. Without this, a membership change could leave a cluster
+ * unable to elect a leader. Each of the three message kinds is needed:
  *
- * A granted vote carries the index too. Members 1, 2 and 3 have begun, and voters 4 and 5 have not; 1 leads, removes
- * itself and is gone when 3 has applied that, and 2 has it in its log. Neither finds three votes, and 4 and 5 can't
- * begin as long as 2 and 3 tell them of different members. What 2 learns from the vote of 3 is all that was missing.
+ * A rejected vote. Member 2 leads members 1 and 2, removes itself, applies the removal, and crashes before 1 learns
+ * that it is committed. Member 1 keeps requesting 2's vote. Member 2 rejects it because its own log is longer, and does
+ * not campaign because it is no longer a voter. The commit index in the rejection makes 1 the only voter.
  *
- * A vote request carries it as well. Member 1 leads alone, promotes 2, applies that, and then loses power with entries
- * that 2 has already. Member 2 loses no more than its knowledge of the commit: its log is the longer one, so it refuses
- * 1, and does not campaign as long as it knows itself as a learner.
+ * A granted vote. Members 1, 2 and 3 have started, and voters 4 and 5 have not. Member 1 leads, removes itself, and
+ * exits when 3 has applied the removal and 2 only has it in its log. Neither 2 nor 3 can get three votes, and 4 and 5
+ * cannot start while 2 and 3 report different memberships. The commit index in 3's vote lets 2 apply the removal, which
+ * ends the deadlock.
+ *
+ * A vote request. Member 1 leads alone, promotes 2, applies the promotion, and then loses entries in a power failure
+ * that 2 already has. Member 2 loses only its knowledge of the commit. Its log is longer, so it rejects 1, and it does
+ * not campaign while it still considers itself a learner. The commit index in 1's request tells 2 that it is a voter.
  */
 function learnCommitted(member: Member, { index, term }: EntryId): void {
   const { log, role } = member;

@@ -1,19 +1,23 @@
 /**
- * The units of the replicated log and what a member must remember across a restart.
- * Terms and indexes are safe integers, the first entry has index 1, and 0 means "none"; members are etcd's 64-bit ids.
+ * Defines Raft's basic types: log entries, the hard state that a member persists across restarts, configurations and
+ * snapshot metadata. Terms and indexes are safe integers, the first entry has index 1, and 0 means "none". Member ids
+ * are 64-bit, as in etcd.
  */
 
 /** A member's id. `noNode` (0n) means no member. */
 export type NodeId = bigint;
 
-/** No member: no vote cast, or no known leader. */
+/** The id that means "no member", used when no vote was cast or no leader is known. */
 export const noNode: NodeId = 0n;
 
 /** One log record. A normal entry without data is the no-op that a new leader appends. */
 export interface Entry {
   readonly term: number;
   readonly index: number;
-  /** The data of a `confChange` comes from `encodeConfChange`; raft reads it when the driver applies the entry. */
+  /**
+   * The kind of entry. The data of a `confChange` comes from `encodeConfChange`, and Raft decodes it when the driver
+   * applies the entry.
+   */
   readonly type: 'normal' | 'confChange';
   readonly data: Uint8Array;
 }
@@ -28,7 +32,7 @@ export interface EntryId {
 export interface HardState {
   readonly term: number;
   readonly vote: NodeId;
-  /** Only a hint that saves work after a restart: losing its last value is harmless. */
+  /** The commit index. It is only a hint that saves work after a restart, so losing its latest value is harmless. */
   readonly commit: number;
 }
 
@@ -38,7 +42,7 @@ export interface HardState {
  */
 export interface Config {
   readonly voters: readonly NodeId[];
-  /** Empty outside a joint configuration. */
+  /** The voters from before the change in a joint configuration. Empty otherwise. */
   readonly votersOutgoing: readonly NodeId[];
   /** Learners receive the log but do not vote. */
   readonly learners: readonly NodeId[];
@@ -55,7 +59,7 @@ export interface SnapshotMeta {
   readonly config: Config;
 }
 
-/** The size of an entry as limits count it: its data, plus a rough size of its header. */
+/** Returns an entry's size in bytes for the purpose of size limits: its data plus an estimate for its header. */
 export function entryBytes(entry: Entry): number {
   return entry.data.length + 16;
 }

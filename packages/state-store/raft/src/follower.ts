@@ -1,4 +1,7 @@
-/** The follower's side of replication (paper section 5.3, 7): what it accepts from the leader of its term. */
+/**
+ * The follower's side of log replication (Raft paper 5.3 and 7): handles appends, heartbeats and snapshots from the
+ * current leader.
+ */
 import { invariant } from './invariant.ts';
 import type { Member } from './member.ts';
 import { adoptSnapshot } from './membership.ts';
@@ -7,7 +10,8 @@ import type { AppendMessage, HeartbeatMessage, SnapshotMessage } from './message
 export function handleAppend(member: Member, message: AppendMessage): void {
   const { log } = member;
   const { prevIndex, prevTerm, entries } = message;
-  // The append is late or repeated. Committed entries always match the leader's log, so acknowledge them.
+  // This append is delayed or duplicated. Committed entries always match the leader's log, so acknowledge up to the
+  // commit index.
   if (prevIndex < log.committed) {
     acknowledge(member, log.committed);
     return;
@@ -18,7 +22,8 @@ export function handleAppend(member: Member, message: AppendMessage): void {
   }
   log.merge(prevIndex, entries);
   const lastIndex = prevIndex + entries.length;
-  // Commit only up to this message's last entry: our log may continue with entries that the leader does not have.
+  // Commit only up to this message's last entry, because this member's log may continue with entries that the leader
+  // does not have.
   log.commitTo(Math.min(message.commit, lastIndex));
   invariant(log.committed >= log.provenCommit, 'a leader appended a conf change before the one before was committed');
   acknowledge(member, lastIndex);
@@ -43,8 +48,8 @@ export function handleSnapshot(member: Member, { snapshot }: SnapshotMessage): v
 }
 
 /**
- * Queues an acknowledgement, which is sent once the log is durable up to `index`. It replaces an older one that still
- * waits.
+ * Queues an append response that acknowledges `index`, to be sent once the log is durable. It replaces an earlier
+ * acknowledgement that is still queued.
  */
 function acknowledge(member: Member, index: number): void {
   const { id: from, leader: to, term, held } = member;

@@ -1,4 +1,4 @@
-/** Heartbeats: what a leader sends when it has nothing to append. */
+/** Sends the leader's heartbeats, which maintain its leadership and confirm ReadIndex rounds. */
 import type { Member } from './member.ts';
 
 /** Sends a heartbeat to every other member, with the number of the newest read round. */
@@ -6,7 +6,8 @@ export function broadcastHeartbeat(member: Member): void {
   const { id: from, term, round, log } = member;
   for (const [to, peer] of member.progress) {
     if (to === from) continue;
-    // Beyond what is known to match, the follower may hold other entries, and must not commit those.
+    // Cap the commit index at the follower's match index. Beyond it, the follower may hold conflicting entries that it
+    // must not commit.
     const commit = Math.min(peer.match, log.committed);
     member.messages.push({ type: 'heartbeat', from, to, term, commit, round });
   }

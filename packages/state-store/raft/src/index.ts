@@ -1,4 +1,7 @@
-/** The Raft consensus algorithm: pure, deterministic, no I/O, no clock, no randomness of its own. */
+/**
+ * The public API of the Raft consensus core. The core is pure and deterministic: it does no I/O, reads no clock, and
+ * gets its randomness from the caller.
+ */
 export {
   ConfChangeFormatError,
   decodeConfChange,

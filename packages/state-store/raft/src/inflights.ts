@@ -1,4 +1,7 @@
-/** The window of appends on their way to one follower: a ring of (last index, bytes), bounded in messages and bytes. */
+/**
+ * The flow control window of unacknowledged appends to one follower. It is a ring buffer of (last index, size in
+ * bytes), bounded both in messages and in bytes.
+ */
 import { invariant } from './invariant.ts';
 
 export class Inflights {

@@ -1,6 +1,7 @@
 /**
- * Assertions, on in production. Raft has its own because it imports only types from other packages. A failed assertion
- * means a bug, or a disk that lost confirmed data. The member must stop, so do not catch the error.
+ * Raft's assertions, which are enabled in production. The package has its own because it imports only types from other
+ * packages. A failed assertion means a bug, or a disk that lost acknowledged data. The member must stop, so do not
+ * catch the error.
  */
 
 /** Thrown when an invariant of the algorithm does not hold. */

@@ -1,11 +1,12 @@
 /**
- * A member's log after its compaction point, in memory, with the marks that move over it:
+ * A member's in-memory Raft log after its compaction point, with the indexes that track its progress. They are ordered
+ * as follows:
  *
  *     compacted ≤ applied ≤ applying ≤ committed ≤ lastIndex     and     synced ≤ written ≤ lastIndex
  *
- * While a snapshot takes the place of the log, `applied` and `synced` are behind `compacted`, until it is installed.
+ * The exception is a received snapshot: until it is installed, `applied` and `synced` are below `compacted`.
  *
- * `committed` may run ahead of `synced`: a quorum holds what this member has not synced yet.
+ * `committed` may be ahead of `synced`, because a quorum may hold entries that this member has not synced yet.
  */
 import { entryBytes, type Entry, type EntryId } from './entry.ts';
 import { invariant } from './invariant.ts';
@@ -15,17 +16,20 @@ const nothing: readonly Entry[] = [];
 export class RaftLog {
   /** The entries after `compacted`: entry i has index `compacted.index + 1 + i`. */
   #entries: Entry[];
-  /** The last slice that was returned. Followers at the same index share this array, so it is encoded only once. */
+  /**
+   * A cache of the last result of `slice`. Followers at the same index then get the same array, so the transport
+   * encodes it only once.
+   */
   #shared: { from: number; to: number; entries: readonly Entry[] } | undefined;
   #compacted: EntryId;
   #committed: number;
   #applying: number;
   #applied: number;
   #written: number;
-  /** The end of the outstanding write, less the entries that were cut off or replaced since. */
+  /** The last index of the write in progress. It is lowered if entries of that write are truncated meanwhile. */
   #writing: number;
   #synced: number;
-  /** Indexes of the conf changes in memory, rising. */
+  /** The indexes of the conf change entries in memory, in ascending order. */
   #confChanges: number[] = [];
 
   constructor(start: { compacted: EntryId; entries: readonly Entry[]; committed: number; applied: number }) {
@@ -41,17 +45,17 @@ export class RaftLog {
     this.#checkStart();
   }
 
-  /** The entry before the first one in memory. */
+  /** The index and term of the last compacted entry, which precedes the first entry in memory. */
   get compacted(): EntryId {
     return this.#compacted;
   }
 
-  /** Highest index known to be on a quorum. Never regresses. */
+  /** The highest index known to be stored on a quorum. It never decreases. */
   get committed(): number {
     return this.#committed;
   }
 
-  /** Highest index handed out to be applied. */
+  /** The highest index that was handed to the driver to be applied. */
   get applying(): number {
     return this.#applying;
   }
@@ -60,12 +64,12 @@ export class RaftLog {
     return this.#applied;
   }
 
-  /** Highest index handed out to be written. Truncation lowers it. */
+  /** The highest index that was handed to the driver to be written. Truncation lowers it. */
   get written(): number {
     return this.#written;
   }
 
-  /** The end of the unbroken durable prefix. Truncation lowers it. */
+  /** The highest index up to which the whole log is durable. Truncation lowers it. */
   get synced(): number {
     return this.#synced;
   }
@@ -78,38 +82,44 @@ export class RaftLog {
     return this.#entries.at(-1)?.term ?? this.#compacted.term;
   }
 
-  /** The term at `index`; `undefined` where the log does not reach or is compacted. */
+  /**
+   * Returns the term of the entry at `index`, or `undefined` if that entry is compacted or beyond the end of the log.
+   */
   termAt(index: number): number | undefined {
     if (index === this.#compacted.index) return this.#compacted.term;
     return this.#entries[index - this.#compacted.index - 1]?.term;
   }
 
-  /** The first conf change after `index`. */
+  /** Returns the index of the first conf change after `index`, if there is one. */
   confChangeAfter(index: number): number | undefined {
     return this.#confChanges.length === 0 ? undefined : this.#confChanges.find((one) => one > index);
   }
 
-  /** The last conf change at `index` or before it, as far as the log is in memory. */
+  /** Returns the index of the last conf change at or before `index`, considering only the entries in memory. */
   confChangeUpTo(index: number): number | undefined {
     return this.#confChanges.findLast((one) => one <= index);
   }
 
   /**
-   * The commit index that the log itself proves. A leader appends a conf change only after it has applied the previous
-   * one, so all conf changes but the last are committed, even if a crash lost the commit index.
+   * The commit index that the log's content alone proves: the index of the second-to-last conf change. A leader appends
+   * a conf change only after it has applied the previous one, so all conf changes but the last are committed, even if a
+   * crash lost the commit index.
    */
   get provenCommit(): number {
     return this.#confChanges.at(-2) ?? 0;
   }
 
-  /** Section 5.4.1: a candidate's log is at least as complete as ours. */
+  /**
+   * Returns true if a candidate's log, which ends with `last`, is at least as up-to-date as this log (Raft paper
+   * 5.4.1).
+   */
   isUpToDate(last: EntryId): boolean {
     return last.term > this.lastTerm || (last.term === this.lastTerm && last.index >= this.lastIndex);
   }
 
   /**
-   * Returns the highest index, up to `index`, whose term is at most `term`. Above that index our log cannot match a log
-   * whose terms are at most `term`. The search stops at the compaction point.
+   * Returns the highest index, up to `index`, whose term is at most `term`. Above that index, this log cannot match a
+   * log whose terms are at most `term`. The search stops at the compaction point.
    */
   lastIndexWithin({ index, term }: EntryId): number {
     let candidate = Math.min(index, this.lastIndex);
@@ -117,7 +127,7 @@ export class RaftLog {
     return candidate;
   }
 
-  /** Puts entries at the end; they continue the log. */
+  /** Appends entries, which must directly follow the last entry. */
   append(entries: readonly Entry[]): void {
     let index = this.lastIndex;
     let term = this.lastTerm;
@@ -130,7 +140,10 @@ export class RaftLog {
     }
   }
 
-  /** Takes over a leader's entries after `prevIndex`, which matches: skips those we hold, cuts our log at the first that differs. */
+  /**
+   * Merges a leader's entries, which follow the matching entry at `prevIndex`. Entries that this log already has are
+   * skipped, and the log is truncated at the first conflict.
+   */
   merge(prevIndex: number, entries: readonly Entry[]): void {
     const news = entries.findIndex(({ index, term }) => this.termAt(index) !== term);
     if (news === -1) return;
@@ -139,7 +152,7 @@ export class RaftLog {
     this.append(news === 0 ? entries : entries.slice(news));
   }
 
-  /** Entries [from, to). */
+  /** Returns the entries in the index range [from, to). */
   slice({ from, to }: { from: number; to: number }): readonly Entry[] {
     if (from >= to) return nothing;
     invariant(from > this.#compacted.index && to <= this.lastIndex + 1, 'sliced entries are in memory');
@@ -150,7 +163,10 @@ export class RaftLog {
     return this.#shared.entries;
   }
 
-  /** As many entries of [from, to) as fit into `maxBytes`, one at least, and their size. */
+  /**
+   * Returns as many entries of [from, to) as fit into `maxBytes`, and their total size. The first entry is included
+   * even if it is larger.
+   */
   sliceBytes(range: { from: number; to: number; maxBytes: number }): { entries: readonly Entry[]; bytes: number } {
     const base = this.#compacted.index + 1;
     let bytes = 0;
@@ -164,7 +180,7 @@ export class RaftLog {
     return { entries: this.slice({ from: range.from, to }), bytes };
   }
 
-  /** The size of entries [from, to). */
+  /** Returns the total size in bytes of the entries in [from, to). */
   bytesOf({ from, to }: { from: number; to: number }): number {
     const base = this.#compacted.index + 1;
     let bytes = 0;
@@ -178,7 +194,7 @@ export class RaftLog {
     this.#committed = index;
   }
 
-  /** Hands out what is not written yet. */
+  /** Returns the entries that have not been handed to the driver for writing yet, and marks them as being written. */
   takeUnwritten(): readonly Entry[] {
     const entries = this.slice({ from: this.#written + 1, to: this.lastIndex + 1 });
     this.#written = this.lastIndex;
@@ -194,7 +210,10 @@ export class RaftLog {
     this.#synced = this.#writing;
   }
 
-  /** Hands out committed entries of up to `maxBytes`, one at least if there is one. */
+  /**
+   * Returns the next committed entries to apply, up to `maxBytes`, and marks them as being applied. The first entry is
+   * included even if it is larger.
+   */
   takeCommitted({ maxBytes }: { maxBytes: number }): readonly Entry[] {
     const { entries } = this.sliceBytes({ from: this.#applying + 1, to: this.#committed + 1, maxBytes });
     this.#applying += entries.length;
@@ -219,7 +238,7 @@ export class RaftLog {
 
   /**
    * Replaces the whole log with a snapshot. Until the snapshot's write is confirmed, only the committed part of the old
-   * log counts as durable. An older write that is still running does not add to that part.
+   * log counts as durable, even if an earlier write completes meanwhile.
    */
   restore(snapshot: EntryId): void {
     invariant(snapshot.index > this.#committed, 'a snapshot replaces only what is behind it');

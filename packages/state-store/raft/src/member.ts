@@ -1,6 +1,6 @@
 /**
- * The whole mutable state of one member. The algorithm is plain functions over it, one file for each subject; only
- * `raft-member.ts` shows it to the outside, one input at a time.
+ * Defines the complete mutable state of one Raft member. The algorithm consists of plain functions over this state,
+ * with one file per subject. Only `raft-member.ts` exposes it to callers, one input at a time.
  */
 import type { Config, NodeId, SnapshotMeta } from './entry.ts';
 import { noNode } from './entry.ts';
@@ -25,20 +25,23 @@ export interface Limits {
   readonly checkQuorum: boolean;
 }
 
-/** A read and who asked for it. */
+/** A pending ReadIndex request: its context, and the member that requested it. */
 export interface PendingRead {
   readonly context: string;
   readonly from: NodeId;
 }
 
-/** Reads that one round of heartbeats confirms, and the commit index when that round left. */
+/** The reads that one round of heartbeats confirms, with the commit index at the time that round was sent. */
 export interface ReadRound {
   readonly round: number;
   readonly index: number;
   readonly reads: readonly PendingRead[];
 }
 
-/** A configuration, and the index from which it holds: that of its conf change, or the first one this member knows. */
+/**
+ * A configuration, and the log index from which it applies: the index of its conf change, or else the compaction point
+ * at which this member learned it.
+ */
 export interface ConfigSince {
   readonly index: number;
   readonly config: Config;
@@ -49,12 +52,12 @@ export interface Member {
   readonly limits: Limits;
   readonly random: () => number;
   readonly log: RaftLog;
-  /** As of the last applied conf change: the last of `configs`. */
+  /** The current configuration, as of the last applied conf change. It is the last element of `configs`. */
   config: Config;
   /** The configurations of the log, oldest first, back to the one at the compaction point if that is known. Never empty. */
   configs: ConfigSince[];
 
-  /** Never regresses. */
+  /** The current term. It never decreases. */
   term: number;
   /** The member that got this member's vote in `term`. Invariant: set at most once a term. */
   vote: NodeId;
@@ -62,28 +65,37 @@ export interface Member {
   leader: NodeId;
   role: Role;
 
-  /** Ticks since the leader was heard, a vote was given or a campaign began; on a leader, since it last checked its quorum. */
+  /**
+   * Ticks since this member last heard from the leader, granted a vote or began a campaign. On a leader, ticks since
+   * the last quorum check.
+   */
   electionElapsed: number;
-  /** Drawn from [t, 2t) at each change of role, so that members rarely campaign together. */
+  /**
+   * The randomized election timeout in ticks. It is redrawn from [t, 2t) at each role change, so that members rarely
+   * campaign simultaneously.
+   */
   electionTimeout: number;
   heartbeatElapsed: number;
 
-  /** The answers to this member's campaign. Its own vote is included once that vote counts. */
+  /**
+   * The responses to this member's vote requests, by voter. Its own vote is added once that vote is durable, or
+   * immediately in a pre-vote.
+   */
   readonly votes: Map<NodeId, boolean>;
-  /** The leader's view of all members, itself included; empty on others. */
+  /** The leader's replication progress for each member, including itself. Empty on a non-leader. */
   readonly progress: Map<NodeId, Progress>;
   /** The entries of `progress` that belong to voters. Quorums are computed from them. */
   voterProgress: Halves<Progress>;
-  /** Bytes of the leader's entries above the commit index. */
+  /** The total size in bytes of the leader's uncommitted entries. */
   uncommittedBytes: number;
-  /** The member to which leadership is being handed over. */
+  /** The target of the leadership transfer in progress, or `noNode`. */
   transferee: NodeId;
-  /** On a follower: the leader told it to campaign, but it must first apply a committed conf change. */
+  /** True on a follower that was told to campaign (`timeoutNow`), but must first apply a committed conf change. */
   campaignOwed: boolean;
 
-  /** Reads that arrived since the last round opened. */
+  /** The reads that arrived since the last ReadIndex round began. They join the next round. */
   waitingReads: PendingRead[];
-  /** Rounds not confirmed yet, oldest first. */
+  /** The ReadIndex rounds that a quorum has not confirmed yet, oldest first. */
   readRounds: ReadRound[];
   /** The number of reads in `waitingReads` and `readRounds` together. */
   pendingReads: number;
@@ -93,9 +105,9 @@ export interface Member {
   /** A received snapshot whose installation is not durable yet. */
   installing: SnapshotMeta | undefined;
 
-  /** Messages that may leave at once. */
+  /** Outgoing messages that may be sent immediately. */
   messages: Message[];
-  /** Messages of this term that may leave once all of this member's state is durable. */
+  /** Outgoing messages of the current term that may be sent only once this member's log and hard state are durable. */
   held: Message[];
   readStates: ReadState[];
 }
@@ -107,7 +119,8 @@ export function resetRole(member: Member, { term }: { term: number }): void {
   if (term !== member.term) {
     member.term = term;
     member.vote = noNode;
-    // An acknowledgement must not outlive its term: what it confirms may be cut off before the next write.
+    // Drop the unsent acknowledgements of the old term, because the entries that they confirm may be truncated before
+    // the next write.
     member.held = [];
   }
   member.leader = noNode;
@@ -132,7 +145,10 @@ export function becomeFollower(member: Member, { term, leader }: { term: number;
   member.leader = leader;
 }
 
-/** The last conf change that has taken effect, or where the first known configuration begins. */
+/**
+ * Returns the log index from which the current configuration applies, which is normally that of the last applied conf
+ * change.
+ */
 export function configIndex({ configs }: Pick<Member, 'configs'>): number {
   return (configs.at(-1) as ConfigSince).index;
 }
@@ -146,7 +162,7 @@ function newProgress(member: Member, { next }: { next: number }): Progress {
   });
 }
 
-/** On a leader: makes `progress` hold exactly the members of the configuration. */
+/** Updates a leader's `progress` so that it has exactly one entry for each member of the configuration. */
 export function trackMembers(member: Member, { recentActive }: { recentActive: boolean }): void {
   const { config, log, progress } = member;
   const ids = allMemberIds(config);
@@ -162,7 +178,7 @@ export function trackMembers(member: Member, { recentActive }: { recentActive: b
   member.voterProgress = { voters: voters.map(progressOf), votersOutgoing: votersOutgoing.map(progressOf) };
 }
 
-/** On a leader: whether a quorum has answered since the last check. */
+/** Returns true if a quorum has responded to this leader since its last quorum check. */
 export function quorumActive(member: Member): boolean {
   return voteResult(member.config, (id) => member.progress.get(id)?.recentActive ?? false) === 'won';
 }

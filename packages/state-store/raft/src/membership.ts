@@ -1,15 +1,16 @@
 /**
- * Changes of the membership (thesis chapter 4), in etcd's variant: a conf change takes effect when it is applied, not
- * when it is appended. What keeps that safe:
+ * Implements membership changes (Raft thesis chapter 4) in etcd's variant, where a conf change takes effect when it is
+ * applied, not when it is appended. These rules keep that safe:
  *
- * - One at a time: a leader appends a conf change only when it has applied all others in its log. So any member that
- *   can still win an election uses the newest committed configuration or the one before it, and the quorums of those
- *   two overlap.
+ * - A leader appends a conf change only after it has applied all other conf changes in its log. So any member that can
+ *   still win an election uses the newest committed configuration or the one before it, and the quorums of those two
+ *   overlap.
  * - The leader must also have committed an entry of its own term. The thesis needs this rule for changes that take
- *   effect when they are appended. Here safety does not depend on it, and it costs nothing (proof in
+ *   effect when they are appended. In this variant safety does not depend on it, but it costs nothing (proof in
  *   docs/track-record.md, model in test/change-rules.test.ts).
- * - Nobody campaigns while a conf change that it knows to be committed is not applied (`mayCampaign`).
- * - A log with two conf changes proves that the first is committed (`RaftLog.provenCommit`), whatever a crash forgot.
+ * - A member does not campaign until it has applied every conf change that it knows to be committed (`mayCampaign`).
+ * - A log with two conf changes proves that the first is committed (`RaftLog.provenCommit`), even if a crash lost the
+ *   commit index.
  */
 import { type ConfChange, decodeConfChange, encodeConfChange } from './conf-change.ts';
 import { configProblem, nextConfig } from './config.ts';
@@ -47,7 +48,7 @@ export function autoLeave(member: Member): void {
   appendConfChange(member, encodeConfChange({ kind: 'leave', context: noContext }));
 }
 
-/** A conf change is in the log and not applied. */
+/** Returns true if the log has a conf change that is not applied yet. */
 export function confChangePending(member: Member): boolean {
   return member.log.confChangeAfter(configIndex(member)) !== undefined;
 }
@@ -56,7 +57,7 @@ export function confChangePending(member: Member): boolean {
 export function applyConfChange(member: Member, entry: Entry, { rejected }: { rejected: boolean }): void {
   const { log, config, configs } = member;
   invariant(entry.type === 'confChange', `entry ${entry.index} is no conf change`);
-  // A snapshot already includes this change.
+  // Skip a conf change that an installed snapshot already includes.
   if (entry.index <= configIndex(member)) return;
   invariant(entry.index === log.confChangeAfter(configIndex(member)), 'conf changes are applied in order, each once');
   invariant(member.role === 'follower' || member.role === 'leader', 'nobody campaigns before it has applied these');
@@ -69,7 +70,7 @@ export function applyConfChange(member: Member, entry: Entry, { rejected }: { re
   if (member.campaignOwed && mayCampaign(member)) startElection(member, { transfer: true });
 }
 
-/** Replaces the log with a snapshot, and takes the snapshot's configuration from its index on. */
+/** Adopts a snapshot's configuration as of the snapshot's index, and discards all earlier configurations. */
 export function adoptSnapshot(member: Member, { index, config }: SnapshotMeta): void {
   const problem = configProblem(config);
   invariant(problem === undefined, `the configuration of snapshot ${index} makes no sense: ${problem}`);
@@ -83,7 +84,7 @@ export function forgetConfigs(member: Member, index: number): void {
   if (kept > 0) member.configs.splice(0, kept);
 }
 
-/** The configuration of a member that starts with this state, and since when it holds. */
+/** Returns the configuration with which a member starts, and the log index from which it applies. */
 export function configAtStart(log: Member['log'], { compacted, current }: StartConfigs): ConfigSince {
   const since = log.confChangeUpTo(log.applied);
   invariant(
@@ -97,18 +98,19 @@ export function configAtStart(log: Member['log'], { compacted, current }: StartC
 }
 
 interface StartConfigs {
-  /** As of the compaction point. */
+  /** The configuration at the log's compaction point. */
   readonly compacted: Config;
-  /** As of the last applied entry, if the driver knows. */
+  /** The configuration at the last applied entry, if the driver supplied it. */
   readonly current: Config | undefined;
 }
 
 /**
- * On a leader: adopts a new configuration. Removed members get no more messages, new members do, and the quorum may be
- * smaller.
+ * Updates a leader after its configuration has changed. It stops tracking removed members and starts tracking new ones,
+ * and re-evaluates the commit index and pending reads, because the quorum may now be smaller.
  */
 function leadUnder(member: Member): void {
-  // A new member counts as heard, so that the next check of the quorum gives it time to answer.
+  // Mark new members as recently active, so that the next quorum check does not count them as unresponsive before they
+  // can respond.
   trackMembers(member, { recentActive: true });
   advanceCommit(member);
   settleReads(member);

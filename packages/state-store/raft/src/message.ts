@@ -1,17 +1,24 @@
 /**
- * The messages between members. Every message may be lost, delayed, repeated or overtaken; none may be altered.
- * The transport carries these objects as they are, and keeps `entries` and `data` arrays shared between messages.
+ * Defines the Raft messages between members. Any message may be lost, delayed, duplicated or reordered, but not
+ * altered. The transport carries these objects unchanged, and preserves the sharing of `entries` and `data` arrays
+ * between messages.
  */
 import type { Entry, EntryId, NodeId, SnapshotMeta } from './entry.ts';
 
 interface Envelope {
   readonly from: NodeId;
   readonly to: NodeId;
-  /** The sender's term; in a pre-vote and in its grant, the term that the sender would campaign in. */
+  /**
+   * The sender's term. In a pre-vote request and a granted pre-vote response, it is the term that the candidate would
+   * campaign in.
+   */
   readonly term: number;
 }
 
-/** Leader to follower: `entries` follow (prevIndex, prevTerm). Messages of one batch to several followers share the array. */
+/**
+ * A leader's request to append `entries` after the entry (prevIndex, prevTerm). Appends of one batch to several
+ * followers share the `entries` array.
+ */
 export interface AppendMessage extends Envelope {
   readonly type: 'append';
   readonly prevIndex: number;
@@ -23,19 +30,25 @@ export interface AppendMessage extends Envelope {
 /** Response to an append or a snapshot. */
 export interface AppendResponse extends Envelope {
   readonly type: 'appendResponse';
-  /** Accepted: the log equals the leader's up to here, durably. Rejected: the `prevIndex` of the append. */
+  /**
+   * If accepted, the index up to which the follower's log durably matches the leader's. If rejected, the `prevIndex` of
+   * the rejected append.
+   */
   readonly index: number;
   readonly rejected: boolean;
-  /** Rejected: the logs cannot agree above this index … */
+  /** In a rejection, the highest index at which the follower's log may still match the leader's. */
   readonly hintIndex: number;
-  /** … where the follower holds this term. */
+  /** In a rejection, the term of the follower's entry at `hintIndex`. */
   readonly hintTerm: number;
 }
 
-/** Leader to all. `round` is the newest ReadIndex round opened before this heartbeat was sent. */
+/**
+ * A leader's heartbeat to a follower. `round` is the newest ReadIndex round that was opened before the heartbeat was
+ * sent.
+ */
 export interface HeartbeatMessage extends Envelope {
   readonly type: 'heartbeat';
-  /** Never above what the receiver is known to hold. */
+  /** The leader's commit index, capped at the receiver's match index. */
   readonly commit: number;
   readonly round: number;
 }
@@ -63,27 +76,29 @@ export interface VoteResponse extends Envelope {
 }
 
 /**
- * Leader to a follower whose next entry is compacted. The driver streams the state separately, and passes the message
- * to the receiver's `step` once the data has arrived. `snapshot` is the oldest usable state; the driver may send a
- * newer one in its place (`Raft.snapshotMeta`).
+ * A leader's message to a follower whose next entry is compacted. The driver streams the state separately, and passes
+ * the message to the receiver's `step` once the data has arrived. `snapshot` describes the oldest usable state; the
+ * driver may send a newer one instead (`Raft.snapshotMeta`).
  */
 export interface SnapshotMessage extends Envelope {
   readonly type: 'snapshot';
   readonly snapshot: SnapshotMeta;
 }
 
-/** Leader to the transferee: campaign immediately. */
+/** Tells the target of a leadership transfer to campaign immediately. */
 export interface TimeoutNowMessage extends Envelope {
   readonly type: 'timeoutNow';
 }
 
-/** Follower to leader: a forwarded read. */
+/** A ReadIndex request that a follower forwards to the leader. */
 export interface ReadIndexMessage extends Envelope {
   readonly type: 'readIndex';
   readonly context: string;
 }
 
-/** Leader to follower: the follower may serve the reads of `context` once it has applied `index`. */
+/**
+ * The leader's response to a forwarded read: the follower may serve the reads of `context` once it has applied `index`.
+ */
 export interface ReadIndexResponse extends Envelope {
   readonly type: 'readIndexResponse';
   readonly context: string;
@@ -91,8 +106,8 @@ export interface ReadIndexResponse extends Envelope {
 }
 
 /**
- * Follower to leader: forwarded proposals, in one message that is never sent again. A leader appends them as often as
- * they arrive: the driver must detect duplicates and call `step` only once for each message.
+ * Proposals that a follower forwards to the leader, in one message that is never resent. A leader appends them each
+ * time the message arrives, so the driver must detect duplicates and call `step` only once per message.
  */
 export interface ProposeMessage extends Envelope {
   readonly type: 'propose';

@@ -1,4 +1,7 @@
-/** The options with which a member starts, with defaults and limits, and its state from before a restart. */
+/**
+ * Defines the options of a Raft member and their defaults, and creates a member from them and from the state that it
+ * saved before a restart.
+ */
 import type { Config, Entry, HardState, NodeId, SnapshotMeta } from './entry.ts';
 import { noNode } from './entry.ts';
 import { invariant } from './invariant.ts';
@@ -10,13 +13,19 @@ import { configAtStart } from './membership.ts';
 /** The state that survived a restart. Omit `snapshot`, or give it index 0, when the log starts at entry 1. */
 export interface InitialState {
   readonly hardState?: HardState;
-  /** The compaction point: the entry before `entries[0]`. Its config wins over `RaftOptions.config` when its index is not 0. */
+  /**
+   * The compaction point, which is the entry before `entries[0]`. If its index is not 0, its config overrides
+   * `RaftOptions.config`.
+   */
   readonly snapshot?: SnapshotMeta;
   /** The contiguous durable log after the compaction point. Raft keeps the entries in memory until `compact`. */
   readonly entries?: readonly Entry[];
-  /** The last entry that the state machine holds; at least the compaction point. */
+  /** The index of the last entry that the state machine has applied. It is at least the compaction point. */
   readonly applied?: number;
-  /** The configuration after entry `applied`, as `applyConfChange` returned it. Needed when a conf change up to there is in `entries`. */
+  /**
+   * The configuration after entry `applied`, as `applyConfChange` returned it. Required if `entries` contains a conf
+   * change at or before `applied`.
+   */
   readonly config?: Config;
 }
 
@@ -24,11 +33,14 @@ export interface RaftOptions {
   readonly id: NodeId;
   /** The cluster's initial configuration; empty for a member that joins a running cluster. */
   readonly config: Config;
-  /** Ticks without a leader before a campaign, randomized in [this, twice this). Must exceed `heartbeatTimeoutTicks`. */
+  /**
+   * Ticks without a leader before a member campaigns. The actual timeout is randomized between this value and twice
+   * this value. Must exceed `heartbeatTimeoutTicks`.
+   */
   readonly electionTimeoutTicks: number;
   /** Ticks between heartbeats. Default: 1. */
   readonly heartbeatTimeoutTicks?: number;
-  /** Uniform in [0, 1); the only source of randomness. */
+  /** Returns a uniform random number in [0, 1). It is Raft's only source of randomness. */
   readonly random: () => number;
   /** Maximum number of unacknowledged appends per follower. Default: 256. */
   readonly maxInflightMessages?: number;
@@ -44,7 +56,10 @@ export interface RaftOptions {
   readonly maxPendingReads?: number;
   /** Whether a pre-vote is held before the term is raised. Default: true. */
   readonly preVote?: boolean;
-  /** A leader without a quorum steps down, and followers that hear from a leader reject votes. Default: true. */
+  /**
+   * If true, a leader that loses contact with a quorum steps down, and a follower in contact with a leader rejects
+   * votes. Default: true.
+   */
   readonly checkQuorum?: boolean;
   readonly initial?: InitialState;
 }

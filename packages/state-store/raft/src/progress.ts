@@ -1,9 +1,10 @@
 /**
- * A leader's view of one member. Three states:
+ * A leader's replication progress for one member. It has three states:
  *
- * - `probe`: it is unknown where the logs agree; one append at a time, each waits for an answer.
- * - `replicate`: they agree up to `match`; appends are pipelined and `next` runs ahead, within the in-flight window.
- * - `snapshot`: it needs entries that are compacted; nothing is sent until the snapshot arrived or failed.
+ * - `probe`: the leader does not know where the logs match. It sends one append at a time and waits for the response.
+ * - `replicate`: the logs match up to `match`. Appends are pipelined and `next` runs ahead, within the in-flight
+ *   window.
+ * - `snapshot`: the member needs entries that are compacted. Nothing is sent until the snapshot has arrived or failed.
  */
 import { Inflights } from './inflights.ts';
 import { invariant } from './invariant.ts';
@@ -11,27 +12,32 @@ import { invariant } from './invariant.ts';
 export type ProgressState = 'probe' | 'replicate' | 'snapshot';
 
 export class Progress {
-  /** Highest index known to be durable there. Never regresses within a term. Invariant: match < next. */
+  /** The highest index known to be durable on the member. It never decreases within a term. Invariant: match < next. */
   match = 0;
-  /** The next index to send. In `probe` and `snapshot` it does not move with a send. */
+  /** The index of the next entry to send. Sending advances it only in the `replicate` state. */
   next: number;
   state: ProgressState = 'probe';
-  /** In `probe`: an append is under way. */
+  /** In the `probe` state, true while the leader waits for a response and sends no further append. */
   paused = false;
-  /** In `snapshot`: the index of the snapshot on its way. Otherwise 0. */
+  /** In the `snapshot` state, the index of the snapshot being sent. Otherwise 0. */
   pendingSnapshot = 0;
   /** Whether the member has answered since the last check of the quorum. */
   recentActive = false;
-  /** The highest commit index sent to the member, limited to the entries that it had been sent by then. */
+  /** The highest commit index sent to the member, capped at the last entry that had been sent to it by then. */
   sentCommit = 0;
   /** The newest ReadIndex round that the member has confirmed. */
   confirmedRound = 0;
   readonly inflights: Inflights;
-  /** An append response came since the last heartbeat tick. */
+  /** True if an append response has arrived since the last heartbeat tick. */
   #answered = false;
-  /** A whole heartbeat interval passed without an append response: what was sent may be lost. */
+  /**
+   * True if a whole heartbeat interval passed without an append response, so that earlier appends may have been lost.
+   */
   #silent = false;
-  /** In `replicate`: send an append, even an empty one. If earlier appends were lost, the member rejects it. */
+  /**
+   * In the `replicate` state, forces one append even if it is empty. If earlier appends were lost, the member rejects
+   * it, which triggers retransmission.
+   */
   #nudged = false;
 
   constructor({ next, inflights }: { next: number; inflights: Inflights }) {
@@ -78,7 +84,7 @@ export class Progress {
     }
   }
 
-  /** Records that the member holds everything up to `index`. Returns whether `match` rose. */
+  /** Records that the member has acknowledged all entries up to `index`. Returns true if `match` increased. */
   accepted(index: number): boolean {
     this.#answered = true;
     const news = index > this.match;
@@ -89,9 +95,9 @@ export class Progress {
   }
 
   /**
-   * Records that the member rejected an append after `index`; the logs can match up to `hint` at most. Late answers are
-   * ignored. So is a rejection of entries that the member had confirmed: it lost its disk, and immediate retries would
-   * never end.
+   * Records that the member rejected an append with the previous index `index`, and that the logs can match up to
+   * `hint` at most. Stale rejections are ignored. So is a rejection of entries that the member had acknowledged: such a
+   * member has lost its disk, and immediate retries would never end.
    */
   rejected({ index, hint }: { index: number; hint: number }): void {
     this.#answered = true;
@@ -104,16 +110,16 @@ export class Progress {
     }
   }
 
-  /** A heartbeat interval begins. */
+  /** Starts a new heartbeat interval, and records whether the previous one passed without an append response. */
   heartbeatTick(): void {
     this.#silent = !this.#answered;
     this.#answered = false;
   }
 
   /**
-   * Records that the member answered a heartbeat. If it has answered no append for a whole interval, the appends were
-   * lost and are sent again. That happens once an interval, even if read rounds send more heartbeats. `behind`: the
-   * member lacks entries.
+   * Records that the member answered a heartbeat. If it has answered no append for a whole interval, the appends are
+   * assumed lost and are sent again. That happens at most once per interval, even if ReadIndex rounds send more
+   * heartbeats. `behind` is true if the member lacks entries.
    */
   heartbeatAnswered({ behind }: { behind: boolean }): void {
     this.recentActive = true;

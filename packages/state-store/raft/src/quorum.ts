@@ -1,8 +1,9 @@
 /**
- * Quorum arithmetic: what a majority of the voters agrees on, and in a joint configuration a majority of each half.
- * Learners never count. An empty half agrees to every index and every vote.
+ * Quorum arithmetic: computes the index or the election result on which a majority of the voters agrees. A joint
+ * configuration needs a majority of each half. Learners never count, and an empty half agrees to every index and every
+ * vote.
  *
- * A leader computes the quorum index at every acknowledgement: nothing is allocated for it.
+ * A leader computes the quorum index on every acknowledgement, so that computation allocates nothing.
  */
 import type { Config, NodeId } from './entry.ts';
 
@@ -11,13 +12,13 @@ export type VoteResult = 'won' | 'lost' | 'pending';
 /** The two halves of a configuration's voters. A `Voter` is an id, or the leader's `Progress` of that member. */
 export interface Halves<Voter> {
   readonly voters: readonly Voter[];
-  /** Empty outside a joint configuration. */
+  /** The voters from before the change in a joint configuration. Empty otherwise. */
   readonly votersOutgoing: readonly Voter[];
 }
 
 /**
- * Returns the highest index that a quorum has reached. `indexOf` gives one voter's index, and must not call this
- * function.
+ * Returns the highest index that a quorum has reached. `indexOf` returns one voter's index. It must not call this
+ * function, which uses a shared buffer.
  */
 export function quorumIndex<Voter>(halves: Halves<Voter>, indexOf: (voter: Voter) => number): number {
   const incoming = majorityIndex(halves.voters, indexOf);
@@ -25,7 +26,10 @@ export function quorumIndex<Voter>(halves: Halves<Voter>, indexOf: (voter: Voter
   return Math.min(incoming, majorityIndex(halves.votersOutgoing, indexOf));
 }
 
-/** The state of an election, given each voter's response so far (`undefined`: none yet). */
+/**
+ * Returns whether an election is won, lost or pending. `voteOf` returns a voter's response, or `undefined` if it has
+ * not responded yet.
+ */
 export function voteResult(halves: Halves<NodeId>, voteOf: (id: NodeId) => boolean | undefined): VoteResult {
   const incoming = majorityVote(halves.voters, voteOf);
   const outgoing = majorityVote(halves.votersOutgoing, voteOf);
@@ -34,7 +38,7 @@ export function voteResult(halves: Halves<NodeId>, voteOf: (id: NodeId) => boole
   return 'pending';
 }
 
-/** Whether `id` has a vote in either half. */
+/** Returns true if `id` is a voter, in either half of a joint configuration. */
 export function isVoter(config: Config, id: NodeId): boolean {
   return config.voters.includes(id) || config.votersOutgoing.includes(id);
 }
@@ -47,7 +51,10 @@ export function allMemberIds(config: Config): NodeId[] {
 /** The buffer in which the indexes of one half are sorted. It grows to the size of the largest half. */
 let descending = new Float64Array(8);
 
-/** Example: voters at 3, 7 and 5 have 5 on a majority, the one in the middle. */
+/**
+ * Returns the highest index that a majority of `voters` has reached. Example: for voters at 3, 7 and 5, the result is
+ * 5.
+ */
 function majorityIndex<Voter>(voters: readonly Voter[], indexOf: (voter: Voter) => number): number {
   const count = voters.length;
   if (count === 0) return Number.MAX_SAFE_INTEGER;

@@ -41,9 +41,11 @@ const nothing: readonly never[] = [];
 
 class RaftMember implements Raft {
   readonly #member: Member;
-  /** The Ready whose write is not confirmed yet. Invariant: one at most, so confirmations cannot be confused. */
+  /**
+   * The Ready whose write the driver has not confirmed yet. There is at most one, so a confirmation is never ambiguous.
+   */
   #outstanding: Ready | undefined;
-  /** The hard state of the last Ready that had one. */
+  /** The hard state that was last handed to the driver in a Ready. */
   #hardState: HardState;
   #softState: SoftState;
 
@@ -246,7 +248,10 @@ class RaftMember implements Raft {
     };
   }
 
-  /** Everything that is not durable yet, in one write, and the messages that wait for it; nothing while one is outstanding. */
+  /**
+   * Collects everything that is not durable yet into one write, with the messages that must wait for that write.
+   * Returns an empty write while an earlier one is outstanding.
+   */
   #takeWrite(): Write {
     const member = this.#member;
     const mustSync = this.#outstanding === undefined && this.#writeDue();
@@ -258,7 +263,8 @@ class RaftMember implements Raft {
       messagesAfterSync: mustSync ? member.held : nothing,
     };
     if (this.#outstanding !== undefined) return write;
-    // Nothing needs a sync, so everything that the held messages confirm is already durable.
+    // If nothing needs a sync, everything that the held messages acknowledge is already durable, so they can be sent
+    // now.
     if (!mustSync) for (const message of member.held) member.messages.push(message);
     member.held = [];
     return write;
@@ -282,7 +288,10 @@ class RaftMember implements Raft {
     return this.#softState;
   }
 
-  /** Entries that follow a snapshot are handed out only after the snapshot is installed. */
+  /**
+   * Returns true if committed entries are ready to be applied. Entries that follow a snapshot must wait until the
+   * snapshot is installed.
+   */
   #committedDue(): boolean {
     const { log, installing } = this.#member;
     return log.applying < log.committed && installing === undefined;

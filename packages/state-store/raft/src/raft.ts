@@ -1,4 +1,7 @@
-/** The contract with the driver: inputs in, a `Ready` out. Synchronous; the same inputs give the same outputs, always. */
+/**
+ * Declares the `Raft` interface, the contract with the driver: the driver passes in ticks, messages and proposals, and
+ * takes out a `Ready`. All calls are synchronous and deterministic.
+ */
 import type { ConfChange } from './conf-change.ts';
 import type { Config, Entry, NodeId, SnapshotMeta } from './entry.ts';
 import type { Message } from './message.ts';
@@ -8,8 +11,9 @@ import type { Ready, Role } from './ready.ts';
 export type Acceptance = 'accepted' | 'noLeader' | 'dropped';
 
 /**
- * The outcome of a conf change. `pending`: retry once the previous one is applied, or when a new leader has committed
- * an entry of its term. `dropped`: leadership is being transferred. `invalid`: `nextConfig` gives the reason.
+ * The outcome of proposing a conf change. `pending` means that the caller should retry once the previous change is
+ * applied, or once a new leader has committed an entry of its term. `dropped` means that leadership is being
+ * transferred. For `invalid`, `nextConfig` gives the reason.
  */
 export type ConfChangeAcceptance = 'accepted' | 'notLeader' | 'pending' | 'dropped' | 'invalid';
 
@@ -31,7 +35,7 @@ export interface RaftStatus {
   readonly commit: number;
   readonly applied: number;
   readonly lastIndex: number;
-  /** The end of the contiguous durable log. */
+  /** The highest index up to which the whole log is durable. */
   readonly syncedIndex: number;
   /** The compaction point; entries after it are in memory. */
   readonly compactedIndex: number;
@@ -39,9 +43,9 @@ export interface RaftStatus {
   readonly transferee: NodeId;
   /** The leader's view of every member, including itself while it is a member; empty on non-leaders. */
   readonly progress: ReadonlyMap<NodeId, ProgressStatus>;
-  /** As of the last applied conf change. */
+  /** The configuration as of the last applied conf change. */
   readonly config: Config;
-  /** A conf change is in the log and not applied. */
+  /** True if the log has a conf change that is not applied yet. */
   readonly confChangePending: boolean;
 }
 
@@ -53,10 +57,11 @@ export interface Raft {
   readonly commit: number;
   readonly lastIndex: number;
   /**
-   * The end of the contiguous durable log. It decreases when a leader overwrites entries, or a snapshot replaces the log.
+   * The highest index up to which the whole log is durable. It decreases when a leader overwrites entries, or a
+   * snapshot replaces the log.
    */
   readonly syncedIndex: number;
-  /** As of the last applied conf change. */
+  /** The configuration as of the last applied conf change. */
   readonly config: Config;
   /** Advances logical time by one tick. */
   tick(): void;
@@ -65,8 +70,9 @@ export interface Raft {
   /** Proposes one entry for each item of `data`; none may be empty. A follower forwards them all in one message. */
   propose(data: readonly Uint8Array[]): Acceptance;
   /**
-   * Appends a conf change to the leader's log; it is never forwarded. It takes effect on each member when that member
-   * applies the entry. @throws ConfChangeFormatError when it does not fit the format.
+   * Appends a conf change to the leader's log. A follower does not forward it. The change takes effect on each member
+   * when that member applies the entry.
+   * @throws ConfChangeFormatError if the change cannot be encoded.
    */
   proposeConfChange(change: ConfChange): ConfChangeAcceptance;
   /**
@@ -97,13 +103,15 @@ export interface Raft {
   /** Reports that the state machine has applied everything up to `index`. */
   applied(index: number): void;
   /**
-   * Reports that the state machine has applied everything up to this committed `confChange` entry, which takes effect now. Call it for each
-   * one, in order, before `applied` passes it. Returns the configuration from this entry on, part of the state at this index.
-   * @throws ConfChangeFormatError for an entry of a newer version: the member must stop.
+   * Reports that the state machine has applied everything up to this committed `confChange` entry, and makes the change
+   * take effect. Call it for each conf change, in order, before calling `applied` with that index or a later one.
+   * Returns the new configuration, which the driver must store with the state at this index.
+   * @throws ConfChangeFormatError if the entry has a newer format version. The member must then stop.
    */
   applyConfChange(entry: Entry): Config;
   /**
-   * Like `applyConfChange`, for a change that the state machine rejects. Every member must reject it. Nothing changes.
+   * Like `applyConfChange`, but for a change that the state machine rejects, so the configuration stays the same. All
+   * members must reject the same changes.
    */
   rejectConfChange(entry: Entry): Config;
   status(): RaftStatus;

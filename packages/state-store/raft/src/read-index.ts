@@ -1,15 +1,16 @@
 /**
- * Linearizable reads without a log entry (thesis 6.4). All reads that arrived since the last Ready join one round: a
- * broadcast of heartbeats under a new round number, which followers echo. A read joins only a round whose heartbeats
- * leave after it arrived, so an echo proves that the follower had no newer leader by then. An echo of a round confirms
- * all earlier ones too; a lost heartbeat is replaced by the next heartbeat of any kind, which carries the newest round.
+ * Implements linearizable reads without a log entry (ReadIndex, Raft thesis 6.4). All reads that arrived since the last
+ * Ready join one round: the leader broadcasts heartbeats with a new round number, which followers echo. A read joins
+ * only a round whose heartbeats are sent after the read arrived, so an echo proves that the follower had no newer
+ * leader at that time. An echo also confirms all earlier rounds. Every heartbeat carries the newest round number, so
+ * the next heartbeat makes up for a lost one.
  */
 import { broadcastHeartbeat } from './heartbeat.ts';
 import type { Member, PendingRead } from './member.ts';
 import type { Progress } from './progress.ts';
 import { quorumIndex } from './quorum.ts';
 
-/** Queues a read on a leader. Returns whether there was room. */
+/** Queues a read on a leader. Returns false if too many reads are already pending. */
 export function enqueueRead(member: Member, read: PendingRead): boolean {
   if (member.pendingReads >= member.limits.maxPendingReads) return false;
   member.pendingReads++;

@@ -1,10 +1,10 @@
 /**
- * The work that raft asks of its driver. A `Ready` is handed out once and does not come back; the driver must give two
- * acknowledgements: `synced(ready)` for each Ready with `mustSync`, and `applied(index)` as committed entries are
- * applied.
+ * Defines `Ready`, the batch of work that Raft hands to its driver. Each Ready is handed out only once. The driver must
+ * acknowledge the work in two ways: `synced(ready)` for each Ready with `mustSync`, and `applied(index)` as it applies
+ * committed entries.
  *
- * At most one write is outstanding: from a Ready with `mustSync` until its `synced`, further Readies bring messages,
- * committed entries and read states, but nothing to write. What arrives meanwhile forms the next batch.
+ * At most one write is outstanding. Between a Ready with `mustSync` and its `synced`, further Readies contain messages,
+ * committed entries and read states, but nothing to write. Entries that arrive meanwhile form the next write.
  */
 import type { Entry, HardState, NodeId, SnapshotMeta } from './entry.ts';
 import type { Message } from './message.ts';
@@ -24,21 +24,30 @@ export interface ReadState {
 }
 
 export interface Ready {
-  /** Install this state (its data was received with the snapshot message) and restart the log after it, before `entries`. */
+  /**
+   * A snapshot to install; its data was received with the snapshot message. The driver must restart the log after it
+   * before appending `entries`.
+   */
   readonly snapshot: SnapshotMeta | undefined;
-  /** Append these to the log. First remove any existing entries from `entries[0].index` on. */
+  /** The entries to append to the log. The driver must first remove any existing entries from `entries[0].index` on. */
   readonly entries: readonly Entry[];
-  /** Write this with the entries. If only the commit index changed, it comes without `mustSync`, and may be written lazily or not at all. */
+  /**
+   * The hard state to write with the entries, if it changed. If only the commit index changed, `mustSync` is false, and
+   * the driver may write it lazily or not at all.
+   */
   readonly hardState: HardState | undefined;
-  /** The snapshot, entries, or a new term or vote must be made durable, then acknowledged with `synced(ready)`. */
+  /**
+   * True if the driver must make the snapshot, the entries, or a new term or vote durable, and then call
+   * `synced(ready)`.
+   */
   readonly mustSync: boolean;
-  /** May be sent immediately, in parallel with the write. */
+  /** Messages that may be sent immediately, in parallel with the write. */
   readonly messages: readonly Message[];
   /** Votes and acknowledgements, to be sent only once this Ready's write is durable. Empty without `mustSync`. */
   readonly messagesAfterSync: readonly Message[];
-  /** Apply these in order. A quorum has synced them, but this member may not have yet. */
+  /** The committed entries to apply, in order. A quorum has synced them, but this member may not have yet. */
   readonly committed: readonly Entry[];
   readonly readStates: readonly ReadState[];
-  /** Set when leader or role changed. */
+  /** The new leader and role, if either has changed. */
   readonly softState: SoftState | undefined;
 }

@@ -1,7 +1,7 @@
 /**
- * The leader's side of replication (paper section 5.3, thesis 10.2). Appends are derived from state when a Ready is
- * taken, not from events: whatever was proposed, committed and confirmed since the last one becomes one message for
- * each follower. Followers at the same index share the array of entries.
+ * The leader's side of log replication (Raft paper 5.3, thesis 10.2). Appends are computed from the current state when
+ * a Ready is taken, not in response to each event. So everything proposed, committed and acknowledged since the last
+ * Ready becomes one message per follower. Followers at the same index share the array of entries.
  */
 import type { Entry, NodeId, SnapshotMeta } from './entry.ts';
 import { invariant } from './invariant.ts';
@@ -17,16 +17,21 @@ const noData = new Uint8Array(0);
 const noEntries: readonly Entry[] = [];
 
 /**
- * Sections 5.4.2 and 8: earlier entries commit, and reads begin, only after an entry of the leader's own term commits.
+ * Appends a new leader's no-op entry. Entries of earlier terms can commit, and reads can begin, only after an entry of
+ * the leader's own term commits (Raft paper 5.4.2 and 8).
  */
 export function appendNoop(member: Member): void {
   appendData(member, [noData]);
 }
 
-/** Appends one entry for each of `data`. Returns whether they fit under the uncommitted limit. */
+/**
+ * Appends one entry for each item of `data`. Returns false, and appends nothing, if they would exceed
+ * `maxUncommittedBytes`.
+ */
 export function appendProposals(member: Member, data: readonly Uint8Array[]): boolean {
   const bytes = data.reduce((sum, one) => sum + one.length, 0);
-  // A leader without uncommitted entries takes a batch of any size. Otherwise a batch above the limit could never pass.
+  // A leader without uncommitted entries accepts a batch of any size. Otherwise a batch above the limit could never be
+  // proposed.
   if (member.uncommittedBytes > 0 && member.uncommittedBytes + bytes > member.limits.maxUncommittedBytes) return false;
   appendData(member, data);
   return true;
@@ -56,7 +61,7 @@ export function replicate(member: Member): void {
   }
 }
 
-/** Counts the leader's own durable log, up to `synced`, towards the commit index. */
+/** Advances the leader's own match index to the end of its durable log, which may advance the commit index. */
 export function ownLogSynced(member: Member): void {
   member.progress.get(member.id)?.accepted(member.log.synced);
   advanceCommit(member);
@@ -72,7 +77,7 @@ export function handleAppendResponse(member: Member, message: AppendResponse): v
   }
   invariant(message.index <= member.log.lastIndex, 'a member confirmed more than this log holds');
   const news = peer.accepted(message.index);
-  // An answer to a probe matters even if `match` did not rise: it tells where the logs agree.
+  // A response to a probe matters even if `match` did not increase, because it confirms where the logs match.
   if (!news && !(peer.state === 'probe' && peer.match === message.index)) return;
   leaveWaitingState(member, peer);
   if (news) advanceCommit(member);
@@ -103,9 +108,9 @@ function appendEntries(member: Member, entries: readonly Entry[]): void {
 }
 
 /**
- * Whether a follower needs a snapshot. It does if its next entry is compacted. It also does if its log is empty and
- * ours holds applied conf changes: a new member does not know the configuration that those changes start from, and a
- * snapshot tells it.
+ * Returns true if a follower needs a snapshot. That is the case if its next entry is compacted. It is also the case if
+ * its log is empty and the leader has applied conf changes, because a new member does not know the configuration that
+ * those changes start from.
  */
 function needsSnapshot(member: Member, { next }: Progress): boolean {
   return next <= member.log.compacted.index || (next === 1 && configIndex(member) > 0);
@@ -149,9 +154,10 @@ function entriesFrom({ log, limits }: Member, from: number): { entries: readonly
 }
 
 /**
- * Finds the last index at which the logs can agree. Both sides skip whole terms, so each round trip settles a term of either log.
+ * Returns the last index at which the leader's log can match that of a follower that rejected an append. Both sides
+ * skip whole terms, so each round trip rules out at least one term of either log.
  *
- *     index          1 2 3 4 5 6 7 8    The follower refuses an append after 8 and hints at 6, where it has term 2.
+ *     index          1 2 3 4 5 6 7 8    The follower rejects an append after 8 and hints at 6, where it has term 2.
  *     leader's term  1 3 3 3 5 5 5 5    The leader's last entry up to 6 with a term of at most 2 is 1, so the next
  *     follower's     1 1 1 1 2 2        append is after 1.
  */
@@ -161,11 +167,15 @@ function agreementBound({ log }: Member, { hintIndex, hintTerm }: AppendResponse
 
 function leaveWaitingState({ log }: Member, peer: Progress): void {
   if (peer.state === 'probe') peer.becomeReplicate();
-  // The follower can be served from the log again, whichever snapshot it installed, and even before `reportSnapshot`.
+  // Resume replication once the follower has reached the compaction point, whichever snapshot it installed, and even
+  // before `reportSnapshot` is called.
   if (peer.state === 'snapshot' && peer.match >= log.compacted.index) peer.becomeReplicate();
 }
 
-/** Section 5.4.2: only an entry of the own term is committed by counting; those before it commit along. */
+/**
+ * Advances the leader's commit index to the highest index that a quorum has stored. Only an entry of the current term
+ * is committed by counting replicas; earlier entries are committed with it (Raft paper 5.4.2).
+ */
 export function advanceCommit(member: Member): void {
   const { log } = member;
   const index = quorumIndex(member.voterProgress, matchOf);

@@ -1,6 +1,6 @@
 /**
- * Handles a message, by its term first (paper section 5.1): the member moves to a later term, and ignores a message of
- * an earlier term, with the exceptions that pre-vote, check-quorum and forwarding need.
+ * Processes an incoming message, starting with its term (Raft paper 5.1). The member adopts a higher term, and ignores
+ * a message with a lower term, apart from the exceptions that pre-vote, check quorum and request forwarding need.
  */
 import { handleVoteRequest, handleVoteResponse, hearsLeader, mayCampaign, startElection } from './election.ts';
 import { noNode } from './entry.ts';
@@ -34,7 +34,10 @@ export function step(member: Member, message: Message): void {
   dispatch(member, message);
 }
 
-/** Appends all of `data`, or none of it. */
+/**
+ * Appends all of `data` to the leader's log, or none of it. Returns false during a leadership transfer, or if too much
+ * is uncommitted.
+ */
 export function proposeAsLeader(member: Member, data: readonly Uint8Array[]): boolean {
   return member.transferee === noNode && appendProposals(member, data);
 }
@@ -72,12 +75,18 @@ function dispatch(member: Member, message: Message): void {
   }
 }
 
-/** A member that hears its leader ignores the term of a candidate, unless that leader asked the candidate to campaign. */
+/**
+ * Returns true for a vote request that must be ignored because this member is in contact with its leader. The vote
+ * requests of a leadership transfer are exempt.
+ */
 function isUnwelcome(member: Member, message: Message): boolean {
   return (message.type === 'vote' || message.type === 'preVote') && !message.transfer && hearsLeader(member);
 }
 
-/** A pre-vote, and a grant of one, name a term that nobody has entered yet. */
+/**
+ * Returns true for a pre-vote request or a granted pre-vote. Their term is only hypothetical, so the receiver must not
+ * adopt it.
+ */
 function asksAboutLaterTerm(message: Message): boolean {
   return message.type === 'preVote' || (message.type === 'preVoteResponse' && message.granted);
 }
@@ -86,14 +95,18 @@ function isFromLeader(message: Message): message is FromLeader {
   return message.type === 'append' || message.type === 'heartbeat' || message.type === 'snapshot';
 }
 
-/** A follower may not know yet that the leader was elected again. Its forwarded requests are still valid. */
+/**
+ * Returns true for a proposal or read that a follower forwarded. These are valid even with an old term, because the
+ * follower may not know yet that the same leader was reelected.
+ */
 function isForwarded(message: Message): boolean {
   return message.type === 'propose' || message.type === 'readIndex';
 }
 
 /**
- * Answers with our term, so that an outdated leader or pre-candidate catches up. Otherwise a member with a later term
- * whose pre-votes fail would never rejoin, because it ignores the leader.
+ * Replies to a message from an earlier term with this member's term, so that an outdated leader or pre-candidate
+ * catches up. Otherwise a member with a higher term whose pre-votes fail would never rejoin, because it ignores the
+ * leader.
  */
 function answerEarlierTerm(member: Member, message: Message): void {
   const { preVote, checkQuorum } = member.limits;
@@ -114,7 +127,7 @@ function followLeader(member: Member, { from, term }: FromLeader): void {
 
 function handleTimeoutNow(member: Member): void {
   if (mayCampaign(member)) startElection(member, { transfer: true });
-  // The conf change that blocks the campaign is committed, so the driver will apply it soon.
+  // A committed conf change blocks the campaign. The driver will apply it soon, so remember to campaign then.
   else if (member.role === 'follower') member.campaignOwed = true;
 }
 

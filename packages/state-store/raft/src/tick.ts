@@ -1,6 +1,6 @@
 /**
- * Time: a follower that hears nothing campaigns, a leader sends heartbeats and looks whether a quorum still answers, and
- * whether it is still a voter.
+ * Handles a tick of logical time. A follower campaigns when its election timeout passes. A leader sends heartbeats, and
+ * checks that a quorum still responds and that it is still a voter itself.
  */
 import { campaign, mayCampaign } from './election.ts';
 import { noNode } from './entry.ts';
@@ -16,8 +16,8 @@ export function tick(member: Member): void {
 
 function tickFollower(member: Member): void {
   member.electionElapsed++;
-  // A member that may not campaign still counts ticks: after the timeout it may vote again, and others may need its
-  // vote.
+  // A member that may not campaign still counts ticks, because only after the election timeout may it vote for another
+  // candidate, which may need its vote.
   if (member.electionElapsed < member.electionTimeout || !mayCampaign(member)) return;
   member.electionElapsed = 0;
   campaign(member);
@@ -38,7 +38,10 @@ function tickLeader(member: Member): void {
   broadcastHeartbeat(member);
 }
 
-/** Thesis 6.2: a leader that a quorum has not answered for an election timeout steps down. */
+/**
+ * Makes the leader step down if a quorum has not responded for an election timeout (Raft thesis 6.2). Returns true if
+ * it is still the leader.
+ */
 function checkQuorum(member: Member): boolean {
   if (!quorumActive(member)) {
     becomeFollower(member, { term: member.term, leader: noNode });

@@ -1,3 +1,4 @@
+/** Runs simulated Raft clusters under random faults for many seeds, and checks their safety and their recovery. */
 import { seed as firstSeed, sized } from '@flotilla/base/test/support/test-run';
 import t from 'tap';
 import { type Marks, type RunOptions, runSeed } from './support/cluster.ts';
@@ -6,7 +7,7 @@ const seedCount = Number(process.env['SEEDS'] ?? sized({ small: 100, full: 2000 
 const seeds = Array.from({ length: seedCount }, (_, i) => firstSeed + i);
 const file = 'packages/state-store/raft/dist-test/cluster.test.js';
 
-/** A failing seed names itself and how to run it alone. */
+/** Runs the simulation for all seeds. Each failure message includes the command that replays its seed. */
 function runAll(options: Omit<RunOptions, 'seed' | 'marks'>): { failures: string[]; marks: Marks } {
   const marks: Marks = new Map();
   const failures: string[] = [];
@@ -56,8 +57,8 @@ for (const [size, newcomers, events] of [
   [3, 3, 8000],
   [5, 2, 8000],
 ] as const) {
-  const name = newcomers > 0 ? `${size} members that change` : `${size} members`;
-  t.test(`${name} stay safe under faults and recover when they end`, (t) => {
+  const name = newcomers > 0 ? `${size} members with membership changes` : `${size} members`;
+  t.test(`a simulated Raft cluster of ${name} stays safe under random faults, and recovers when they end`, (t) => {
     const { failures, marks } = runAll({ size, newcomers, events });
     t.strictSame(failures.slice(0, 5), []);
     if (process.env['MARKS'] === '1') t.comment(Object.fromEntries(marks));
@@ -70,7 +71,7 @@ for (const [size, newcomers, events] of [
   });
 }
 
-t.test('a seed gives the same run every time', (t) => {
+t.test('the Raft cluster simulation produces the same run for the same seed', (t) => {
   const run = (): Marks => {
     const marks: Marks = new Map();
     runSeed({ seed: 7, size: 3, newcomers: 3, events: 8000, marks });

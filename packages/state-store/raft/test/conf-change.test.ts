@@ -1,4 +1,5 @@
-// The bytes of a conf change: they stay on disk, so they are fixed, bounded, and read by nothing but themselves.
+// Tests the binary encoding of conf changes. It is stored on disk, so it must be stable, bounded and strictly
+// validated.
 import {
   type ConfChange,
   decodeConfChange,
@@ -35,7 +36,7 @@ const conf: fc.Arbitrary<ConfChange> = fc.oneof(
   ),
 );
 
-t.test('a change comes out of its bytes as it went in', (t) => {
+t.test('decodeConfChange returns exactly the change that encodeConfChange encoded', (t) => {
   fc.assert(
     fc.property(conf, (one) => {
       t.strictSame(decodeConfChange(encodeConfChange(one)), one);
@@ -45,7 +46,7 @@ t.test('a change comes out of its bytes as it went in', (t) => {
   t.end();
 });
 
-t.test('the bytes are these, for ever', (t) => {
+t.test('encodeConfChange produces the fixed on-disk byte format', (t) => {
   const context = Uint8Array.of(7, 8);
   const one: ConfChange = {
     kind: 'change',
@@ -64,7 +65,7 @@ t.test('the bytes are these, for ever', (t) => {
   t.end();
 });
 
-t.test('a change is read out of the middle of a larger buffer, and keeps nothing of it', (t) => {
+t.test('decodeConfChange reads from a view into a larger buffer, and copies the context out of it', (t) => {
   const bytes = encodeConfChange({ ...leave, context: Uint8Array.of(1, 2, 3) });
   const larger = Uint8Array.of(9, 9, ...bytes, 9);
   const { context } = decodeConfChange(larger.subarray(2, 2 + bytes.length));
@@ -73,7 +74,7 @@ t.test('a change is read out of the middle of a larger buffer, and keeps nothing
   t.end();
 });
 
-t.test('what does not fit the format is not encoded', (t) => {
+t.test('encodeConfChange rejects an empty or oversized change, a duplicate member and an invalid id', (t) => {
   const many = Array.from({ length: maxChangedMembers + 1 }, (_, i) => voter(BigInt(i + 1)));
   for (const one of [
     change('auto'),
@@ -90,7 +91,7 @@ t.test('what does not fit the format is not encoded', (t) => {
   t.end();
 });
 
-t.test('anything else than a change is an error, never a change', (t) => {
+t.test('decodeConfChange throws on truncated or malformed input, and accepts only canonical encodings', (t) => {
   const bytes = encodeConfChange(change('auto', voter(5n)));
   for (let size = 0; size < bytes.length; size++) t.throws(() => decodeConfChange(bytes.slice(0, size)), rejected);
   const altered = (at: number, value: number): Uint8Array => bytes.map((byte, i) => (i === at ? value : byte));

@@ -1,4 +1,4 @@
-// Which configuration follows from which change, case by case and against a plain model.
+// Tests which Raft configuration results from each configuration change, both case by case and against a simple model.
 import { type Config, type ConfChange, configProblem, decodeConfig, encodeConfig, isJoint } from '@flotilla/raft';
 import { isVoter, type MemberChange, allMemberIds, nextConfig } from '@flotilla/raft';
 import fc from 'fast-check';
@@ -9,7 +9,7 @@ function plain(voters: bigint[], learners: bigint[] = []): Config {
   return { voters, votersOutgoing: [], learners };
 }
 
-/** The configuration after all of `changes`; throws at the first that is refused. */
+/** Applies `changes` in order and returns the resulting configuration. Throws if a change is rejected. */
 function after(config: Config, ...changes: ConfChange[]): Config {
   return changes.reduce((before, one) => {
     const next = nextConfig(before, one);
@@ -18,71 +18,83 @@ function after(config: Config, ...changes: ConfChange[]): Config {
   }, config);
 }
 
-t.test('a single change needs no joint configuration', (t) => {
+t.test('nextConfig applies a change of a single member without entering a joint configuration', (t) => {
   t.strictSame(after(plain([1n]), change('auto', voter(2n))), plain([1n, 2n]));
   t.strictSame(after(plain([1n, 2n]), change('auto', remove(1n))), plain([2n]));
   t.strictSame(after(plain([1n]), change('auto', learner(2n))), plain([1n], [2n]));
   t.end();
 });
 
-t.test('a learner is promoted, a voter demoted, a learner removed, each in one step', (t) => {
+t.test('nextConfig promotes a learner, demotes a voter or removes a learner in a single step', (t) => {
   t.strictSame(after(plain([1n], [2n]), change('auto', voter(2n))), plain([1n, 2n]));
   t.strictSame(after(plain([1n, 2n]), change('auto', learner(2n))), plain([1n], [2n]));
   t.strictSame(after(plain([1n], [2n]), change('auto', remove(2n))), plain([1n]));
   t.end();
 });
 
-t.test('to repeat a change changes nothing', (t) => {
+t.test('nextConfig leaves the configuration unchanged if a change is already in effect', (t) => {
   const config = plain([1n, 2n], [3n]);
   for (const one of [voter(2n), learner(3n), remove(9n)]) t.strictSame(after(config, change('auto', one)), config);
   t.end();
 });
 
-t.test('an update changes nothing, whoever it names', (t) => {
-  for (const id of [1n, 9n]) t.strictSame(after(plain([1n]), change('auto', { type: 'update', id })), plain([1n]));
-  t.end();
-});
+t.test(
+  'nextConfig leaves the configuration unchanged for an update, whether or not the updated ID is a member',
+  (t) => {
+    for (const id of [1n, 9n]) t.strictSame(after(plain([1n]), change('auto', { type: 'update', id })), plain([1n]));
+    t.end();
+  },
+);
 
-t.test('several changes, or the wish for it, lead through a joint configuration', (t) => {
-  t.strictSame(after(plain([1n]), change('auto', voter(2n), voter(3n))), {
-    voters: [1n, 2n, 3n],
-    votersOutgoing: [1n],
-    learners: [],
-    autoLeave: true,
-  });
-  t.strictSame(after(plain([1n]), change('implicit', voter(2n))).autoLeave, true);
-  t.strictSame(after(plain([1n]), change('explicit', voter(2n))), {
-    voters: [1n, 2n],
-    votersOutgoing: [1n],
-    learners: [],
-  });
-  t.end();
-});
+t.test(
+  'nextConfig enters a joint configuration if several members change, or if the transition is implicit or explicit',
+  (t) => {
+    t.strictSame(after(plain([1n]), change('auto', voter(2n), voter(3n))), {
+      voters: [1n, 2n, 3n],
+      votersOutgoing: [1n],
+      learners: [],
+      autoLeave: true,
+    });
+    t.strictSame(after(plain([1n]), change('implicit', voter(2n))).autoLeave, true);
+    t.strictSame(after(plain([1n]), change('explicit', voter(2n))), {
+      voters: [1n, 2n],
+      votersOutgoing: [1n],
+      learners: [],
+    });
+    t.end();
+  },
+);
 
-t.test('leaving drops the outgoing half and whoever was only there', (t) => {
-  const joint = after(plain([1n, 2n, 3n]), change('explicit', remove(1n), voter(4n)));
-  t.strictSame(allMemberIds(joint), [2n, 3n, 4n, 1n]);
-  t.ok(isVoter(joint, 1n), 'until then it has a vote');
-  const left = after(joint, leave);
-  t.strictSame(left, plain([2n, 3n, 4n]));
-  t.notOk(isVoter(left, 1n));
-  t.end();
-});
+t.test(
+  'leaving a joint configuration drops the outgoing voter set, and removes members that were only in that set',
+  (t) => {
+    const joint = after(plain([1n, 2n, 3n]), change('explicit', remove(1n), voter(4n)));
+    t.strictSame(allMemberIds(joint), [2n, 3n, 4n, 1n]);
+    t.ok(isVoter(joint, 1n), 'until then it has a vote');
+    const left = after(joint, leave);
+    t.strictSame(left, plain([2n, 3n, 4n]));
+    t.notOk(isVoter(left, 1n));
+    t.end();
+  },
+);
 
-t.test('an outgoing voter becomes a learner only when the joint configuration is left', (t) => {
-  const joint = after(plain([1n, 2n, 3n]), change('explicit', learner(3n)));
-  t.strictSame(joint, { voters: [1n, 2n], votersOutgoing: [1n, 2n, 3n], learners: [], learnersNext: [3n] });
-  t.strictSame(after(joint, leave), plain([1n, 2n], [3n]));
-  t.end();
-});
+t.test(
+  'a voter that is demoted in a joint configuration becomes a learner only when the joint configuration is left',
+  (t) => {
+    const joint = after(plain([1n, 2n, 3n]), change('explicit', learner(3n)));
+    t.strictSame(joint, { voters: [1n, 2n], votersOutgoing: [1n, 2n, 3n], learners: [], learnersNext: [3n] });
+    t.strictSame(after(joint, leave), plain([1n, 2n], [3n]));
+    t.end();
+  },
+);
 
-t.test('a learner stays or comes as one at once, also in a joint configuration', (t) => {
+t.test('entering a joint configuration keeps existing learners and adds new learners immediately', (t) => {
   const joint = after(plain([1n], [2n]), change('explicit', learner(2n), learner(3n)));
   t.strictSame(joint, { voters: [1n], votersOutgoing: [1n], learners: [2n, 3n] });
   t.end();
 });
 
-t.test('an invalid change is refused, with the reason', (t) => {
+t.test('nextConfig rejects an invalid configuration change and returns the reason', (t) => {
   const joint = after(plain([1n, 2n]), change('explicit', voter(3n)));
   for (const [config, one, reason] of [
     [plain([1n]), leave, 'there is no joint configuration to leave'],
@@ -113,7 +125,7 @@ function sorted(ids: Iterable<bigint>): bigint[] {
   return [...ids].sort((a, b) => (a < b ? -1 : 1));
 }
 
-/** Everybody's part at the end, as one would write it on a slip of paper. */
+/** A simple reference model that returns the expected voters and learners after the changes in `list`. */
 function model({ voters, learners }: Config, list: readonly MemberChange[]): Config {
   const part = new Map<bigint, string>();
   for (const id of voters) part.set(id, 'voter');
@@ -123,25 +135,28 @@ function model({ voters, learners }: Config, list: readonly MemberChange[]): Con
   return plain(whoIs('voter'), whoIs('learner'));
 }
 
-t.test('in and out of a joint configuration everybody is what the change says', (t) => {
-  fc.assert(
-    fc.property(starts, lists, (config, list) => {
-      const wanted = model(config, list);
-      const joint = nextConfig(config, change('explicit', ...list));
-      if (wanted.voters.length === 0) return 'rejected' in joint;
-      if ('rejected' in joint) return false;
-      t.strictSame(joint.config.votersOutgoing, config.voters);
-      t.ok(isJoint(joint.config));
-      t.strictSame(after(joint.config, leave), wanted);
-      if (list.length === 1) t.strictSame(after(config, change('auto', ...list)), wanted);
-      return true;
-    }),
-    { numRuns: 1000 },
-  );
-  t.end();
-});
+t.test(
+  'after entering and leaving a joint configuration, each member has the role that a random change assigned to it',
+  (t) => {
+    fc.assert(
+      fc.property(starts, lists, (config, list) => {
+        const wanted = model(config, list);
+        const joint = nextConfig(config, change('explicit', ...list));
+        if (wanted.voters.length === 0) return 'rejected' in joint;
+        if ('rejected' in joint) return false;
+        t.strictSame(joint.config.votersOutgoing, config.voters);
+        t.ok(isJoint(joint.config));
+        t.strictSame(after(joint.config, leave), wanted);
+        if (list.length === 1) t.strictSame(after(config, change('auto', ...list)), wanted);
+        return true;
+      }),
+      { numRuns: 1000 },
+    );
+    t.end();
+  },
+);
 
-t.test('a configuration comes out of its bytes as it went in', (t) => {
+t.test('a Raft configuration survives a round trip through encodeConfig and decodeConfig', (t) => {
   fc.assert(
     fc.property(
       starts,
@@ -161,7 +176,7 @@ t.test('a configuration comes out of its bytes as it went in', (t) => {
   t.end();
 });
 
-t.test('bytes that are no configuration are an error, never a configuration', (t) => {
+t.test('decodeConfig throws CONFIG_FORMAT for truncated or malformed bytes and for invalid configurations', (t) => {
   const bytes = encodeConfig(after(plain([1n, 2n]), change('explicit', learner(2n), voter(3n))));
   const rejected = { code: 'CONFIG_FORMAT' };
   for (let size = 0; size < bytes.length; size++) t.throws(() => decodeConfig(bytes.slice(0, size)), rejected);

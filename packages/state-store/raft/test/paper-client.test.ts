@@ -1,9 +1,10 @@
-// The Raft paper, section 8, and the thesis, chapter 6, as far as they are raft's business: one test a rule.
+// Tests the rules for client interaction (Raft paper, section 8, and Raft thesis, chapter 6) that the raft package is
+// responsible for. There is one test for each rule.
 import type { Raft } from '@flotilla/raft';
 import t from 'tap';
 import { confirm, data, five, leader, log, ofType, settle, solo } from './support/solo.ts';
 
-/** The follower `from` echoes a round of heartbeats. */
+/** Delivers a heartbeat response for the given read round from the follower `from`. */
 function echo(raft: Raft, { from, round }: { from: bigint; round: number }): void {
   raft.step({ type: 'heartbeatResponse', from, to: 1n, term: raft.term, round });
 }
@@ -15,7 +16,7 @@ const caughtUp = (options = {}): Raft => {
   return raft;
 };
 
-t.test('6.2: who does not lead passes proposals and reads on to the leader it knows', (t) => {
+t.test('6.2: a follower forwards proposals and reads to its leader', (t) => {
   const raft = solo();
   raft.step({ type: 'heartbeat', from: 2n, to: 1n, term: 1, commit: 0, round: 0 });
   settle(raft);
@@ -28,7 +29,7 @@ t.test('6.2: who does not lead passes proposals and reads on to the leader it kn
   t.end();
 });
 
-t.test('6.2: without a leader it says so, and keeps nothing', (t) => {
+t.test('6.2: a member without a leader returns noLeader for proposals and reads, and does not queue them', (t) => {
   const raft = solo();
   t.equal(raft.propose(data('a')), 'noLeader');
   t.equal(raft.readIndex('read'), 'noLeader');
@@ -36,7 +37,7 @@ t.test('6.2: without a leader it says so, and keeps nothing', (t) => {
   t.end();
 });
 
-t.test('6.2: what is passed on to one who does not lead is dropped, not passed on again', (t) => {
+t.test('6.2: a follower drops a proposal or read that was forwarded to it, instead of forwarding it again', (t) => {
   const raft = solo();
   raft.step({ type: 'heartbeat', from: 2n, to: 1n, term: 1, commit: 0, round: 0 });
   settle(raft);
@@ -46,14 +47,14 @@ t.test('6.2: what is passed on to one who does not lead is dropped, not passed o
   t.end();
 });
 
-t.test('6.2: a leader takes what is passed on to it, also from a follower that is a term behind', (t) => {
+t.test('6.2: a leader accepts a forwarded proposal even from a follower that is in an earlier term', (t) => {
   const raft = leader({ hardState: { term: 4, vote: 0n, commit: 0 } });
   raft.step({ type: 'propose', from: 2n, to: 1n, term: 3, data: data('a', 'b') });
   t.match(raft.ready()?.entries, [{ index: 2 }, { index: 3 }]);
   t.end();
 });
 
-t.test('8, 6.4: a leader answers no read before an entry of its term is committed', (t) => {
+t.test('8, 6.4: a leader answers no read until it has committed an entry of its own term', (t) => {
   const raft = leader({ entries: log(1, 1), hardState: { term: 1, vote: 0n, commit: 2 } });
   raft.readIndex('read');
   t.equal(ofType(settle(raft).sent, 'heartbeat').length, 0, 'not even a round begins');
@@ -64,7 +65,7 @@ t.test('8, 6.4: a leader answers no read before an entry of its term is committe
   t.end();
 });
 
-t.test('6.4: a read gets the commit index of when it arrived, or a later one', (t) => {
+t.test('6.4: the read index is at least the commit index at the time when the read arrived', (t) => {
   const raft = caughtUp();
   raft.readIndex('read');
   settle(raft);
@@ -76,7 +77,7 @@ t.test('6.4: a read gets the commit index of when it arrived, or a later one', (
   t.end();
 });
 
-t.test('8, 6.4: a leader answers a read only after a majority has confirmed that it still leads', (t) => {
+t.test('8, 6.4: a leader answers a read only after a majority has confirmed its leadership', (t) => {
   const raft = caughtUp({ config: five });
   raft.readIndex('read');
   settle(raft);
@@ -88,7 +89,7 @@ t.test('8, 6.4: a leader answers a read only after a majority has confirmed that
   t.end();
 });
 
-t.test('6.4: a confirmation that left before the read came does not count', (t) => {
+t.test('6.4: a response to a heartbeat that was sent before a read arrived does not confirm that read', (t) => {
   const raft = caughtUp();
   raft.tick();
   settle(raft);
@@ -105,18 +106,21 @@ t.test('6.4: a confirmation that left before the read came does not count', (t) 
   t.end();
 });
 
-t.test('6.4: one round serves all reads that wait for it, and a later one those before', (t) => {
-  const raft = caughtUp();
-  for (const context of ['a', 'b']) raft.readIndex(context);
-  t.equal(ofType(settle(raft).sent, 'heartbeat').length, 2, 'one heartbeat a follower');
-  raft.readIndex('c');
-  settle(raft);
-  echo(raft, { from: 3n, round: 2 });
-  t.match(raft.ready()?.readStates, [{ context: 'a' }, { context: 'b' }, { context: 'c' }]);
-  t.end();
-});
+t.test(
+  '6.4: waiting reads share one heartbeat round, and a confirmed round also confirms the reads of earlier rounds',
+  (t) => {
+    const raft = caughtUp();
+    for (const context of ['a', 'b']) raft.readIndex(context);
+    t.equal(ofType(settle(raft).sent, 'heartbeat').length, 2, 'one heartbeat a follower');
+    raft.readIndex('c');
+    settle(raft);
+    echo(raft, { from: 3n, round: 2 });
+    t.match(raft.ready()?.readStates, [{ context: 'a' }, { context: 'b' }, { context: 'c' }]);
+    t.end();
+  },
+);
 
-t.test('6.4: a lost round is made up by the next heartbeat', (t) => {
+t.test('6.4: if the heartbeats of a read round are lost, the next regular heartbeat repeats the round', (t) => {
   const raft = caughtUp();
   raft.readIndex('read');
   settle(raft);
@@ -125,7 +129,7 @@ t.test('6.4: a lost round is made up by the next heartbeat', (t) => {
   t.end();
 });
 
-t.test('6.4: a leader that is deposed answers no read any more', (t) => {
+t.test('6.4: a deposed leader does not answer its pending reads', (t) => {
   const raft = caughtUp();
   raft.readIndex('read');
   settle(raft);
@@ -136,7 +140,7 @@ t.test('6.4: a leader that is deposed answers no read any more', (t) => {
   t.end();
 });
 
-t.test('6.4: a follower may serve a read, at the index that the leader gives it', (t) => {
+t.test('6.4: a follower can serve a read at the read index that it gets from the leader', (t) => {
   const raft = caughtUp();
   raft.step({ type: 'readIndex', from: 3n, to: 1n, term: 1, context: 'read' });
   settle(raft);
@@ -149,7 +153,7 @@ t.test('6.4: a follower may serve a read, at the index that the leader gives it'
   t.end();
 });
 
-t.test('6.4: the leader of one member is its own majority', (t) => {
+t.test('6.4: the leader of a single-member cluster answers a read without waiting for heartbeats', (t) => {
   const raft = leader({ config: { voters: [1n], votersOutgoing: [], learners: [] } });
   settle(raft);
   raft.readIndex('read');

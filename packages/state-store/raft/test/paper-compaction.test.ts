@@ -1,11 +1,12 @@
-// The Raft paper, section 7, and the thesis, chapter 5 (log compaction): one test a rule.
+// Tests the rules for log compaction (Raft paper, section 7, and Raft thesis, chapter 5). There is one test for each
+// rule.
 import t from 'tap';
 import { confirm, data, entry, five, leader, log, ofType, settle, solo, three } from './support/solo.ts';
 
 const message = { from: 2n, to: 1n, term: 3 } as const;
 const snapshot = { index: 5, term: 2, config: five };
 
-t.test('7: a member forgets the log up to an applied index on its own, and keeps what follows', (t) => {
+t.test('7: compact() discards the log up to an applied index and keeps the later entries', (t) => {
   const raft = leader();
   confirm(raft, { from: 2n, index: 1 });
   raft.propose(data('a', 'b'));
@@ -20,21 +21,24 @@ t.test('7: a member forgets the log up to an applied index on its own, and keeps
   t.end();
 });
 
-t.test('7: index and term of the last forgotten entry are kept for the check of the first append after it', (t) => {
-  const raft = solo({ initial: { snapshot } });
-  const append = { type: 'append', ...message, prevIndex: 5, commit: 5 } as const;
-  raft.step({ ...append, prevTerm: 1, entries: [] });
-  raft.step({ ...append, prevTerm: 2, entries: [entry({ term: 3, index: 6 })] });
-  t.match(
-    ofType(settle(raft).sent, 'appendResponse').map(({ rejected }) => rejected),
-    [true, false],
-    'an append after another entry 5 is refused',
-  );
-  t.equal(raft.status().lastIndex, 6);
-  t.end();
-});
+t.test(
+  '7: a follower keeps the index and term of the last compacted entry for the consistency check of the next append',
+  (t) => {
+    const raft = solo({ initial: { snapshot } });
+    const append = { type: 'append', ...message, prevIndex: 5, commit: 5 } as const;
+    raft.step({ ...append, prevTerm: 1, entries: [] });
+    raft.step({ ...append, prevTerm: 2, entries: [entry({ term: 3, index: 6 })] });
+    t.match(
+      ofType(settle(raft).sent, 'appendResponse').map(({ rejected }) => rejected),
+      [true, false],
+      'an append after another entry 5 is refused',
+    );
+    t.equal(raft.status().lastIndex, 6);
+    t.end();
+  },
+);
 
-t.test('7: a leader sends a snapshot when the next entry for a follower is forgotten', (t) => {
+t.test('7: a leader sends a snapshot when the next entry that a follower needs has been compacted', (t) => {
   const raft = leader();
   for (const from of [2n, 3n]) confirm(raft, { from, index: 1 });
   raft.propose(data('a', 'b'));
@@ -58,7 +62,7 @@ t.test('7: a leader sends a snapshot when the next entry for a follower is forgo
   t.end();
 });
 
-t.test('7: a snapshot that failed is sent again once the follower is heard', (t) => {
+t.test('7: a leader resends a failed snapshot once the follower responds to a heartbeat', (t) => {
   const raft = leader();
   for (const from of [2n, 3n]) confirm(raft, { from, index: 1 });
   raft.propose(data('a'));
@@ -77,7 +81,7 @@ t.test('7: a snapshot that failed is sent again once the follower is heard', (t)
   t.end();
 });
 
-t.test('7: a follower puts a newer snapshot in the place of its whole log, and takes its configuration', (t) => {
+t.test("7: a follower replaces its whole log with a newer snapshot and adopts the snapshot's configuration", (t) => {
   const raft = solo({ entries: log(1, 1) });
   raft.step({ type: 'snapshot', ...message, snapshot });
   const ready = raft.ready();
@@ -89,17 +93,20 @@ t.test('7: a follower puts a newer snapshot in the place of its whole log, and t
   t.end();
 });
 
-t.test('7: a follower that holds the last entry of a snapshot keeps its log, and what follows', (t) => {
-  const raft = solo({ entries: log(1, 1, 2, 2, 2, 2) });
-  raft.step({ type: 'snapshot', ...message, snapshot });
-  const { sent, applied } = settle(raft);
-  t.match(sent, [{ type: 'appendResponse', index: 5 }]);
-  t.equal(applied.length, 5, 'it learns that they are committed');
-  t.match(raft.status(), { lastIndex: 6, compactedIndex: 0, config: three });
-  t.end();
-});
+t.test(
+  '7: a follower that already has the last entry of a snapshot keeps its whole log instead of installing the snapshot',
+  (t) => {
+    const raft = solo({ entries: log(1, 1, 2, 2, 2, 2) });
+    raft.step({ type: 'snapshot', ...message, snapshot });
+    const { sent, applied } = settle(raft);
+    t.match(sent, [{ type: 'appendResponse', index: 5 }]);
+    t.equal(applied.length, 5, 'it learns that they are committed');
+    t.match(raft.status(), { lastIndex: 6, compactedIndex: 0, config: three });
+    t.end();
+  },
+);
 
-t.test('7: an older snapshot changes nothing, and is answered with what is there', (t) => {
+t.test('7: a follower ignores a snapshot older than its commit index and responds with its commit index', (t) => {
   const raft = solo({ entries: log(1, 1, 1, 1, 1, 1), hardState: { term: 3, vote: 0n, commit: 6 } });
   raft.step({ type: 'snapshot', ...message, snapshot });
   t.match(settle(raft).sent, [{ type: 'appendResponse', index: 6, rejected: false }]);
@@ -107,14 +114,14 @@ t.test('7: an older snapshot changes nothing, and is answered with what is there
   t.end();
 });
 
-t.test('7: a snapshot of an earlier term is not listened to', (t) => {
+t.test('7: a follower ignores a snapshot message from an earlier term', (t) => {
   const raft = solo({ hardState: { term: 9, vote: 0n, commit: 0 } });
   raft.step({ type: 'snapshot', ...message, snapshot });
   t.match(raft.status(), { term: 9, lastIndex: 0, leader: 0n });
   t.end();
 });
 
-t.test('7: a snapshot is a sign of the leader as any message of it', (t) => {
+t.test('7: a candidate that receives a snapshot in its term becomes a follower of the sender', (t) => {
   const raft = solo();
   raft.campaign();
   settle(raft);
@@ -123,7 +130,7 @@ t.test('7: a snapshot is a sign of the leader as any message of it', (t) => {
   t.end();
 });
 
-t.test('7: entries after a snapshot are handed out only when it is in place', (t) => {
+t.test('7: ready() returns the entries that follow a snapshot only after the snapshot is installed', (t) => {
   const raft = solo();
   raft.step({ type: 'snapshot', ...message, snapshot });
   const ready = raft.ready();

@@ -1,4 +1,4 @@
-// The Raft paper, sections 5.1 and 5.2: one test a rule.
+// Tests the rules for terms and leader election (Raft paper, sections 5.1 and 5.2). There is one test for each rule.
 import type { Message } from '@flotilla/raft';
 import t from 'tap';
 import { confirm, entry, five, leader, ofType, settle, solo, three } from './support/solo.ts';
@@ -6,7 +6,7 @@ import { confirm, entry, five, leader, ofType, settle, solo, three } from './sup
 const heartbeat = { type: 'heartbeat', from: 2n, to: 1n, commit: 0, round: 0 } as const;
 const ballot = { type: 'vote', from: 2n, to: 1n, lastIndex: 0, lastTerm: 0, transfer: false } as const;
 
-t.test('5.1: a member of any role that sees a later term joins it as a follower', (t) => {
+t.test('5.1: a member in any role that sees a later term adopts that term and becomes a follower', (t) => {
   const candidate = solo();
   candidate.campaign();
   for (const raft of [solo(), candidate, leader()]) {
@@ -16,7 +16,7 @@ t.test('5.1: a member of any role that sees a later term joins it as a follower'
   t.end();
 });
 
-t.test('5.1: a message of an earlier term changes nothing', (t) => {
+t.test('5.1: a member ignores a message from an earlier term', (t) => {
   const raft = solo({ hardState: { term: 5, vote: 0n, commit: 0 } });
   const append = { type: 'append', from: 2n, to: 1n, prevIndex: 0, prevTerm: 0, commit: 1 } as const;
   raft.step({ ...append, term: 4, entries: [entry({ term: 4, index: 1 })] });
@@ -25,17 +25,20 @@ t.test('5.1: a message of an earlier term changes nothing', (t) => {
   t.end();
 });
 
-t.test('5.1: a candidate or leader that is asked for a vote in a later term is a follower of nobody there', (t) => {
-  const candidate = solo();
-  candidate.campaign();
-  for (const raft of [candidate, leader()]) {
-    raft.step({ ...ballot, term: 5, lastIndex: 9, lastTerm: 4 });
-    t.match(raft.status(), { term: 5, role: 'follower', leader: 0n, vote: 2n });
-  }
-  t.end();
-});
+t.test(
+  '5.1: a candidate or leader that receives a vote request from a later term becomes a follower without a leader',
+  (t) => {
+    const candidate = solo();
+    candidate.campaign();
+    for (const raft of [candidate, leader()]) {
+      raft.step({ ...ballot, term: 5, lastIndex: 9, lastTerm: 4 });
+      t.match(raft.status(), { term: 5, role: 'follower', leader: 0n, vote: 2n });
+    }
+    t.end();
+  },
+);
 
-t.test('5.1: terms only rise, whatever arrives', (t) => {
+t.test("5.1: a member's term never decreases, whatever the terms of incoming messages", (t) => {
   const raft = solo({ hardState: { term: 5, vote: 0n, commit: 0 } });
   for (const term of [0, 4, 6, 5, 3]) raft.step({ ...heartbeat, term });
   t.equal(raft.term, 6);
@@ -47,7 +50,7 @@ t.test('5.2: a member starts as a follower', (t) => {
   t.end();
 });
 
-t.test('5.2: a follower stays one while it hears its leader', (t) => {
+t.test('5.2: a follower does not campaign while it receives heartbeats from its leader', (t) => {
   const raft = solo();
   for (let i = 0; i < 100; i++) {
     raft.step({ ...heartbeat, term: 1 });
@@ -57,23 +60,26 @@ t.test('5.2: a follower stays one while it hears its leader', (t) => {
   t.end();
 });
 
-t.test('5.2: a follower that hears nobody raises its term, votes for itself and asks all others', (t) => {
-  const raft = solo();
-  for (let tick = 0; tick < 10; tick++) raft.tick();
-  const { sent } = settle(raft);
-  t.match(raft.status(), { role: 'candidate', term: 1, vote: 1n });
-  t.strictSame(
-    ofType(sent, 'vote').map(({ to, term }) => [to, term]),
-    [
-      [2n, 1],
-      [3n, 1],
-    ],
-  );
-  t.end();
-});
+t.test(
+  '5.2: after an election timeout, a follower increments its term, votes for itself and requests votes from all peers',
+  (t) => {
+    const raft = solo();
+    for (let tick = 0; tick < 10; tick++) raft.tick();
+    const { sent } = settle(raft);
+    t.match(raft.status(), { role: 'candidate', term: 1, vote: 1n });
+    t.strictSame(
+      ofType(sent, 'vote').map(({ to, term }) => [to, term]),
+      [
+        [2n, 1],
+        [3n, 1],
+      ],
+    );
+    t.end();
+  },
+);
 
 t.test(
-  '5.2: a candidate with a majority of the votes leads; with fewer it waits; refused by a majority it gives up',
+  '5.2: a candidate becomes leader if a majority votes for it, steps down if a majority rejects it, and otherwise waits',
   (t) => {
     for (const [grants, rejections, role] of [
       [0, 0, 'candidate'],
@@ -96,7 +102,7 @@ t.test(
   },
 );
 
-t.test('5.2: a vote counts once, however often it arrives', (t) => {
+t.test('5.2: a candidate counts a duplicated vote only once', (t) => {
   const raft = solo({ config: five });
   raft.campaign();
   settle(raft);
@@ -105,7 +111,7 @@ t.test('5.2: a vote counts once, however often it arrives', (t) => {
   t.end();
 });
 
-t.test('5.2: a follower votes for the first who asks in a term, and for nobody else', (t) => {
+t.test('5.2: in each term, a follower votes only for the first candidate that requests its vote', (t) => {
   const raft = solo();
   raft.step({ ...ballot, term: 1 });
   raft.step({ ...ballot, term: 1, from: 3n });
@@ -115,7 +121,7 @@ t.test('5.2: a follower votes for the first who asks in a term, and for nobody e
   t.end();
 });
 
-t.test('5.2: who follows a leader does not vote in its term', (t) => {
+t.test('5.2: a follower that already has a leader rejects vote requests for the same term', (t) => {
   const raft = solo();
   raft.step({ ...heartbeat, term: 1 });
   settle(raft);
@@ -124,14 +130,14 @@ t.test('5.2: who follows a leader does not vote in its term', (t) => {
   t.end();
 });
 
-t.test('5.2: a vote is remembered over a restart', (t) => {
+t.test('5.2: a member remembers its vote after a restart', (t) => {
   const raft = solo({ hardState: { term: 1, vote: 2n, commit: 0 } });
   raft.step({ ...ballot, term: 1, from: 3n });
   t.match(settle(raft).sent, [{ to: 3n, granted: false }]);
   t.end();
 });
 
-t.test('5.2: a candidate yields to a leader of its term, and to none of an earlier one', (t) => {
+t.test('5.2: a candidate steps down for a leader of the same term, but not for a leader of an earlier term', (t) => {
   const raft = solo();
   raft.campaign();
   raft.step({ ...heartbeat, term: 0 });
@@ -141,7 +147,7 @@ t.test('5.2: a candidate yields to a leader of its term, and to none of an earli
   t.end();
 });
 
-t.test('5.2: a candidate without result campaigns again in a new term', (t) => {
+t.test('5.2: a candidate whose election times out campaigns again in a new term', (t) => {
   const raft = solo();
   raft.campaign();
   settle(raft);
@@ -150,7 +156,7 @@ t.test('5.2: a candidate without result campaigns again in a new term', (t) => {
   t.end();
 });
 
-t.test('5.2: election timeouts are spread over [t, 2t)', (t) => {
+t.test('5.2: the randomized election timeout is at least the configured timeout and less than twice that', (t) => {
   const timeouts = [0, 0.25, 0.5, 0.999].map((drawn) => {
     const raft = solo({ random: () => drawn });
     let ticks = 0;
@@ -161,7 +167,7 @@ t.test('5.2: election timeouts are spread over [t, 2t)', (t) => {
   t.end();
 });
 
-t.test('5.2: a leader sends heartbeats to all at every heartbeat interval', (t) => {
+t.test('5.2: a leader sends a heartbeat to every follower once per heartbeat interval', (t) => {
   const raft = leader({ heartbeatTimeoutTicks: 2 });
   raft.tick();
   t.equal(ofType(settle(raft).sent, 'heartbeat').length, 0);
@@ -173,7 +179,7 @@ t.test('5.2: a leader sends heartbeats to all at every heartbeat interval', (t) 
   t.end();
 });
 
-t.test('5.2: a vote of an earlier term does not count', (t) => {
+t.test('5.2: a candidate does not count a vote from an earlier term', (t) => {
   const raft = solo();
   for (let round = 0; round < 2; round++) {
     raft.campaign();
@@ -184,7 +190,7 @@ t.test('5.2: a vote of an earlier term does not count', (t) => {
   t.end();
 });
 
-t.test('5.2: giving a vote starts the wait for a leader anew, refusing one does not', (t) => {
+t.test("5.2: granting a vote resets a follower's election timer, but rejecting a vote does not", (t) => {
   for (const [lastTerm, role] of [
     [1, 'follower'],
     [0, 'candidate'],
@@ -198,7 +204,7 @@ t.test('5.2: giving a vote starts the wait for a leader anew, refusing one does 
   t.end();
 });
 
-t.test('5.4.1: a vote goes only to a log that is at least as complete', (t) => {
+t.test('5.4.1: a member votes only for a candidate whose log is at least as up to date as its own', (t) => {
   for (const [own, lastTerm, lastIndex, granted] of [
     [[1], 1, 1, true],
     [[1], 1, 2, true],
@@ -219,7 +225,7 @@ t.test('5.4.1: a vote goes only to a log that is at least as complete', (t) => {
   t.end();
 });
 
-t.test('a vote, its term and a candidacy leave only when they are durable', (t) => {
+t.test('vote requests and responses are sent only after the new term and vote are durable', (t) => {
   const voter = solo();
   voter.step({ ...ballot, term: 1 });
   const candidate = solo();
@@ -234,7 +240,7 @@ t.test('a vote, its term and a candidacy leave only when they are durable', (t) 
   t.end();
 });
 
-t.test('a candidate is not elected before its own vote is durable', (t) => {
+t.test('a candidate does not become leader until its vote for itself is durable', (t) => {
   const raft = solo();
   raft.campaign();
   const ready = raft.ready();
@@ -245,7 +251,7 @@ t.test('a candidate is not elected before its own vote is durable', (t) => {
   t.end();
 });
 
-t.test('a leader without a quorum steps down after an election timeout, one with a quorum does not', (t) => {
+t.test('with checkQuorum, a leader steps down only if a quorum has not responded for an election timeout', (t) => {
   const alone = leader({ checkQuorum: true });
   const heard = leader({ checkQuorum: true });
   for (let tick = 0; tick < 30; tick++) {
@@ -259,7 +265,7 @@ t.test('a leader without a quorum steps down after an election timeout, one with
   t.end();
 });
 
-t.test('a learner neither campaigns nor counts', (t) => {
+t.test('a learner does not campaign and does not count toward the commit quorum', (t) => {
   const config = { voters: [2n, 3n], votersOutgoing: [], learners: [1n] };
   const learner = solo({ config });
   for (let tick = 0; tick < 50; tick++) learner.tick();
@@ -274,7 +280,7 @@ t.test('a learner neither campaigns nor counts', (t) => {
   t.end();
 });
 
-t.test('a pre-vote moves nobody: neither term nor vote nor timer', (t) => {
+t.test("granting a pre-vote does not change a member's term, vote or election timer", (t) => {
   const raft = solo({ preVote: true });
   const ask: Message = { ...ballot, type: 'preVote', term: 1 };
   for (let tick = 0; tick < 9; tick++) raft.tick();

@@ -1,4 +1,5 @@
-// The Raft thesis, chapter 4, and what its variant with effect at application adds: one test a rule.
+// Tests the rules for membership changes (Raft thesis, chapter 4), and the extra rules of the variant used here, in
+// which a change takes effect when it is applied. There is one test for each rule.
 import type { Config, Raft } from '@flotilla/raft';
 import t from 'tap';
 import {
@@ -25,7 +26,7 @@ const ballot = { type: 'vote', to: 1n, lastIndex: 9, lastTerm: 9, transfer: fals
 const append = { type: 'append', from: 2n, to: 1n, prevIndex: 0, prevTerm: 0, commit: 0 } as const;
 const joint: Config = { voters: [1n, 2n, 3n], votersOutgoing: [3n, 4n, 5n], learners: [] };
 
-/** A leader whose first entry is committed: it takes changes. */
+/** Returns a leader that has committed its first entry and therefore accepts configuration changes. */
 function settledLeader(config: Config = three): Raft {
   const raft = leader({ config });
   for (const from of [...config.voters, ...config.votersOutgoing]) if (from !== 1n) confirm(raft, { from, index: 1 });
@@ -33,7 +34,7 @@ function settledLeader(config: Config = three): Raft {
   return raft;
 }
 
-/** All voters confirm the whole log, and it is applied. */
+/** Makes all voters acknowledge the leader's whole log, and then applies the committed entries. */
 function commitAll(raft: Raft): void {
   settle(raft);
   const { config, lastIndex } = raft.status();
@@ -42,7 +43,7 @@ function commitAll(raft: Raft): void {
   settle(raft);
 }
 
-t.test('4.1: a change is an entry of the log, replicated and committed as any other', (t) => {
+t.test('4.1: a configuration change is appended to the log and replicated like any other entry', (t) => {
   const raft = settledLeader();
   t.equal(raft.proposeConfChange(change('auto', voter(4n))), 'accepted');
   const ready = raft.ready();
@@ -54,7 +55,7 @@ t.test('4.1: a change is an entry of the log, replicated and committed as any ot
   t.end();
 });
 
-t.test('4.1: only a leader takes changes', (t) => {
+t.test('4.1: only a leader accepts configuration changes, and a follower does not forward them', (t) => {
   const raft = solo();
   t.equal(raft.proposeConfChange(change('auto', voter(4n))), 'notLeader');
   raft.step({ ...append, term: 1, entries: [] });
@@ -64,7 +65,7 @@ t.test('4.1: only a leader takes changes', (t) => {
   t.end();
 });
 
-t.test('a change takes effect when it is applied, not before', (t) => {
+t.test('a configuration change takes effect when it is applied, not when it is appended or committed', (t) => {
   const raft = settledLeader();
   raft.proposeConfChange(change('auto', voter(4n)));
   settle(raft);
@@ -82,7 +83,7 @@ t.test('a change takes effect when it is applied, not before', (t) => {
   t.end();
 });
 
-t.test('a follower is under the new configuration once it has applied the change', (t) => {
+t.test('a follower switches to a new configuration once it has applied the configuration change', (t) => {
   const raft = solo();
   const added = changeEntry({ term: 1, index: 1 }, change('auto', voter(4n)));
   raft.step({ ...append, term: 1, entries: [added] });
@@ -94,7 +95,7 @@ t.test('a follower is under the new configuration once it has applied the change
   t.end();
 });
 
-t.test('4.1: no change is taken before the one before it has taken effect', (t) => {
+t.test('4.1: a leader rejects a configuration change until the previous change has been applied', (t) => {
   const raft = settledLeader();
   t.equal(raft.proposeConfChange(change('auto', voter(4n))), 'accepted');
   t.equal(raft.proposeConfChange(change('auto', voter(5n))), 'pending');
@@ -106,7 +107,7 @@ t.test('4.1: no change is taken before the one before it has taken effect', (t) 
   t.end();
 });
 
-t.test('4.1: a change that an earlier leader left in the log holds up others until it is applied', (t) => {
+t.test('4.1: a configuration change from an earlier leader blocks new changes until it is applied', (t) => {
   const old = changeEntry({ term: 1, index: 2 }, change('auto', voter(4n)));
   const raft = leader({ entries: [entry({ term: 1, index: 1 }), old] });
   t.equal(raft.proposeConfChange(change('auto', voter(5n))), 'pending');
@@ -117,7 +118,7 @@ t.test('4.1: a change that an earlier leader left in the log holds up others unt
   t.end();
 });
 
-t.test('4.1, erratum: a leader takes no change before it has committed an entry of its term', (t) => {
+t.test('4.1, erratum: a leader rejects configuration changes until it has committed an entry of its own term', (t) => {
   const raft = leader();
   t.equal(raft.proposeConfChange(change('auto', voter(4n))), 'pending');
   confirm(raft, { from: 2n, index: 1 });
@@ -125,7 +126,7 @@ t.test('4.1, erratum: a leader takes no change before it has committed an entry 
   t.end();
 });
 
-t.test('a change that was cut off the log has no effect, and does not hold up others', (t) => {
+t.test('a configuration change that is truncated from the log has no effect and is no longer pending', (t) => {
   const raft = solo();
   raft.step({ ...append, term: 1, entries: [changeEntry({ term: 1, index: 1 }, change('auto', voter(4n)))] });
   settle(raft);
@@ -136,7 +137,7 @@ t.test('a change that was cut off the log has no effect, and does not hold up ot
   t.end();
 });
 
-t.test('a change that makes no sense does not reach the log', (t) => {
+t.test('a leader rejects an invalid configuration change without appending it to the log', (t) => {
   const raft = settledLeader();
   for (const one of [leave, change('auto', remove(1n), remove(2n), remove(3n))]) {
     t.equal(raft.proposeConfChange(one), 'invalid');
@@ -147,7 +148,7 @@ t.test('a change that makes no sense does not reach the log', (t) => {
   t.end();
 });
 
-t.test('a change passes the limit of uncommitted bytes', (t) => {
+t.test('a configuration change is exempt from the maxUncommittedBytes limit', (t) => {
   const raft = leader({ maxUncommittedBytes: 10 });
   confirm(raft, { from: 2n, index: 1 });
   settle(raft);
@@ -157,48 +158,57 @@ t.test('a change passes the limit of uncommitted bytes', (t) => {
   t.end();
 });
 
-t.test('a change that the state machine refuses has no effect, and makes room for the next', (t) => {
-  const raft = settledLeader();
-  raft.proposeConfChange(change('auto', voter(4n)));
-  settle(raft);
-  confirm(raft, { from: 2n, index: 2 });
-  const [applied] = raft.ready()?.committed ?? [];
-  if (applied !== undefined) t.strictSame(raft.rejectConfChange(applied), three);
-  t.match(raft.status(), { applied: 2, confChangePending: false, config: three });
-  t.equal(raft.proposeConfChange(change('auto', voter(4n))), 'accepted');
-  t.end();
-});
+t.test(
+  'a configuration change that the state machine rejects has no effect and does not block the next change',
+  (t) => {
+    const raft = settledLeader();
+    raft.proposeConfChange(change('auto', voter(4n)));
+    settle(raft);
+    confirm(raft, { from: 2n, index: 2 });
+    const [applied] = raft.ready()?.committed ?? [];
+    if (applied !== undefined) t.strictSame(raft.rejectConfChange(applied), three);
+    t.match(raft.status(), { applied: 2, confChangePending: false, config: three });
+    t.equal(raft.proposeConfChange(change('auto', voter(4n))), 'accepted');
+    t.end();
+  },
+);
 
-t.test('changes are applied in order, each once, and never passed over', (t) => {
-  const raft = settledLeader();
-  raft.proposeConfChange(change('auto', voter(4n)));
-  settle(raft);
-  const [early] = [changeEntry({ term: 1, index: 2 }, change('auto', voter(4n)))];
-  if (early !== undefined) t.throws(() => raft.applyConfChange(early), /applied what was not handed out/);
-  confirm(raft, { from: 2n, index: 2 });
-  const [applied] = raft.ready()?.committed ?? [];
-  t.throws(() => raft.applied(2), /counts as applied only by applyConfChange/);
-  t.throws(() => raft.applyConfChange(entry({ term: 1, index: 2 })), /is no conf change/);
-  if (applied === undefined) throw new Error('nothing was committed');
-  raft.applyConfChange(applied);
-  t.strictSame(raft.applyConfChange(applied).voters, [1n, 2n, 3n, 4n], 'a second time is without effect');
-  raft.applied(2);
-  t.end();
-});
+t.test(
+  'a configuration change cannot be applied early or skipped, and applying it twice has no further effect',
+  (t) => {
+    const raft = settledLeader();
+    raft.proposeConfChange(change('auto', voter(4n)));
+    settle(raft);
+    const [early] = [changeEntry({ term: 1, index: 2 }, change('auto', voter(4n)))];
+    if (early !== undefined) t.throws(() => raft.applyConfChange(early), /applied what was not handed out/);
+    confirm(raft, { from: 2n, index: 2 });
+    const [applied] = raft.ready()?.committed ?? [];
+    t.throws(() => raft.applied(2), /counts as applied only by applyConfChange/);
+    t.throws(() => raft.applyConfChange(entry({ term: 1, index: 2 })), /is no conf change/);
+    if (applied === undefined) throw new Error('nothing was committed');
+    raft.applyConfChange(applied);
+    t.strictSame(raft.applyConfChange(applied).voters, [1n, 2n, 3n, 4n], 'a second time is without effect');
+    raft.applied(2);
+    t.end();
+  },
+);
 
-t.test('a change of a newer version stops the member that applies it', (t) => {
-  const raft = solo();
-  raft.step({
-    ...append,
-    term: 1,
-    commit: 1,
-    entries: [{ term: 1, index: 1, type: 'confChange', data: Uint8Array.of(2) }],
-  });
-  t.throws(() => settle(raft), { code: 'CONF_CHANGE_FORMAT', message: /upgrade this member/ });
-  t.end();
-});
+t.test(
+  'applying a configuration change in a newer format throws an error that tells the user to upgrade the member',
+  (t) => {
+    const raft = solo();
+    raft.step({
+      ...append,
+      term: 1,
+      commit: 1,
+      entries: [{ term: 1, index: 1, type: 'confChange', data: Uint8Array.of(2) }],
+    });
+    t.throws(() => settle(raft), { code: 'CONF_CHANGE_FORMAT', message: /upgrade this member/ });
+    t.end();
+  },
+);
 
-t.test('4.2.1: a learner receives the log and does not count for commitment', (t) => {
+t.test('4.2.1: a learner receives the log but does not count toward the commit quorum', (t) => {
   const raft = settledLeader({ voters: [1n, 2n], votersOutgoing: [], learners: [3n] });
   raft.propose(data('a'));
   t.strictSame(
@@ -214,7 +224,7 @@ t.test('4.2.1: a learner receives the log and does not count for commitment', (t
   t.end();
 });
 
-t.test('4.2.1: a promoted learner keeps its progress and counts', (t) => {
+t.test('4.2.1: a promoted learner keeps its replication progress and counts toward the quorum', (t) => {
   const raft = settledLeader({ voters: [1n, 2n], votersOutgoing: [], learners: [3n] });
   confirm(raft, { from: 3n, index: 1 });
   raft.proposeConfChange(change('auto', voter(3n)));
@@ -230,7 +240,7 @@ t.test('4.2.1: a promoted learner keeps its progress and counts', (t) => {
   t.end();
 });
 
-t.test('4.2.1: a learner neither campaigns nor takes leadership over, but votes when it is asked', (t) => {
+t.test('4.2.1: a learner does not campaign, even after timeoutNow, but does answer vote requests', (t) => {
   const raft = solo({ config: { voters: [2n, 3n], votersOutgoing: [], learners: [1n] } });
   for (let tick = 0; tick < 50; tick++) raft.tick();
   raft.campaign();
@@ -241,7 +251,7 @@ t.test('4.2.1: a learner neither campaigns nor takes leadership over, but votes 
   t.end();
 });
 
-t.test('4.2.1: a newcomer begins with a snapshot, which says who takes part', (t) => {
+t.test("4.2.1: a new member first receives a snapshot, from which it learns the cluster's configuration", (t) => {
   const raft = settledLeader();
   raft.proposeConfChange(change('auto', learner(4n)));
   settle(raft);
@@ -261,7 +271,7 @@ t.test('4.2.1: a newcomer begins with a snapshot, which says who takes part', (t
   t.end();
 });
 
-t.test('a member without a configuration waits: it neither campaigns nor counts itself', (t) => {
+t.test('a member with an empty configuration stays a follower and never campaigns', (t) => {
   const raft = solo({ config: { voters: [], votersOutgoing: [], learners: [] } });
   for (let tick = 0; tick < 50; tick++) raft.tick();
   raft.campaign();
@@ -269,7 +279,7 @@ t.test('a member without a configuration waits: it neither campaigns nor counts 
   t.end();
 });
 
-t.test('4.2.2: a leader that removes itself counts itself until that is applied, and not after', (t) => {
+t.test('4.2.2: a leader that removes itself counts toward the quorum only until the removal is applied', (t) => {
   const raft = settledLeader();
   raft.proposeConfChange(change('auto', remove(1n)));
   settle(raft);
@@ -287,7 +297,7 @@ t.test('4.2.2: a leader that removes itself counts itself until that is applied,
   t.end();
 });
 
-t.test('4.2.2: a removed leader hands over to the most advanced voter', (t) => {
+t.test('4.2.2: a removed leader transfers leadership to the most up-to-date voter', (t) => {
   const raft = settledLeader();
   raft.proposeConfChange(change('auto', remove(1n)));
   settle(raft);
@@ -298,7 +308,7 @@ t.test('4.2.2: a removed leader hands over to the most advanced voter', (t) => {
   t.end();
 });
 
-t.test('4.2.2: a removed leader steps down after an election timeout at the latest, and stays a follower', (t) => {
+t.test('4.2.2: a removed or demoted leader steps down within an election timeout and never campaigns again', (t) => {
   for (const config of [three, { voters: [1n, 2n], votersOutgoing: [], learners: [3n] }]) {
     const raft = settledLeader(config);
     raft.proposeConfChange(change('auto', config === three ? remove(1n) : learner(1n)));
@@ -315,7 +325,7 @@ t.test('4.2.2: a removed leader steps down after an election timeout at the late
   t.end();
 });
 
-t.test('a removed member is not sent to and not heard any more', (t) => {
+t.test('a leader sends nothing to a removed member and ignores its responses', (t) => {
   const raft = settledLeader(five);
   raft.proposeConfChange(change('auto', remove(5n)));
   commitAll(raft);
@@ -332,7 +342,7 @@ t.test('a removed member is not sent to and not heard any more', (t) => {
   t.end();
 });
 
-t.test('when a voter leaves, entries commit that only it held up', (t) => {
+t.test("removing a voter commits the entries that were waiting only for that voter's acknowledgement", (t) => {
   const raft = settledLeader({ voters: [1n, 2n], votersOutgoing: [], learners: [] });
   raft.proposeConfChange(change('auto', remove(2n)));
   raft.propose(data('a'));
@@ -344,7 +354,7 @@ t.test('when a voter leaves, entries commit that only it held up', (t) => {
   t.end();
 });
 
-t.test('when a voter leaves, reads are answered that only it held up', (t) => {
+t.test("removing a voter completes the reads that were waiting only for that voter's heartbeat response", (t) => {
   const raft = settledLeader({ voters: [1n, 2n], votersOutgoing: [], learners: [] });
   raft.proposeConfChange(change('auto', remove(2n)));
   settle(raft);
@@ -357,7 +367,7 @@ t.test('when a voter leaves, reads are answered that only it held up', (t) => {
   t.end();
 });
 
-t.test('a hand-over to a member that loses its vote is called off', (t) => {
+t.test('a leadership transfer is canceled if its target is no longer a voter', (t) => {
   const raft = settledLeader();
   raft.proposeConfChange(change('auto', remove(3n)));
   settle(raft);
@@ -370,7 +380,7 @@ t.test('a hand-over to a member that loses its vote is called off', (t) => {
   t.end();
 });
 
-t.test('4.2.3: who hears a leader is not disturbed by a removed member', (t) => {
+t.test('4.2.3: a follower with an active leader ignores vote requests from a removed member', (t) => {
   const raft = solo({ checkQuorum: true, preVote: true });
   raft.step({ ...append, term: 1, entries: log(1) });
   settle(raft);
@@ -380,7 +390,7 @@ t.test('4.2.3: who hears a leader is not disturbed by a removed member', (t) => 
   t.end();
 });
 
-t.test('4.2.3: requests are answered whoever they come from: votes and logs do not ask for the configuration', (t) => {
+t.test('4.2.3: a member answers appends and vote requests even from a sender that is not in its configuration', (t) => {
   const raft = solo();
   raft.step({ ...append, from: 9n, term: 1, entries: log(1) });
   t.match(settle(raft).sent, [{ type: 'appendResponse', to: 9n, rejected: false, index: 1 }]);
@@ -389,89 +399,101 @@ t.test('4.2.3: requests are answered whoever they come from: votes and logs do n
   t.end();
 });
 
-t.test('4.3: in a joint configuration an entry needs a majority of each half', (t) => {
-  for (const [confirmed, commit] of [
-    [[2n, 3n], 0],
-    [[4n, 5n], 0],
-    [[2n, 4n], 0],
-    [[3n, 4n], 1],
-    [[2n, 4n, 5n], 1],
-  ] as const) {
-    const raft = leader({ config: joint });
-    for (const from of [4n, 5n]) raft.step({ type: 'voteResponse', from, to: 1n, term: 1, granted: true });
-    settle(raft);
-    for (const from of confirmed) confirm(raft, { from, index: 1 });
-    t.equal(raft.commit, commit, confirmed.join());
-  }
-  t.end();
-});
-
-t.test('4.3: in a joint configuration a candidate needs a majority of each half, and asks both', (t) => {
-  for (const [grants, rejections, role] of [
-    [[2n, 3n], [], 'candidate'],
-    [[4n, 5n], [], 'candidate'],
-    [[3n, 4n], [], 'leader'],
-    [[2n, 3n], [4n, 5n], 'follower'],
-    [[4n, 5n], [2n, 3n], 'follower'],
-  ] as const) {
-    const raft = solo({ config: joint });
-    raft.campaign();
-    t.strictSame(
-      ofType(settle(raft).sent, 'vote').map(({ to }) => to),
-      [2n, 3n, 4n, 5n],
-    );
-    for (const from of grants) raft.step({ type: 'voteResponse', from, to: 1n, term: 1, granted: true });
-    for (const from of rejections) raft.step({ type: 'voteResponse', from, to: 1n, term: 1, granted: false });
-    t.equal(raft.role, role, `${grants.join()} granted, ${rejections.join()} refused`);
-  }
-  t.end();
-});
-
-t.test('4.3: reads and the check of the quorum need a majority of each half', (t) => {
-  const raft = leader({ config: joint, checkQuorum: true });
-  for (const from of [4n, 5n]) raft.step({ type: 'voteResponse', from, to: 1n, term: 1, granted: true });
-  settle(raft);
-  for (const from of [3n, 4n]) confirm(raft, { from, index: 1 });
-  settle(raft);
-  raft.readIndex('read');
-  settle(raft);
-  const answer = (from: bigint): void => raft.step({ type: 'heartbeatResponse', from, to: 1n, term: 1, round: 1 });
-  answer(2n);
-  answer(3n);
-  t.notOk(raft.hasReady(), 'the new half alone');
-  answer(5n);
-  t.match(raft.ready()?.readStates, [{ context: 'read' }]);
-  for (let tick = 0; tick < 10; tick++) raft.tick();
-  t.equal(raft.role, 'leader', 'both halves were heard');
-  answer(2n);
-  answer(3n);
-  for (let tick = 0; tick < 10; tick++) raft.tick();
-  t.equal(raft.role, 'follower', 'one half was silent');
-  t.end();
-});
-
-t.test('4.3: a leader leaves a joint configuration by itself once it is applied, or waits to be told', (t) => {
-  for (const [transition, entries] of [
-    ['auto', 1],
-    ['implicit', 1],
-    ['explicit', 0],
-  ] as const) {
-    const raft = settledLeader();
-    raft.proposeConfChange(change(transition, voter(4n), remove(3n)));
-    settle(raft);
-    confirm(raft, { from: 2n, index: 2 });
-    const { written } = settle(raft);
-    t.match(raft.status().config, { voters: [1n, 2n, 4n], votersOutgoing: [1n, 2n, 3n] });
-    t.equal(written.length, entries, transition);
-    if (transition === 'explicit') t.equal(raft.proposeConfChange(leave), 'accepted');
-    commitAll(raft);
-    t.strictSame(raft.status().config, { voters: [1n, 2n, 4n], votersOutgoing: [], learners: [] });
-  }
-  t.end();
-});
+t.test(
+  '4.3: in a joint configuration, committing an entry requires majorities of both the old and the new voters',
+  (t) => {
+    for (const [confirmed, commit] of [
+      [[2n, 3n], 0],
+      [[4n, 5n], 0],
+      [[2n, 4n], 0],
+      [[3n, 4n], 1],
+      [[2n, 4n, 5n], 1],
+    ] as const) {
+      const raft = leader({ config: joint });
+      for (const from of [4n, 5n]) raft.step({ type: 'voteResponse', from, to: 1n, term: 1, granted: true });
+      settle(raft);
+      for (const from of confirmed) confirm(raft, { from, index: 1 });
+      t.equal(raft.commit, commit, confirmed.join());
+    }
+    t.end();
+  },
+);
 
 t.test(
-  '4.3: a later leader leaves the joint configuration that it finds, once an entry of its term is committed',
+  '4.3: in a joint configuration, a candidate requests votes from the old and the new voters and needs a majority of both',
+  (t) => {
+    for (const [grants, rejections, role] of [
+      [[2n, 3n], [], 'candidate'],
+      [[4n, 5n], [], 'candidate'],
+      [[3n, 4n], [], 'leader'],
+      [[2n, 3n], [4n, 5n], 'follower'],
+      [[4n, 5n], [2n, 3n], 'follower'],
+    ] as const) {
+      const raft = solo({ config: joint });
+      raft.campaign();
+      t.strictSame(
+        ofType(settle(raft).sent, 'vote').map(({ to }) => to),
+        [2n, 3n, 4n, 5n],
+      );
+      for (const from of grants) raft.step({ type: 'voteResponse', from, to: 1n, term: 1, granted: true });
+      for (const from of rejections) raft.step({ type: 'voteResponse', from, to: 1n, term: 1, granted: false });
+      t.equal(raft.role, role, `${grants.join()} granted, ${rejections.join()} refused`);
+    }
+    t.end();
+  },
+);
+
+t.test(
+  '4.3: in a joint configuration, reads and checkQuorum require majorities of both the old and the new voters',
+  (t) => {
+    const raft = leader({ config: joint, checkQuorum: true });
+    for (const from of [4n, 5n]) raft.step({ type: 'voteResponse', from, to: 1n, term: 1, granted: true });
+    settle(raft);
+    for (const from of [3n, 4n]) confirm(raft, { from, index: 1 });
+    settle(raft);
+    raft.readIndex('read');
+    settle(raft);
+    const answer = (from: bigint): void => raft.step({ type: 'heartbeatResponse', from, to: 1n, term: 1, round: 1 });
+    answer(2n);
+    answer(3n);
+    t.notOk(raft.hasReady(), 'the new half alone');
+    answer(5n);
+    t.match(raft.ready()?.readStates, [{ context: 'read' }]);
+    for (let tick = 0; tick < 10; tick++) raft.tick();
+    t.equal(raft.role, 'leader', 'both halves were heard');
+    answer(2n);
+    answer(3n);
+    for (let tick = 0; tick < 10; tick++) raft.tick();
+    t.equal(raft.role, 'follower', 'one half was silent');
+    t.end();
+  },
+);
+
+t.test(
+  '4.3: a leader leaves a joint configuration automatically after applying it, unless the transition is explicit',
+  (t) => {
+    for (const [transition, entries] of [
+      ['auto', 1],
+      ['implicit', 1],
+      ['explicit', 0],
+    ] as const) {
+      const raft = settledLeader();
+      raft.proposeConfChange(change(transition, voter(4n), remove(3n)));
+      settle(raft);
+      confirm(raft, { from: 2n, index: 2 });
+      const { written } = settle(raft);
+      t.match(raft.status().config, { voters: [1n, 2n, 4n], votersOutgoing: [1n, 2n, 3n] });
+      t.equal(written.length, entries, transition);
+      if (transition === 'explicit') t.equal(raft.proposeConfChange(leave), 'accepted');
+      commitAll(raft);
+      t.strictSame(raft.status().config, { voters: [1n, 2n, 4n], votersOutgoing: [], learners: [] });
+    }
+    t.end();
+  },
+);
+
+t.test(
+  '4.3: a new leader leaves an inherited joint configuration once it has committed an entry of its own term',
   (t) => {
     const config: Config = { voters: [1n, 2n], votersOutgoing: [1n, 2n, 3n], learners: [], autoLeave: true };
     const raft = leader({ config });
@@ -483,7 +505,7 @@ t.test(
   },
 );
 
-t.test('4.3: while leadership is being handed over the joint configuration is not left, afterwards it is', (t) => {
+t.test('4.3: a leader postpones leaving a joint configuration while a leadership transfer is in progress', (t) => {
   const config: Config = { voters: [1n, 2n], votersOutgoing: [1n, 2n, 3n], learners: [], autoLeave: true };
   const raft = leader({ config });
   t.equal(raft.transferLeadership(2n), 'accepted');
@@ -494,7 +516,7 @@ t.test('4.3: while leadership is being handed over the joint configuration is no
   t.end();
 });
 
-t.test('a member goes on from the configuration that its state was saved with', (t) => {
+t.test('a restarted member resumes with the configuration that was saved with its state', (t) => {
   const config: Config = { ...joint, learners: [6n], autoLeave: true };
   const snapshot = { index: 4, term: 2, config };
   t.strictSame(solo({ initial: { snapshot } }).status().config, config);
@@ -506,7 +528,7 @@ t.test('a member goes on from the configuration that its state was saved with', 
   t.end();
 });
 
-t.test('a snapshot carries the configuration of its index, whatever changed since', (t) => {
+t.test('a snapshot contains the configuration that was in effect at its index, even after later changes', (t) => {
   const raft = settledLeader();
   raft.proposeConfChange(change('explicit', learner(3n)));
   commitAll(raft);
@@ -524,13 +546,13 @@ t.test('a snapshot carries the configuration of its index, whatever changed sinc
   t.end();
 });
 
-t.test('a snapshot whose configuration makes no sense stops the member', (t) => {
+t.test('a member throws if it receives a snapshot with an invalid configuration', (t) => {
   const snapshot = { index: 5, term: 1, config: { ...three, learners: [1n] } };
   t.throws(() => solo().step({ type: 'snapshot', from: 2n, to: 1n, term: 1, snapshot }), /makes no sense/);
   t.end();
 });
 
-t.test('a change that a snapshot has overtaken is applied without effect', (t) => {
+t.test('applying a configuration change has no effect if a newer snapshot has superseded it', (t) => {
   const raft = solo();
   const added = changeEntry({ term: 1, index: 1 }, change('auto', voter(4n)));
   raft.step({ ...append, term: 1, commit: 1, entries: [added] });
@@ -540,7 +562,7 @@ t.test('a change that a snapshot has overtaken is applied without effect', (t) =
   t.end();
 });
 
-t.test('who comes in counts as heard until the next check of the quorum', (t) => {
+t.test('checkQuorum treats a newly added voter as active until the next quorum check', (t) => {
   const raft = leader({ checkQuorum: true, config: { voters: [1n], votersOutgoing: [], learners: [] } });
   settle(raft);
   for (let tick = 0; tick < 9; tick++) raft.tick();

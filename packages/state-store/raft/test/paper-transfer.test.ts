@@ -1,4 +1,4 @@
-// The Raft thesis, 3.10 (leadership transfer): one test a rule.
+// Tests the rules for leadership transfer (Raft thesis, 3.10). There is one test for each rule.
 import t from 'tap';
 import { confirm, data, leader, ofType, settle, solo } from './support/solo.ts';
 
@@ -9,14 +9,14 @@ const caughtUp = (): ReturnType<typeof leader> => {
   return raft;
 };
 
-t.test('3.10: the leader stops taking proposals', (t) => {
+t.test('3.10: a leader drops proposals during a leadership transfer', (t) => {
   const raft = caughtUp();
   raft.transferLeadership(2n);
   t.equal(raft.propose(data('a')), 'dropped');
   t.end();
 });
 
-t.test('3.10: a target that holds the whole log is told to campaign at once', (t) => {
+t.test('3.10: a leader sends timeoutNow immediately if the transfer target already has the whole log', (t) => {
   const raft = caughtUp();
   t.equal(raft.transferLeadership(2n), 'accepted');
   t.match(ofType(settle(raft).sent, 'timeoutNow'), [{ to: 2n, term: 1 }]);
@@ -24,7 +24,7 @@ t.test('3.10: a target that holds the whole log is told to campaign at once', (t
   t.end();
 });
 
-t.test('3.10: one that lacks entries gets them first', (t) => {
+t.test('3.10: a leader replicates missing entries to the transfer target before it sends timeoutNow', (t) => {
   const raft = caughtUp();
   raft.propose(data('a'));
   raft.transferLeadership(2n);
@@ -36,15 +36,18 @@ t.test('3.10: one that lacks entries gets them first', (t) => {
   t.end();
 });
 
-t.test('3.10: the target campaigns without waiting, without asking before, and its votes pass', (t) => {
-  const raft = solo({ preVote: true, checkQuorum: true });
-  raft.step({ type: 'timeoutNow', from: 2n, to: 1n, term: 1 });
-  t.match(raft.status(), { role: 'candidate', term: 2 });
-  t.match(ofType(settle(raft).sent, 'vote'), [{ transfer: true }, { transfer: true }]);
-  t.end();
-});
+t.test(
+  '3.10: a transfer target campaigns immediately, skips pre-vote, and marks its vote requests as a transfer',
+  (t) => {
+    const raft = solo({ preVote: true, checkQuorum: true });
+    raft.step({ type: 'timeoutNow', from: 2n, to: 1n, term: 1 });
+    t.match(raft.status(), { role: 'candidate', term: 2 });
+    t.match(ofType(settle(raft).sent, 'vote'), [{ transfer: true }, { transfer: true }]);
+    t.end();
+  },
+);
 
-t.test('3.10: the old leader steps down when it hears of the new term', (t) => {
+t.test("3.10: the old leader steps down when it receives the transfer target's vote request for the new term", (t) => {
   const raft = caughtUp();
   raft.transferLeadership(2n);
   settle(raft);
@@ -53,7 +56,7 @@ t.test('3.10: the old leader steps down when it hears of the new term', (t) => {
   t.end();
 });
 
-t.test('3.10: what takes longer than an election timeout is given up, and the leader goes on', (t) => {
+t.test('3.10: a leader aborts a leadership transfer after an election timeout and accepts proposals again', (t) => {
   const raft = caughtUp();
   raft.transferLeadership(2n);
   for (let tick = 0; tick < 9; tick++) raft.tick();
@@ -64,29 +67,35 @@ t.test('3.10: what takes longer than an election timeout is given up, and the le
   t.end();
 });
 
-t.test('leadership goes only to a voter, and only a leader gives it', (t) => {
-  const raft = leader({ config: { voters: [1n, 2n], votersOutgoing: [], learners: [3n] } });
-  t.equal(raft.transferLeadership(3n), 'notVoter');
-  t.equal(raft.transferLeadership(9n), 'notVoter');
-  t.equal(solo().transferLeadership(2n), 'notLeader');
-  t.equal(raft.propose(data('a')), 'accepted');
-  t.end();
-});
+t.test(
+  'transferLeadership rejects a target that is not a voter, and a call on a member that is not the leader',
+  (t) => {
+    const raft = leader({ config: { voters: [1n, 2n], votersOutgoing: [], learners: [3n] } });
+    t.equal(raft.transferLeadership(3n), 'notVoter');
+    t.equal(raft.transferLeadership(9n), 'notVoter');
+    t.equal(solo().transferLeadership(2n), 'notLeader');
+    t.equal(raft.propose(data('a')), 'accepted');
+    t.end();
+  },
+);
 
-t.test('another target takes the place of the first; the leader itself calls it off', (t) => {
-  const raft = caughtUp();
-  raft.transferLeadership(2n);
-  raft.transferLeadership(3n);
-  t.strictSame(
-    ofType(settle(raft).sent, 'timeoutNow').map(({ to }) => to),
-    [2n, 3n],
-  );
-  raft.transferLeadership(1n);
-  t.equal(raft.status().transferee, 0n);
-  t.end();
-});
+t.test(
+  'a second transferLeadership call replaces the target, and naming the leader itself cancels the transfer',
+  (t) => {
+    const raft = caughtUp();
+    raft.transferLeadership(2n);
+    raft.transferLeadership(3n);
+    t.strictSame(
+      ofType(settle(raft).sent, 'timeoutNow').map(({ to }) => to),
+      [2n, 3n],
+    );
+    raft.transferLeadership(1n);
+    t.equal(raft.status().transferee, 0n);
+    t.end();
+  },
+);
 
-t.test('a late request of an earlier term moves nobody', (t) => {
+t.test('a member ignores a timeoutNow message from an earlier term', (t) => {
   const raft = solo({ hardState: { term: 5, vote: 0n, commit: 0 } });
   raft.step({ type: 'timeoutNow', from: 2n, to: 1n, term: 4 });
   t.match(raft.status(), { role: 'follower', term: 5 });

@@ -1,4 +1,5 @@
-// The fast arithmetic against the definition: a quorum is a set of voters with a majority of each half in it.
+// Checks the fast quorum calculations against the definition: a quorum is a set that contains a majority of the voters
+// and, in a joint configuration, a majority of the outgoing voters too.
 import { type Config, type ConfChange, configProblem, nextConfig, quorumIndex, voteResult } from '@flotilla/raft';
 import fc from 'fast-check';
 import t from 'tap';
@@ -13,7 +14,7 @@ const configs: fc.Arbitrary<Config> = fc.record({
 });
 const perId = { minLength: 11, maxLength: 11 };
 
-/** All sets of voters that are quorums. Where nobody has a say, the empty set is one. */
+/** Returns every set of voters that is a quorum. If the configuration has no voters, the empty set is a quorum. */
 function quorums({ voters, votersOutgoing }: Config): Set<bigint>[] {
   const all = [...new Set([...voters, ...votersOutgoing])];
   const sets = Array.from({ length: 2 ** all.length }, (_, bits) => new Set(all.filter((_, i) => (bits >> i) & 1)));
@@ -22,7 +23,7 @@ function quorums({ voters, votersOutgoing }: Config): Set<bigint>[] {
   return sets.filter((set) => holds(set, voters) && holds(set, votersOutgoing));
 }
 
-t.test('the quorum index is the highest that all members of some quorum have reached', (t) => {
+t.test('quorumIndex returns the highest index that all members of some quorum have reached', (t) => {
   const indexes = fc.array(fc.nat(12), perId);
   fc.assert(
     fc.property(configs, indexes, (config, reached) => {
@@ -36,22 +37,25 @@ t.test('the quorum index is the highest that all members of some quorum have rea
   t.end();
 });
 
-t.test('an election is won when some quorum has granted, lost when none can any more, and open otherwise', (t) => {
-  const votes = fc.array(fc.constantFrom(true, false, undefined), perId);
-  fc.assert(
-    fc.property(configs, votes, (config, given) => {
-      const voteOf = (id: bigint): boolean | undefined => given[Number(id)];
-      const all = quorums(config).map((set) => [...set].map(voteOf));
-      const won = all.some((quorum) => quorum.every((vote) => vote === true));
-      const open = all.some((quorum) => quorum.every((vote) => vote !== false));
-      return voteResult(config, voteOf) === (won ? 'won' : open ? 'pending' : 'lost');
-    }),
-    { numRuns: 2000 },
-  );
-  t.end();
-});
+t.test(
+  'voteResult is won if a quorum has granted its votes, lost if no quorum can still grant them, and otherwise pending',
+  (t) => {
+    const votes = fc.array(fc.constantFrom(true, false, undefined), perId);
+    fc.assert(
+      fc.property(configs, votes, (config, given) => {
+        const voteOf = (id: bigint): boolean | undefined => given[Number(id)];
+        const all = quorums(config).map((set) => [...set].map(voteOf));
+        const won = all.some((quorum) => quorum.every((vote) => vote === true));
+        const open = all.some((quorum) => quorum.every((vote) => vote !== false));
+        return voteResult(config, voteOf) === (won ? 'won' : open ? 'pending' : 'lost');
+      }),
+      { numRuns: 2000 },
+    );
+    t.end();
+  },
+);
 
-t.test('a leader counts by what it knows of each voter as by their ids', (t) => {
+t.test('quorumIndex returns the same result for lists of progress objects as for lists of member IDs', (t) => {
   const config: Config = { voters: [1n, 2n, 3n], votersOutgoing: [3n, 4n], learners: [] };
   const known = (ids: readonly bigint[]): { match: number }[] => ids.map((id) => ({ match: Number(id) * 10 }));
   const halves = { voters: known(config.voters), votersOutgoing: known(config.votersOutgoing) };
@@ -81,7 +85,7 @@ const changes: fc.Arbitrary<ConfChange> = fc.oneof(
   },
 );
 
-t.test('whatever is changed, every quorum before shares a voter with every quorum after', (t) => {
+t.test('across any accepted configuration change, every old quorum shares a voter with every new quorum', (t) => {
   let taken = 0;
   fc.assert(
     fc.property(idsOf({ minLength: 1, maxLength: 5 }), fc.array(changes, { maxLength: 8 }), (voters, list) => {

@@ -1,18 +1,21 @@
-/** RULES.md is true: each test that it names exists, and each test of a rule is named in it. */
+/** Checks that RULES.md is accurate: every test that it names exists, and it names every test of a Raft rule. */
 import { existsSync, readFileSync, readdirSync } from 'node:fs';
 import t from 'tap';
 
 const packages = new URL('../../', import.meta.url);
 const rules = readFileSync(new URL('../RULES.md', import.meta.url), 'utf8');
 
-/** Names of the tests of a file, as they stand in its source. */
+/** Returns the test titles in a test file, exactly as they are written in the source. */
 function testsOf(source: string): readonly string[] {
   return [...source.matchAll(/\bt\.test\(\s*(?:'((?:[^'\\]|\\.)*)'|"((?:[^"\\]|\\.)*)"|`([^`]*)`)/g)].map(
     ([, single, double, template]) => single ?? double ?? template ?? '',
   );
 }
 
-/** The entries of the right column: `file` — name of a test; or `x.txt`, a transcript. */
+/**
+ * The tests listed in the right column of the tables in RULES.md. Each entry is either a test file and a test title, or
+ * the name of a transcript such as `x.txt`.
+ */
 const named = rules
   .split('\n')
   .filter((line) => line.startsWith('|'))
@@ -38,7 +41,7 @@ t.test('each test and transcript that RULES.md names exists', (t) => {
   t.end();
 });
 
-t.test('each rule of the paper and the thesis that has a test, and each transcript, stands in RULES.md', (t) => {
+t.test('RULES.md lists every test of a rule from the Raft paper or thesis, and every transcript', (t) => {
   const all = new Set(named.map(({ file, test }) => (test === undefined ? file : `${file}: ${test}`)));
   const folder = new URL('raft/test/', packages);
   for (const file of readdirSync(folder).filter((name) => /^paper-.*\.test\.ts$/.test(name))) {

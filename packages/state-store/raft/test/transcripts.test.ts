@@ -1,3 +1,4 @@
+/** Replays every golden transcript in `transcripts/` and checks that Raft produces exactly the recorded trace. */
 import { readdirSync } from 'node:fs';
 import t from 'tap';
 import { Environment } from './support/environment.ts';
@@ -8,9 +9,9 @@ const folder = new URL('../test/transcripts/', import.meta.url);
 const files = readdirSync(folder).filter((name) => name.endsWith('.txt'));
 t.ok(files.length > 0, 'there are transcripts');
 
-// REWRITE=1 records what is observed. Commit only differences that you can explain.
+// Run with REWRITE=1 to re-record the transcripts. Commit only differences that you can explain.
 for (const file of files) {
-  await t.test(`the transcript ${file} is observed to the letter`, (t) => {
+  await t.test(`replaying the Raft transcript ${file} produces exactly the recorded trace`, (t) => {
     const environment = new Environment();
     const { recorded, observed } = replayFile(new URL(file, folder).pathname, (command) => environment.run(command));
     t.equal(observed, recorded);

@@ -1,11 +1,14 @@
-/** When a healed cluster is at rest, and who is no part of it any more. */
+/**
+ * Helpers for the liveness phase of the randomized Raft tests. They decide whether a healed cluster has settled, and
+ * which members no longer belong to it.
+ */
 import { isJoint, allMemberIds } from '@flotilla/raft';
 import { expect } from './checks.ts';
 import type { Node } from './node.ts';
 
 /**
- * Returns the members that may stop: those who are not in the newest configuration, once all who are in it have applied it. Before that, the
- * others may need them.
+ * Returns the IDs of the members that are not in the newest configuration and can be stopped. The result is empty until
+ * every member of that configuration has applied it, because until then the removed members may still be needed.
  */
 export function outsiders(nodes: readonly Node[], { lastConfChange }: { lastConfChange: number }): Set<bigint> {
   const informed = nodes.filter(({ state }) => state.meta.index >= lastConfChange);
@@ -15,7 +18,10 @@ export function outsiders(nodes: readonly Node[], { lastConfChange }: { lastConf
   return new Set(nodes.map(({ id }) => id).filter((id) => known && !current.includes(id)));
 }
 
-/** All follow one leader, who is not handing over, and have committed the same; no change of the members is under way. */
+/**
+ * Returns true if all members follow the same leader and have the same commit index, and no leadership transfer or
+ * membership change is in progress.
+ */
 export function isSettled(nodes: readonly Node[], { jointAllowed }: { jointAllowed: boolean }): boolean {
   const leader = nodes.find(({ raft }) => raft.role === 'leader');
   if (leader === undefined) return false;

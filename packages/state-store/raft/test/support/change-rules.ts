@@ -1,28 +1,36 @@
 /**
- * The rules of membership changes (`membership.ts`) and the least of raft around them, so small that everything that can happen to
- * two members within a few terms and entries is tried. There are no messages: what arrives late is what is sent late. A crash may
- * leave a member any older state beside its whole log, and no commit index.
+ * An exhaustive model checker for the membership change rules in `membership.ts`. It models only a minimal part of
+ * Raft, so it can explore every state that two members can reach within a few terms and entries.
+ *
+ * Messages are not modeled: a message that arrives late is equivalent to one that is sent late. A crashed member keeps
+ * its whole log, but may restart from any earlier applied state and without its commit index.
  */
 
-/** The rules that keep changes apart; without one of them, two members may come to hold different histories. */
+/**
+ * The rules that keep membership changes from overlapping. If a rule is turned off, two members may commit different
+ * histories.
+ */
 export interface ChangeRules {
-  /** A leader appends no change while one in its log is not applied. */
+  /** A leader does not append a membership change while its log contains an unapplied change. */
   readonly oneAtATime: boolean;
-  /** Nobody campaigns before it has applied the changes that it knows to be committed. */
+  /** A member does not campaign until it has applied every membership change that it knows to be committed. */
   readonly appliesBeforeCampaigns: boolean;
-  /** A log with two changes proves that the first is committed. */
+  /** A member with two membership changes in its log infers that the first change is committed. */
   readonly twoProveOne: boolean;
-  /** A leader appends no change before an entry of its own term is committed. */
+  /** A leader does not append a membership change until it has committed an entry of its own term. */
   readonly ownTermFirst: boolean;
 }
 
 export interface Bounds {
   readonly terms: number;
-  /** The most entries that a log may have. */
+  /** Maximum number of entries in a member's log. */
   readonly entries: number;
 }
 
-/** `voters`: a set of bits, one a member; 0 when the entry changes nobody. */
+/**
+ * A log entry. `voters` is the new voter set as a bit mask with one bit per member, or 0 if the entry is not a
+ * membership change.
+ */
 interface Entry {
   readonly term: number;
   readonly voters: number;
@@ -32,16 +40,16 @@ interface One {
   readonly term: number;
   readonly vote: number;
   readonly role: 'follower' | 'candidate' | 'leader';
-  /** A set of bits. */
+  /** The members that have voted for this member, as a bit mask. */
   readonly votes: number;
   readonly log: readonly Entry[];
   readonly commit: number;
   readonly applied: number;
-  /** For a leader: how much of its log the other member holds. */
+  /** On a leader, the number of its log entries that the other member has acknowledged. */
   readonly match: number;
 }
 
-/** Two members, and what was ever committed. */
+/** One state of the model: the state of both members, and every entry that has ever been committed. */
 interface Situation {
   readonly ones: readonly One[];
   readonly decided: readonly Entry[];
@@ -49,17 +57,19 @@ interface Situation {
 
 const ids = [0, 1];
 const nobody = -1;
-/** The first member alone. */
+/** The initial voter set as a bit mask. It contains only the first member. */
 const firstVoters = 1;
 const fresh: One = { term: 0, vote: nobody, role: 'follower', votes: 0, log: [], commit: 0, applied: 0, match: 0 };
 
 export interface Exploration {
-  /** Different histories at two members, or two leaders of a term, could come to be. */
+  /**
+   * True if a state is reachable in which two members have committed different histories, or one term has two leaders.
+   */
   readonly breaks: boolean;
   readonly situations: number;
 }
 
-/** Tries all that can happen. */
+/** Explores every state that is reachable within `bounds`, and stops at the first safety violation. */
 export function explore(rules: ChangeRules, bounds: Bounds): Exploration {
   const start: Situation = { ones: ids.map(() => fresh), decided: [] };
   const known = new Set([formatSituation(start)]);
@@ -138,13 +148,19 @@ function* leading(
   }
 }
 
-/** A leader had applied all changes of its log but the last, when it sent that. */
+/**
+ * Returns the commit indexes that a leader may have sent along with its first `length` entries. Under the `oneAtATime`
+ * rule, the leader had already applied all membership changes among those entries except the last.
+ */
 function commitsBeside({ log, commit }: One, length: number, { oneAtATime }: ChangeRules): readonly number[] {
   const least = oneAtATime ? lastButOneChange(log.slice(0, length)) : 0;
   return [...new Set([least, Math.min(commit, length)])];
 }
 
-/** The other takes the first entries of a leader's log, and confirms them. */
+/**
+ * Replicates the first `length` entries of the leader's log to the other member, which acknowledges them. Returns
+ * 'broken' if that contradicts a committed entry.
+ */
 function append(
   situation: Situation,
   leader: number,
@@ -183,7 +199,8 @@ function commitTo(situation: Situation, id: number, index: number): Situation | 
 
 function put({ ones, decided }: Situation, id: number, change: Partial<One>): Situation {
   const one = ones[id] as One;
-  // A spread of objects of many shapes costs more than all the rules.
+  // The fields are copied one by one, because spreading objects of many shapes would take longer than evaluating all
+  // the rules.
   const { term = one.term, vote = one.vote, role = one.role, votes = one.votes, log = one.log } = change;
   const { commit = one.commit, applied = one.applied, match = one.match } = change;
   return { ones: ones.with(id, { term, vote, role, votes, log, commit, applied, match }), decided };
@@ -204,7 +221,7 @@ function mayChange({ log, applied, commit, term }: One, { oneAtATime, ownTermFir
   return !ownTermFirst || log[commit - 1]?.term === term;
 }
 
-/** Its index; 0 when there is none. */
+/** Returns the index of the second-to-last membership change in the log, or 0 if there are fewer than two changes. */
 function lastButOneChange(log: readonly Entry[]): number {
   const last = log.findLastIndex(({ voters }) => voters !== 0);
   return last <= 0 ? 0 : log.slice(0, last).findLastIndex(({ voters }) => voters !== 0) + 1;
@@ -223,7 +240,7 @@ function bitsOf(set: number): number {
   return (set & 1) + (set >> 1);
 }
 
-/** One character for each number. */
+/** Encodes a state of the model as a compact string, with one character per number, for the set of visited states. */
 function formatSituation({ ones, decided }: Situation): string {
   const numbers: number[] = [];
   const addLog = (log: readonly Entry[]): void => {

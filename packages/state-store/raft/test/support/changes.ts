@@ -1,4 +1,4 @@
-/** Membership changes as a seed draws them: sensible ones, the ones that nobody should ask for, and all in between. */
+/** Generates random membership changes for the seeded Raft tests. The changes range from sensible to invalid. */
 import type { Randomness } from '@flotilla/base';
 import {
   type Config,
@@ -13,15 +13,15 @@ const encoder = new TextEncoder();
 
 export interface Scene {
   readonly random: Randomness;
-  /** As the member that is asked sees it. */
+  /** The current configuration, as seen by the member that receives the proposal. */
   readonly config: Config;
-  /** The member that is asked. */
+  /** The ID of the member that receives the proposal. */
   readonly self: bigint;
-  /** All that exist, members and others. */
+  /** The IDs of all nodes in the test, whether or not they are in the configuration. */
   readonly ids: readonly bigint[];
 }
 
-/** A change, and what to call it. */
+/** A randomly generated membership change, with a name for the coverage statistics. */
 export interface DrawnChange {
   readonly name: string;
   readonly change: ConfChange;
@@ -29,7 +29,7 @@ export interface DrawnChange {
 
 export function drawChange(scene: Scene): DrawnChange {
   const { random, config } = scene;
-  // Now and then the state machine refuses it when it is applied.
+  // The context 'refuse' makes the state machine reject the change when it is applied. About 5% of the changes get it.
   const context = encoder.encode(random.next() < 0.05 ? 'refuse' : '');
   if (random.next() < (isJoint(config) ? 0.7 : 0.02)) {
     return { name: 'leave', change: { kind: 'leave', context: encoder.encode('') } };
@@ -57,7 +57,7 @@ function drawMembers(scene: Scene): [name: string, list: readonly MemberChange[]
   return ['swap several', drawSwap(scene)];
 }
 
-/** Each member that exists is left alone or changes to anything. */
+/** Generates a change of several members: each node is either left unchanged or gets a random type of change. */
 function drawSwap({ random, ids, self }: Scene): readonly MemberChange[] {
   const types = ['voter', 'voter', 'learner', 'remove'] satisfies MemberChange['type'][];
   const list = ids

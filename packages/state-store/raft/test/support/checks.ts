@@ -1,6 +1,7 @@
 /**
- * The properties that must hold in every run, whatever is lost: the four safety properties of the paper's figure 3 that can be seen
- * from outside, and linearizability of reads. Each check compares an observation with all earlier ones.
+ * Checks the properties that must hold in every run, regardless of faults: the four externally observable safety
+ * properties from figure 3 of the Raft paper, and linearizability of reads. Each check compares an observation with all
+ * earlier observations.
  */
 import type { Config, Entry, HardState, Message } from '@flotilla/raft';
 import type { Node } from './node.ts';
@@ -11,9 +12,12 @@ export class Checks {
   readonly #votes = new Map<string, bigint>();
   readonly #previousTerms = new Map<string, number>();
   readonly #data = new Map<string, Uint8Array>();
-  /** The applied history: terms by index. Index 0 is the empty log. */
+  /** The term of each applied entry, by log index. Index 0 stands for the empty log. */
   readonly #applied: number[] = [0];
-  /** The term that the first member to apply an entry was in: the entry was committed by then. */
+  /**
+   * For each log index, the term that was current on the first member to apply the entry. The entry was committed in
+   * that term or earlier.
+   */
   readonly #appliedIn: number[] = [0];
   readonly #configs = new Map<number, string>();
   #lastConfChange = 0;
@@ -23,12 +27,15 @@ export class Checks {
     return this.#applied.length - 1;
   }
 
-  /** The last conf change that any member has applied. */
+  /** The index of the latest configuration change that any member has applied. */
   get lastConfChange(): number {
     return this.#lastConfChange;
   }
 
-  /** Election safety, and leader completeness: the leader's log holds everything that was committed in earlier terms. */
+  /**
+   * Checks a newly elected leader for election safety (one leader per term) and leader completeness (its log contains
+   * every entry that was committed in earlier terms).
+   */
   elected(node: Node): void {
     const { term, commit } = node.raft;
     const other = this.#leaders.get(term) ?? node.id;
@@ -36,7 +43,8 @@ export class Checks {
     this.#leaders.set(term, node.id);
     const { compacted, entries } = node.disk;
     for (let index = compacted.index + 1; index <= this.appliedIndex; index++) {
-      // A late sight of an earlier leader: it need not have what was committed after it.
+      // This election may be observed late. A leader need not have entries that were committed in its own term or a
+      // later one.
       if ((this.#appliedIn[index] as number) >= term) break;
       const held = entries[index - compacted.index - 1]?.term;
       expect(held === this.#applied[index], `leader ${node.id} of term ${term} lacks applied entry ${index}`);
@@ -44,17 +52,23 @@ export class Checks {
     expect(commit >= compacted.index, 'a leader has committed what it compacted');
   }
 
-  /** One vote a member and term, told only when it is on disk. */
+  /**
+   * Checks an outgoing vote: a member votes for only one candidate per term, and sends the vote only after it is on
+   * disk.
+   */
   sent(node: Node, message: Message): void {
     if (message.type !== 'voteResponse' || !message.granted) return;
     const key = `${node.id} ${message.term}`;
     const before = this.#votes.get(key) ?? message.to;
     expect(before === message.to, `${node.id} votes for ${before} and ${message.to} in term ${message.term}`);
     this.#votes.set(key, message.to);
-    expect(node.disk.hardState.term >= message.term, `${node.id} tells a vote that it may forget`);
+    expect(node.disk.hardState.term >= message.term, `${node.id} sends a vote that is not yet durable`);
   }
 
-  /** Log matching: index and term fix an entry and the term of the one before it. */
+  /**
+   * Checks the log matching property: entries with the same index and term have the same data, and their predecessors
+   * have the same term.
+   */
   appended(entries: readonly Entry[], { previousTerm }: { previousTerm: number }): void {
     let previous = previousTerm;
     for (const { term, index, data } of entries) {
@@ -71,7 +85,7 @@ export class Checks {
     }
   }
 
-  /** State machine safety: all members apply the same entry at an index. */
+  /** Checks state machine safety: all members apply the same entry at each index. */
   applied(node: Node, committed: readonly Entry[]): void {
     for (const { index, term, type } of committed) {
       if (type === 'confChange') this.#lastConfChange = Math.max(this.#lastConfChange, index);
@@ -84,7 +98,10 @@ export class Checks {
     if (committed.length > 0) this.#configured(node);
   }
 
-  /** All members have the same configuration at the same index, and raft the one of the state machine. */
+  /**
+   * Checks that all members have the same configuration at the same index, and that Raft and the state machine agree on
+   * the configuration.
+   */
   #configured(node: Node): void {
     const { index, config } = node.state.meta;
     const text = formatConfig(config);
@@ -94,7 +111,9 @@ export class Checks {
     this.#configs.set(index, text);
   }
 
-  /** Nothing of a member's promises goes backwards, also over a crash. */
+  /**
+   * Checks a disk write: a member's term never decreases and its vote never changes within a term, even across a crash.
+   */
   persisted(node: Node, before: HardState): void {
     const { term, vote } = node.disk.hardState;
     if (term === before.term && vote === before.vote) return;
@@ -103,7 +122,7 @@ export class Checks {
     expect(kept, `${node.id} changes its vote in term ${term}`);
   }
 
-  /** A read sees everything that was applied anywhere when it was asked for. */
+  /** Checks that a read sees every entry that any member had applied when the read was requested. */
   read({ index, appliedAtStart }: { index: number; appliedAtStart: number }): void {
     expect(index >= appliedAtStart, `a read at ${index} misses ${appliedAtStart}`);
   }
@@ -111,7 +130,10 @@ export class Checks {
 
 const texts = new WeakMap<Config, string>();
 
-/** A configuration is compared after each entry, and changes seldom. */
+/**
+ * Formats a configuration as text. The result is cached, because configurations are compared after every entry but
+ * rarely change.
+ */
 function formatConfig(config: Config): string {
   const text = texts.get(config) ?? renderConfig(config);
   texts.set(config, text);

@@ -1,6 +1,7 @@
 /**
- * A cluster under a seed: everything that may go wrong does, one small event at a time, then everything heals. One
- * integer reproduces a run. The safety phase asks `Checks`; the liveness phase asks that the healed cluster works.
+ * A randomized Raft cluster test that is reproducible from one integer seed. In the safety phase, faults are injected
+ * one small event at a time while `Checks` verifies the safety properties. In the liveness phase, all faults are healed
+ * and the cluster must work again.
  */
 import { seededRandomness, type Randomness } from '@flotilla/base';
 import {
@@ -25,22 +26,25 @@ function changeOf(member: MemberChange): ConfChange {
   return { kind: 'change', transition: 'auto', members: [member], context: encoder.encode('') };
 }
 
-/** How often what happened, over one or many runs: a test that reached nothing proves nothing. */
+/**
+ * Counts how often each kind of event occurred in one or more runs, so that a test can verify that it reached the
+ * interesting cases.
+ */
 export type Marks = Map<string, number>;
 
 export interface RunOptions {
   readonly seed: number;
-  /** Members at the start. */
+  /** Number of members at the start of the run. */
   readonly size: number;
-  /** Members that may join. */
+  /** Number of additional nodes that may join the cluster during the run. */
   readonly newcomers: number;
   readonly events: number;
   readonly marks: Marks;
 }
 
 /**
- * Runs a seed through both phases; where members come and go several times, so that the next misfortune meets other
- * members. Throws at the first broken promise.
+ * Runs the safety phase and the liveness phase for one seed. If nodes can join, both phases are repeated four times, so
+ * that faults hit different memberships. Throws at the first violated property.
  */
 export function runSeed(options: RunOptions): void {
   const cluster = new Cluster(options);
@@ -60,15 +64,18 @@ class Cluster {
   readonly #nodes = new Map<bigint, Node>();
   readonly #options: NodeOptions;
   readonly #reads = new Map<string, number>();
-  /** Pairs `from to` that lose everything. */
+  /** The partitioned links, as `from to` pairs of member IDs. Every message on these links is dropped. */
   readonly #cut = new Set<string>();
-  /** Stopped when everything heals: not in the configuration. */
+  /** The nodes that are stopped during the liveness phase because they are not in the configuration. */
   #retired = new Set<bigint>();
   readonly #changing: boolean;
   #network: Parcel[] = [];
   #counter = 0;
 
-  /** The possible events, with their usual weights. Each seed has a temper of its own, so that rare things meet in some. */
+  /**
+   * The possible events and their base weights. Each seed scales the weights randomly, so that rare events coincide in
+   * some runs.
+   */
   readonly #events: readonly (readonly [weight: number, event: () => void])[] = [
     [100, () => this.#deliverSome()],
     [100, () => void this.#take(this.#pick(), { forgetCommit: this.#random.next() < 0.5 })],
@@ -117,7 +124,10 @@ class Cluster {
     this.#totalWeight = this.#weights.reduce((sum, weight) => sum + weight, 0);
   }
 
-  /** Mostly plain voters; with five members sometimes a learner, sometimes two halves that overlap in one. */
+  /**
+   * Picks a random initial configuration. Usually all members are voters. With five members, the configuration
+   * sometimes has a learner, or is a joint configuration whose halves share one member.
+   */
   #drawConfig(ids: readonly bigint[]): Config {
     const drawn = this.#random.next();
     if (ids.length < 5 || drawn < 0.6) return { voters: ids, votersOutgoing: [], learners: [] };
@@ -125,16 +135,19 @@ class Cluster {
     return { voters: ids.slice(0, 3), votersOutgoing: ids.slice(2), learners: [] };
   }
 
-  /** One event of the safety phase. */
+  /** Runs one randomly chosen event of the safety phase. */
   injectFault(): void {
-    // Each stopped member runs again, in the configuration or not.
+    // Every stopped node runs again in the safety phase, even if it is not in the configuration.
     if (this.#retired.size > 0) this.#retired = new Set();
     let at = this.#random.next() * this.#totalWeight;
     const drawn = this.#weights.findIndex((weight) => (at -= weight) < 0);
     this.#events[drawn]?.[1]();
   }
 
-  /** The liveness phase: no more faults. Soon one leads, all agree, and proposals and reads succeed. */
+  /**
+   * Runs the liveness phase: heals all faults, and checks that a leader is elected, all members agree, and proposals
+   * and reads succeed.
+   */
   heal(): void {
     this.#cut.clear();
     const leader = this.#calmDown();
@@ -151,7 +164,7 @@ class Cluster {
     expect(!reads.some((context) => this.#reads.has(context)), 'a read is not answered');
   }
 
-  /** A healed cluster changes its members: one comes in as a learner and is promoted, the leader goes. */
+  /** Checks that a healed cluster can change its membership: adds a learner, promotes it, and removes the leader. */
   rebuild(): void {
     if (!this.#changing) return;
     for (const step of ['learner', 'voter', 'remove leader'] as const) {
@@ -174,7 +187,8 @@ class Cluster {
 
   /** Runs the cluster until it is settled. Returns the leader. */
   #calmDown(): Node {
-    // Without pre-vote, members with short logs disturb a few elections before one with a long log wins.
+    // The limit of 400 rounds is generous, because without pre-vote, members with short logs disrupt a few elections
+    // before a member with a long log wins.
     let calmRounds = 0;
     for (let i = 0; i < 400 && calmRounds < 2 * electionTimeoutTicks; i++) {
       this.#round();
@@ -205,7 +219,7 @@ class Cluster {
   #settle(): void {
     let moved = true;
     for (let turn = 0; moved; turn++) {
-      expect(turn < 5000, 'a cluster at rest goes on talking');
+      expect(turn < 5000, 'an idle cluster never stops sending messages');
       moved = this.#network.length > 0;
       for (const node of this.#active()) {
         moved = this.#take(node) || moved;
@@ -218,7 +232,7 @@ class Cluster {
   #take(node: Node, { forgetCommit = false } = {}): boolean {
     const expected = node.raft.hasReady();
     const taken = node.take({ forgetCommit });
-    expect(expected === (taken !== undefined), 'hasReady says what ready does');
+    expect(expected === (taken !== undefined), 'hasReady() disagrees with ready()');
     if (taken === undefined) return false;
     const { ready, parcels } = taken;
     this.#observe(node, ready);
@@ -272,7 +286,7 @@ class Cluster {
   #deliverSome(): void {
     const count = Math.ceil(this.#network.length / 4);
     for (let i = 0; i < count; i++) {
-      // Mostly in order, sometimes not.
+      // Most messages are delivered in order, but about 20% are picked at random.
       const at = this.#random.next() < 0.8 ? 0 : this.#below(this.#network.length);
       for (const parcel of this.#network.splice(at, 1)) {
         if (this.#isCut(parcel.message)) this.#lost(parcel);
@@ -313,7 +327,7 @@ class Cluster {
     this.#mark(`proposal ${node.raft.propose(data)}`);
   }
 
-  /** Mostly a leader is asked, rightly or not. */
+  /** Proposes a random membership change, which may be invalid. The proposal goes to a leader if there is one. */
   #change(): void {
     if (!this.#changing) return;
     const leaders = [...this.#nodes.values()].filter(({ raft }) => raft.role === 'leader');
@@ -328,7 +342,7 @@ class Cluster {
 
   #read(node: Node): string {
     const context = `read ${this.#counter++}`;
-    // Whether it is accepted or not: only an answer would take it out again.
+    // The read is recorded whether or not Raft accepts it. Only an answer to the read removes the record.
     this.#reads.set(context, this.#checks.appliedIndex);
     node.raft.readIndex(context);
     return context;
@@ -341,7 +355,9 @@ class Cluster {
     if (index > compacted.index) node.compact(index);
   }
 
-  /** Two sides, or one direction of one link. */
+  /**
+   * Splits the members into two random groups and cuts the links between the groups, sometimes in one direction only.
+   */
   #partition(): void {
     this.#mark('partition');
     const side = new Set(this.#ids.filter(() => this.#random.next() < 0.5));
@@ -354,7 +370,9 @@ class Cluster {
     }
   }
 
-  /** The write under way is lost, or reaches the disk without anybody knowing. */
+  /**
+   * Crashes and restarts a member. Its pending write is either lost, or reaches the disk without being acknowledged.
+   */
   #crash(node: Node): void {
     this.#mark('crash');
     if (this.#random.next() < 0.5) this.#persisting(node, () => node.persist());
@@ -365,7 +383,7 @@ class Cluster {
     this.#mark(`transfer ${node.raft.transferLeadership(this.#pick().id)}`);
   }
 
-  /** Rightly or wrongly, some believe a leader to be dead. */
+  /** Makes a random subset of the members treat `leader` as dead and campaign, whether or not it really is dead. */
   #declareDead(leader: Node): void {
     for (const node of this.#nodes.values()) {
       if (this.#random.next() < 0.5) continue;

@@ -1,6 +1,7 @@
 /**
- * The world of a transcript: members, the messages between them, and one method a command. Everything happens in the
- * order of the script. Writes are synced at once, unless `add-nodes` says `async`: then `sync` does it.
+ * The environment in which a golden transcript runs: the members, the messages in flight between them, and one method
+ * for each command. Everything happens in script order. Writes are synced immediately, unless `add-nodes` has the
+ * `async` option, in which case the `sync` command syncs them.
  */
 import type { Config, ConfChange, MemberChange, Transition } from '@flotilla/raft';
 import { emptyDisk, noMembers, Node, type NodeOptions, type Parcel } from './node.ts';
@@ -66,7 +67,8 @@ export class Environment {
     this.#options = {
       config,
       electionTimeoutTicks,
-      // The longest draw: nobody campaigns unless the script says so with enough ticks.
+      // This gives the longest possible election timeout, so that a member campaigns only if the script ticks it often
+      // enough.
       random: () => 0.999,
       preVote: options.get('prevote') === 'true',
       checkQuorum: options.get('checkquorum') === 'true',
@@ -84,7 +86,7 @@ export class Environment {
     return ['ok'];
   }
 
-  /** An empty member that waits to be let in. */
+  /** Creates a node with an empty disk and no configuration, which waits to be added to the cluster. */
   #addNewcomer(id: bigint): readonly string[] {
     if (this.#options === undefined) throw new Error('add-nodes comes first');
     const options = { ...this.#options, config: noMembers };
@@ -157,7 +159,10 @@ export class Environment {
     return this.#take(to, options).map(({ message }) => `dropped ${renderMessage(message)}`);
   }
 
-  /** With `lazyLost`, nothing that is written lazily had reached the disk: neither commit index nor state. */
+  /**
+   * Crashes and restarts a member. With `lazyLost`, the member loses the data that is written lazily: its commit index
+   * and its state machine.
+   */
   #crash(node: Node, { lazyLost }: { lazyLost: boolean }): string[] {
     if (this.#options === undefined) throw new Error('add-nodes comes first');
     if (lazyLost) {
@@ -168,7 +173,7 @@ export class Environment {
     return ['restarted'];
   }
 
-  /** Lets the named members work and talk among themselves until nothing moves. */
+  /** Processes Readies and delivers messages among the given members until nothing is left to do. Returns the trace. */
   #stabilize(ids: readonly bigint[]): string[] {
     const lines: string[] = [];
     for (;;) {
@@ -199,7 +204,10 @@ function compact(node: Node, index: number): void {
 
 const memberTypes: Record<string, MemberChange['type']> = { v: 'voter', l: 'learner', r: 'remove', u: 'update' };
 
-/** `v4 l5 r1 u2` with an optional `transition=`, or `leave`; `context=refuse` makes every state machine refuse it. */
+/**
+ * Parses a configuration change from a transcript: either `v4 l5 r1 u2` (voter, learner, remove, update) with an
+ * optional `transition=`, or `leave`. The option `context=refuse` makes every state machine reject the change.
+ */
 function confChangeOf(words: readonly string[], options: ReadonlyMap<string, string>): ConfChange {
   const context = encoder.encode(options.get('context') ?? '');
   if (words[0] === 'leave') return { kind: 'leave', context };
@@ -212,7 +220,10 @@ function confChangeOf(words: readonly string[], options: ReadonlyMap<string, str
   return { kind: 'change', transition, members, context };
 }
 
-/** `log1=1,1,4` puts three entries of these terms on the disk of member 1. */
+/**
+ * Fills a disk with one entry for each term in the list. For example, the option `log1=1,1,4` gives member 1 three
+ * entries with terms 1, 1 and 4.
+ */
 function writeLog(disk: ReturnType<typeof emptyDisk>, terms: string): void {
   const entries = terms.split(',').map((term, i) => ({
     term: Number(term),

@@ -1,6 +1,6 @@
 /**
- * One member with a simulated disk and a state machine that keeps every value it applied. Nothing reaches the disk
- * before `sync`, so a crash loses exactly what was not synced.
+ * A Raft member for tests, with a simulated disk and a state machine that records every applied value. Nothing reaches
+ * the disk before `sync`, so a crash loses exactly the writes that were not synced.
  */
 import {
   createRaft,
@@ -16,16 +16,16 @@ import {
   type SnapshotMeta,
 } from '@flotilla/raft';
 
-/** A newcomer knows nobody. */
+/** The empty configuration, with which a node starts before it joins a cluster. */
 export const noMembers: Config = { voters: [], votersOutgoing: [], learners: [] };
 
-/** The state machine: `values[i]` came from the normal entries, in order. */
+/** The state of the test state machine. `values` contains the data of the applied normal entries, in log order. */
 export interface MachineState {
   readonly meta: SnapshotMeta;
   readonly values: readonly string[];
 }
 
-/** A message on its way; a snapshot's data travels beside it. */
+/** A message in flight. For a snapshot message, `state` carries the snapshot's data. */
 export interface Parcel {
   readonly message: Message;
   readonly state: MachineState | undefined;
@@ -33,7 +33,7 @@ export interface Parcel {
 
 export interface Disk {
   hardState: HardState;
-  /** The entry before `entries[0]`. */
+  /** The ID of the last compacted entry, which directly precedes `entries[0]`. */
   compacted: EntryId;
   entries: Entry[];
   /** The state machine's state on disk; never ahead of the synced log. */
@@ -55,7 +55,7 @@ export class Node {
   readonly raft: Raft;
   readonly disk: Disk;
   state: MachineState;
-  /** The Ready whose write is under way. */
+  /** The Ready whose disk write is in progress, if any. */
   writing: Ready | undefined;
   readonly #received = new Map<number, MachineState>();
 
@@ -69,15 +69,16 @@ export class Node {
     this.raft = createRaft({ ...options, id, initial });
   }
 
-  /** A message arrives, a snapshot with its data. */
+  /** Delivers a message to Raft. The data of a snapshot is stored until the snapshot is installed. */
   receive({ message, state }: Parcel): void {
     if (message.type === 'snapshot' && state !== undefined) this.#received.set(message.snapshot.index, state);
     this.raft.step(message);
   }
 
   /**
-   * Takes a Ready: applies what is committed and returns what may leave now. Its write, if any, waits for `sync`. With
-   * `forgetCommit`, a commit index that comes alone is not written: the driver's freedom.
+   * Takes the next Ready, applies its committed entries, and returns the messages that may be sent immediately. The
+   * Ready's disk write, if any, waits for `sync`. With `forgetCommit`, a hard state that only changes the commit index
+   * is not written, which Raft allows.
    */
   take({ forgetCommit = false } = {}): { ready: Ready; parcels: Parcel[] } | undefined {
     const ready = this.raft.ready();
@@ -88,7 +89,9 @@ export class Node {
     return { ready, parcels: ready.messages.map((message) => this.#pack(message)) };
   }
 
-  /** The write under way becomes durable and is acknowledged; returns the messages that waited for it. */
+  /**
+   * Makes the pending write durable and acknowledges it to Raft. Returns the messages that were waiting for the write.
+   */
   sync(): Parcel[] {
     const ready = this.writing;
     if (ready === undefined) return [];
@@ -97,7 +100,7 @@ export class Node {
     return ready.messagesAfterSync.map((message) => this.#pack(message));
   }
 
-  /** The write under way reaches the disk without being acknowledged: a crash may follow. */
+  /** Stores the pending write on disk without acknowledging it to Raft, as can happen just before a crash. */
   persist(): void {
     const ready = this.writing;
     if (ready === undefined) return;
@@ -107,7 +110,7 @@ export class Node {
     if (ready.hardState !== undefined) this.disk.hardState = ready.hardState;
   }
 
-  /** The state machine reaches the disk, as far as the log is synced there. */
+  /** Saves the state machine to disk, unless it is ahead of the synced log. */
   flush(): void {
     const synced = this.raft.syncedIndex;
     if (this.state.meta.index <= synced && this.state.meta.index > this.disk.state.meta.index) {
@@ -115,9 +118,11 @@ export class Node {
     }
   }
 
-  /** Cuts the log, in memory and on disk, up to what the state machine has on disk. */
+  /**
+   * Compacts the log up to `index`, in memory and on disk. The state machine on disk must already include that index.
+   */
   compact(index: number): void {
-    // A snapshot that is being installed has taken the place of these entries already.
+    // There is nothing to compact if a snapshot that is being installed has already replaced these entries.
     if (index <= this.raft.status().compactedIndex) return;
     const { compacted, entries } = this.disk;
     const count = index - compacted.index;
@@ -127,12 +132,15 @@ export class Node {
     this.disk.compacted = { index, term };
   }
 
-  /** A member as it comes back from this disk. */
+  /** Returns a new Node that starts from this node's disk, as after a restart. */
   restarted(options: NodeOptions): Node {
     return new Node(this.id, options, this.disk);
   }
 
-  /** The driver's freedom: it sends the state it has, which is newer than the one that raft asks for. */
+  /**
+   * Wraps a message for the network. A snapshot message gets the current state, even if that is newer than the snapshot
+   * that Raft requested, which Raft allows.
+   */
   #pack(message: Message): Parcel {
     if (message.type !== 'snapshot') return { message, state: undefined };
     return { message: { ...message, snapshot: this.state.meta }, state: this.state };
@@ -155,7 +163,7 @@ export class Node {
     this.disk.entries.push(...entries);
   }
 
-  /** A change whose context says so is refused by the state machine, here as everywhere. */
+  /** Applies a configuration change, or rejects it if its context is 'refuse'. Every member makes the same decision. */
   #change(entry: Entry): Config {
     const rejected = decoder.decode(decodeConfChange(entry.data).context) === 'refuse';
     return rejected ? this.raft.rejectConfChange(entry) : this.raft.applyConfChange(entry);

@@ -1,4 +1,4 @@
-/** Messages, entries and Readies as lines of a transcript. */
+/** Renders Raft messages, entries and Readies as the lines of a golden transcript. */
 import {
   type Config,
   decodeConfChange,
@@ -11,7 +11,10 @@ import {
 
 const decoder = new TextDecoder();
 
-/** `term/index "data"`, without the data for a no-op, and with what it says for a conf change. */
+/**
+ * Renders an entry as `term/index "data"`. A no-op has no data, and a configuration change shows the decoded change
+ * instead.
+ */
 export function renderEntry({ term, index, type, data }: Entry): string {
   if (type === 'confChange') return `${term}/${index} ${renderConfChange(data)}`;
   return data.length === 0 ? `${term}/${index}` : `${term}/${index} "${decoder.decode(data)}"`;
@@ -28,7 +31,7 @@ function renderConfChange(data: Uint8Array): string {
   return `(${change.transition}: ${members.join(', ')})`;
 }
 
-/** `voters 1 2 3`, and what else there is. */
+/** Renders a configuration as `voters 1 2 3`, followed by any outgoing voters and learners. */
 export function renderConfig({ voters, votersOutgoing, learners, learnersNext = [], autoLeave }: Config): string {
   const lists = [
     ['voters', voters],

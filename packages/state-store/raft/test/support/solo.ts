@@ -1,4 +1,4 @@
-/** One member alone, fed by hand: what a test of a single rule needs. */
+/** Helpers for testing a single Raft rule on one member, to which the test delivers handwritten messages. */
 import {
   createRaft,
   encodeConfChange,
@@ -19,7 +19,7 @@ const encoder = new TextEncoder();
 export const three: Config = { voters: [1n, 2n, 3n], votersOutgoing: [], learners: [] };
 export const five: Config = { voters: [1n, 2n, 3n, 4n, 5n], votersOutgoing: [], learners: [] };
 
-/** Entries with these terms, from index 1 on. */
+/** Returns a log with one entry for each given term, starting at index 1. */
 export function log(...terms: number[]): Entry[] {
   return terms.map((term, i) => entry({ term, index: i + 1 }));
 }
@@ -31,11 +31,14 @@ export function entry({ term, index }: { term: number; index: number }): Entry {
 export interface SoloOptions extends Partial<Omit<RaftOptions, 'initial'>> {
   readonly entries?: readonly Entry[];
   readonly hardState?: HardState;
-  /** Everything else that it remembers. */
+  /** The rest of the member's persisted state, apart from its entries and hard state. */
   readonly initial?: Omit<InitialState, 'entries' | 'hardState'>;
 }
 
-/** Member 1 of three, without pre-vote and check-quorum unless asked for, and with ten ticks to an election. */
+/**
+ * Creates member 1 of a three-member cluster. By default, pre-vote and check quorum are off, and the election timeout
+ * is 10 ticks.
+ */
 export function solo({ entries = [], hardState, initial = {}, ...options }: SoloOptions = {}): Raft {
   const term = entries.at(-1)?.term ?? initial.snapshot?.term ?? 0;
   return createRaft({
@@ -50,7 +53,10 @@ export function solo({ entries = [], hardState, initial = {}, ...options }: Solo
   });
 }
 
-/** Everything that the member wants to do, done: returns the messages, in order, and what was applied. */
+/**
+ * Processes the member's Readies until none is left. Returns the messages sent, in order, and the entries applied and
+ * written.
+ */
 export function settle(raft: Raft): { sent: Message[]; applied: Entry[]; written: Entry[] } {
   const sent: Message[] = [];
   const applied: Entry[] = [];
@@ -69,13 +75,16 @@ export function settle(raft: Raft): { sent: Message[]; applied: Entry[]; written
   return { sent, applied, written };
 }
 
-/** Carries out raft's pending writes, and applies nothing. */
+/** Takes one Ready and acknowledges its disk write, without applying any committed entries. */
 export function write(raft: Raft): void {
   const ready = raft.ready();
   if (ready?.mustSync === true) raft.synced(ready);
 }
 
-/** Member 1 elected by all others; what it sent so far is forgotten. */
+/**
+ * Creates member 1 and has all other voters elect it leader. The messages that it sent during the election are
+ * discarded.
+ */
 export function leader(options: SoloOptions = {}): Raft {
   const raft = solo(options);
   raft.campaign();
@@ -87,13 +96,13 @@ export function leader(options: SoloOptions = {}): Raft {
   return raft;
 }
 
-/** The follower `from` confirms the leader's log up to `index`. */
+/** Delivers an append response in which the follower `from` acknowledges the leader's log up to `index`. */
 export function confirm(raft: Raft, { from, index }: { from: bigint; index: number }): void {
   const accepted = { rejected: false, hintIndex: 0, hintTerm: 0 };
   raft.step({ type: 'appendResponse', from, to: 1n, term: raft.term, index, ...accepted });
 }
 
-/** A change of these members, without a context. */
+/** Returns a configuration change of the given members, with an empty context. */
 export function change(transition: Transition, ...list: MemberChange[]): ConfChange {
   return { kind: 'change', transition, members: list, context: new Uint8Array(0) };
 }
@@ -103,7 +112,7 @@ export const learner = (id: bigint): MemberChange => ({ type: 'learner', id });
 export const remove = (id: bigint): MemberChange => ({ type: 'remove', id });
 export const leave: ConfChange = { kind: 'leave', context: new Uint8Array(0) };
 
-/** A conf change as an entry of a log. */
+/** Returns a log entry that contains the given configuration change. */
 export function changeEntry(place: { term: number; index: number }, what: ConfChange): Entry {
   return { ...place, type: 'confChange', data: encodeConfChange(what) };
 }

@@ -1,6 +1,7 @@
 /**
- * Golden transcripts. A file is a list of blocks: comments (`#`), one command line, `----`, and the exact trace that the
- * command leaves, up to an empty line. `replay` runs the commands and returns the file as it should read.
+ * Parses and replays golden transcripts. A transcript is a list of blocks separated by empty lines. Each block has
+ * comments (`#`), one command line, `----`, and the exact trace that the command produces. `replay` runs the commands
+ * and returns the transcript with the observed traces.
  */
 import { readFileSync, writeFileSync } from 'node:fs';
 
@@ -9,7 +10,7 @@ interface Block {
   readonly command: string;
 }
 
-/** Runs one command and returns its trace, a line an item. */
+/** Runs one transcript command and returns the lines of its trace. */
 export type RunCommand = (command: string) => readonly string[];
 
 export function replay(text: string, run: RunCommand): string {
@@ -21,7 +22,10 @@ export function replay(text: string, run: RunCommand): string {
   return `${blocks.join('\n\n')}\n`;
 }
 
-/** Replays a file; with REWRITE=1 in the environment the file then says what was observed. */
+/**
+ * Replays a transcript file and returns the recorded and the observed text. If the environment variable REWRITE is 1,
+ * the file is overwritten with the observed text.
+ */
 export function replayFile(path: string, run: RunCommand): { recorded: string; observed: string } {
   const recorded = readFileSync(path, 'utf8');
   const observed = replay(recorded, run);
