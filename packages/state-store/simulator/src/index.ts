@@ -1,4 +1,7 @@
-/** Seeded, deterministic simulation of a brain, and the checker of linearizability. */
+/**
+ * The public API of the simulator package: a seeded, deterministic simulation of a store cluster, and a linearizability
+ * checker.
+ */
 export { checkEtcdHistory } from './linearizability/etcd-check.ts';
 export {
   deleteOutput,

@@ -1,4 +1,7 @@
-/** `make sim`: runs seeds on several threads; one that fails prints its trace and the command that replays it. */
+/**
+ * The entry point of `make sim`, which runs simulator seeds on several threads. For a seed that fails, it prints the
+ * trace and the command that replays the seed.
+ */
 import { availableParallelism } from 'node:os';
 import { runSeeds, seedsFrom } from './farm/farm.ts';
 import { type RunReport, runSeed } from './run/run-seed.ts';
@@ -7,7 +10,7 @@ import { Marks, markNames } from './environment/marks.ts';
 const seeds = Number(process.env['SEEDS'] ?? 100);
 const from = Number(process.env['FROM'] ?? 1);
 const threads = Number(process.env['JOBS'] ?? availableParallelism());
-/** A set of at least this many seeds must reach every mark. */
+/** If at least this many seeds are counted, `make sim` fails unless they reach every coverage mark. */
 const seedsForAllMarks = 500;
 
 const marks = new Marks();

@@ -1,3 +1,7 @@
+/**
+ * Tests the simulated disk: what survives a kill, a power failure or a rollback, and that its database behaves like a
+ * real one.
+ */
 import { seededRandomness } from '@flotilla/base';
 import { stateDatabaseSuite } from '@flotilla/store/test/support/state-database-suite';
 import {
@@ -21,7 +25,7 @@ function machine(seed: number) {
   return { scheduler, chance, drive, volume, start };
 }
 
-/** Lets virtual time pass until `work` is done. */
+/** Advances simulated time until `work` settles, and returns its result. */
 async function during<T>(scheduler: Scheduler, work: Promise<T>): Promise<T> {
   let isDone = false;
   const end = (): void => void (isDone = true);
@@ -30,7 +34,7 @@ async function during<T>(scheduler: Scheduler, work: Promise<T>): Promise<T> {
   return await work;
 }
 
-t.test('the simulated database does what every state database must do', async (t) => {
+t.test('the simulated database passes the StateDatabase conformance suite', async (t) => {
   const { scheduler, chance, drive, volume, start } = machine(1);
   let isOver = false;
   const running = (async () => {
@@ -38,7 +42,7 @@ t.test('the simulated database does what every state database must do', async (t
   })();
   t.teardown(() => void (isOver = true));
   const open = createDatabaseOpener({ process: start(), volume, drive, marks: new Marks(), chance });
-  await t.test('suite', (t) => {
+  await t.test('StateDatabase conformance suite on the simulated database', (t) => {
     stateDatabaseSuite(t, { open, directory: (name) => `/${name}` });
     t.end();
   });
@@ -46,57 +50,63 @@ t.test('the simulated database does what every state database must do', async (t
   await running;
 });
 
-t.test('a power failure takes nothing that a sync covers, and all kinds of what none does', async (t) => {
-  const marks = new Marks();
-  let kept = 0;
-  let lost = 0;
-  for (let seed = 1; seed <= 300; seed++) {
-    const { scheduler, chance, drive, volume, start } = machine(seed);
-    const process = start();
-    const files = createSimulatedFiles({ process, volume, drive, onUse: () => undefined });
-    const write = async (): Promise<void> => {
-      const file = await files.open('/d/log', 'create');
-      await file.write([{ position: 0, bytes: Buffer.alloc(1000, 'a') }]);
-      await files.syncDirectory('/d');
-      // Not to be waited for: the power fails before it returns.
-      void file.write([{ position: 1000, bytes: Buffer.alloc(2000, 'b') }]);
-    };
-    await during(scheduler, write());
-    await scheduler.run({ limitMs: scheduler.nowMs + 2.2, done: () => false });
-    process.kill();
-    volume.losePower(chance, marks);
-    const after = createSimulatedFiles({ process: start(), volume, drive, onUse: () => undefined });
-    const content = Buffer.from((await during(scheduler, after.read('/d/log'))) ?? []);
-    t.ok(content.subarray(0, 1000).equals(Buffer.alloc(1000, 'a')), `seed ${seed}: what was synced is there`);
-    if (content.subarray(1000).equals(Buffer.alloc(2000, 'b'))) kept++;
-    if (content.length === 1000) lost++;
-  }
-  t.ok(kept > 0 && lost > 0);
-  for (const name of ['unsynced bytes lost', 'unsynced bytes torn', 'unsynced bits flipped'] as const) {
-    t.ok(marks.count(name) > 0, name);
-  }
-});
+t.test(
+  'a simulated power failure keeps all synced bytes, while unsynced bytes may be kept, lost, torn or corrupted',
+  async (t) => {
+    const marks = new Marks();
+    let kept = 0;
+    let lost = 0;
+    for (let seed = 1; seed <= 300; seed++) {
+      const { scheduler, chance, drive, volume, start } = machine(seed);
+      const process = start();
+      const files = createSimulatedFiles({ process, volume, drive, onUse: () => undefined });
+      const write = async (): Promise<void> => {
+        const file = await files.open('/d/log', 'create');
+        await file.write([{ position: 0, bytes: Buffer.alloc(1000, 'a') }]);
+        await files.syncDirectory('/d');
+        // This write is not awaited, because the power must fail before it returns.
+        void file.write([{ position: 1000, bytes: Buffer.alloc(2000, 'b') }]);
+      };
+      await during(scheduler, write());
+      await scheduler.run({ limitMs: scheduler.nowMs + 2.2, done: () => false });
+      process.kill();
+      volume.losePower(chance, marks);
+      const after = createSimulatedFiles({ process: start(), volume, drive, onUse: () => undefined });
+      const content = Buffer.from((await during(scheduler, after.read('/d/log'))) ?? []);
+      t.ok(content.subarray(0, 1000).equals(Buffer.alloc(1000, 'a')), `seed ${seed}: what was synced is there`);
+      if (content.subarray(1000).equals(Buffer.alloc(2000, 'b'))) kept++;
+      if (content.length === 1000) lost++;
+    }
+    t.ok(kept > 0 && lost > 0);
+    for (const name of ['unsynced bytes lost', 'unsynced bytes torn', 'unsynced bits flipped'] as const) {
+      t.ok(marks.count(name) > 0, name);
+    }
+  },
+);
 
-t.test('a name that no sync covers may be gone, and one that is covered is there', async (t) => {
-  const found = { covered: 0, uncovered: 0 };
-  for (let seed = 1; seed <= 50; seed++) {
-    const { scheduler, chance, drive, volume, start } = machine(seed);
-    const files = createSimulatedFiles({ process: start(), volume, drive, onUse: () => undefined });
-    const make = async (): Promise<void> => {
-      await files.open('/d/covered', 'create');
-      await files.syncDirectory('/d');
-      await files.open('/d/uncovered', 'create');
-    };
-    await during(scheduler, make());
-    volume.losePower(chance, new Marks());
-    if (volume.files.has('/d/covered')) found.covered++;
-    if (volume.files.has('/d/uncovered')) found.uncovered++;
-  }
-  t.equal(found.covered, 50);
-  t.ok(found.uncovered > 0 && found.uncovered < 50, String(found.uncovered));
-});
+t.test(
+  'after a simulated power failure, a new file always exists if its directory was synced, and may be missing otherwise',
+  async (t) => {
+    const found = { covered: 0, uncovered: 0 };
+    for (let seed = 1; seed <= 50; seed++) {
+      const { scheduler, chance, drive, volume, start } = machine(seed);
+      const files = createSimulatedFiles({ process: start(), volume, drive, onUse: () => undefined });
+      const make = async (): Promise<void> => {
+        await files.open('/d/covered', 'create');
+        await files.syncDirectory('/d');
+        await files.open('/d/uncovered', 'create');
+      };
+      await during(scheduler, make());
+      volume.losePower(chance, new Marks());
+      if (volume.files.has('/d/covered')) found.covered++;
+      if (volume.files.has('/d/uncovered')) found.uncovered++;
+    }
+    t.equal(found.covered, 50);
+    t.ok(found.uncovered > 0 && found.uncovered < 50, String(found.uncovered));
+  },
+);
 
-t.test('a write that a kill interrupts is there in part, without the sync it waited for', async (t) => {
+t.test('killing a simulated process during a write leaves a partial write, and the write never resolves', async (t) => {
   const { scheduler, drive, volume, start } = machine(7);
   const process = start();
   const files = createSimulatedFiles({ process, volume, drive, onUse: () => undefined });
@@ -109,7 +119,7 @@ t.test('a write that a kill interrupts is there in part, without the sync it wai
   t.equal(volume.files.get('/log')?.content.bytes.length, 50);
 });
 
-t.test('a copy of a disk keeps what was there, and takes the place of what came since', async (t) => {
+t.test('Volume.rollBack restores files and databases from an earlier copy and discards later changes', async (t) => {
   const { scheduler, chance, drive, volume, start } = machine(5);
   const files = createSimulatedFiles({ process: start(), volume, drive, onUse: () => undefined });
   const open = createDatabaseOpener({ process: start(), volume, drive, marks: new Marks(), chance });

@@ -1,3 +1,6 @@
+/**
+ * Tests the time limits within which a healed cluster must recover, and the detection of members that make no progress.
+ */
 import { sampled } from '@flotilla/base/test/support/test-run';
 import { seededRandomness } from '@flotilla/base';
 import { CatchingUp, Chance, Drive, Process, Scheduler, healingBounds } from '@flotilla/simulator';
@@ -6,7 +9,7 @@ import { runSeedsInThread } from './support/run-seeds.ts';
 
 const plan = { settings: [{ heartbeatMs: 20, electionTicks: 10 }] } as unknown as Parameters<typeof healingBounds>[0];
 
-t.test('the time that a healed member has for a step follows from the slowest drive', (t) => {
+t.test('healingBounds derives the time limit for a catch-up step from the slowest drive', (t) => {
   const fast = { longestSyncMs: 1, busyUntilMs: 0 };
   const slow = { longestSyncMs: 1200, busyUntilMs: 0 };
   const bounds = healingBounds(plan, { drives: [slow, fast, fast], nowMs: 5000 });
@@ -17,7 +20,7 @@ t.test('the time that a healed member has for a step follows from the slowest dr
   t.end();
 });
 
-t.test('no sync takes longer than a drive says, nor is under way for longer', async (t) => {
+t.test('a simulated sync takes at most longestSyncMs and ends exactly at busyUntilMs', async (t) => {
   const scheduler = new Scheduler();
   const drive = new Drive({
     scheduler,
@@ -46,7 +49,7 @@ t.test('no sync takes longer than a drive says, nor is under way for longer', as
   void slowed;
 });
 
-t.test('a healed member that stands still is named, whatever the others do', (t) => {
+t.test('CatchingUp reports a lagging member that makes no progress, even while other members advance', (t) => {
   const m1 = { name: 'm1', appliedIndex: -1, isLost: false };
   const m2 = { name: 'm2', appliedIndex: 7, isLost: false };
   const m3 = { name: 'm3', appliedIndex: 3, isLost: true };
@@ -66,8 +69,9 @@ t.test('a healed member that stands still is named, whatever the others do', (t)
   t.end();
 });
 
-// One installs a snapshot, the other takes entries 18 at a time, on disks of half a second and more a sync.
-t.test('a member on a very slow disk has the time to catch up', async (t) => {
+// In one seed the slow member installs a snapshot, and in the other it receives 18 entries at a time. A sync on their
+// disks takes at least half a second.
+t.test("the simulator's liveness phase gives a member on a very slow disk enough time to catch up", async (t) => {
   for (const { seed, violation, profile } of await runSeedsInThread(sampled([332, 2330], 2))) {
     t.equal(violation, undefined, `seed ${seed}`);
     t.equal(profile, 'one slow disk');

@@ -1,3 +1,4 @@
+/** Tests the linearizability checker on handwritten histories, against a brute-force search, and on large histories. */
 import { type Randomness, seededRandomness } from '@flotilla/base';
 import {
   type Compare,
@@ -68,7 +69,7 @@ const handWritten: readonly (readonly [name: string, good: boolean, history: rea
   ['a swap that failed without a reason', false, [put(1, 2, 'a'), swap(3, 4, 'a', 'b', false)]],
 ];
 
-t.test('hand-written histories of a register', async (t) => {
+t.test('checkLinearizable gives the expected verdict for handwritten histories of a register', async (t) => {
   for (const [name, good, history] of handWritten) {
     t.equal(checkLinearizable(registerModel, history).kind, good ? 'linearizable' : 'violated', name);
     t.equal(bruteForce(registerModel, history), good, `${name}, by brute force`);
@@ -98,7 +99,10 @@ function serveRegister(state: Register, input: RegisterInput): { state: Register
   }
 }
 
-/** Another answer, which may or may not be right as well. */
+/**
+ * Returns a copy of the history in which the output of one random operation is changed. The result may still be
+ * linearizable.
+ */
 function spoil(randomness: Randomness, history: readonly RegisterOperation[]): RegisterOperation[] {
   const spoiled = [...history];
   const i = below(randomness, spoiled.length);
@@ -113,27 +117,30 @@ function spoil(randomness: Randomness, history: readonly RegisterOperation[]): R
   return spoiled;
 }
 
-t.test('small random histories, good and spoiled, are judged as by brute force', async (t) => {
-  const verdicts = { linearizable: 0, violated: 0, undecided: 0 };
-  for (let seed = 0; seed < 3000; seed++) {
-    const randomness = seededRandomness(seed);
-    const drawn = drawHistory(randomness, {
-      model: registerModel,
-      serve: serveRegister,
-      drawInput: drawRegisterInput,
-      clients: 1 + below(randomness, 4),
-      operations: 1 + below(randomness, 7),
-      unknownShare: 0.2,
-    });
-    if (checkLinearizable(registerModel, drawn).kind !== 'linearizable') t.fail(`seed ${seed}: a good history`);
-    const spoiled = spoil(randomness, drawn);
-    const { kind } = checkLinearizable(registerModel, spoiled);
-    verdicts[kind]++;
-    if ((kind === 'linearizable') !== bruteForce(registerModel, spoiled)) t.fail(`seed ${seed}: a spoiled history`);
-  }
-  t.equal(verdicts.undecided, 0);
-  t.ok(verdicts.violated > 500 && verdicts.linearizable > 500, JSON.stringify(verdicts));
-});
+t.test(
+  'checkLinearizable agrees with a brute-force search on small random register histories, both valid and corrupted',
+  async (t) => {
+    const verdicts = { linearizable: 0, violated: 0, undecided: 0 };
+    for (let seed = 0; seed < 3000; seed++) {
+      const randomness = seededRandomness(seed);
+      const drawn = drawHistory(randomness, {
+        model: registerModel,
+        serve: serveRegister,
+        drawInput: drawRegisterInput,
+        clients: 1 + below(randomness, 4),
+        operations: 1 + below(randomness, 7),
+        unknownShare: 0.2,
+      });
+      if (checkLinearizable(registerModel, drawn).kind !== 'linearizable') t.fail(`seed ${seed}: a good history`);
+      const spoiled = spoil(randomness, drawn);
+      const { kind } = checkLinearizable(registerModel, spoiled);
+      verdicts[kind]++;
+      if ((kind === 'linearizable') !== bruteForce(registerModel, spoiled)) t.fail(`seed ${seed}: a spoiled history`);
+    }
+    t.equal(verdicts.undecided, 0);
+    t.ok(verdicts.violated > 500 && verdicts.linearizable > 500, JSON.stringify(verdicts));
+  },
+);
 
 const keys = ['a', 'b', 'c', 'd', 'e', 'f'];
 let values = 0;
@@ -170,7 +177,10 @@ function drawEtcdHistory(seed: number, operations: number): Operation<EtcdInput,
   });
 }
 
-/** Moves an answer to a call that ended before it was right or began after it was. */
+/**
+ * Returns a copy of the history with a stale read: the last read gets the output of an identical read that had already
+ * returned.
+ */
 function swapAnswers(history: readonly Operation<EtcdInput, EtcdOutput>[]): Operation<EtcdInput, EtcdOutput>[] {
   const reads = history.filter(({ input, result }) => input.kind === 'range' && result);
   const late = reads.at(-1);
@@ -183,20 +193,23 @@ function swapAnswers(history: readonly Operation<EtcdInput, EtcdOutput>[]): Oper
   return history.map((operation) => (operation === late ? stale : operation));
 }
 
-t.test('10,000 operations of 20 clients on a keyspace, in seconds', async (t) => {
-  const history = drawEtcdHistory(1, 10_000);
-  const began = process.cpuUsage().user;
-  t.equal(checkEtcdHistory(history).kind, 'linearizable');
-  t.comment(`${((process.cpuUsage().user - began) / 1e6).toFixed(2)} s of CPU`);
-  const stale = swapAnswers(history);
-  t.not(JSON.stringify(stale), JSON.stringify(history));
-  const verdict = checkEtcdHistory(stale);
-  t.equal(verdict.kind, 'violated');
-  const moved = stale.find((operation, i) => operation !== history[i]);
-  if (verdict.kind === 'violated') t.ok(verdict.stuck.some(({ result }) => result === moved?.result));
-});
+t.test(
+  'checkEtcdHistory accepts a valid history of 10,000 operations from 20 clients, and detects one stale read in it',
+  async (t) => {
+    const history = drawEtcdHistory(1, 10_000);
+    const began = process.cpuUsage().user;
+    t.equal(checkEtcdHistory(history).kind, 'linearizable');
+    t.comment(`${((process.cpuUsage().user - began) / 1e6).toFixed(2)} s of CPU`);
+    const stale = swapAnswers(history);
+    t.not(JSON.stringify(stale), JSON.stringify(history));
+    const verdict = checkEtcdHistory(stale);
+    t.equal(verdict.kind, 'violated');
+    const moved = stale.find((operation, i) => operation !== history[i]);
+    if (verdict.kind === 'violated') t.ok(verdict.stuck.some(({ result }) => result === moved?.result));
+  },
+);
 
-/** Values that are written once say which write a read saw. */
+/** Generates a register input whose written value is unique, so that each read identifies the write that it saw. */
 function drawUniqueInput(randomness: Randomness, { value }: Register): RegisterInput {
   const input = drawRegisterInput(randomness);
   if (input.kind === 'put') return { ...input, value: `u${values++}` };
@@ -204,27 +217,30 @@ function drawUniqueInput(randomness: Randomness, { value }: Register): RegisterI
   return { ...input, expected: randomness.next() < 0.7 ? value : undefined, value: `u${values++}` };
 }
 
-t.test('a register for each of 20 keys, 10,000 operations of 80 clients', async (t) => {
-  const history: Operation<RegisterInput & { readonly key: string }, RegisterOutput>[] = [];
-  for (let key = 0; key < 20; key++) {
-    const drawn = drawHistory(seededRandomness(key), {
-      model: registerModel,
-      serve: serveRegister,
-      drawInput: drawUniqueInput,
-      clients: 4,
-      operations: 500,
-      unknownShare: 0.01,
-    });
-    for (const operation of drawn) history.push({ ...operation, input: { ...operation.input, key: String(key) } });
-  }
-  const began = process.cpuUsage().user;
-  const parts = partitionHistory(history, ({ key }) => key);
-  t.equal(parts.size, 20);
-  for (const part of parts.values()) t.equal(checkLinearizable(registerModel, part).kind, 'linearizable');
-  t.comment(`${((process.cpuUsage().user - began) / 1e6).toFixed(2)} s of CPU`);
-});
+t.test(
+  'checkLinearizable accepts 10,000 operations from 80 clients when the history is partitioned into 20 keys',
+  async (t) => {
+    const history: Operation<RegisterInput & { readonly key: string }, RegisterOutput>[] = [];
+    for (let key = 0; key < 20; key++) {
+      const drawn = drawHistory(seededRandomness(key), {
+        model: registerModel,
+        serve: serveRegister,
+        drawInput: drawUniqueInput,
+        clients: 4,
+        operations: 500,
+        unknownShare: 0.01,
+      });
+      for (const operation of drawn) history.push({ ...operation, input: { ...operation.input, key: String(key) } });
+    }
+    const began = process.cpuUsage().user;
+    const parts = partitionHistory(history, ({ key }) => key);
+    t.equal(parts.size, 20);
+    for (const part of parts.values()) t.equal(checkLinearizable(registerModel, part).kind, 'linearizable');
+    t.comment(`${((process.cpuUsage().user - began) / 1e6).toFixed(2)} s of CPU`);
+  },
+);
 
-t.test('small random histories of a keyspace, spoiled, are judged as by brute force', async (t) => {
+t.test('checkLinearizable agrees with a brute-force search on small corrupted etcd histories', async (t) => {
   const verdicts = { linearizable: 0, violated: 0, undecided: 0 };
   for (let seed = 0; seed < 2000; seed++) {
     const randomness = seededRandomness(seed);

@@ -1,14 +1,18 @@
+/** Checks that the simulator catches the mutants, which are deliberate bugs in the production code. */
 import { sampled } from '@flotilla/base/test/support/test-run';
 import { catchingSeeds, mutants, seedsFor, startHunter } from '@flotilla/simulator';
 import t from 'tap';
 
-/** A change of the code makes another run of a recorded seed: then one that catches the bug is looked for among so many. */
+/**
+ * The number of additional seeds to try if the recorded seed no longer catches a mutant, which can happen after any
+ * code change.
+ */
 const seedsMore = 12;
 
 const hunter = startHunter();
 t.teardown(() => hunter.close());
 
-t.test('each known bug is caught by the seed that is recorded for it, or by another', async (t) => {
+t.test('the simulator catches each mutant with its recorded seed or with one of a few other seeds', async (t) => {
   for (const mutant of sampled(mutants, 12)) {
     const { name } = mutant;
     const known = catchingSeeds[name];
@@ -19,6 +23,6 @@ t.test('each known bug is caught by the seed that is recorded for it, or by anot
   }
 });
 
-t.test('no bug stays behind in the process that ran them all', async (t) => {
+t.test('no mutant stays active in the hunter process after the mutants have been tested', async (t) => {
   t.equal(await hunter.hunt(undefined, [1, 2]), undefined);
 });

@@ -1,3 +1,4 @@
+/** Tests the simulated network: message delivery in both modes, partitions, and broken connections. */
 import { seededRandomness } from '@flotilla/base';
 import { Chance, Connection, Marks, Network, Process, Scheduler } from '@flotilla/simulator';
 import t from 'tap';
@@ -20,20 +21,23 @@ function pair(options: { readonly manner: 'streams' | 'parcels'; readonly loss?:
 
 const numbers = Array.from({ length: 200 }, (_, i) => i);
 
-t.test('a stream delivers in order and once, also over a cut that is mended', async (t) => {
-  const { network, connection, run } = pair({ manner: 'streams', loss: 0.5, doubles: 0.5 });
-  const got: number[] = [];
-  for (const n of numbers.slice(0, 100)) connection.send(0, () => got.push(n));
-  network.cut('a', 'b');
-  for (const n of numbers.slice(100)) connection.send(0, () => got.push(n));
-  await run(1000);
-  t.same(got, numbers.slice(0, 100));
-  network.heal();
-  await run(1000);
-  t.same(got, numbers);
-});
+t.test(
+  'in streams mode, the simulated network delivers messages once and in order, even across a healed partition',
+  async (t) => {
+    const { network, connection, run } = pair({ manner: 'streams', loss: 0.5, doubles: 0.5 });
+    const got: number[] = [];
+    for (const n of numbers.slice(0, 100)) connection.send(0, () => got.push(n));
+    network.cut('a', 'b');
+    for (const n of numbers.slice(100)) connection.send(0, () => got.push(n));
+    await run(1000);
+    t.same(got, numbers.slice(0, 100));
+    network.heal();
+    await run(1000);
+    t.same(got, numbers);
+  },
+);
 
-t.test('parcels are lost, doubled and overtaken, each by itself', async (t) => {
+t.test('in parcels mode, the simulated network loses, duplicates and reorders individual messages', async (t) => {
   const { connection, marks, run } = pair({ manner: 'parcels', loss: 0.1, doubles: 0.1 });
   const got: number[] = [];
   for (const n of numbers) connection.send(0, () => got.push(n));
@@ -47,26 +51,32 @@ t.test('parcels are lost, doubled and overtaken, each by itself', async (t) => {
     t.ok(marks.count(name) > 0, name);
 });
 
-t.test('what must arrive reliably is never doubled, nor lost', async (t) => {
-  const { connection, run } = pair({ manner: 'parcels', loss: 0.5, doubles: 0.5 });
-  const got: number[] = [];
-  for (const n of numbers) connection.send(0, () => got.push(n), 'reliably');
-  await run(1000);
-  t.same(got, numbers);
-});
+t.test(
+  'in parcels mode, the simulated network never loses or duplicates a message that is sent reliably',
+  async (t) => {
+    const { connection, run } = pair({ manner: 'parcels', loss: 0.5, doubles: 0.5 });
+    const got: number[] = [];
+    for (const n of numbers) connection.send(0, () => got.push(n), 'reliably');
+    await run(1000);
+    t.same(got, numbers);
+  },
+);
 
-t.test('a connection breaks when the other process dies, at once or after a silence', async (t) => {
-  for (const withoutAWord of [false, true]) {
-    const { connection, run, b } = pair({ manner: 'streams' });
-    b.kill({ withoutAWord });
-    await run(100);
-    t.equal(connection.isOpen, withoutAWord);
-    await run(10_000);
-    t.equal(connection.isOpen, false);
-  }
-});
+t.test(
+  'a simulated connection breaks immediately when its peer is killed, and after a timeout when its peer loses power',
+  async (t) => {
+    for (const withoutAWord of [false, true]) {
+      const { connection, run, b } = pair({ manner: 'streams' });
+      b.kill({ withoutAWord });
+      await run(100);
+      t.equal(connection.isOpen, withoutAWord);
+      await run(10_000);
+      t.equal(connection.isOpen, false);
+    }
+  },
+);
 
-t.test('a stream that stays cut breaks', async (t) => {
+t.test('a simulated connection breaks if its link stays cut for too long', async (t) => {
   const { network, connection, run } = pair({ manner: 'streams' });
   network.cut('a', 'b');
   connection.send(0, () => t.fail('nothing gets through'));
@@ -74,23 +84,26 @@ t.test('a stream that stays cut breaks', async (t) => {
   t.equal(connection.isOpen, false);
 });
 
-t.test('a process that is stopped gets everything later, one that is killed nothing', async (t) => {
-  const { connection, run, b } = pair({ manner: 'streams' });
-  const got: number[] = [];
-  b.pause();
-  connection.send(0, () => got.push(1));
-  await run(100);
-  t.same(got, []);
-  b.resume();
-  await run(100);
-  t.same(got, [1]);
-  connection.send(0, () => got.push(2));
-  b.kill();
-  await run(100);
-  t.same(got, [1]);
-});
+t.test(
+  'a paused simulated process receives its messages when it resumes, and a killed process receives none',
+  async (t) => {
+    const { connection, run, b } = pair({ manner: 'streams' });
+    const got: number[] = [];
+    b.pause();
+    connection.send(0, () => got.push(1));
+    await run(100);
+    t.same(got, []);
+    b.resume();
+    await run(100);
+    t.same(got, [1]);
+    connection.send(0, () => got.push(2));
+    b.kill();
+    await run(100);
+    t.same(got, [1]);
+  },
+);
 
-t.test('a firewall that rejects breaks connections although both ends live', async (t) => {
+t.test('Network.reject breaks the connections between two hosts although both processes are alive', async (t) => {
   const { network, connection, run, a, b } = pair({ manner: 'streams' });
   let broken = 0;
   connection.onBroken(() => broken++);

@@ -1,13 +1,14 @@
+/** Runs the code example in the simulator package's README. */
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import t from 'tap';
 
-t.test('the example of the README does what it says', async (t) => {
+t.test("the example in the simulator package's README runs and its assertions pass", async (t) => {
   const readme = readFileSync(new URL('../README.md', import.meta.url), 'utf8');
   const [, example] = /```js\n([\s\S]*?)```/.exec(readme) ?? [];
   t.ok(example);
-  // Beside the tests, so that the package is found by its name.
+  // The example is written inside the test folder, so that it can import the package by name.
   const folder = mkdtempSync(join(fileURLToPath(new URL('.', import.meta.url)), 'readme-'));
   t.teardown(() => rmSync(folder, { recursive: true }));
   const file = join(folder, 'example.js');

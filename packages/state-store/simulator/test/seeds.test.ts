@@ -1,9 +1,13 @@
+/** Runs a few simulator seeds as a quick check. `seeds.long.test.ts` runs hundreds. */
 import { seed, sized } from '@flotilla/base/test/support/test-run';
 import t from 'tap';
 import { testSeeds } from './support/run-seeds.ts';
 
 const mustCount = sized({ small: 2, full: 20 });
 
-t.test(`${mustCount} seeds that count keep every promise; seeds.long.test.ts runs hundreds`, async (t) => {
-  await testSeeds(t, { from: seed, mustCount, threads: 1 });
-});
+t.test(
+  `${mustCount} simulator runs with enough operations and faults pass every safety and liveness check`,
+  async (t) => {
+    await testSeeds(t, { from: seed, mustCount, threads: 1 });
+  },
+);

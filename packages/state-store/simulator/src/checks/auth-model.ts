@@ -1,7 +1,7 @@
 /**
- * A model of access rights, built from the log: an independent oracle for users, roles and permissions, and for the
- * permissions that a request needs. States are immutable. Features that the workload never uses (passwords, prev_kv,
- * nested transactions) are not modelled.
+ * A model of etcd's access control, built from the log. It is an independent oracle for users, roles and permissions,
+ * and for the permissions that a request needs. States are immutable. Features that the workload never uses (passwords,
+ * prev_kv, nested transactions) are not modeled.
  */
 import type { Caller, EntryType } from '@flotilla/store';
 import { authpb, etcdserverpb } from '@flotilla/wire';
@@ -16,7 +16,7 @@ interface Grant extends KeyInterval {
 export interface AuthModel {
   readonly enabled: boolean;
   readonly revision: number;
-  /** User → roles. */
+  /** The names of each user's roles, by user name. */
   readonly users: ReadonlyMap<string, ReadonlySet<string>>;
   readonly roles: ReadonlyMap<string, readonly Grant[]>;
 }
@@ -29,7 +29,10 @@ export function isRoot({ users }: AuthModel, name: string | undefined): boolean 
   return name !== undefined && (users.get(name)?.has(root) ?? false);
 }
 
-/** Whether the roles of a user cover an interval; authentication is on. */
+/**
+ * Returns true if the user's roles grant the given access to the whole key interval. Assumes that authentication is
+ * enabled.
+ */
 export function mayAccess(
   auth: AuthModel,
   name: string,
@@ -37,7 +40,7 @@ export function mayAccess(
 ): boolean {
   if (isRoot(auth, name)) return true;
   const grants = [...(auth.users.get(name) ?? [])].flatMap((role) => auth.roles.get(role) ?? []);
-  // An interval that ends before it begins asks for its first key only.
+  // An interval without an end, or whose end is not after its start, needs permission only for its first key.
   const past = end === undefined || end <= key ? `${key}\0` : end;
   let covered = key;
   const intervals = grants.filter((grant) => grant[access]).sort((a, b) => (a.key < b.key ? -1 : 1));
@@ -48,7 +51,10 @@ export function mayAccess(
   return covered >= past;
 }
 
-/** Whether an entry of a caller may change the keys; authentication is on. */
+/**
+ * Returns true if the caller has the permissions to apply a key or lease request. Assumes that authentication is
+ * enabled.
+ */
 export function mayApply(
   auth: AuthModel,
   caller: Caller | undefined,
@@ -75,7 +81,10 @@ export function mayApply(
   });
 }
 
-/** The state after an entry about users and roles; the same object when it changes nothing. */
+/**
+ * Applies a log entry that changes users, roles or the authentication setting, and returns the new state. Returns the
+ * same object if nothing changes.
+ */
 export function applyAuthEntry(
   auth: AuthModel,
   { type, body, caller }: { readonly type: EntryType; readonly body: Uint8Array; readonly caller?: Caller | undefined },
@@ -161,8 +170,8 @@ function withRole(auth: AuthModel, name: string, grants: readonly Grant[]): Auth
 }
 
 /**
- * Every change except turning authentication on raises the auth revision. Requests made before the change are then too
- * old.
+ * Increments the auth revision, as every change does except enabling authentication. Requests that were authorized at
+ * an earlier revision are then rejected.
  */
 function advanced(auth: AuthModel): AuthModel {
   return { ...auth, revision: auth.revision + 1 };

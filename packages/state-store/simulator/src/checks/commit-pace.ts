@@ -1,6 +1,6 @@
 /**
- * Records when leaders were elected, and the periods in which commits stalled: an entry stayed uncommitted for long, or
- * nothing was committed although there was work. Promises about time do not apply in these periods.
+ * Records when leaders were elected, and the periods in which commits stalled: either an entry stayed uncommitted for
+ * too long, or nothing was committed although clients were active. The simulator's timing checks exclude these periods.
  */
 import type { Scheduler } from '../environment/scheduler.ts';
 
@@ -9,7 +9,7 @@ interface Stretch {
   readonly toMs: number;
 }
 
-/** A leader that is at work commits within this time, milliseconds. */
+/** The time within which a healthy leader commits an entry, in milliseconds. A longer delay counts as a stall. */
 const promptMs = 50;
 
 export class CommitPace {
@@ -33,7 +33,7 @@ export class CommitPace {
     this.#appendedMs.set(name, this.#time.nowMs);
   }
 
-  /** An entry is known to be committed. */
+  /** Records that an entry was committed, and records a stall if the commit took too long. */
   committed(name: string): void {
     const nowMs = this.#time.nowMs;
     if (!this.#isIdle) this.#stalled(this.#committedMs);
@@ -41,7 +41,7 @@ export class CommitPace {
     this.#committedMs = nowMs;
   }
 
-  /** Records that steady work has ended. From now on, a time without commits is no stall. */
+  /** Records that the steady workload has ended. From then on, a period without commits does not count as a stall. */
   idle(): void {
     this.#stalled(this.#committedMs);
     this.#isIdle = true;
@@ -52,12 +52,12 @@ export class CommitPace {
     if (toMs - fromMs > promptMs) this.#stalls.push({ fromMs, toMs });
   }
 
-  /** When leaders were elected in a stretch of time. */
+  /** Returns the times at which leaders were elected within the given period. */
   electionsMs({ fromMs, toMs }: Stretch): readonly number[] {
     return this.#electionsMs.filter((atMs) => atMs >= fromMs && atMs <= toMs);
   }
 
-  /** How much of a stretch of time was without a leader that got entries committed. */
+  /** Returns the number of milliseconds within the given period during which commits were stalled. */
   stalledMs({ fromMs, toMs }: Stretch): number {
     let stalledMs = 0;
     let countedToMs = fromMs;

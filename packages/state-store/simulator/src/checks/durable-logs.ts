@@ -1,6 +1,7 @@
 /**
- * Tracks the entries that each member's disk surely holds, from the syncs that the member saw complete. These entries
- * decide what the member may tell others, what it must find at a restart, and what may count as committed.
+ * Tracks which entries are certainly on each member's disk, based on the syncs that the member saw complete. This
+ * determines what a member may acknowledge, what it must find after a restart, and which entries may be considered
+ * committed.
  */
 import type { Config, Entry, EntryId, HardState, Message, NodeId, Ready } from '@flotilla/raft';
 import type { Verdict } from './verdict.ts';
@@ -15,11 +16,11 @@ export interface FoundLog {
 interface DurableLog {
   readonly who: string;
   base: number;
-  /** Terms of the entries from `base` on. */
+  /** The term of each entry, starting with the entry at index `base`. */
   terms: number[];
   term: number;
   vote: NodeId;
-  /** The outstanding write may have replaced everything from here on. */
+  /** The first index that the pending write may have overwritten, or Infinity if it overwrites nothing. */
   replacedFrom: number;
 }
 
@@ -31,7 +32,10 @@ export class DurableLogs {
     this.#verdict = verdict;
   }
 
-  /** A member never starts with less than it had confirmed, also when its files were damaged: then it refuses to start. */
+  /**
+   * Records the log that a member found at startup, and checks that it contains everything that the member had
+   * acknowledged. A member with damaged files must refuse to start rather than start with less.
+   */
   started(id: NodeId, who: string, { base, entries, hardState }: FoundLog): void {
     const { term = 0, vote = 0n } = hardState ?? {};
     const terms = [base.term, ...entries.map((entry) => entry.term)];
@@ -41,18 +45,21 @@ export class DurableLogs {
     this.#logs.set(id, found);
   }
 
-  /** Records that the member's disk was rolled back, so the member has forgotten what it confirmed. */
+  /** Records that the member's disk was rolled back, so the member may have lost entries that it had acknowledged. */
   forget(id: NodeId): void {
     this.#logs.delete(id);
   }
 
-  /** Term and vote that a member surely remembers, as one text. */
+  /** Returns the member's durable term and vote, as the string `term/vote`. */
   promiseOf(id: NodeId): string {
     const log = this.#logs.get(id);
     return `${log?.term}/${log?.vote}`;
   }
 
-  /** Whether all other members hold everything that this member holds. Then its disk can be lost safely. */
+  /**
+   * Returns true if all of `others` have durably stored every entry of member `id`. That member's disk can then be lost
+   * safely.
+   */
   isHeldByAll(id: NodeId, others: readonly NodeId[]): boolean {
     const log = this.#logs.get(id);
     if (!log) return false;
@@ -60,13 +67,13 @@ export class DurableLogs {
     return others.every((other) => this.#holds(other, last));
   }
 
-  /** A write begins. */
+  /** Records that a member has started the disk write for a Ready. */
   writes(id: NodeId, { snapshot, entries }: Ready): void {
     const log = this.#logs.get(id);
     if (log) log.replacedFrom = snapshot ? snapshot.index + 1 : (entries[0]?.index ?? Infinity);
   }
 
-  /** That write is durable. */
+  /** Records that a member's disk write for a Ready has become durable. */
   synced(id: NodeId, { snapshot, entries, hardState }: Ready): void {
     const log = this.#logs.get(id);
     if (!log) return;
@@ -96,7 +103,10 @@ export class DurableLogs {
     }
   }
 
-  /** Checks a committed entry: a majority must hold it durably, in one of the configurations that may apply. */
+  /**
+   * Checks that a majority has durably stored a committed entry, in at least one of the configurations that may be in
+   * effect.
+   */
   committed(who: string, entry: EntryId, configs: readonly Config[]): void {
     const missing = configs.map((config) => this.#missing(config, entry));
     if (missing.includes(undefined)) return;

@@ -1,4 +1,4 @@
-/** Entries of the log as inputs of the model. */
+/** Converts Raft log entries into inputs for the simulator's model of etcd. */
 import type { Entry } from '@flotilla/store';
 import { clampInteger, etcdserverpb, toId } from '@flotilla/wire';
 import type { Compare, EtcdInput, KeyOperation } from '../linearizability/etcd-model.ts';
@@ -6,11 +6,11 @@ import type { Compare, EtcdInput, KeyOperation } from '../linearizability/etcd-m
 const { CompareTarget, CompareResult } = etcdserverpb.Compare;
 const { AlarmAction } = etcdserverpb.AlarmRequest;
 
-/** The effect of an entry: on the keys and leases, as a compaction, on the alarms, or none of these. */
+/** The effect of a log entry: an operation on keys or leases, a compaction, an alarm change, or none of these. */
 export type EntryMeaning =
   | { readonly kind: 'input'; readonly input: EtcdInput }
   | { readonly kind: 'compact'; readonly revision: number }
-  /** A space alarm is raised or disarmed. */
+  /** The entry raises or disarms a NOSPACE alarm. */
   | { readonly kind: 'alarm'; readonly member: string; readonly active: boolean }
   | { readonly kind: 'other' };
 
@@ -38,13 +38,13 @@ export function interpretEntry({ type, body }: Pick<Entry, 'type' | 'body'>): En
       const { action, memberID } = etcdserverpb.AlarmRequest.decode(body);
       return { kind: 'alarm', member: toId(memberID).toString(16), active: action === AlarmAction.ACTIVATE };
     }
-    // Nothing else changes keys or leases.
+    // No other entry type changes keys or leases.
     default:
       return { kind: 'other' };
   }
 }
 
-/** Empty for none. */
+/** Returns a lease ID in hexadecimal, or an empty string for ID 0 (no lease). */
 export function leaseName(id: Parameters<typeof toId>[0]): string {
   const number = toId(id);
   return number === 0n ? '' : number.toString(16);

@@ -1,16 +1,18 @@
 /**
- * Checks locks. A fenced write succeeds only while its holder's lock key is unchanged. Such a write must never follow a
- * write of a later holder.
+ * Checks that locks fence writes. A fenced write succeeds only while the writer's lock key is unchanged, so it must
+ * never succeed after a later holder of the lock has written.
  */
 import type { EtcdInput, KeyspaceState } from '../linearizability/etcd-model.ts';
 import type { Verdict } from './verdict.ts';
 
-/** The prefix of the keys of fenced writes. */
+/** The key prefix under which the workload makes fenced writes. */
 export const fencePrefix = 'fence/';
 
 export class FenceChecks {
   readonly #verdict: Verdict;
-  /** Fenced key → create revision of its last writer's lock key. */
+  /**
+   * For each fenced key, the fencing token of its last writer, which is the create revision of that writer's lock key.
+   */
   readonly #tokens = new Map<string, number>();
 
   constructor(verdict: Verdict) {

@@ -1,6 +1,7 @@
 /**
- * The record of the cluster's decisions: the committed entries as the first member to learn of each reports them, and the state that a model
- * makes of them. Everything that members and clients see is compared with it.
+ * The ledger is the simulator's record of what the cluster has committed. It holds each committed entry, as reported by
+ * the first member that saw it committed, and the state that a model computes from those entries. Everything that
+ * members and clients observe is compared with the ledger.
  */
 import { crc32 } from 'node:zlib';
 import type { Entry } from '@flotilla/raft';
@@ -23,10 +24,10 @@ import type { MembershipModel } from './membership-model.ts';
 import type { Scheduler } from '../environment/scheduler.ts';
 import type { Verdict } from './verdict.ts';
 
-/** One change of one key. */
+/** A change to one key in one revision. */
 export interface KeyEvent {
   readonly key: string;
-  /** Undefined: deleted. */
+  /** The key's new state, or undefined if the key was deleted. */
   readonly row: KeyState | undefined;
   readonly previous: KeyState | undefined;
 }
@@ -40,25 +41,28 @@ interface CommittedEntry {
   readonly revision: number;
 }
 
-/** A change of keys that no key client asked for. */
+/**
+ * A change to the keys that did not come from a KeyClient, such as a write of the lock service. It is not in the
+ * clients' history.
+ */
 export interface ForeignChange {
   readonly input: EtcdInput;
-  /** A stamp from before any client could see the change. */
+  /** A scheduler stamp taken before any client could observe the change. */
   readonly stamp: number;
   readonly output: EtcdOutput;
 }
 
 type DecodedEntry = ReturnType<typeof decodeEntry>;
 
-/** A lease began or ended, as the log says. */
+/** A committed grant or revocation of a lease. */
 export interface LeaseChange {
   readonly kind: 'grant' | 'revoke';
   readonly lease: string;
   readonly atMs: number;
-  /** A stamp from before any client could see the change. */
+  /** A scheduler stamp taken before any client could observe the change. */
   readonly stamp: number;
   readonly revision: number;
-  /** Whether the end of the lease deleted keys. */
+  /** True if revoking the lease deleted keys. */
   readonly deletes: boolean;
 }
 
@@ -72,10 +76,10 @@ export class Ledger {
   readonly leaseChanges: LeaseChange[] = [];
   readonly foreignChanges: ForeignChange[] = [];
   readonly leaseEnds = new Map<string, LeaseChange>();
-  /** The permissions over time, each with the revision since which it holds. */
+  /** The history of the permissions. Each item has the scheduler stamp at which it took effect. */
   readonly #auths: { readonly since: number; readonly auth: AuthModel }[] = [{ since: 0, auth: authOff }];
   readonly #fences: FenceChecks;
-  /** Members without space. */
+  /** The hexadecimal IDs of the members that have an active NOSPACE alarm. */
   readonly alarms = new Set<string>();
   readonly membership: MembershipModel;
   compactRevision = 0;
@@ -98,7 +102,7 @@ export class Ledger {
     return (this.#auths.at(-1) as { auth: AuthModel }).auth;
   }
 
-  /** Whether a user was allowed to read an interval at some moment since a stamp. */
+  /** Returns true if the user was allowed to read the key interval at any moment since the scheduler stamp `since`. */
   mightRead(user: string, interval: KeyInterval, since: number): boolean {
     return this.#auths.some(({ auth }, i) => {
       const isOver = (this.#auths[i + 1]?.since ?? Infinity) < since;
@@ -114,12 +118,12 @@ export class Ledger {
     return this.#states.length - 1;
   }
 
-  /** The state of a revision. */
+  /** Returns the model's keyspace at a revision, or undefined if the revision does not exist yet. */
   at(revision: number): KeyspaceState | undefined {
     return this.#states[revision];
   }
 
-  /** Returns the changes of a revision, by key. */
+  /** Returns the key changes made in a revision, sorted by key. */
   eventsOf(revision: number): readonly KeyEvent[] {
     return this.#events[revision] ?? [];
   }
@@ -128,7 +132,7 @@ export class Ledger {
     return this.#committed[index]?.term;
   }
 
-  /** The term in which an entry was first known to be committed. */
+  /** Returns the term in which the entry at `index` was first known to be committed. */
   knownInTerm(index: number): number {
     return this.#committed[index]?.knownInTerm ?? 0;
   }
@@ -138,7 +142,8 @@ export class Ledger {
   }
 
   /**
-   * Records entries that a member learnt are committed. Returns the entries that no member knew as committed before.
+   * Records the entries that a member has seen committed, and checks them against the ledger. Returns the entries that
+   * no member had reported before.
    */
   commit(who: string, inTerm: number, entries: readonly Entry[]): readonly Entry[] {
     const news: Entry[] = [];
@@ -157,7 +162,7 @@ export class Ledger {
     return news;
   }
 
-  /** The rows that a range request at this revision must return. */
+  /** Returns the rows that a range request at this revision must return. */
   rowsAt(revision: number, interval: { readonly key: string; readonly end: string | undefined }): readonly KeyRow[] {
     const state = this.#states[revision] ?? emptyKeyspace;
     const { answers } = applyEtcdInput(state, { kind: 'range', ...interval }).output;
@@ -172,7 +177,7 @@ export class Ledger {
     if (input.kind === 'revoke') this.leaseEnds.set(input.lease, change);
   }
 
-  /** The keys after an entry that is not empty. */
+  /** Applies a non-empty entry to the model and returns the resulting keyspace. */
   #apply(entry: DecodedEntry, before: KeyspaceState): KeyspaceState {
     const meaning = interpretEntry(entry);
     switch (meaning.kind) {
@@ -228,13 +233,16 @@ export class Ledger {
   }
 }
 
-/** While there is an alarm, whatever could make the database grow is refused. */
+/** Returns true if the input could make the database grow. Such inputs are rejected while a NOSPACE alarm is active. */
 function needsSpace(input: EtcdInput): boolean {
   if (input.kind === 'txn') return [...input.success, ...input.failure].some(({ kind }) => kind === 'put');
   return input.kind === 'put' || input.kind === 'grant';
 }
 
-/** Whether the input belongs to the lock service or is a fenced write. Those clients keep no history. */
+/**
+ * Returns true if the input comes from the lock service or is a fenced write. The clients that send these inputs do not
+ * record a history.
+ */
 function isOfLocks(input: EtcdInput): boolean {
   if (input.kind === 'txn') return [...input.success, ...input.failure].some(isOfLocks);
   return (input.kind === 'put' || input.kind === 'delete') && !input.key.startsWith('k');

@@ -1,6 +1,7 @@
 /**
- * The members and voters after each committed conf change: an independent oracle for the rules of the state (which
- * changes are refused) and for raft's configurations. A change names one member, as the cluster service makes them.
+ * A model of the members and voters after each committed configuration change. It is an independent oracle for which
+ * changes the state machine rejects, and for Raft's configurations. Each change affects one member, like the changes
+ * that the Cluster service proposes.
  */
 import { type ConfChange, type Config, type Entry, type NodeId, decodeConfChange, isJoint } from '@flotilla/raft';
 import { decodeEntry, decodeMemberAdd } from '@flotilla/store';
@@ -13,17 +14,17 @@ export interface ModelMember {
 }
 
 export interface Members {
-  /** The scheduler's stamp from which this membership applies. */
+  /** The scheduler stamp at which this membership took effect. */
   readonly since: number;
-  /** The conf change that led here. */
+  /** The log index of the configuration change that produced this membership. */
   readonly index: number;
-  /** The term of that entry. */
+  /** The term of the configuration change that produced this membership. */
   readonly term: number;
   readonly config: Config;
   readonly byId: ReadonlyMap<NodeId, ModelMember>;
 }
 
-/** The outcome of one conf change. */
+/** The members after a configuration change, or undefined if the change is rejected. */
 type Judged = ReadonlyMap<NodeId, ModelMember> | undefined;
 
 export class MembershipModel {
@@ -46,26 +47,26 @@ export class MembershipModel {
     return this.#history.at(-1) as Members;
   }
 
-  /** The members after the entry at this index was applied. */
+  /** Returns the membership after the entry at `index` was applied. */
   at(index: number): Members {
     return this.#history.findLast((one) => one.index <= index) as Members;
   }
 
-  /** All memberships that applied at some moment since a stamp. */
+  /** Returns every membership that was in effect at any moment since the given scheduler stamp. */
   since(stamp: number): readonly Members[] {
     return this.#history.filter((_, i) => (this.#history[i + 1]?.since ?? Infinity) >= stamp);
   }
 
   /**
-   * The configurations under which an entry may have been committed. A change takes effect when it is applied, so the
-   * configuration before the newest one may still have been in use.
+   * Returns the configurations under which the entry at `index` may have been committed. A change takes effect only
+   * when it is applied, so the previous configuration may still have been in use.
    */
   countingAt(index: number): readonly Config[] {
     const newest = this.#history.findLastIndex((one) => one.index < index);
     return this.#history.slice(Math.max(0, newest - 1), newest + 1).map(({ config }) => config);
   }
 
-  /** Applies a committed conf change. */
+  /** Applies a committed configuration change to the model. */
   apply({ index, term, data }: Entry): void {
     const change = decodeConfChange(data);
     const before = this.now;
@@ -99,7 +100,7 @@ export class MembershipModel {
     if (type === 'voter') this.#marks.hit(byId.has(id) ? 'learner promoted' : 'voter added');
   }
 
-  /** The members after a change; undefined when the state refuses it. */
+  /** Returns the members after a membership change, or undefined if the state machine rejects the change. */
   #judge(context: Uint8Array): Judged {
     const { type, body } = decodeEntry(context);
     const byId = new Map(this.now.byId);
@@ -134,11 +135,11 @@ function configOf(byId: ReadonlyMap<NodeId, ModelMember>, votersOutgoing: readon
   const ids = (isLearner: boolean): NodeId[] =>
     [...byId].filter(([, member]) => member.isLearner === isLearner).map(([id]) => id);
   const autoLeave = votersOutgoing.length > 0;
-  // `learnersNext` never occurs: the cluster service never turns a voter into a learner.
+  // The model has no `learnersNext`, because the Cluster service never demotes a voter to a learner.
   return { voters: ids(false), votersOutgoing, learners: ids(true), ...(autoLeave && { autoLeave }) };
 }
 
-/** Equal for equal configurations. */
+/** Formats a configuration as canonical text, so that equal configurations give equal strings. */
 export function configText({ voters, votersOutgoing, learners, learnersNext = [], autoLeave = false }: Config): string {
   const lists = [voters, votersOutgoing, learners, learnersNext];
   return lists.map((ids) => [...ids].sort((a, b) => (a < b ? -1 : 1)).join()).join('/') + (autoLeave ? '/auto' : '');

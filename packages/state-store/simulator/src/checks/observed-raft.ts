@@ -1,4 +1,4 @@
-/** A wrapper around raft's core. It passes every call through unchanged, and reports it to the checks. */
+/** A wrapper around the Raft core that passes every call through and reports it to the simulator's checks. */
 import {
   type Acceptance,
   type Config,
@@ -24,7 +24,7 @@ import type { Ledger } from './ledger.ts';
 import { configText } from './membership-model.ts';
 import type { RaftChecks } from './raft-checks.ts';
 
-/** A step of raft after which a crash is most likely to reveal a bug. */
+/** The Raft steps after which a crash is most likely to reveal a bug. */
 export type RaftMoment = 'election' | 'vote' | 'truncation' | 'write' | 'handover' | 'install' | 'reconfiguration';
 
 export interface Observers {
@@ -33,10 +33,10 @@ export interface Observers {
   readonly durable: DurableLogs;
   readonly ledger: Ledger;
   readonly marks: Marks;
-  /** The transition that this member's conf changes use. */
+  /** The transition type with which this member proposes configuration changes. */
   readonly transition: Transition;
   readonly note: (what: string) => void;
-  /** The state machine has applied everything up to `index`. */
+  /** Called when the state machine has applied every entry up to `index`. */
   readonly onApplied: (index: number) => void;
   readonly onMoment: (moment: RaftMoment) => void;
 }
@@ -44,10 +44,13 @@ export interface Observers {
 export class ObservedRaft implements Raft {
   readonly #raft: Raft;
   readonly #observers: Observers;
-  /** Term of each entry of the log, from the compaction point at the start on. */
+  /**
+   * The log index of `#terms[0]`. `#terms` holds the term of each log entry, starting at the snapshot from which this
+   * member started.
+   */
   #base: number;
   #terms: number[];
-  /** Conf changes of the log that are not known to be applied. */
+  /** The log indexes of the configuration changes that are not known to be applied. */
   #confChanges: number[];
 
   constructor(options: RaftOptions, observers: Observers) {
@@ -120,7 +123,10 @@ export class ObservedRaft implements Raft {
     if (ledBefore && this.#raft.role !== 'leader') marks.hit('leader deposed while it still led for itself');
   }
 
-  /** Paper, 5.4.2: a leader commits by counting only entries of its own term. */
+  /**
+   * Runs `act`, and checks that a leader commits by counting replicas only for entries of its own term (Raft paper,
+   * 5.4.2).
+   */
   #leading(act: () => void): void {
     const { role, commit } = this.#raft;
     act();
@@ -161,7 +167,10 @@ export class ObservedRaft implements Raft {
     for (const { term } of entries) this.#terms.push(term);
   }
 
-  /** Checks that equal indexes have equal membership; a newcomer that waits for its first snapshot knows nobody. */
+  /**
+   * Checks that the member's configuration equals the model's configuration at `index`. A new member that is waiting
+   * for its first snapshot has an empty configuration and is exempt.
+   */
   #compareConfig(index: number, what: string): void {
     const { who, ledger, checks } = this.#observers;
     const { config } = this;
@@ -181,7 +190,7 @@ export class ObservedRaft implements Raft {
     onMoment('reconfiguration');
   }
 
-  /** Whether all conf changes of its log are applied. */
+  /** True if the member has applied every configuration change in its log. */
   get knowsNoChange(): boolean {
     const { applied } = this.#raft.status();
     return !this.#confChanges.some((index) => index > applied);

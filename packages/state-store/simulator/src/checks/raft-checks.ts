@@ -1,4 +1,4 @@
-/** Checks raft's promises (paper, figure 3) on all members at once, after every step. */
+/** Checks Raft's safety properties (Raft paper, figure 3) across all members, after every step. */
 import { crc32 } from 'node:zlib';
 import type { Entry, Message, NodeId } from '@flotilla/raft';
 import type { CommitPace } from './commit-pace.ts';
@@ -10,9 +10,11 @@ export class RaftChecks {
   readonly #ledger: Ledger;
   readonly #pace: CommitPace;
   readonly #leaders = new Map<number, string>();
-  /** `index/term` → what every log holds there, and the term before it. */
+  /**
+   * For each `index/term`, the checksum of that entry and the term of the preceding entry. All logs must agree on both.
+   */
   readonly #entries = new Map<string, { readonly crc: number; readonly previousTerm: number }>();
-  /** `member/term` → the candidate that the member voted for. */
+  /** For each `member/term`, the candidate that the member voted for in that term. */
   readonly #votes = new Map<string, NodeId>();
   #elections = 0;
 
@@ -31,7 +33,10 @@ export class RaftChecks {
     return Math.max(0, this.#elections - 1);
   }
 
-  /** Election safety, and leader completeness: the new leader's log holds all that was committed in earlier terms. */
+  /**
+   * Checks a newly elected leader for election safety (one leader per term) and leader completeness (its log contains
+   * every entry that was committed in earlier terms).
+   */
   elected(who: string, term: number, termAt: (index: number) => number | undefined): void {
     const other = this.#leaders.get(term);
     if (other !== undefined) this.#verdict.violate(`${who} leads term ${term}, and so does ${other}`);
@@ -48,7 +53,10 @@ export class RaftChecks {
     }
   }
 
-  /** Log matching: an index and a term identify one entry, and the term of the entry before it. */
+  /**
+   * Checks the log matching property: entries with the same index and term have the same data, and their predecessors
+   * have the same term.
+   */
   appended(who: string, entries: readonly Entry[], termBefore: number): void {
     let previousTerm = termBefore;
     for (const { index, term, data } of entries) {
@@ -65,7 +73,10 @@ export class RaftChecks {
     }
   }
 
-  /** A leader moved its commit index to an entry of an earlier term: another leader could still replace that one. */
+  /**
+   * Reports a violation: a leader advanced its commit index to an entry of an earlier term, which another leader could
+   * still overwrite.
+   */
   committedByCounting(
     who: string,
     entry: { readonly index: number; readonly term: number; readonly inTerm: number },

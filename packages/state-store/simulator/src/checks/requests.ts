@@ -1,4 +1,4 @@
-/** Inputs of the model as requests on the wire, and responses as outputs of the model. */
+/** Converts the model's inputs to etcd requests, and etcd responses to the model's outputs. */
 import { clampInteger, etcdserverpb, fromId, type mvccpb } from '@flotilla/wire';
 import { leaseName, textOfBytes } from './entry-inputs.ts';
 import type { Compare, EtcdOutput, KeyAnswer, KeyOperation, KeyRow } from '../linearizability/etcd-model.ts';

@@ -1,4 +1,4 @@
-/** The first broken promise of a run, which ends it. */
+/** Records the first violation that a check reports in a simulator run. A violation ends the run. */
 export class Verdict {
   #violation: string | undefined;
 

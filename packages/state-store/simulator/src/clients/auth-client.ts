@@ -1,6 +1,6 @@
 /**
- * The administrator: makes users and roles, turns authentication on, and keeps changing permissions while requests of
- * those users are under way.
+ * A simulated administrator. It creates users and roles, enables authentication, and keeps changing permissions while
+ * those users have requests in flight.
  */
 import { errorMessageOf } from '@flotilla/base';
 import { type CallContext, authpb, etcdserverpb } from '@flotilla/wire';
@@ -79,7 +79,7 @@ export class AuthClient {
     };
   }
 
-  /** Repeats the change until it gets an answer. A rejection counts as an answer. */
+  /** Retries a change until it succeeds or is definitely rejected, for example because the user already exists. */
   async #insist(change: Change): Promise<void> {
     const { calls, machines, scheduler, marks } = this.#shared;
     const signal = new AbortController().signal;
@@ -98,7 +98,7 @@ export class AuthClient {
   }
 }
 
-/** `low` has the first six keys, `high` the others. */
+/** Returns the key range of a role. The role `low` covers the first six keys, and `high` covers the rest. */
 function keysOf(role: string): { key: Uint8Array; range_end: Uint8Array } {
   const [from, to] = role === 'low' ? ['k00', 'k06'] : ['k06', 'l'];
   return { key: Buffer.from(from), range_end: Buffer.from(to) };

@@ -1,4 +1,4 @@
-/** Calls of clients on the service tables of members, over the network between them. */
+/** Carries the calls of simulated clients over the simulated network to the gRPC service handlers of store members. */
 import type { CallContext } from '@flotilla/wire';
 import type { Network } from '../network/network.ts';
 import type { Machine } from '../machines/machine.ts';
@@ -7,14 +7,14 @@ import type { Services } from '../machines/services.ts';
 import type { Chance } from '../environment/chance.ts';
 import type { Scheduler } from '../environment/scheduler.ts';
 
-/** A call's outcome, as the client learns it. */
+/** The outcome of a call, as the client sees it. */
 export type CallResult<T> =
   | { readonly kind: 'answered'; readonly value: T; readonly run: MemberRun }
-  /** The member answered with an error. */
+  /** The member returned an error. */
   | { readonly kind: 'failed'; readonly error: unknown }
-  /** The call never reached a member that serves. */
+  /** The call never reached a serving member, so it had no effect. */
   | { readonly kind: 'unreached' }
-  /** No answer came. */
+  /** No response arrived, so the call may or may not have had an effect. */
   | { readonly kind: 'lost' };
 
 const callTimeoutMs = 9000;
@@ -23,20 +23,20 @@ export interface CallsOptions {
   readonly scheduler: Scheduler;
   readonly network: Network;
   readonly chance: Chance;
-  /** Share of the answers that never arrive. */
+  /** The fraction of responses that are lost, from 0 to 1. */
   readonly lostAnswers: number;
 }
 
 export class Calls {
   readonly #options: CallsOptions;
-  /** Whether answers are lost. */
+  /** While true, a fraction of the responses is dropped. */
   isUnreliable = true;
 
   constructor(options: CallsOptions) {
     this.#options = options;
   }
 
-  /** Calls a member from a client's host. */
+  /** Sends a call from a client's host to the member on `machine`, and resolves with the outcome. */
   make<T>(
     host: string,
     machine: Machine,
@@ -81,7 +81,10 @@ export class Calls {
   }
 }
 
-/** The context of a call with these request bytes, from a caller whose certificate names `user`. Default: root. */
+/**
+ * Builds the context of a call with the given request bytes. The caller's client certificate names `user`, which
+ * defaults to root.
+ */
 export function buildCallContext(
   host: string,
   requestBytes: Uint8Array,

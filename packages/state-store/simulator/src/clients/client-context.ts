@@ -1,4 +1,7 @@
-/** The state that all clients of a run share: the known members, the ways to them, and the ledger of observations. */
+/**
+ * The state that all simulated clients of a run share: the machines, the network that reaches them, the ledger, and the
+ * history of calls.
+ */
 import type { CommitPace } from '../checks/commit-pace.ts';
 import type { Ledger } from '../checks/ledger.ts';
 import type { Verdict } from '../checks/verdict.ts';
@@ -23,16 +26,16 @@ export interface ClientContext {
   readonly verdict: Verdict;
   readonly marks: Marks;
   readonly trace: Trace;
-  /** Every call that counts for linearizability. */
+  /** The calls that the linearizability check examines. */
   readonly history: Operation<EtcdInput, EtcdOutput>[];
-  /** Writes without an answer yet. At the end of the run, their outcome counts as unknown. */
+  /** The writes that are still waiting for a response. At the end of the run, their outcome counts as unknown. */
   readonly underWay: Set<Operation<EtcdInput, EtcdOutput>>;
-  /** Leases that clients may put keys under; one may have ended meanwhile. */
+  /** The leases to which clients may attach keys. Some of these leases may already have ended. */
   readonly leases: string[];
   acknowledged: number;
-  /** The highest revision that any client was told. */
+  /** The highest revision that any client has received in a response. */
   knownRevision: number;
-  /** Whether clients must begin no new work. */
+  /** True once the workload has ended and clients must not start new work. */
   isOver: boolean;
 }
 

@@ -1,21 +1,28 @@
 /**
- * Damages disks, or rolls them back, while the membership changes. Only one disk is lost at a time, and only if no
- * majority can need its member before the member is replaced. No other change is requested until then.
+ * Damages disks or rolls them back in runs with membership changes. Only one disk is lost at a time, and only if the
+ * quorum does not need its member until that member is replaced. No other membership change is requested in the
+ * meantime.
  */
 import { isJoint } from '@flotilla/raft';
 import type { Machine } from '../machines/machine.ts';
 import type { Chance } from '../environment/chance.ts';
 import { type ClientContext, sleepSimulated } from './client-context.ts';
 
-/** With this many voters, one may be lost even while a change is under way. */
+/** The number of voters at which a disk may be lost even while a membership change is in progress. */
 const plentyVoters = 5;
-/** With this many voters, one may be lost when no change is under way. */
+/** The number of voters at which a disk may be lost if no membership change is in progress. */
 const enoughVoters = 3;
-/** A member that was asked for a change, and has not answered, proposes it within this time or never. */
+/**
+ * If a membership request got no response, the member either proposes the change within this many milliseconds or never
+ * does.
+ */
 const proposedWithinMs = 8000;
-/** A member that was told to stop has stopped within this time, or is left as it is. */
+/** How long to wait for a member to stop, in milliseconds. If it takes longer, its disk is left intact. */
 const stopsWithinMs = 4000;
-/** The longest wait for a moment at which the disk can be spared. After that, the disk is kept. */
+/**
+ * How long to wait for a moment at which the disk can safely be lost, in milliseconds. After that, the disk is left
+ * intact.
+ */
 const timeoutMs = 12_000;
 const lookMs = 50;
 
@@ -29,7 +36,7 @@ export class DiskLosses {
     this.#chance = chance;
   }
 
-  /** Whether the next step is the loss of a disk instead of a membership change. */
+  /** Decides at random whether the next step is a disk loss instead of a membership change. */
   get isDue(): boolean {
     return this.#chance.happens(0.3);
   }
@@ -39,24 +46,27 @@ export class DiskLosses {
     this.#quietFromMs = this.#shared.scheduler.nowMs + proposedWithinMs;
   }
 
-  /** The member that waits for its operator. */
+  /** The machine, if any, whose member has lost its disk and has not yet been removed by the operator. */
   get lost(): Machine | undefined {
     return this.#shared.machines.find((machine) => machine.hasLostDisk && machine.isMember);
   }
 
-  /** Machines that waited for their operator, who has removed their members. */
+  /** The machines that have lost their disks and whose members the operator has since removed. */
   get removed(): readonly Machine[] {
     const { machines, ledger } = this.#shared;
     return machines.filter(({ hasLostDisk, id }) => hasLostDisk && ledger.membership.removed.has(id));
   }
 
-  /** Resolves when the member has noticed the loss, or runs on as before. */
+  /**
+   * Damages or rolls back the disk of a random machine, if that is safe. Resolves when the member has detected the loss
+   * or has caught up again.
+   */
   async loseOne(): Promise<void> {
     const { machines, scheduler, ledger } = this.#shared;
     const machine = this.#chance.pick(machines);
     const isPutBack = this.#chance.happens(0.4);
     if (isPutBack) {
-      // The disk's content at this stop is the copy that is put back later.
+      // Stopping the machine saves a copy of its disk, to which the disk is rolled back later.
       machine.stop();
       await sleepSimulated(scheduler, this.#chance.magnitude(300, 2000));
     }
@@ -78,7 +88,8 @@ export class DiskLosses {
   #canBeSpared(machine: Machine): boolean {
     const { config } = this.#shared.ledger.membership.now;
     if (!machine.isSettled || !machine.isMember || isJoint(config) || this.lost) return false;
-    // A newcomer that has not begun counts as a missing disk. It also needs half of the voters to learn its id.
+    // A new member that has not started yet counts as a missing disk. It also needs half of the voters to be up in
+    // order to learn its ID.
     if (!this.#others(machine).every(({ hasBegun }) => hasBegun)) return false;
     const { length } = config.voters;
     if (length >= plentyVoters) return true;
@@ -86,8 +97,8 @@ export class DiskLosses {
   }
 
   /**
-   * Whether no membership change is under way, and none can still appear. The machine itself was checked before it
-   * stopped.
+   * Returns true if no membership change is in progress and no earlier request can still produce one. If `machine` is
+   * stopped, its own log was checked before it stopped.
    */
   #isQuiet(machine: Machine): boolean {
     const { scheduler } = this.#shared;

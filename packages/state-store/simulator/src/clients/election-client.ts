@@ -1,7 +1,7 @@
 /**
- * A client that stands for election with the election service, leads a while (it proclaims, and writes under the fence
- * of its key), and resigns; sometimes it is slow, and continues after its lease has ended. The client also reads who
- * leads, once and over time, and compares what it is told with the ledger.
+ * A simulated client of the Election service. It campaigns, leads for a while (it proclaims values and makes writes
+ * fenced by its election key), and resigns. Sometimes it is slow and continues after its lease has expired. It also
+ * queries and observes the current leader, and compares the responses with the ledger.
  */
 import { clampInteger, etcdserverpb, fromId, toId, v3electionpb } from '@flotilla/wire';
 import type { KeyState } from '../linearizability/etcd-model.ts';
@@ -89,7 +89,10 @@ export class ElectionClient {
     if (result.kind === 'answered') this.#shared.marks.hit('election resigned');
   }
 
-  /** A write that happens only while the key of the election is as its holder made it. */
+  /**
+   * Makes a fenced write, which succeeds only if the election key still has the create revision with which this client
+   * won.
+   */
   async #write({ key, rev }: LeaderKey): Promise<void> {
     const put = { kind: 'put', key: `${fencePrefix}election`, value: this.#value(), lease: '' } as const;
     const compares = [{ key: textOfBytes(key), target: 'createRevision', equals: clampInteger(rev) } as const];
@@ -104,7 +107,9 @@ export class ElectionClient {
       this.#shared.marks.hit('fence kept a deposed leader out');
   }
 
-  /** Finds the leader of the election: the owner of its oldest key. */
+  /**
+   * Repeatedly queries the election's leader, and checks that the response names the owner of the oldest election key.
+   */
   async #look(): Promise<void> {
     const { scheduler } = this.#shared;
     while (!this.#shared.isOver) {
@@ -123,7 +128,10 @@ export class ElectionClient {
     }
   }
 
-  /** Leaders and what they proclaim, over broken streams and from member to member. */
+  /**
+   * Observes the election's leaders and their proclamations, and reconnects to a random member whenever the stream
+   * ends.
+   */
   async #observe(): Promise<void> {
     const { scheduler } = this.#shared;
     const request = v3electionpb.LeaderRequest.create({ name: electionName });
@@ -149,8 +157,9 @@ export class ElectionClient {
   ): { readonly created: number; readonly modified: number } {
     const created = clampInteger(answer.kv?.create_revision);
     const modified = clampInteger(answer.kv?.mod_revision);
-    // The revision that the observer watched may be compacted. It then looks again and sees the same.
-    // A new leader may have proclaimed nothing yet, while the last proclamation of the old one is still there.
+    // The same response may arrive twice: if the watched revision is compacted, the observer reads the leader again.
+    // Mod revisions are compared only for the same leader, because a new leader's key can be older than the previous
+    // leader's last proclamation.
     if (created < last.created || (created === last.created && modified < last.modified)) {
       this.#violate(
         `observes the leader of ${created} at ${modified} after that of ${last.created} at ${last.modified}`,

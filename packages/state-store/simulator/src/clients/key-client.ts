@@ -1,4 +1,7 @@
-/** A client that reads and writes keys, one call after the other, at one member until a call there fails. */
+/**
+ * A simulated client that reads and writes keys, one call at a time. It usually stays with one member until a call to
+ * that member fails.
+ */
 import { type RpcError, etcdserverpb, isRpcError } from '@flotilla/wire';
 import { isRecord, errorMessageOf } from '@flotilla/base';
 import type { Compare, EtcdInput, EtcdOutput, KeyOperation } from '../linearizability/etcd-model.ts';
@@ -22,7 +25,7 @@ import {
 
 const neverAborted = new AbortController().signal;
 
-/** How often a client does what. */
+/** The relative frequency of each kind of operation. */
 const workMix = {
   put: 30,
   get: 25,
@@ -41,12 +44,15 @@ export class KeyClient {
   readonly #chance: Chance;
   readonly #name: string;
   readonly #number: number;
-  /** The user name of the client's calls when authentication is on. */
+  /** The user as whom the client makes its calls when authentication is enabled. */
   readonly #user: string;
   readonly #mix: readonly (readonly [weight: number, work: Work])[];
   #machine: Machine;
   #values = 0;
-  /** The last serializable read. The same run of a member must never answer with an older revision. */
+  /**
+   * The revision of the last serializable read, and the member process that served it. That process must never return
+   * an older revision.
+   */
   #seen: { readonly run: MemberRun; readonly revision: number } | undefined;
 
   constructor(shared: ClientContext, chance: Chance, number: number) {
@@ -59,7 +65,7 @@ export class KeyClient {
     this.#mix = (Object.keys(workMix) as Work[]).map(
       (work) => [workMix[work] * chance.magnitude(0.5, 2), work] as const,
     );
-    // Do not move leaders in plans that need long leaderships.
+    // The client does not call MoveLeader in plans that need a leader to stay in office for a long time.
     const isLeftAlone = shared.plan.seeksDeposed && shared.plan.profile === 'deposed leaders';
     if (isLeftAlone) this.#mix = this.#mix.filter(([, work]) => work !== 'moveLeader');
   }
@@ -67,7 +73,8 @@ export class KeyClient {
   async run(): Promise<void> {
     const { scheduler, plan } = this.#shared;
     for (let i = 0; !this.#shared.isOver; i++) {
-      // After enough operations the client slows down: the run then waits only for leader changes and faults.
+      // After the planned number of operations, the client slows down, because the run is then only waiting for leader
+      // changes and faults.
       const thinkMs = this.#shared.acknowledged < plan.operations ? plan.thinkMs : 5 * plan.thinkMs;
       if (i % plan.burst === 0) await sleepSimulated(scheduler, plan.burst * thinkMs * this.#chance.between(0, 2));
       const ok = await this.#work(this.#chance.pickWeighted(this.#mix));
@@ -77,14 +84,17 @@ export class KeyClient {
     }
   }
 
-  /** A write that must succeed for the cluster to count as alive, at the voter whose turn it is. */
+  /**
+   * Tests liveness by sending a put to the voter selected by `turn` (round robin). Returns true if the put got a
+   * definite response.
+   */
   async probe(turn: number): Promise<boolean> {
     const voters = this.#shared.machines.filter(({ isVoter }) => isVoter);
     this.#machine = voters[turn % voters.length] ?? this.#chance.pick(this.#shared.machines);
     return await this.#put();
   }
 
-  /** Returns whether the call was answered. */
+  /** Performs one operation of the given kind. Returns true if the call got a definite response. */
   #work(work: Work): Promise<boolean> {
     switch (work) {
       case 'put':
@@ -127,7 +137,7 @@ export class KeyClient {
     );
   }
 
-  /** Compare-and-put, as a lock or a counter would do it, and sometimes more than one key. */
+  /** Sends a compare-and-put transaction, as a lock or a counter would. Some transactions touch more than one key. */
   async #txn(): Promise<boolean> {
     const key = this.#key();
     const row = this.#shared.ledger.at(this.#shared.knownRevision)?.keys.get(key);
@@ -183,7 +193,7 @@ export class KeyClient {
     return true;
   }
 
-  /** Reads an earlier revision. The answer must be the state at that revision, or "compacted". */
+  /** Reads at an earlier revision. The response must be either the state at that revision or a "compacted" error. */
   async #getPast(): Promise<boolean> {
     const { ledger, knownRevision } = this.#shared;
     const interval = this.#interval();
@@ -317,12 +327,12 @@ export class KeyClient {
 const rejections =
   /lease not found|compacted|key is not provided|permission denied|user name|auth store is old|space exceeded/;
 
-/** Whether the error means that the call changed nothing. */
+/** Returns true if the error guarantees that the call changed nothing. */
 function isDefinite(error: unknown): error is RpcError {
   return isRpcError(error) && rejections.test(error.message);
 }
 
-/** A learner forwards no requests. */
+/** Returns true if a learner rejected the call. Such a call has no effect, because learners do not forward requests. */
 function isRejectedByLearner(result: CallResult<unknown>): boolean {
   return result.kind === 'failed' && errorMessageOf(result.error).includes('not supported for learner');
 }

@@ -16,16 +16,16 @@ import { type ClientContext, sleepSimulated } from './client-context.ts';
 interface HeldLease {
   readonly name: string;
   readonly ttlMs: number;
-  /** The call time of the latest acknowledged grant or renewal. */
+  /** The time at which the latest acknowledged grant or renewal was sent. */
   aliveFromMs: number;
   /** The latest time at which a grant or renewal, acknowledged or not, may have taken effect. */
   renewedByMs: number;
   revoked: boolean;
 }
 
-/** The time that a leader needs to notice that a lease is due, and to end it. */
+/** The time that a leader may take to notice an expired lease and revoke it, in milliseconds. */
 const endingMs = 1500;
-/** A little more than the interval at which a leader looks for expired leases. */
+/** Slightly more than the interval at which a leader scans for expired leases, in milliseconds. */
 const noticingMs = 600;
 const lookMs = 25;
 
@@ -34,7 +34,7 @@ export class LeaseClient {
   readonly #chance: Chance;
   readonly #name: string;
   readonly #held: HeldLease[] = [];
-  /** Whether the client waits for a grant that may have succeeded already. */
+  /** True while the client is waiting for the response to a grant, which may already have succeeded. */
   isAsking = false;
 
   constructor(shared: ClientContext, chance: Chance, number: number) {
@@ -62,7 +62,7 @@ export class LeaseClient {
         await sleepSimulated(scheduler, this.#chance.between(20, 200));
         continue;
       }
-      // Leases that are never renewed show best how much time a change of leader adds.
+      // Half of the leases are never renewed, because such leases show best how much time a leader change adds.
       if (this.#chance.happens(0.5)) {
         await sleepSimulated(scheduler, lease.ttlMs * this.#chance.between(0.05, 0.3));
         continue;
@@ -81,7 +81,7 @@ export class LeaseClient {
     }
   }
 
-  /** Compares what became of each lease with what its holder was promised. */
+  /** Checks that each of this client's leases has ended, and that none expired too early or too late. */
   check(): void {
     const { ledger, verdict, marks, plan } = this.#shared;
     for (const held of this.#held) {
@@ -111,7 +111,8 @@ export class LeaseClient {
     let countedMs = ttlMs + endingMs;
     let sinceMs = renewedByMs;
     for (const atMs of pace.electionsMs(life)) {
-      // Soon after an election, the new leader can have forgotten less of a lease's time.
+      // Each election can extend the lease by up to one checkpoint step, but by no more than the time since the
+      // previous election or renewal, plus an election timeout.
       countedMs += Math.min(stepMs, atMs - sinceMs) + this.#electionTimeoutMs;
       sinceMs = atMs;
     }
@@ -152,12 +153,12 @@ export class LeaseClient {
   }
 
   /**
-   * Renews a lease only at a leader that was replaced and does not know it. First waits so long that the new leader may
-   * end the lease earlier than this renewal would allow.
+   * Sends a lease renewal to a deposed leader that still believes that it leads. It first waits long enough that the
+   * new leader could expire the lease earlier than this renewal would promise.
    */
   async #renewAtDeposed(held: HeldLease): Promise<void> {
     const { scheduler, machines, plan } = this.#shared;
-    // The pause in this plot is short.
+    // The wait is shorter in this scenario, because the scenario pauses the leader only briefly.
     const noticedMs = plan.scenario === 'renewal after a pause' ? this.#chance.between(200, 400) : noticingMs;
     let newest = { term: 0, sinceMs: 0 };
     const tooLateMs = scheduler.nowMs + 0.8 * held.ttlMs;
@@ -172,7 +173,7 @@ export class LeaseClient {
     }
   }
 
-  /** Whether another machine leads a later term than this machine. */
+  /** Returns true if this machine believes that it leads, but another machine is the leader of a later term. */
   #isReplaced({ leads, run }: Machine): boolean {
     const term = run?.raft?.term ?? 0;
     return leads && this.#shared.machines.some((other) => other.leads && (other.run?.raft?.term ?? 0) > term);
@@ -201,7 +202,7 @@ export class LeaseClient {
     });
     const answer = result.kind === 'answered' ? `${result.value} s` : result.kind;
     trace.note(this.#name, `asked ${machine.name} to renew ${held.name} at ${calledMs.toFixed(0)}: ${answer}`);
-    // A member may retry the renewal at the leader for this long.
+    // If the response was lost, the member may keep retrying the renewal at the leader for this long.
     const askedForMs = result.kind === 'lost' ? 5000 + 2 * this.#electionTimeoutMs : 0;
     if (result.kind !== 'unreached') held.renewedByMs = Math.max(held.renewedByMs, scheduler.nowMs + askedForMs);
     if (result.kind !== 'answered') {
@@ -213,7 +214,10 @@ export class LeaseClient {
     if (endedBefore) verdict.violate(`lease ${held.name} was renewed after it had ended`);
   }
 
-  /** Mostly picks a machine that believes it leads: a deposed leader must not acknowledge a renewal. */
+  /**
+   * Picks the machine for a renewal. It prefers machines that believe they lead, to test that a deposed leader does not
+   * acknowledge renewals.
+   */
   #pickMachine(): Machine {
     const { machines, plan } = this.#shared;
     const leaders = machines.filter((machine) => machine.leads);

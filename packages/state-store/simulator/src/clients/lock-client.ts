@@ -1,6 +1,6 @@
 /**
- * A client that takes a lock with the lock service, writes a while under its fence, and releases the lock. Sometimes it
- * is slow, and continues after its lease has ended. The fence must then refuse its writes.
+ * A simulated client that acquires a lock from the Lock service, makes fenced writes for a while, and releases the
+ * lock. Sometimes it is slow and continues after its lease has expired. The fence must then reject its writes.
  */
 import { clampInteger, etcdserverpb, fromId, toId, v3lockpb } from '@flotilla/wire';
 import { fencePrefix } from '../checks/fence-checks.ts';
@@ -69,7 +69,7 @@ export class LockClient {
     await this.#call(({ lock }) => lock.Unlock(request, this.#context(new Uint8Array(0))));
   }
 
-  /** 0: the key is gone, or nobody answered. */
+  /** Returns the create revision of a key, or 0 if the key does not exist or the call failed. */
   async #createRevisionOf(key: string): Promise<number> {
     const bytes = etcdserverpb.RangeRequest.encode(rangeRequest({ key, end: undefined })).finish();
     const result = await this.#call(async ({ kv }) =>

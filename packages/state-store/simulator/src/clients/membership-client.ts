@@ -1,9 +1,9 @@
 /**
- * The operator of the members: adds, promotes, moves, removes and replaces them while everything else goes wrong, one
- * change at a time, and lists them. The answers are compared with the log's membership.
+ * A simulated operator that adds, promotes, updates, removes, replaces and lists members while faults are being
+ * injected. It makes one change at a time, and compares the responses with the membership in the committed log.
  *
- * It does what operators are told to do: a removed member's machine goes on until its member has stopped by itself,
- * because the others may need its vote until then.
+ * It follows the documented procedure: the machine of a removed member keeps running until the member stops by itself,
+ * because the other members may need its vote until then.
  */
 import { errorMessageOf } from '@flotilla/base';
 import { etcdserverpb, fromUnsignedId, toId } from '@flotilla/wire';
@@ -18,17 +18,20 @@ import { type CallResult, buildCallContext } from './calls.ts';
 import { type ClientContext, sleepSimulated } from './client-context.ts';
 import type { DiskLosses } from './disk-losses.ts';
 
-/** A change as it is called, and how the log shows that it has happened. */
+/** A membership change: the call that requests it, and a predicate for whether it has been committed. */
 interface Change {
   readonly call: (services: Services) => Promise<unknown>;
   readonly hasHappened: () => boolean;
-  /** The machine that the event is about. */
+  /** The machine whose member is being changed. */
   readonly machine: Machine;
 }
 
-/** The most calls for one change. A change that was given up may still happen later. */
+/**
+ * Maximum number of attempts for one membership change. A change that the client gave up on may still be committed
+ * later.
+ */
 const tries = 5;
-/** The interval of checks for machines whose members have left. */
+/** The interval at which the client checks for machines whose members have left the cluster, in milliseconds. */
 const lookMs = 100;
 
 export class MembershipClient {
@@ -38,7 +41,7 @@ export class MembershipClient {
   readonly #plan: MembershipPlan;
   readonly #losses: DiskLosses | undefined;
 
-  /** @param options `losses`: absent where no disk is lost */
+  /** @param options `losses` is omitted in runs that do not lose disks. */
   constructor(
     shared: ClientContext,
     chance: Chance,
@@ -63,7 +66,10 @@ export class MembershipClient {
     }
   }
 
-  /** An operator replaces a lost disk before any other change. Returns false when there was nothing to do. */
+  /**
+   * Replaces a member that has lost its disk, which takes priority over other changes, or sometimes causes a disk loss.
+   * Returns false if it did neither.
+   */
   async #tendDisks(): Promise<boolean> {
     const losses = this.#losses;
     if (!losses) return false;
@@ -105,7 +111,8 @@ export class MembershipClient {
 
   async #add(url: string, { isLearner }: { readonly isLearner: boolean }): Promise<void> {
     if (this.#members.byId.size >= mostMembers) return;
-    // A machine whose addition is uncertain is tried again.
+    // If an earlier attempt to add a machine had an unknown outcome, the client retries that machine instead of
+    // creating a new one.
     const waiting = this.#shared.machines.find((machine) => !machine.isSettled && machine.isLost);
     const machine = waiting ?? this.#fleet.newcomer(url);
     const peerURLs = [...machine.settings.membership.self.peerUrls];
@@ -113,7 +120,7 @@ export class MembershipClient {
     await this.#make({
       machine,
       call: ({ cluster }) => {
-        // From now on it may be a member.
+        // The machine is allowed to start now, because it may become a member as soon as the call is sent.
         machine.isHeld = false;
         return Promise.resolve(cluster.MemberAdd(request, this.#context()));
       },
@@ -145,7 +152,7 @@ export class MembershipClient {
     });
   }
 
-  /** Returns the machine whose member was removed for sure. */
+  /** Removes a random member. Returns its machine if the removal was committed, and undefined otherwise. */
   async #remove(): Promise<Machine | undefined> {
     const voters = this.#known.filter(({ isVoter }) => isVoter);
     const leader = voters.find(({ leads }) => leads);
@@ -165,7 +172,7 @@ export class MembershipClient {
     });
   }
 
-  /** Another machine, with an empty disk, takes the place: under a new id, at the same URL. */
+  /** Replaces a member with a new machine that has an empty disk, a new member ID and the same peer URL. */
   async #replace(): Promise<void> {
     const machine = this.#chance.pick(this.#known);
     const [url] = this.#members.byId.get(machine.id)?.peerUrls ?? [];
@@ -200,7 +207,10 @@ export class MembershipClient {
     if (text.includes('in sync with leader')) marks.hit('promotion refused: the learner is behind');
   }
 
-  /** Lists the members as one of them knows them, at some moment of the call. */
+  /**
+   * Calls MemberList on a random member, and checks that the response matches a membership that was in effect during
+   * the call.
+   */
   async #list(): Promise<void> {
     const { scheduler, ledger, verdict, machines, marks } = this.#shared;
     const since = scheduler.stamp();
@@ -220,22 +230,25 @@ export class MembershipClient {
     verdict.violate(`p1 is told by ${asked.name} that the members are ${seen.join()}, not ${known.join(' or ')}`);
   }
 
-  /** Starts the machines of removed members once more on their old disks, and then retires them. */
+  /**
+   * Retires the machines of removed members. About half of the machines are first started once more on their old disks.
+   */
   async #clearAway(chance: Chance): Promise<void> {
     const { scheduler, machines } = this.#shared;
     for (;;) {
       await sleepSimulated(scheduler, lookMs);
       for (const machine of machines.filter(({ hasLeft }) => hasLeft)) {
-        // A machine without a data directory would try to join again, so its operator does not start it.
+        // A machine without a data directory is not restarted, because it would try to join the cluster again.
         if (chance.happens(0.5) && !machine.isBlank) {
           machine.isHeld = false;
           machine.start();
-          // The member refuses to start and is held again, unless it crashes first.
+          // Wait until the removed member refuses to start, which sets `isHeld` again. The wait is bounded because the
+          // member may crash first.
           for (let i = 0; i < 20 && !machine.isHeld; i++) await sleepSimulated(scheduler, lookMs);
         }
         this.#fleet.retire(machine);
       }
-      // A member that was removed and knows no living member never hears of its removal, so its operator turns it off.
+      // A removed member that knows no running member never learns of its removal, so the operator turns it off.
       for (const machine of this.#shared.isOver ? machines.filter(({ isStaying }) => isStaying) : []) {
         if (machine.member && machine.isStranded) this.#fleet.retire(machine);
       }
@@ -246,7 +259,7 @@ export class MembershipClient {
     return this.#shared.ledger.membership.now;
   }
 
-  /** Machines of members. */
+  /** The machines whose members currently belong to the cluster. */
   get #known(): Machine[] {
     return this.#shared.machines.filter(({ isSettled, isLost }) => isSettled && !isLost);
   }

@@ -1,4 +1,7 @@
-/** The operator of a small quota: when there is an alarm, drops old revisions and disarms it. */
+/**
+ * A simulated operator for runs with a small storage quota. When a NOSPACE alarm is raised, it compacts old revisions
+ * and disarms the alarm.
+ */
 import { clampInteger, etcdserverpb } from '@flotilla/wire';
 import type { Chance } from '../environment/chance.ts';
 import { buildCallContext } from './calls.ts';
@@ -17,7 +20,10 @@ export class SpaceClient {
     this.#chance = chance;
   }
 
-  /** Keeps running until the end of the run: a healed cluster without space would not serve. */
+  /**
+   * Handles alarms until the very end of the run, because even a healed cluster rejects writes while an alarm is
+   * active.
+   */
   async run(): Promise<void> {
     const { scheduler, marks } = this.#shared;
     for (;;) {

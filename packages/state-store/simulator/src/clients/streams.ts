@@ -1,6 +1,6 @@
 /**
- * A bidirectional stream call without a network: the handler gets the queued requests, and the client reads the
- * answers.
+ * Calls a bidirectional streaming handler without a network. The handler reads its requests from a queue, and the
+ * client iterates over the responses.
  */
 import { type AsyncQueue, createAsyncQueue } from '@flotilla/base';
 import {
@@ -13,7 +13,7 @@ import {
 } from '@flotilla/wire';
 import type { BidiMethod } from '@flotilla/wire';
 
-/** Answers that may wait for the client until the handler is asked to stop. */
+/** The number of unread responses at which the handler gets backpressure. */
 const windowAnswers = 8;
 
 export function callStream<ReqIn, Req, ResIn, Res>(
@@ -56,7 +56,7 @@ export function callStream<ReqIn, Req, ResIn, Res>(
   return read();
 }
 
-/** A response as its receiver has it, whether the handler encoded it or not. */
+/** Returns a response as an object, and decodes it first if the handler returned encoded bytes. */
 export function decodeResponse<T>(response: Encoded | object, type: { decode(bytes: Uint8Array): T }): T {
   return response instanceof Encoded ? type.decode(response.bytes) : (response as T);
 }

@@ -1,7 +1,10 @@
 /**
- * A client that watches a range for the whole run, over broken streams and from member to member. It compares what it is sent
- * with the ledger: every change of the range once, in order, a revision whole, the value before it right, and no bookmark
- * ahead of a change that is still to come.
+ * A simulated client that watches a key range for the whole run, and resumes at a random member whenever its stream
+ * breaks. It compares what it receives with the ledger:
+ *
+ * - Every change in the range arrives exactly once, in order.
+ * - The changes of one revision arrive together, with the correct previous values.
+ * - No progress notification overtakes a change that has not been delivered.
  */
 import { createAsyncQueue } from '@flotilla/base';
 import { Encoded, clampInteger, etcdserverpb } from '@flotilla/wire';
@@ -22,9 +25,9 @@ export class WatchClient {
   readonly #key: string;
   readonly #end: string;
   readonly #wantsPrevious: boolean;
-  /** The client waits this long between reading two answers. */
+  /** The client's delay between reading two responses, in milliseconds. It simulates a slow consumer. */
   readonly #readingMs: number;
-  /** The first revision that it has not been told about; 0 before the first answer. */
+  /** The first revision that the client has not yet received, or 0 before the first response. */
   #next = 0;
   #isOpen = false;
   #streams = 0;
@@ -48,17 +51,17 @@ export class WatchClient {
     for (;;) {
       if (!this.#isOpen) this.#open();
       await sleepSimulated(scheduler, this.#chance.between(20, 200));
-      // Streams also end because clients go away.
+      // The client sometimes closes its own stream, because real streams also end when a client disconnects.
       if (!this.#shared.isOver && this.#chance.happens(0.01)) this.#ended();
     }
   }
 
-  /** Whether a change has happened that the client has not received. */
+  /** True if the ledger has a change in the watched range that the client has not received yet. */
   get isBehind(): boolean {
     return this.#firstMatchFrom(this.#next, this.#shared.ledger.revision) !== undefined;
   }
 
-  /** Checks that all changes have arrived. */
+  /** Checks that the client has received every change in the watched range. */
   check(): void {
     const { ledger, verdict } = this.#shared;
     const missing = this.#firstMatchFrom(this.#next, ledger.revision);
@@ -81,7 +84,8 @@ export class WatchClient {
     network.throwAt(this.#name, machine.name, () => {
       const { run } = machine;
       if (!run?.services) return network.throwAt(machine.name, this.#name, give);
-      // If the process ends before the request arrives, the stream is never served.
+      // If the process dies before it handles the request, the stream is never served, and the client retries after its
+      // timeout.
       run.process.take(() => {
         answered = true;
         this.#serve(run, stream);
@@ -89,7 +93,7 @@ export class WatchClient {
     });
   }
 
-  /** The member's end of a stream. */
+  /** Runs the member's side of a watch stream, and forwards the responses to the client over the simulated network. */
   #serve(run: MemberRun, stream: number): void {
     const { network } = this.#shared;
     const { process, services } = run;
@@ -159,7 +163,8 @@ export class WatchClient {
   #canceled({ compact_revision, cancel_reason }: WatchResponse): void {
     const { verdict, ledger, marks } = this.#shared;
     const compacted = clampInteger(compact_revision);
-    // The permissions changed while the member checked the caller.
+    // These cancellations mean that the permissions changed while the member was authorizing the caller, so the client
+    // reconnects.
     if (/auth store is old|user name/.test(cancel_reason ?? '')) return this.#ended();
     marks.hit('watch told that its revision is compacted');
     if (compacted <= this.#next || compacted > ledger.compactRevision) {
@@ -186,7 +191,7 @@ export class WatchClient {
       this.#expectNothing(this.#next, revision - 1, `a change of revision ${revision}`);
       const seen = events.slice(first, at).map((event) => this.#textOfSeen(event));
       const expected = ledger.eventsOf(revision).filter((event) => this.#matches(event));
-      // The state before a compacted revision is gone, and values of that time with it.
+      // Events of a compacted revision may lack their previous values, because compaction has discarded those values.
       const isPreviousGone = revision <= ledger.compactRevision;
       const mayBe = (wantsPrevious: boolean): boolean =>
         expected
@@ -243,7 +248,7 @@ function rowText(row: {
   return `${row.value}/${row.createRevision}.${row.modRevision}.${row.version}/${row.lease}`;
 }
 
-/** A request as it comes out of the wire. */
+/** Encodes and decodes a watch request, so that it looks as it would after arriving over the network. */
 function received(request: etcdserverpb.WatchRequest.$Properties) {
   return etcdserverpb.WatchRequest.decode(etcdserverpb.WatchRequest.encode(request).finish());
 }

@@ -1,4 +1,4 @@
-/** The drive under a volume: how long it takes, whether it stalls, has room, or fails. */
+/** Simulates the drive under a volume: its latency, and whether it is stalled, full or failing. */
 import type { Chance } from '../environment/chance.ts';
 import type { Process } from '../environment/process.ts';
 import type { Scheduler } from '../environment/scheduler.ts';
@@ -8,7 +8,7 @@ export interface DriveSpeed {
   readonly syncMs: number;
 }
 
-/** The shortest and the longest time of an operation, as a share of the drive's usual time. */
+/** The minimum and maximum duration of an operation, as factors of the drive's usual duration. */
 const quickest = 0.5;
 const slowest = 2;
 
@@ -18,13 +18,16 @@ export class Drive {
   readonly speed: DriveSpeed;
   slowness = 1;
   #isFull = false;
-  /** How often the drive was full. */
+  /** The number of times that the drive has become full. */
   timesFull = 0;
-  /** An extra factor for syncs: data in the page cache is read at once. */
+  /**
+   * An extra slowdown factor that applies only to syncs. Reads and writes are unaffected, because they use the page
+   * cache.
+   */
   syncSlowness = 1;
-  /** The next sync fails, once. */
+  /** If true, the next sync fails with EIO, and the flag is reset. */
   failsNextSync = false;
-  /** Number of failed syncs and of disk-full errors. */
+  /** The number of failed syncs. `rejections` is the number of disk-full errors. */
   failures = 0;
   rejections = 0;
   #stalledUntilMs = 0;
@@ -49,12 +52,15 @@ export class Drive {
     this.#isFull = false;
   }
 
-  /** The time by which all current requests are done. Requests that began while the drive was slow or stalled end after that time. */
+  /**
+   * The simulated time at which all requests in flight will have finished. A request that began while the drive was
+   * slow or stalled can outlast that fault.
+   */
   get busyUntilMs(): number {
     return this.#busyUntilMs;
   }
 
-  /** The longest time of a sync on this drive without faults. */
+  /** The maximum duration of a sync on this drive when no fault is active, in milliseconds. */
   get longestSyncMs(): number {
     return this.speed.syncMs * slowest;
   }
@@ -86,7 +92,7 @@ export class Drive {
     await this.#take(process, this.speed.writeMs);
   }
 
-  /** The error of a write to the full drive. */
+  /** Counts a rejected write and returns the ENOSPC error for it. */
   diskFull(): Error {
     this.rejections++;
     return errnoError('ENOSPC', 'no space left on device');

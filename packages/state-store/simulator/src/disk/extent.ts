@@ -1,4 +1,4 @@
-/** Bytes that grow at their end without being copied each time. */
+/** A growable byte buffer. It reserves spare capacity, so that appending does not copy the contents every time. */
 export class Extent {
   #buffer: Buffer;
   #length: number;
@@ -8,7 +8,7 @@ export class Extent {
     this.#length = bytes.length;
   }
 
-  /** A view, valid until the next write. */
+  /** A view of the contents, which is valid until the next write. */
   get bytes(): Uint8Array {
     return this.#buffer.subarray(0, this.#length);
   }

@@ -1,6 +1,6 @@
 /**
- * The batches of a state database on a disk. A batch is there as a whole or not at all; when the power fails, those after the
- * last synced one are lost from some point on.
+ * The simulated on-disk form of a state database: a list of atomic batches. After a power failure, the synced batches
+ * survive, and the unsynced batches are lost from a random point onward.
  */
 import type { Row, RowChange } from '@flotilla/store';
 import type { Chance } from '../environment/chance.ts';
@@ -24,14 +24,17 @@ export class StoredDatabase {
     return copy;
   }
 
-  /** Adds a batch to the page cache. */
+  /** Adds a batch that is not yet synced, as if it were only in the page cache. */
   add(changes: readonly RowChange[]): void {
     this.#batches.push(
       changes.map(({ key, value }) => ({ key: new Uint8Array(key), value: value && new Uint8Array(value) })),
     );
   }
 
-  /** Records the end of a sync that began when there were `count` batches. */
+  /**
+   * Marks the first `count` batches as durable. Call it when a sync ends, with the number of batches at the start of
+   * that sync.
+   */
   synced(count: number): void {
     this.#durable = Math.max(this.#durable, count);
   }
@@ -41,7 +44,10 @@ export class StoredDatabase {
     this.#durable = this.#batches.length;
   }
 
-  /** Damages the data in a way that no disk should, but the seam's contract allows: synced batches vanish, or bytes change. */
+  /**
+   * Corrupts the database by dropping synced batches or flipping a bit. No disk should do this, but the StateDatabase
+   * contract allows it. Returns a description of the damage.
+   */
   damage(chance: Chance): string {
     const count = this.#batches.length;
     const what = chance.pick(['a run of batches vanishes', 'a byte changes', 'all is gone'] as const);
@@ -57,7 +63,7 @@ export class StoredDatabase {
     return what;
   }
 
-  /** All rows as a process that opens the database finds them. */
+  /** Returns all rows, as a process that opens the database would find them. */
   rows(): Map<string, Row> {
     const rows = new Map<string, Row>();
     for (const changes of this.#batches) applyChanges(rows, changes);

@@ -1,4 +1,4 @@
-/** The files of a volume, for one process. */
+/** Implements the `Files` interface for one simulated process, on top of a simulated volume and drive. */
 import { dirname } from 'node:path';
 import type { Files, OpenFile } from '@flotilla/brain';
 import type { Process } from '../environment/process.ts';
@@ -9,9 +9,12 @@ export interface FilesOptions {
   readonly process: Process;
   readonly volume: Volume;
   readonly drive: Drive;
-  /** Whether synchronous writes take no time while the drive is at rest. */
+  /**
+   * If true, `writeNow` succeeds and takes no simulated time while the drive is idle and healthy. Otherwise `writeNow`
+   * returns false.
+   */
   readonly writesOnTheSpot?: boolean;
-  /** Called before each use of a file, with the kind of use. */
+  /** Called when a write to a file starts (`write`, `writeNow`) and when it has been synced (`synced`). */
   readonly onUse: (what: 'write' | 'synced' | 'writeNow', path: string) => void;
 }
 
@@ -81,9 +84,9 @@ function openFile(options: FilesOptions, path: string, file: StoredFile): OpenFi
     async write(writes) {
       onUse('write', path);
       for (const { position, bytes, times = 1 } of writes) {
-        // The caller may use its buffer for something else as soon as this has returned.
+        // The bytes are copied, because the caller may reuse its buffer as soon as the write returns.
         const copy = new Uint8Array(bytes);
-        // Bytes reach the page cache while the write is under way.
+        // Half of the bytes reach the page cache before the write finishes, so that a crash can leave a partial write.
         const half = times === 1 ? copy.length >> 1 : 0;
         file.apply({ position, bytes: copy.subarray(0, half), times: 1 });
         await drive.write(process);

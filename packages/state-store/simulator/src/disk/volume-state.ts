@@ -1,9 +1,9 @@
 /**
- * The applied state on a volume, for one process: the databases behind the level seam, and the record of the current
- * one.
+ * Simulates the storage of the applied state for one process: the state databases, which stand in for LevelDB, and the
+ * record that names the current database.
  *
- * A full drive affects these databases as it affects LevelDB. A failed batch makes the database unusable. So does, by
- * chance, a background compaction, whose failure shows only at the next batch. Opening a database needs free space too.
+ * A full drive affects these databases as it affects LevelDB. A failed batch makes the database unusable. A background
+ * compaction can also fail at random, which shows only at the next batch. Opening a database needs free space too.
  */
 import { OperatingError } from '@flotilla/base';
 import {
@@ -26,7 +26,7 @@ export interface StateOptions {
   readonly volume: Volume;
   readonly drive: Drive;
   readonly marks: Marks;
-  /** Decides what a full drive does in the background. */
+  /** The random source that decides whether a full drive makes a background compaction fail. */
   readonly chance: Chance;
   /** Called when a batch is about to be written. */
   readonly onBatch?: () => void;
@@ -40,7 +40,7 @@ export function createDatabaseOpener(options: StateOptions): OpenDatabase {
     if (!stored && !createIfMissing) throw new OperatingError('STATE_DAMAGED', `${directory} is no database`);
     if (!stored) volume.databases.set(directory, (stored = new StoredDatabase()));
     if (stored.holder?.isAlive === true) throw new OperatingError('STATE_LOCKED', `${directory} is in use`);
-    // LevelDB writes what it reads back from its log into a synced table before it opens.
+    // Opening needs free space, because LevelDB first writes the contents of its log to a synced table.
     if (drive.isFull && stored.batchCount > 0) throw drive.diskFull();
     stored.holder = process;
     const found = stored.batchCount;
@@ -63,7 +63,10 @@ function openDatabase(
     marks.hit('database spent by a full disk');
     return (failure = stateSpentError(directory, error));
   };
-  /** Whether a compaction has met a full drive since the last batch. */
+  /**
+   * Decides at random whether a background compaction failed. That is possible only if the drive has become full since
+   * the last batch.
+   */
   const compactionFailed = (): boolean => {
     const wasFull = drive.timesFull > timesFull;
     timesFull = drive.timesFull;
@@ -120,7 +123,10 @@ function openDatabase(
   };
 }
 
-/** A record is replaced as a whole: after a crash it is the old one, or the new one. */
+/**
+ * Creates the simulated state directory. Its record of the current database is replaced atomically, so a crash leaves
+ * either the old or the new record.
+ */
 export function createStateDirectory({ process, volume, drive, marks }: StateOptions, path: string): StateDirectory {
   const prefix = `${path}/`;
   return {
@@ -133,7 +139,8 @@ export function createStateDirectory({ process, volume, drive, marks }: StateOpt
       await drive.write(process);
       await drive.sync(process);
       volume.records.set(path, new Uint8Array(record));
-      // The name's own sync is still to come back: the caller may not know yet.
+      // The new record is already in place, but the directory sync has not returned. After a crash here, the caller
+      // does not know that the write succeeded.
       await drive.sync(process);
     },
     async generations() {

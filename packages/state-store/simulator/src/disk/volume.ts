@@ -1,8 +1,8 @@
 /**
- * The content of a machine's disk, and the part of it that would survive a loss of power. Contents and names are
- * durable once a sync that covers them has returned; what was written since lies in the page cache. A killed process
- * loses none of that data. After a power failure each unsynced write may be whole, partial or have a flipped bit, in
- * any order. Names go back to some moment since their last sync.
+ * Simulates the contents of a machine's disk, and tracks which part would survive a power loss. File contents and names
+ * are durable once a sync that covers them has returned, and later writes are only in the page cache. Killing a process
+ * loses none of that data. After a power failure, each unsynced write may independently be lost, complete, partial or
+ * have a flipped bit. File names revert to a random moment since their last sync.
  */
 import type { Chance } from '../environment/chance.ts';
 import type { Marks } from '../environment/marks.ts';
@@ -11,7 +11,7 @@ import type { StoredDatabase } from './stored-database.ts';
 
 interface PendingChange {
   readonly position: number;
-  /** Undefined: the file was cut off here. */
+  /** The bytes written, or undefined if the file was truncated at `position`. */
   readonly bytes: Uint8Array | undefined;
   /** How many times the bytes are repeated. */
   readonly times: number;
@@ -27,7 +27,10 @@ export class StoredFile {
     this.pending.push(change);
   }
 
-  /** Records the end of a sync that began when `count` changes were pending. */
+  /**
+   * Makes the first `count` pending changes durable. Call it when a sync ends, with the number of changes that were
+   * pending at its start.
+   */
   synced(count: number): void {
     for (const change of this.pending.splice(0, count)) applyTo(this.durable, change);
   }
@@ -45,7 +48,7 @@ export class Volume {
   readonly files = new Map<string, StoredFile>();
   readonly directories = new Set<string>();
   readonly databases = new Map<string, StoredDatabase>();
-  /** Path of a state's folder → its record. */
+  /** For each state directory, by path, the record that names its current database. */
   readonly records = new Map<string, Uint8Array>();
   readonly #durableNames = new Map<string, StoredFile>();
   #nameChanges: { readonly path: string; readonly file: StoredFile | undefined }[] = [];
@@ -68,7 +71,7 @@ export class Volume {
     return [...this.files.values()].some(({ pending }) => pending.length > 0);
   }
 
-  /** Cuts the power: decides which unsynced data survives, and makes that data durable. */
+  /** Simulates a power loss: decides at random which unsynced data survives, and makes that data durable. */
   losePower(chance: Chance, marks: Marks): void {
     this.namesSynced(chance.below(this.#nameChanges.length + 1));
     this.#nameChanges = [];
@@ -90,7 +93,7 @@ export class Volume {
     };
   }
 
-  /** Replaces the whole content with an older copy. */
+  /** Replaces the whole contents of the disk with an older copy. */
   rollBack({ files, directories, databases, records }: VolumeCopy): void {
     for (const map of [this.files, this.directories, this.databases, this.records, this.#durableNames]) map.clear();
     this.#nameChanges = [];
@@ -106,7 +109,7 @@ export class Volume {
     }
   }
 
-  /** Removes or changes some durable data. Returns a description for the trace. */
+  /** Deletes or corrupts a random piece of durable data. Returns a description of the damage for the trace. */
   damage(chance: Chance): string {
     if (chance.happens(0.5)) return this.#damageFile(chance);
     const [folder, record] = chance.pick([...this.records]);
@@ -186,7 +189,7 @@ function applyTo(extent: Extent, { position, bytes, times }: PendingChange): voi
   for (let i = 0; i < times; i++) extent.write(position + i * bytes.length, bytes);
 }
 
-/** All its bytes. */
+/** Returns all the bytes that a change writes, including its repetitions. */
 function whole({ bytes = new Uint8Array(0), times }: PendingChange): Uint8Array {
   return times === 1 ? bytes : Buffer.concat(Array.from({ length: times }, () => bytes));
 }

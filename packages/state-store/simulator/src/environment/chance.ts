@@ -1,4 +1,4 @@
-/** Draws from one seeded source, with a method for each kind of draw. */
+/** A seeded random number generator, with a method for each kind of random choice that the simulator makes. */
 import { crc32 } from 'node:zlib';
 import { type Randomness, seededRandomness } from '@flotilla/base';
 
@@ -6,8 +6,8 @@ export class Chance {
   readonly randomness: Randomness;
 
   /**
-   * A separate random source for one concern of a seed. A later change to a concern then affects only the runs of the
-   * seeds that have this concern.
+   * Returns an independent random source for one feature (`concern`) of a seed. If the code for that feature changes
+   * later, only the seeds that use the feature run differently.
    */
   static about(seed: number, concern: string): Chance {
     return new Chance(seededRandomness(crc32(`${concern} of ${seed}`)));
@@ -17,27 +17,27 @@ export class Chance {
     this.randomness = randomness;
   }
 
-  /** Returns another source, whose numbers do not depend on how many are drawn here from now on. */
+  /** Returns a new random source whose sequence does not depend on later draws from this source. */
   fork(): Chance {
     return new Chance(seededRandomness(this.below(2 ** 32)));
   }
 
-  /** An integer in [0, count). */
+  /** Returns a random integer in [0, count). */
   below(count: number): number {
     return Math.floor(this.randomness.next() * count);
   }
 
-  /** An integer in [from, to]. */
+  /** Returns a random integer in [from, to]. */
   within(from: number, to: number): number {
     return from + this.below(to - from + 1);
   }
 
-  /** A number in [from, to). */
+  /** Returns a random number in [from, to). */
   between(from: number, to: number): number {
     return from + (to - from) * this.randomness.next();
   }
 
-  /** A number between `from` and `to`, uniform on a logarithmic scale. */
+  /** Returns a random number between `from` and `to`, uniformly distributed on a logarithmic scale. */
   magnitude(from: number, to: number): number {
     return Math.exp(this.between(Math.log(from), Math.log(to)));
   }

@@ -1,6 +1,6 @@
 /**
- * Counts how often runs reach each situation of interest. A simulation that never reaches a situation proves nothing
- * about it.
+ * Coverage marks: counters for how often simulator runs reach each situation of interest. A simulation that never
+ * reaches a situation proves nothing about that situation.
  */
 
 export const markNames = [
@@ -105,7 +105,7 @@ export const markNames = [
 
 export type MarkName = (typeof markNames)[number];
 
-/** How often each mark was reached; unreached marks are absent. */
+/** The number of times that each coverage mark was reached. Marks that were never reached are absent. */
 export type MarkCounts = ReadonlyMap<MarkName, number>;
 
 export class Marks {
@@ -123,7 +123,7 @@ export class Marks {
     return this.#counts.get(name) ?? 0;
   }
 
-  /** Adds the counts of a run. */
+  /** Adds the mark counts of another run to these counts. */
   add(counts: MarkCounts): void {
     for (const [name, count] of counts) this.#counts.set(name, this.count(name) + count);
   }

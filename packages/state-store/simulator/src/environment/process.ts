@@ -1,6 +1,6 @@
 /**
- * One run of a program on a machine. Every event for the program passes through this class, so the program can be
- * killed or paused between any two events. Its clock runs at its own pace.
+ * A simulated process: one run of a program on a machine. Every event for the program passes through this class, so the
+ * program can be killed or paused between any two events. Each process has its own clock, which can drift.
  */
 import type { Clock, Timer } from '@flotilla/base';
 import type { Scheduler } from './scheduler.ts';
@@ -11,7 +11,7 @@ const shortestTimerMs = 1;
 export class Process {
   readonly name: string;
   readonly #scheduler: Scheduler;
-  /** Milliseconds on the process's clock for each millisecond of simulated time. */
+  /** The speed of the process's clock, in milliseconds per millisecond of simulated time. */
   readonly #pace: number;
   readonly #bornMs: number;
   readonly #turnMs: number;
@@ -27,7 +27,7 @@ export class Process {
     readonly name: string;
     readonly scheduler: Scheduler;
     readonly pace: number;
-    /** How long a turn of its event loop takes. */
+    /** The duration of one turn of the process's event loop, in milliseconds. */
     readonly turnMs: number;
   }) {
     this.name = options.name;
@@ -48,7 +48,8 @@ export class Process {
   readonly clock: Clock = {
     wallMs: () => startWallMs + this.#wallOffsetMs + this.#scheduler.nowMs,
     monotonicMs: () => (this.#scheduler.nowMs - this.#bornMs) * this.#pace,
-    // Timers have a minimum length. Otherwise a wait for the rest of a deadline could fire too early again and again.
+    // Timers have a minimum delay. Otherwise code that waits for the time remaining until a deadline could keep waking
+    // up just before the deadline.
     after: (delayMs, callback) => this.after(Math.max(shortestTimerMs, delayMs) / this.#pace, callback),
     every: (periodMs, callback) => {
       let timer: Timer;
@@ -65,7 +66,10 @@ export class Process {
 
   readonly endOfTurn = (callback: () => void): void => void this.after(this.#turnMs, callback);
 
-  /** Calls back after `delayMs` of simulated time, if the process is still alive, and not while it is paused. */
+  /**
+   * Calls `callback` after `delayMs` of simulated time. The call is deferred while the process is paused, and dropped
+   * if the process has died.
+   */
   after(delayMs: number, callback: () => void): Timer {
     let canceled = false;
     const act = (): void => {
@@ -80,14 +84,17 @@ export class Process {
     };
   }
 
-  /** Delivers an event to the process: now, or after its pause. A dead process gets nothing. */
+  /**
+   * Delivers an event to the process immediately, or when it resumes if it is paused. Events for a dead process are
+   * dropped.
+   */
   take(callback: () => void): void {
     if (!this.#isAlive) return;
     if (this.#isPaused) this.#waiting.push(callback);
     else callback();
   }
 
-  /** Resolves after `delayMs` of simulated time; never if the process dies before that. */
+  /** Resolves after `delayMs` of simulated time. Never resolves if the process dies first. */
   wait(delayMs: number): Promise<void> {
     return new Promise((resolve) => void this.after(delayMs, resolve));
   }
@@ -101,7 +108,9 @@ export class Process {
     this.#isPaused = true;
   }
 
-  /** Events that arrived during the pause are handled in order, each in its own turn. */
+  /**
+   * Resumes a paused process. The events that arrived during the pause are handled in order, each in a separate turn.
+   */
   resume(): void {
     this.#isPaused = false;
     const waiting = this.#waiting;
@@ -113,12 +122,12 @@ export class Process {
     this.#wallOffsetMs += byMs;
   }
 
-  /** Whether the machine lost power, so that the other ends of its connections were not notified. */
+  /** True if the process died from a power loss, so its peers were not notified that their connections had closed. */
   get diedWithoutAWord(): boolean {
     return this.#diedWithoutAWord;
   }
 
-  /** Kills the process: it gets no more events. */
+  /** Kills the process, so that it receives no more events. */
   kill(options: { readonly withoutAWord: boolean } = { withoutAWord: false }): void {
     if (!this.#isAlive) return;
     this.#isAlive = false;

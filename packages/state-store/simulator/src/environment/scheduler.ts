@@ -1,6 +1,7 @@
 /**
- * Virtual time: a queue of events, ordered by their time and then by their arrival. After each event, all ready
- * promises run before the next event. So nothing depends on how the engine interleaves them.
+ * The simulator's virtual time: a queue of events, ordered by due time and then by insertion order. After each event,
+ * all pending promise callbacks run before the next event, so results do not depend on how the JavaScript engine
+ * interleaves them.
  */
 import type { Timer } from '@flotilla/base';
 
@@ -12,8 +13,8 @@ interface Happening {
 }
 
 /**
- * The engine runs all ready promises after each `setImmediate` callback. Between two rounds of such callbacks it polls
- * the sockets, which costs more than most events. So many steps are queued in one round.
+ * The number of `setImmediate` steps that are queued per event loop iteration. Node.js runs all pending promise
+ * callbacks after each step, but between iterations it polls for I/O, which takes longer than most simulated events.
  */
 const stepsAtOnce = 256;
 
@@ -23,17 +24,20 @@ export class Scheduler {
   #order = 0;
   #happened = 0;
 
-  /** Milliseconds since the run began; may be fractional. */
+  /** The simulated time since the start of the run, in milliseconds. It can be fractional. */
   get nowMs(): number {
     return this.#nowMs;
   }
 
-  /** The number of events so far. */
+  /** The number of events that have run so far. */
   get happened(): number {
     return this.#happened;
   }
 
-  /** A number larger than all earlier stamps. Stamps order observations, even within one moment. */
+  /**
+   * Returns a stamp: a number greater than all earlier stamps. Stamps order observations, even those made at the same
+   * simulated time.
+   */
   stamp(): number {
     return ++this.#order;
   }
@@ -48,7 +52,7 @@ export class Scheduler {
     };
   }
 
-  /** Advances time until `done` returns true, or no event is left before `limitMs`. */
+  /** Runs events until `done` returns true or no event is due before `limitMs`. */
   run(options: { readonly limitMs: number; readonly done: () => boolean }): Promise<void> {
     const { limitMs, done } = options;
     return new Promise((resolve, reject) => {
@@ -68,12 +72,12 @@ export class Scheduler {
         for (let i = 0; i < stepsAtOnce; i++) setImmediate(step);
         setImmediate(go);
       };
-      // Work that began before goes on first.
+      // The first step is deferred, so that promise callbacks that are already pending run before the first event.
       setImmediate(go);
     });
   }
 
-  /** Runs the next event. Returns false when there is none before `limitMs`. */
+  /** Runs the next event. Returns false if no event is due before `limitMs`. */
   #happenNext(limitMs: number): boolean {
     for (let next = this.#heap[0]; next && next.atMs <= limitMs; next = this.#heap[0]) {
       this.#pop();

@@ -1,4 +1,7 @@
-/** The trace of a run: the last lines to read, and a hash over all of them to compare runs by. */
+/**
+ * The trace of a simulator run. It keeps the most recent lines for debugging, and a hash of all lines for comparing
+ * runs.
+ */
 import { crc32 } from 'node:zlib';
 import type { Scheduler } from './scheduler.ts';
 
@@ -24,7 +27,7 @@ export class Trace {
     if (!this.#keepsAll && this.#lines.length >= 2 * keptLines) this.#lines.splice(0, keptLines);
   }
 
-  /** Equal for runs with the same events at the same times. */
+  /** A hash of the whole trace. Two runs have the same hash if they had the same events at the same times. */
   get hash(): string {
     return `${this.#hash.toString(16).padStart(8, '0')}-${this.#count}`;
   }

@@ -1,4 +1,7 @@
-/** Many seeds on several threads. What a seed does depends on the seed alone, so the reports are the same for any number of threads. */
+/**
+ * Runs many simulator seeds in parallel on worker threads. A run depends only on its seed, so the reports are the same
+ * for any number of threads.
+ */
 import { once } from 'node:events';
 import { availableParallelism } from 'node:os';
 import { Worker } from 'node:worker_threads';
@@ -6,16 +9,21 @@ import type { RunReport } from '../run/run-seed.ts';
 
 export interface FarmOptions {
   readonly seeds: readonly number[];
-  /** Default: one per CPU. */
+  /** The number of worker threads. Default: one per CPU. */
   readonly threads?: number;
-  /** Called once for each seed, in the order of the seeds. */
+  /** Called with the report of each seed, in the order of `seeds`. */
   readonly onReport: (report: RunReport) => void;
 }
 
-/** A run makes much short-lived garbage, so a large young generation saves collections. */
+/**
+ * The heap limits of a worker thread. The young generation is large, because a run creates many short-lived objects.
+ */
 const resourceLimits = { maxYoungGenerationSizeMb: 96 };
 
-/** Runs the seeds; one that is listed twice runs twice. @throws the error that terminates a thread. */
+/**
+ * Runs the given seeds on worker threads. A seed that is listed twice runs twice.
+ * @throws the uncaught error of a worker thread, if one crashes
+ */
 export async function runSeeds({ seeds, threads = availableParallelism(), onReport }: FarmOptions): Promise<void> {
   const left = [...seeds.entries()];
   const early = new Map<number, RunReport>();
@@ -39,7 +47,8 @@ export async function runSeeds({ seeds, threads = availableParallelism(), onRepo
 }
 
 function startThread(): { run(seed: number): Promise<RunReport>; close(): Promise<unknown> } {
-  // A thread keeps no stacks, so it needs no source maps either.
+  // The empty `execArgv` turns source maps off. The worker does not need them, because it does not capture stack
+  // traces.
   const worker = new Worker(new URL('worker.js', import.meta.url), { resourceLimits, execArgv: [] });
   const ended = new AbortController();
   worker.on('exit', (code) => ended.abort(`a worker thread exited unexpectedly with ${code}`));
@@ -53,7 +62,7 @@ function startThread(): { run(seed: number): Promise<RunReport>; close(): Promis
   };
 }
 
-/** The seeds [from, from + count). */
+/** Returns `count` consecutive seeds, starting at `from`. */
 export function seedsFrom(from: number, count: number): readonly number[] {
   return Array.from({ length: count }, (_, i) => from + i);
 }

@@ -1,18 +1,18 @@
-/** Runs the seeds that it is handed, one after the other: one thread of the farm. */
+/** The entry point of a worker thread of `runSeeds`. It runs each seed that it receives and posts the report back. */
 import { parentPort } from 'node:worker_threads';
 import { runSeed } from '../run/run-seed.ts';
 
 const port = parentPort;
 if (!port) throw new Error('this module is the entry point of a worker thread');
 
-// Most errors of a run are ordinary answers, and their stack traces are slow to collect. To see the stack of a failed
-// seed, replay it outside the farm (`make sim SEEDS=1`).
+// Stack traces are turned off, because they are slow to capture and most errors in a run are ordinary error responses.
+// To see the stack of a failed seed, replay it on the main thread (`make sim SEEDS=1`).
 Error.stackTraceLimit = 0;
 
 port.on('message', (seed: number) => {
   runSeed(seed).then(
     (report) => port.postMessage(report),
-    // A run reports its own violations, so an exception here is a bug of the simulator.
+    // A run returns violations in its report, so an exception here is a bug in the simulator itself.
     (error: unknown) => {
       throw error;
     },

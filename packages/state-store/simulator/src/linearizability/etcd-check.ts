@@ -1,6 +1,6 @@
 /**
- * Checks an etcd history in two steps. First, revisions must never go back in real time; this finds most violations at
- * once. Second, some order of the operations must explain every answer.
+ * Checks an etcd history for linearizability in two steps. First, revisions must never decrease in real time, which
+ * finds most violations quickly. Second, some sequential order of the operations must explain every response.
  */
 import {
   type EtcdInput,
@@ -15,7 +15,10 @@ import { type SearchOptions, type Verdict, checkLinearizable } from './search.ts
 
 type EtcdOperation = Operation<EtcdInput, EtcdOutput>;
 
-/** @param log facts from the store's own log, if available. */
+/**
+ * Checks whether a history of etcd operations is linearizable.
+ * @param log facts from the store's own log, if available
+ */
 export function checkEtcdHistory(
   history: History<EtcdInput, EtcdOutput>,
   log?: LogFacts,
@@ -36,7 +39,10 @@ function mayHaveHappened({ input, result }: EtcdOperation, written: ReadonlyMap<
   return result !== undefined || values.length === 0 || values.some((value) => written.has(value));
 }
 
-/** Two operations, the later of which was called after the other had returned, and was served at a lower revision. */
+/**
+ * Finds two operations of which the second was called after the first had returned, but was served at a lower revision.
+ * Returns undefined if there is no such pair.
+ */
 function revisionThatGoesBack(
   history: History<EtcdInput, EtcdOutput>,
 ): readonly [EtcdOperation, EtcdOperation] | undefined {

@@ -1,6 +1,7 @@
 /**
- * The whole keyspace as etcd has it: ranges, transactions, leases, revisions. Histories of an etcd carry the revision at
- * which each call was served; where the model looks at it, nearly every order is forced, and the search is linear.
+ * A sequential model of etcd's whole keyspace, with ranges, transactions, leases and revisions. An etcd history records
+ * the revision at which each call was served. If the model checks those revisions, the order of operations is almost
+ * fully determined, and the linearizability search takes linear time.
  */
 import type { History, Model } from './history.ts';
 
@@ -18,7 +19,7 @@ export interface KeyspaceState {
   readonly leases: ReadonlySet<string>;
 }
 
-/** Keys [key, end); a single key without `end`. */
+/** The keys in [key, end), or only `key` if `end` is undefined. */
 export interface KeyInterval {
   readonly key: string;
   readonly end: string | undefined;
@@ -29,7 +30,7 @@ export type KeyOperation =
   | ({ readonly kind: 'delete' } & KeyInterval)
   | ({ readonly kind: 'range' } & KeyInterval);
 
-/** A condition of a transaction; revisions and versions are 0 for a key that does not exist. */
+/** A condition of a transaction. For a key that does not exist, revisions and version compare as 0. */
 export interface Compare {
   readonly key: string;
   readonly target: 'value' | 'modRevision' | 'createRevision' | 'version';
@@ -58,7 +59,7 @@ export type KeyAnswer =
   | { readonly kind: 'range'; readonly rows: readonly KeyRow[] };
 
 export interface EtcdOutput {
-  /** The store's revision when it was served. */
+  /** The store's revision when the operation was served. */
   readonly revision: number;
   /** False if a compare failed, or the lease already existed (grant) or did not exist (put, revoke). */
   readonly succeeded: boolean;
@@ -67,7 +68,10 @@ export interface EtcdOutput {
 
 export const emptyKeyspace: KeyspaceState = { revision: 1, keys: new Map(), leases: new Set() };
 
-/** Applies an input to the state: the oracle of the model, and of the simulator's own copy of the state. */
+/**
+ * Applies an input to a keyspace and returns the new state and the expected output. Both the linearizability models and
+ * the simulator's ledger use this function as their oracle.
+ */
 export function applyEtcdInput(state: KeyspaceState, input: EtcdInput): { state: KeyspaceState; output: EtcdOutput } {
   switch (input.kind) {
     case 'put':
@@ -96,13 +100,16 @@ export function applyEtcdInput(state: KeyspaceState, input: EtcdInput): { state:
 
 /** Facts from a store's log that help to check a history. */
 export interface LogFacts {
-  /** Value → the revision that wrote it, for all values that were written. */
+  /** For every value that was written, the revision that wrote it. */
   readonly written: ReadonlyMap<string, number>;
-  /** Leases that were granted at some point: the history has no grants, and records the end only of leases with keys. */
+  /**
+   * The leases that were granted at any point. They are listed here because the history contains no grants, and
+   * contains revocations only for leases with keys.
+   */
   readonly leases: Iterable<string>;
 }
 
-/** Compares values and counts only, not revisions and versions. */
+/** Returns an etcd model that compares only values and counts, and ignores revisions and versions. */
 export function plainEtcdModel(): Model<EtcdInput, EtcdOutput, KeyspaceState> {
   return modelOf(emptyKeyspace, (state, input, output) => {
     const { state: after, output: expected } = applyEtcdInput(state, input);
@@ -111,9 +118,10 @@ export function plainEtcdModel(): Model<EtcdInput, EtcdOutput, KeyspaceState> {
 }
 
 /**
- * Compares everything, for histories of a store that numbers its revisions. The revisions in the given history (which
- * operation produced each, and what it wrote) prune wrong guesses about operations of unknown outcome.
- * @param log facts from the store's own log, if available. They decide the operations of unknown outcome.
+ * Returns an etcd model that also compares revisions and versions. It uses the revisions in `history` (which operation
+ * produced each revision, and what it wrote) to prune wrong guesses about operations with an unknown outcome.
+ * @param log facts from the store's own log, if available. They determine which operations with an unknown outcome took
+ *   effect.
  */
 export function revisionAwareEtcdModel(
   history: History<EtcdInput, EtcdOutput>,
@@ -155,17 +163,17 @@ function modelOf(
   };
 }
 
-/** The values that an operation may write. */
+/** Returns the values that an operation may write. */
 export function writableValues(input: EtcdInput): string[] {
   if (input.kind === 'put') return [input.value];
   return input.kind === 'txn' ? [...input.success, ...input.failure].flatMap(writableValues) : [];
 }
 
-/** Facts about revisions, from the answers that clients got. */
+/** Facts about revisions, derived from the responses that clients received. */
 interface Facts {
-  /** Revisions that an operation of known outcome made. */
+  /** The revisions that were created by operations with a known outcome. */
   readonly madeByOthers: ReadonlySet<number>;
-  /** Revision → what it left in keys, as read later. */
+  /** For each revision, the rows that it wrote, as seen by later reads. */
   readonly rows: ReadonlyMap<number, readonly KeyRow[]>;
 }
 
@@ -187,7 +195,10 @@ function factsOf(history: History<EtcdInput, EtcdOutput>): Facts {
   return { madeByOthers, rows };
 }
 
-/** A cheap first check: an operation is served at its own revision, or at the one before if it changed something. */
+/**
+ * A cheap precheck of whether an operation can run in `state`. Its response must report the state's revision, or the
+ * next revision if the operation can write.
+ */
 function mayBeServed(state: KeyspaceState, input: EtcdInput, { revision }: EtcdOutput): boolean {
   return input.kind === 'range' || input.kind === 'grant'
     ? revision === state.revision
@@ -275,6 +286,7 @@ function fingerprintOf({ revision, keys, leases }: KeyspaceState): string {
     const { value, createRevision, modRevision, version, lease } = row;
     return `${key}=${value}/${lease}/${createRevision}.${modRevision}.${version}`;
   });
-  // Maps keep the order of insertion; equal states must have equal texts.
+  // The rows and leases are sorted, because Maps and Sets keep insertion order, and equal states must have equal
+  // fingerprints.
   return `${revision}:${rows.sort().join(' ')}:${[...leases].sort().join(' ')}`;
 }

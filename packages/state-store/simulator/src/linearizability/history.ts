@@ -1,31 +1,31 @@
 /**
- * The history of calls to a shared object, and the model that the object should follow. Times only need to be ordered; a call whose outcome
- * nobody knows may have taken effect at any moment after it was made, or never.
+ * Defines a history of calls to a shared object, and the sequential model that the object should follow. Times only
+ * need to be ordered. A call with an unknown outcome may have taken effect at any moment after it was made, or never.
  */
 
 export interface Operation<Input, Output> {
   readonly client: number;
   readonly input: Input;
   readonly calledAt: number;
-  /** Undefined: the outcome is unknown. */
+  /** The return time and output of the call, or undefined if the outcome is unknown. */
   readonly result: { readonly at: number; readonly output: Output } | undefined;
 }
 
 export type History<Input, Output> = readonly Operation<Input, Output>[];
 
-/** A sequential object. States are immutable. */
+/** The sequential specification of a shared object. Its states are immutable. */
 export interface Model<Input, Output, State> {
   readonly initial: State;
   /**
-   * The state after `input`; undefined when the object could not have produced this output. With an unknown output any
-   * is possible, and the same state object means that nothing changed.
+   * Returns the state after `input`, or undefined if the object could not have produced `output`. An undefined `output`
+   * matches any result. Returning the same state object means that nothing changed.
    */
   step(state: State, input: Input, output: Output | undefined): State | undefined;
-  /** Equal for equal states, different for different ones. */
+  /** Returns a string that is the same for two states if and only if they are equal. */
   fingerprint(state: State): string;
 }
 
-/** Splits a history into histories of independent objects: it is linearizable if each of them is. */
+/** Splits a history into the histories of independent objects. The whole history is linearizable if every part is. */
 export function partitionHistory<Input, Output>(
   history: History<Input, Output>,
   partOf: (input: Input) => string,

@@ -1,11 +1,13 @@
-/** A model of one key that uses only its values. It applies to any store. */
+/** A model of a single key as a register. It uses only the key's values, not revisions, so it applies to any store. */
 import type { Model } from './history.ts';
 
 export type RegisterInput =
   | { readonly kind: 'put'; readonly value: string }
   | { readonly kind: 'delete' }
   | { readonly kind: 'read' }
-  /** Puts `value` if the key has the value `expected` (undefined: does not exist). */
+  /**
+   * Writes `value` if the key's current value is `expected`. An undefined `expected` means that the key must not exist.
+   */
   | { readonly kind: 'compareAndPut'; readonly expected: string | undefined; readonly value: string };
 
 export type RegisterOutput =

@@ -1,21 +1,24 @@
 /**
- * Is a history linearizable? The search of Wing and Gong (1993) with Lowe's memoisation (2017): take, one after the
- * other, an operation that no other one must precede, as long as the model agrees; go back when none fits; never enter
- * the same pair of (operations taken, state) twice.
+ * Decides whether a history is linearizable, using the search of Wing and Gong (1993) with Lowe's memoization (2017).
+ * The search repeatedly takes an operation that no remaining operation must precede, provided that the model accepts
+ * it. It backtracks when no operation fits, and never visits the same pair of (operations taken, state) twice.
  *
  *     a: |--put 1--|            candidates at first: a and b, because b was called before a returned
  *     b:    |--get → 0--|       a first gives get → 1, which b did not see; so b first, then a
  *     c:             |-get → 1-|
  *
- * Operations of unknown outcome need not be taken at all, so they are tried last, and only where they change something.
- * An operation that fits and changes nothing (a read) is taken at once, without alternatives: every order that is valid
- * from here is also valid after that operation.
+ * Operations with an unknown outcome need not be taken at all, so they are tried last, and only if they change the
+ * state. An operation that fits and changes nothing (a read) is taken immediately, without trying alternatives, because
+ * every order that is valid before that operation is also valid after it.
  */
 import type { History, Model, Operation } from './history.ts';
 
 export type Verdict<Input, Output> =
   | { readonly kind: 'linearizable' }
-  /** The longest order that was found, and the candidates for the next operation, none of which fit. */
+  /**
+   * The history is not linearizable. `order` is the longest valid order found, and `stuck` lists the candidates for the
+   * next operation, none of which fit.
+   */
   | {
       readonly kind: 'violated';
       readonly order: History<Input, Output>;
@@ -37,17 +40,21 @@ export function checkLinearizable<Input, Output, State>(
   return new Search(model, history, maxSteps).run();
 }
 
-/** An operation that was taken, and the state before it. */
+/** One step of the search: the operation that was taken, and the model's state before it. */
 interface Step<State> {
   readonly candidate: number;
   readonly before: State;
-  /** It changed nothing, so taking it later can't be better: there is no other choice to go back to. */
+  /**
+   * True if the operation changed nothing. Taking it later cannot help, so backtracking tries no alternative to this
+   * step.
+   */
   readonly forced: boolean;
 }
 
 /**
- * Candidates are numbered: the completed operations by the time of their call, then the unknown ones. Completed operations
- * that are not taken form a list by call (`next`, `previous`; the head is the number after all of them).
+ * The state of one linearizability search. Operations are numbered: first the completed operations in order of call
+ * time, then those with an unknown outcome. The completed operations that are not yet taken form a doubly linked list
+ * in call order (`#next`, `#previous`), whose head node has the number `#completed`.
  */
 class Search<Input, Output, State> {
   readonly #model: Model<Input, Output, State>;
@@ -60,7 +67,10 @@ class Search<Input, Output, State> {
   readonly #taken: Uint8Array;
   readonly #steps: Step<State>[] = [];
   readonly #entered = new Set<string>();
-  /** Unknown operations that were taken, as text, one after each of them. */
+  /**
+   * A stack of strings that list the taken operations with an unknown outcome. Taking such an operation pushes a new
+   * string.
+   */
   readonly #unknownTaken: string[] = [''];
   #left: number;
   #highest = -1;
@@ -101,7 +111,10 @@ class Search<Input, Output, State> {
     return { kind: 'linearizable' };
   }
 
-  /** Takes the first candidate from number `from` on that fits. Completed operations come first. */
+  /**
+   * Takes the first candidate numbered `from` or higher that the model accepts, trying completed operations first.
+   * Returns false if none fits.
+   */
   #takeFrom(from: number): boolean {
     const deadline = this.#deadline();
     if (from < this.#completed) {
@@ -117,7 +130,7 @@ class Search<Input, Output, State> {
     return false;
   }
 
-  /** Takes a candidate that fits and changes nothing. */
+  /** Takes a candidate that the model accepts and that does not change the state. Returns false if there is none. */
   #takeForced(): boolean {
     const deadline = this.#deadline();
     for (let i = this.#nextOf(this.#completed); i < this.#completed; i = this.#nextOf(i)) {
@@ -133,7 +146,8 @@ class Search<Input, Output, State> {
   }
 
   /**
-   * The earliest return time of the remaining operations. An operation that was called after that time must come later.
+   * Returns the earliest return time among the remaining operations. An operation that was called after that time
+   * cannot be next.
    */
   #deadline(): number {
     let deadline = Infinity;
@@ -168,7 +182,10 @@ class Search<Input, Output, State> {
     return true;
   }
 
-  /** Goes back to the last choice. Returns the candidate that was wrong there, or undefined when no choice is left. */
+  /**
+   * Backtracks to the most recent choice. Returns the candidate that was chosen there, or undefined if no choice is
+   * left.
+   */
   #undo(): number | undefined {
     for (let step = this.#steps.pop(); step; step = this.#steps.pop()) {
       this.#state = step.before;
@@ -205,8 +222,8 @@ class Search<Input, Output, State> {
   }
 
   /**
-   * The key of the present search state. It names the first completed operation that is not taken, and the taken
-   * operations after it.
+   * Returns the memoization key for the current search state. The key consists of the first completed operation that is
+   * not taken, the taken operations after it, and the model's state.
    */
   #key(state: State): string {
     const first = this.#nextOf(this.#completed);

@@ -1,6 +1,6 @@
 /**
- * Faults of a machine's disk that no crash causes: files are damaged, or all of it is put back to what it was at an
- * earlier stop. Its member must notice, and its operator must then replace it.
+ * Injects disk faults that a crash alone cannot cause: damaged files, or a rollback of the whole disk to an earlier
+ * shutdown. The store member must detect the fault, and the operator must then replace the member.
  */
 import type { NodeId } from '@flotilla/raft';
 import { configText } from '../checks/membership-model.ts';
@@ -20,7 +20,10 @@ const rejections = new Set([
   'STATE_FORMAT',
 ]);
 
-/** A copy of the disk at the last clean shutdown, with the member's promises and known voters at that time. */
+/**
+ * A copy of the disk from the last clean shutdown, with the member's durable term and vote (`promise`) and its Raft
+ * configuration at that time.
+ */
 interface Copy {
   readonly volume: VolumeCopy;
   readonly promise: string;
@@ -41,7 +44,7 @@ export class DiskFaults {
     this.#runContext = runContext;
   }
 
-  /** The number of faults done to the disk. */
+  /** The number of faults injected into this disk. */
   get faults(): number {
     return this.#faults;
   }
@@ -50,7 +53,7 @@ export class DiskFaults {
     return this.#isDamaged;
   }
 
-  /** Whether the files are damaged or older than what the member had confirmed, and the member has said so. */
+  /** True once the member has reported that its files are damaged, or are older than what it had acknowledged. */
   get isLost(): boolean {
     return this.#isLost;
   }
@@ -65,7 +68,10 @@ export class DiskFaults {
     this.#copy = { volume: this.#volume.copy(), promise: this.#runContext.durable.promiseOf(id), config };
   }
 
-  /** Damages durable data. @returns a description */
+  /**
+   * Corrupts or deletes some durable data on the disk.
+   * @returns a description of the damage
+   */
   damage(chance: Chance): string {
     this.#faults++;
     this.#isDamaged = true;
@@ -75,9 +81,9 @@ export class DiskFaults {
   }
 
   /**
-   * Rolls the disk back to the copy, only if the cluster can tolerate that. The other members must hold everything that
-   * is lost here, and no vote or membership change may be lost.
-   * @param note called after the rollback
+   * Rolls the disk back to the saved copy, but only if the cluster can tolerate that. The other members must have every
+   * entry that this member loses, and no vote or membership change may be lost.
+   * @param note called if the disk is rolled back
    */
   rollBack(id: NodeId, { others, note }: { readonly others: readonly NodeId[]; readonly note: () => void }): void {
     const copy = this.#copy;
@@ -96,9 +102,12 @@ export class DiskFaults {
     durable.forget(id);
   }
 
-  /** Whether a member that ended with this code has noticed what was done to its disk. */
+  /**
+   * Returns true if a member's error code shows that it detected the injected disk fault. The disk then counts as lost.
+   */
   isNoticed(code: string, { isSettled }: { readonly isSettled: boolean }): boolean {
-    // Without a witness file the member believes that it is new, and the others refuse its join.
+    // JOIN_FAILED counts too, because a member without its witness file believes that it is new, and the other members
+    // refuse to let it join.
     const isRejected = rejections.has(code) || (isSettled && code === 'JOIN_FAILED');
     if (this.#isDamaged && isRejected) return this.#lose('damage refused');
     return this.#isRolledBack && code === 'DISK_ROLLED_BACK' && this.#lose('rolled back disk found');
@@ -111,12 +120,15 @@ export class DiskFaults {
   }
 }
 
-/** The way in which a member ended when nobody had killed it. */
+/** The ways in which a member can fail without having been killed. */
 export type EndKind = 'refuses to start' | 'stops' | 'does not stop in good order';
 
-/** Errors with which a member may stop when its drive has failed. Every other one is a bug. */
+/** The error codes with which a member may stop after its drive has failed. Any other code is a bug. */
 const diskFailures = new Set(['LOG_WRITE_FAILED', 'STATE_WRITE_FAILED', 'EIO']);
-/** A running member survives a full disk. A member that starts or stops may fail with one of these codes. */
+/**
+ * The error codes with which a member may fail on a full disk while it starts or shuts down. A running member must
+ * survive a full disk.
+ */
 const diskFullErrors = new Set([
   ...diskFailures,
   'ENOSPC',
@@ -126,12 +138,15 @@ const diskFullErrors = new Set([
   'STATE_SPENT',
 ]);
 
-/** A member may stop or fail to start only if its drive failed or was full during this run of the member. */
+/**
+ * Decides whether a drive fault explains a member's failure. A member may stop or fail to start only if its drive
+ * failed or was full since that member process started.
+ */
 export class DriveFailures {
   readonly #drive: Drive;
   readonly #before: { readonly failures: number; readonly rejections: number };
 
-  /** Create it when a run of the member begins. */
+  /** Records the drive's current error counts. Create an instance each time the member starts. */
   constructor(drive: Drive) {
     this.#drive = drive;
     this.#before = { failures: drive.failures, rejections: drive.rejections };

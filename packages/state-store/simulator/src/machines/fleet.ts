@@ -1,4 +1,7 @@
-/** The machines of a run: those that it begins with, and those that come and go as the members of the cluster change. */
+/**
+ * Manages the machines of a simulator run: the initial machines, and those that are added and retired as the cluster's
+ * membership changes.
+ */
 import { type BrainSettings, brainSettings } from '@flotilla/brain';
 import type { DriveSpeed } from '../disk/drive.ts';
 import type { Chance } from '../environment/chance.ts';
@@ -9,7 +12,7 @@ import type { RunContext } from './run-context.ts';
 const firstFreePort = 3000;
 
 export class Fleet {
-  /** The present machines. The list itself stays the same object. */
+  /** The current machines. The array is updated in place, so callers can keep a reference to it. */
   readonly machines: Machine[];
   readonly #plan: Plan;
   readonly #runContext: RunContext;
@@ -29,22 +32,26 @@ export class Fleet {
     }
   }
 
-  /** A URL that no machine has had. */
+  /** Returns a peer URL that has not been used before in this run. */
   newUrl(): string {
     return `http://127.0.0.1:${firstFreePort + this.#urls++}`;
   }
 
-  /** The machine gets a URL beside those that it has. */
+  /** Makes the machine reachable at `url`, in addition to its existing URLs. */
   place(url: string, machine: Machine): void {
     this.#runContext.ports.place(url, machine.name);
   }
 
-  /** A machine with an empty disk, for a member at a URL; it stays off while it is held. */
+  /**
+   * Creates a machine with an empty disk for a new member at `url`. The machine stays off until its `isHeld` flag is
+   * cleared.
+   */
   newcomer(url: string): Machine {
     const name = `m${++this.#count}`;
     const isSlow = this.#plan.membership?.disks === 'slow' && this.#chance.happens(0.3);
     const driveSpeed = isSlow ? slowButElecting(this.#plan) : (this.#plan.driveSpeeds.at(-1) as DriveSpeed);
-    // The member may have been moved to another URL before its data directory was created.
+    // The URL is looked up at each start, because the member's peer URL may have been updated before its data directory
+    // was created.
     const flags = (id?: bigint): BrainSettings => this.#flags(name, this.#urlOf(id) ?? url);
     const machine = new Machine({ settings: flags(), driveSpeed, flags }, this.#chance.fork(), this.#runContext);
     machine.isHeld = true;
@@ -54,7 +61,10 @@ export class Fleet {
     return machine;
   }
 
-  /** Cuts the power during the write of the witness, which is the member's first file, or just after it. */
+  /**
+   * Cuts the machine's power during or just after the write of the witness file, which is the first file that a member
+   * writes.
+   */
   #losePowerAsItBegins(machine: Machine): void {
     const { scheduler, marks } = this.#runContext;
     const { syncMs, writeMs } = machine.drive.speed;
@@ -70,14 +80,17 @@ export class Fleet {
     return id === undefined ? undefined : this.#runContext.ledger.membership.now.byId.get(id)?.peerUrls[0];
   }
 
-  /** Removes a machine for good. */
+  /** Kills a machine and removes it from the fleet permanently. */
   retire(machine: Machine): void {
     machine.kill();
     machine.isHeld = true;
     this.machines.splice(this.machines.indexOf(machine), 1);
   }
 
-  /** The flags that `etcdctl member add` would print, from the present members. */
+  /**
+   * Returns the settings for a joining member, with the flags that `etcdctl member add` would print for the current
+   * membership.
+   */
   #flags(name: string, url: string): BrainSettings {
     const [template] = this.#plan.settings as [BrainSettings];
     const urls = [...this.#runContext.ledger.membership.now.byId.values()].map(({ peerUrls }) => peerUrls[0] as string);

@@ -1,6 +1,6 @@
 /**
- * A machine with its disk, and the member that runs on it, which can be started, killed, shut down cleanly or lose
- * power.
+ * A simulated machine, with its disk and the store member that runs on it. The member can be started, killed or shut
+ * down cleanly, and the machine can lose power.
  */
 import { errorCodeOf, errorMessageOf } from '@flotilla/base';
 import {
@@ -24,51 +24,55 @@ import type { RunContext } from './run-context.ts';
 import { createMemberServices } from './services.ts';
 import { checkCaughtUp, checkStart, compareState } from './state-checks.ts';
 
-/** A newcomer that could not join is started again after this time. */
+/** The delay before a new member that failed to join is started again, in milliseconds. */
 const joinAgainMs = 400;
 
 export interface MachineOptions {
   readonly settings: BrainSettings;
   readonly driveSpeed: DriveSpeed;
-  /** For a machine that joins a running cluster: returns the flags that its operator would give, from the known members and its id. */
+  /**
+   * Set only for a machine that joins a running cluster. Returns the settings that an operator would start it with,
+   * given the current membership and the member's ID, if known.
+   */
   readonly flags?: (id: bigint | undefined) => BrainSettings;
 }
 
 /**
- * How well a member knows its own identity. A member only moves down this list.
- * - `unknown`: a newcomer has not learnt its id yet
- * - `told`: the member knows its id, from its flags or from half of the voters
- * - `on disk`: the member has run, and its data directory says who it is
+ * How far a member has got in establishing its identity. The state only moves down this list.
+ * - `unknown`: the member is new and has not learned its ID yet
+ * - `told`: the member knows its ID, from its flags or from half of the voters
+ * - `on disk`: the member has run, and its ID is stored in its data directory
  */
 type Identity = 'unknown' | 'told' | 'on disk';
 
 /**
- * How a removed member has left. A member only moves down this list.
- * - `none`: the member was not removed, or does not know of it
- * - `left`: the member has said that it was removed
- * - `left blank`: the member was removed before its data directory was begun, so nothing on its disk says who it was
+ * Whether and how a removed member has left the cluster. The state only moves down this list.
+ * - `none`: the member was not removed, or has not learned of its removal
+ * - `left`: the member has reported that it was removed
+ * - `left blank`: the member was removed before it initialized its data directory, so its disk has no record of its
+ *   identity
  */
 type Departure = 'none' | 'left' | 'left blank';
 
 export class Machine {
-  /** The settings. A new member learns a part of them when it joins. */
+  /** The member's settings. A new member learns some of them, such as its ID, when it joins. */
   settings: BrainSettings;
   readonly #flags: MachineOptions['flags'];
   #identity: Identity;
   #departure: Departure = 'none';
   #notBeforeMs = 0;
-  /** Whether the operator keeps the machine off. */
+  /** True while the operator keeps the machine turned off. `start` does nothing in that time. */
   isHeld = false;
   readonly drive: Drive;
   readonly #runContext: RunContext;
   readonly #chance: Chance;
-  /** Decides what happens in the background of its disk. */
+  /** The random source for background activity on the disk, such as database compactions. */
   readonly #background: Chance;
   readonly volume = new Volume();
   readonly #fate: DiskFaults;
   #run: MemberRun | undefined;
   #runs = 0;
-  /** The failures of the drive in this run. */
+  /** Tracks the drive's errors since the member last started. */
   #driveFailures: DriveFailures;
   readonly #faultPoints = new FaultPoints();
 
@@ -100,27 +104,30 @@ export class Machine {
     return this.#run?.member;
   }
 
-  /** The last entry that its member has applied; -1 while none runs. */
+  /** The index of the last entry that the member has applied, or -1 if the member is not running. */
   get appliedIndex(): number {
     return this.member?.machine.store.appliedIndex ?? -1;
   }
 
-  /** Whether the machine waits for its operator: its member has reported damaged files, or it is no member. */
+  /**
+   * True if the machine needs an operator, because its member has reported a lost disk or does not belong to the
+   * cluster.
+   */
   get isLost(): boolean {
     return this.#fate.isLost || !this.isMember;
   }
 
-  /** Whether the member has reported that its files are damaged, or older than what it had confirmed. */
+  /** True if the member has reported that its files are damaged, or are older than what it had acknowledged. */
   get hasLostDisk(): boolean {
     return this.#fate.isLost;
   }
 
-  /** The number of disk faults that no crash could cause. */
+  /** The number of times that this machine's disk has been damaged or rolled back. */
   get diskFaults(): number {
     return this.#fate.faults;
   }
 
-  /** Whether the member runs, and has applied all membership changes in its log. */
+  /** True if the member is running and has applied every membership change in its log. */
   get knowsNoChange(): boolean {
     return this.#run?.raft?.knowsNoChange === true;
   }
@@ -129,18 +136,18 @@ export class Machine {
   get isMember(): boolean {
     const { byId } = this.#runContext.ledger.membership.now;
     if (this.isSettled) return byId.has(this.id);
-    // A newcomer that has not asked yet does not know its id.
+    // A new member that has not contacted the cluster yet does not know its ID, so it is matched by peer URL.
     const { peerUrls } = this.settings.membership.self;
     return [...byId.values()].some((member) => member.peerUrls.join() === peerUrls.join());
   }
 
-  /** Whether the member was removed, and has not yet reported that it knows. */
+  /** True if the member was removed from the cluster but has not yet reported that it knows of its removal. */
   get isStaying(): boolean {
     const { removed } = this.#runContext.ledger.membership;
     return this.isSettled && !this.hasLeft && !this.hasLostDisk && removed.has(this.id);
   }
 
-  /** True when the member knows no voter that could still inform it. */
+  /** True if the member knows none of the current voters, so it has nobody from whom to learn of its removal. */
   get isStranded(): boolean {
     const { voters } = this.#runContext.ledger.membership.now.config;
     const { config, members } = this.member?.machine.store.membership ?? {};
@@ -148,7 +155,7 @@ export class Machine {
     return !voters.some((voter) => known.includes(voter));
   }
 
-  /** Whether the member knows its id. */
+  /** True if the member knows its own member ID. */
   get isSettled(): boolean {
     return this.#identity !== 'unknown';
   }
@@ -165,7 +172,7 @@ export class Machine {
     return this.#departure === 'left blank';
   }
 
-  /** Whether the member is a voter, according to the log. */
+  /** True if the member is a voter according to the committed log. */
   get isVoter(): boolean {
     return this.isSettled && this.#runContext.ledger.membership.now.byId.get(this.id)?.isLearner === false;
   }
@@ -206,7 +213,7 @@ export class Machine {
     );
   }
 
-  /** Joins the cluster, as a process with `--initial-cluster-state=existing` does. */
+  /** Joins the running cluster and starts the member, as a process with `--initial-cluster-state=existing` does. */
   async #join({ process }: MemberRun, environment: MemberEnvironment, flags: BrainSettings): Promise<Member> {
     const { ports } = this.#runContext;
     const ask = (url: string): ReturnType<PeerPorts['ask']> => ports.ask(process, url);
@@ -222,8 +229,8 @@ export class Machine {
     if (this.hasLeft) this.#runContext.verdict.violate(`${this.name} was removed, and starts again`);
     if (this.#fate.isDamaged) this.#runContext.marks.hit('damage survived');
     checkStart(this.name, member.machine.store, this.#runContext);
-    // A real process answers clients only after it has caught up. Here they are answered at once, which is a harder
-    // test.
+    // A real member serves clients only after it has caught up. The simulator serves them immediately, which is a
+    // harder test.
     run.services = createMemberServices(member, environment);
     const publishing = new AbortController();
     const clientUrls = this.settings.advertiseClientUrls;
@@ -240,7 +247,7 @@ export class Machine {
     const code = errorCodeOf(error) ?? '';
     if (this.#fate.isNoticed(code, { isSettled: this.isSettled })) return this.kill();
     if (code === 'MEMBER_REMOVED' && this.#leaves()) return this.kill();
-    // The cluster does not know this member yet, or nobody could be asked.
+    // The join is retried later, because the cluster may not know this member yet, or no peer was reachable.
     if (code === 'JOIN_FAILED' && this.#flags) {
       if (this.isSettled && this.#runContext.ledger.membership.removed.has(this.id)) this.#leavesBlank();
       this.#notBeforeMs = this.#runContext.scheduler.nowMs + joinAgainMs;
@@ -253,7 +260,10 @@ export class Machine {
     if (this.#run === run) this.kill();
   }
 
-  /** Keeps a removed member off. Returns false when the member was not removed. */
+  /**
+   * If the member has been removed from the cluster, records its departure, keeps the machine off and returns true.
+   * Otherwise returns false.
+   */
   #leaves(): boolean {
     const { ledger, marks } = this.#runContext;
     if (!ledger.membership.removed.has(this.id)) return false;
@@ -264,8 +274,8 @@ export class Machine {
   }
 
   /**
-   * Marks a member that all others have forgotten and that has promised nothing: the only answer that it can get is
-   * that it can't join.
+   * Records that the member was removed before it stored anything, and keeps the machine off. The other members have
+   * forgotten it, so every attempt to join would fail.
    */
   #leavesBlank(): void {
     this.#departure = 'left blank';
@@ -309,7 +319,10 @@ export class Machine {
     this.volume.losePower(this.#chance, marks);
   }
 
-  /** Corrupts durable data while the member is stopped. The mark is at the end only after a clean shutdown. */
+  /**
+   * Shuts the member down cleanly and then corrupts its durable data. The shutdown must be clean, because only then
+   * does the mark in the witness file point to the end of the log.
+   */
   damage(isAllowed: () => boolean = () => true): void {
     this.stop(() => {
       if (!isAllowed()) return;
@@ -317,7 +330,7 @@ export class Machine {
     });
   }
 
-  /** Stops the member, and rolls its disk back to an earlier stop, if the cluster can tolerate that. */
+  /** Stops the member and rolls its disk back to an earlier shutdown, if the cluster can tolerate that. */
   rollBack(others: readonly Machine[], isAllowed: () => boolean = () => true): void {
     if (!this.#fate.hasCopy) return;
     this.stop(() => {
@@ -326,12 +339,15 @@ export class Machine {
     });
   }
 
-  /** Calls `act` once, at the next such moment on this machine. */
+  /** Calls `act` once, the next time that this machine reaches the given fault point. */
   atNext(moment: FaultPoint, act: () => void): void {
     this.#faultPoints.atNext(moment, act);
   }
 
-  /** Stops the member as SIGTERM does: it hands over leadership, then closes. */
+  /**
+   * Stops the member gracefully, as SIGTERM does: it transfers leadership and then closes. Calls `whenGone` after it
+   * has stopped.
+   */
   stop(whenGone: () => void = () => undefined): void {
     const run = this.#run;
     const member = run?.member;
@@ -375,7 +391,10 @@ export class Machine {
     });
   }
 
-  /** Compares the member's state with the other members' states, if `index` is the last entry that it has applied. */
+  /**
+   * Compares the member's state with the state of the other members at `index`. Does nothing unless `index` is the
+   * member's applied index.
+   */
   compareState(index: number): void {
     const store = this.member?.machine.store;
     if (store?.appliedIndex === index) compareState(this.name, store, this.#runContext);

@@ -1,4 +1,7 @@
-/** The environment of one run of a member: virtual clock, files, database and transport, and raft with the checks. */
+/**
+ * Builds the environment for one simulated member process: a virtual clock, files, database and transport, and a Raft
+ * instance that reports to the checks.
+ */
 import { type LogFields, type Logger, errorMessageOf } from '@flotilla/base';
 import type { MemberEnvironment } from '@flotilla/brain';
 import { ObservedRaft } from '../checks/observed-raft.ts';
@@ -13,22 +16,28 @@ import type { FaultPoints } from '../plan/fault-points.ts';
 import { checkApplied } from './state-checks.ts';
 import type { RunContext } from './run-context.ts';
 
-/** Batches of state, marks of the witness and news come more often than in production, so that a crash finds more moments between them. */
+/**
+ * The delays before the witness mark is updated, a state batch is written, and a new commit index is sent to followers,
+ * in milliseconds. They are shorter than in production, so that crashes hit more of the intermediate states.
+ */
 const prompt = { witnessMs: 100, stateMs: 50, newsMs: 1 };
 
-/** A machine's dependencies. */
+/** The parts of a machine from which a member's environment is built. */
 export interface MachineContext {
   readonly name: string;
-  /** A function, because a newcomer learns its id later, before its transport starts. */
+  /**
+   * Returns the member's ID. This is a function because a new member learns its ID only when it joins, before its
+   * transport starts.
+   */
   readonly id: () => bigint;
   readonly volume: Volume;
   readonly drive: Drive;
   readonly chance: Chance;
-  /** Draws what goes on in the background of the disk. */
+  /** The random source for background activity on the disk, such as database compactions. */
   readonly background: Chance;
   readonly faultPoints: FaultPoints;
   readonly runContext: RunContext;
-  /** Called when the member can't continue. */
+  /** Called when the member hits a fatal error. */
   readonly onFailure: (error: Error) => void;
 }
 

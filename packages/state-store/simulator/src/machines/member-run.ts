@@ -1,4 +1,4 @@
-/** One run of a member, from its start to its end. */
+/** The state of one simulated member process, from its start until it exits or is killed. */
 import type { Member } from '@flotilla/brain';
 import type { ObservedRaft } from '../checks/observed-raft.ts';
 import type { Process } from '../environment/process.ts';
@@ -10,7 +10,7 @@ export interface MemberRun {
   raft: ObservedRaft | undefined;
   member: Member | undefined;
   services: Services | undefined;
-  /** The number of log writes under way: a crash leaves a part of them. */
+  /** The number of log writes in progress. A crash can leave these writes incomplete. */
   writesUnderWay: number;
   receivesSnapshot: boolean;
 }

@@ -28,6 +28,6 @@ export interface RunContext {
   readonly writesOnTheSpot: boolean;
   readonly raftLimits: RaftLimits;
   readonly transition: Transition;
-  /** Index → hash of the state there, from the first member that reached the index. */
+  /** The hash of the store's state at each log index, as reported by the first member to reach that index. */
   readonly stateHashes: Map<number, number>;
 }

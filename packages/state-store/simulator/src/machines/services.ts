@@ -1,4 +1,4 @@
-/** The service tables of a running member, as they are mounted for clients. */
+/** Builds the gRPC service handlers of a simulated member, with the same guards as a real member's client port. */
 import {
   type Guards,
   type Member,

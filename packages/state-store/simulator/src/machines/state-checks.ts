@@ -7,10 +7,15 @@ import type { RunContext } from './run-context.ts';
 
 type Store = Member['machine']['store'];
 
-/** Whole states are compared only once in this many entries, because a comparison reads the whole state. */
+/**
+ * The number of log entries between two comparisons of the whole state. Comparing after every entry would be too slow.
+ */
 const stateCheckEntries = 16;
 
-/** Checks that equal indexes have equal state, and that the revision equals the model's. */
+/**
+ * Checks a member that has applied the entry at `index`. Its revision must equal the model's, and at intervals its
+ * state is compared with the other members' states.
+ */
 export function checkApplied(
   who: string,
   { store, index }: { readonly store: Store | undefined; readonly index: number },
@@ -25,7 +30,7 @@ export function checkApplied(
   if (index % stateCheckEntries === 0) compareState(who, store, runContext);
 }
 
-/** Checks that the state read from the files is one that existed. */
+/** Checks that the state that a member loaded from disk at startup matches the ledger at the same revision. */
 export function checkStart(who: string, store: Store, { ledger, verdict }: RunContext): void {
   const { revision, appliedIndex } = store;
   const caller = { name: 'root', authRevision: store.auth.revision };
@@ -40,7 +45,9 @@ export function checkStart(who: string, store: Store, { ledger, verdict }: RunCo
   }
 }
 
-/** A member that has published itself has applied what was committed when it started. */
+/**
+ * Checks that a member that has published its attributes has applied every entry that was committed when it started.
+ */
 export function checkCaughtUp(
   who: string,
   { store, committed }: { readonly store: Store; readonly committed: number },
@@ -50,7 +57,7 @@ export function checkCaughtUp(
   verdict.violate(`${who} is ready at entry ${store.appliedIndex}, and ${committed} was committed when it started`);
 }
 
-/** Compares the states after the last applied entry. */
+/** Checks that the hash of a member's state equals the hash that other members had at the same applied index. */
 export function compareState(who: string, store: Store, { verdict, stateHashes }: RunContext): void {
   const { appliedIndex } = store;
   const hash = hashState(store);

@@ -1,6 +1,6 @@
 /**
- * Mutant → a seed that caught it when `make mutants` was last run. After a code change, the same seed may give a
- * different run.
+ * For each mutant, a seed that caught it when `make mutants` was last run. After a code change, the same seed may
+ * produce a different run.
  */
 export const catchingSeeds: Readonly<Record<string, number>> = {
   'a write of the log is not waited for': 1,

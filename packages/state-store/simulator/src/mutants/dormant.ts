@@ -1,8 +1,9 @@
 /**
- * Puts mutants into compiled code so that each sleeps until it is woken. One process then runs them all, one after the other: a process
- * for each would spend most of its time on loading and optimising the same code.
+ * Inserts mutants into compiled code in a dormant form, so that each mutant has an effect only while it is activated.
+ * One process can then test all mutants in turn. A separate process per mutant would spend most of its time loading and
+ * optimizing the same code.
  *
- * The function that holds a mutant's place gets a second body ahead of its own:
+ * The function that contains the mutated code gets a mutated copy of its body, ahead of the original:
  *
  *     function majority(count) { if (globalThis.awakeMutant === "half is enough") { { return count / 2; } return; }
  *       return Math.floor(count / 2) + 1;
@@ -14,12 +15,15 @@ import type { Mutant } from './mutants.ts';
 
 const awake = 'awakeMutant';
 
-/** Wakes the mutant of that name, and puts all others to sleep. */
+/** Activates the named mutant and deactivates all others. */
 export function activateMutant(name: string | undefined): void {
   Reflect.set(globalThis, awake, name);
 }
 
-/** @param mutants those of the file that has this source. One without a place in it is left out. */
+/**
+ * Returns `source` with a dormant copy of each mutant inserted.
+ * @param mutants the mutants for this source file. A mutant whose code is not found in the source is skipped.
+ */
 export function withDormant(source: string, mutants: readonly Mutant[]): string {
   const insertions = mutants.flatMap((mutant) => {
     const body = bodyAround(source, mutant);
@@ -33,12 +37,15 @@ export function withDormant(source: string, mutants: readonly Mutant[]): string 
     .reduce((code, { at, text }) => code.slice(0, at) + text + code.slice(at), source);
 }
 
-/** The innermost body of a function, with its braces, that holds the mutant's place. Undefined unless the place occurs exactly once. */
+/**
+ * Returns the innermost function body, including its braces, that contains the mutant's `find` text. Returns undefined
+ * unless that text occurs exactly once.
+ */
 export function bodyAround(source: string, { find }: Mutant): Node | undefined {
   const start = source.indexOf(find);
   if (start < 0 || start !== source.lastIndexOf(find)) return undefined;
   let innermost: Node | undefined;
-  // The walk tells of inner functions first.
+  // The walker visits inner functions first, so the first match is the innermost.
   simple(parse(source, { ecmaVersion: 'latest', sourceType: 'module' }), {
     Function({ body }) {
       if (body.type === 'BlockStatement' && body.start < start && start + find.length < body.end) innermost ??= body;

@@ -1,4 +1,7 @@
-/** The module hook that puts the mutants into the code as it is loaded: Node runs it in a thread of its own. */
+/**
+ * A Node.js module hook that inserts the dormant mutants into compiled files as they are loaded. Node.js runs the hook
+ * on a separate thread.
+ */
 import type { LoadHook } from 'node:module';
 import { withDormant } from './dormant.ts';
 import { mutants } from './mutants.ts';

@@ -1,4 +1,7 @@
-/** Looks for seeds that catch mutants: in another process, because what was loaded once stays as it was. */
+/**
+ * Searches for simulator seeds that catch mutants. The search runs in a child process (a hunter), because modules that
+ * this process has already loaded cannot be patched.
+ */
 import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
@@ -12,7 +15,10 @@ import type { Mutant, SeedTrait } from './mutants.ts';
 
 const packages = new URL('../../../', import.meta.url);
 const probe = fileURLToPath(new URL('probe.js', import.meta.url));
-/** A run throws much away: a large nursery makes for few collections. */
+/**
+ * The V8 semi-space size of the child process, in MiB. A run creates many short-lived objects, so a large young
+ * generation reduces garbage collection.
+ */
 const semiSpaceMb = 32;
 
 export interface Catch {
@@ -22,20 +28,21 @@ export interface Catch {
 
 export interface Hunter {
   /**
-   * The first of the seeds that catches the mutant; without a mutant, the first that fails anyway. One hunt at a time.
-   * @throws when the hunter's process exits.
+   * Returns the first seed that fails with the mutant active, or undefined if none fails. Without a mutant, the seeds
+   * run on the unmodified code. Only one hunt may run at a time.
+   * @throws if the child process exits
    */
   hunt(mutant: Mutant | undefined, seeds: readonly number[]): Promise<Catch | undefined>;
   close(): void;
 }
 
-/** The message to a hunter's process. */
+/** A request to the child process: run these seeds with the named mutant active. */
 export interface Task {
   readonly name: string | undefined;
   readonly seeds: readonly number[];
 }
 
-/** The answer of a hunter's process. */
+/** The child process's response to a `Task`. `caught` is absent if no seed failed. */
 export interface Outcome {
   readonly caught?: Catch;
 }
@@ -46,14 +53,14 @@ const has: Readonly<Record<SeedTrait, (plan: Plan) => boolean>> = {
   elections: ({ candidates }) => candidates > 0,
 };
 
-/** Whether the patched code still exists: otherwise the mutant would prove nothing. */
+/** Returns true if the code that the mutant patches still exists. Otherwise the mutant is stale and tests nothing. */
 export function isMutantApplicable(mutant: Mutant): boolean {
   return bodyAround(readFileSync(new URL(mutant.file, packages), 'utf8'), mutant) !== undefined;
 }
 
 /**
- * Returns `count` seeds from `from` on. Seeds whose mix of faults suits the mutant come first; they are searched among
- * ten times as many seeds.
+ * Returns `count` seeds to try on a mutant, starting at `from`. Seeds whose plans suit the mutant come first, and are
+ * chosen from the first `10 * count` seeds.
  */
 export function seedsFor({ profile, needs, scenario }: Mutant, from: number, count: number): readonly number[] {
   const seeds = seedsFrom(from, 10 * count);

@@ -1,6 +1,6 @@
 /**
- * `make mutants`: for each mutant a seed that catches it, the recorded one first; records what it finds. Arguments name the
- * mutants (any part of a name).
+ * The entry point of `make mutants`. For each mutant, it searches for a seed that catches it, trying the recorded seed
+ * first, and writes the results to `catching-seeds.ts`. Arguments select mutants by any part of their name.
  */
 import { readFileSync, writeFileSync } from 'node:fs';
 import { catchingSeeds } from './catching-seeds.ts';

@@ -1,6 +1,6 @@
 /**
- * Known bugs, each of which changes one expression of the compiled production code. A simulator that lets one of them
- * pass is blind to that kind of bug.
+ * The list of mutants: deliberate bugs, each of which changes one expression in the compiled production code. If the
+ * simulator does not catch a mutant, it cannot detect that kind of bug.
  */
 import type { ScenarioName } from '../plan/scenario-names.ts';
 import type { ProfileName } from '../plan/profiles.ts';
@@ -9,10 +9,10 @@ export interface Mutant {
   readonly name: string;
   /** The compiled file, relative to `packages/state-store/`. */
   readonly file: string;
-  /** Occurs exactly once there, within a function. */
+  /** The code to replace. It must occur exactly once in `file`, inside a function. */
   readonly find: string;
   readonly replace: string;
-  /** The seeds with this mix of faults are tried first. */
+  /** Seeds with this fault profile are tried first. */
   readonly profile?: ProfileName;
   /** The seeds that have this trait are tried first. */
   readonly needs?: SeedTrait;
@@ -20,7 +20,7 @@ export interface Mutant {
   readonly scenario?: ScenarioName;
 }
 
-/** Something that only some seeds have. */
+/** A feature that only some seeds' plans have, and that a mutant may need in order to be caught. */
 export type SeedTrait = 'changing members' | 'joint configurations' | 'elections';
 
 export const mutants: readonly Mutant[] = [
@@ -347,8 +347,8 @@ export const mutants: readonly Mutant[] = [
     needs: 'changing members',
   },
   {
-    // Seeds that catch it are rare (none of 1,200). A test of raft catches it: 'a request for a vote says what is
-    // committed, …'.
+    // Seeds that catch this mutant are rare (none of 1,200). A Raft test catches it instead: 'a learner learns that its
+    // promotion was committed from the commit index in a vote request'.
     name: 'a request for a vote says nothing of what is committed',
     file: 'raft/dist/election.js',
     find: 'lastTerm, ...beside }',

@@ -1,13 +1,16 @@
-/** The process of a hunter. It runs seeds with one mutant awake until a seed breaks a promise, and answers which seed and which promise. */
+/**
+ * The child process that `startHunter` spawns. It runs seeds with one mutant active until a seed fails a check, and
+ * reports that seed and the violation.
+ */
 import { register } from 'node:module';
 import { activateMutant } from './dormant.ts';
 import type { Outcome, Task } from './hunt.ts';
 
-// Only the first line of a violation is told, without its stack.
+// Stack traces are turned off, because only the first line of a violation is reported.
 Error.stackTraceLimit = 0;
 
 register('./hooks.js', import.meta.url);
-// Only what is loaded from now on gets mutants.
+// The simulator is imported dynamically, because only modules that are loaded after the hook is registered get mutants.
 const { runSeed } = await import('../run/run-seed.ts');
 
 async function outcomeOf({ name, seeds }: Task): Promise<Outcome> {

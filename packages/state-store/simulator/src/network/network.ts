@@ -1,10 +1,11 @@
 /**
- * The network between machines (members and clients): how long a parcel takes, which ways are cut, and what the two
- * ends of a connection learn of each other's end.
+ * The simulated network between machines (members and clients). It models message latency, partitioned links, and how
+ * one end of a connection learns that the other end has died.
  *
- * Each run draws one of two modes. `streams`: as TCP, what is sent on a connection arrives in order and once, waits
- * while the way is cut, and the connection breaks when that takes too long. `parcels`: each parcel may be lost,
- * duplicated or reordered. Raft must tolerate both modes.
+ * Each run picks one of two modes, and Raft must tolerate both:
+ * - `streams`: as with TCP, messages on a connection arrive once and in order. They wait while the link is cut, and the
+ *   connection breaks if that lasts too long.
+ * - `parcels`: each message may be lost, duplicated or reordered.
  */
 import type { Chance } from '../environment/chance.ts';
 import type { Marks } from '../environment/marks.ts';
@@ -13,13 +14,13 @@ import type { Scheduler } from '../environment/scheduler.ts';
 
 export interface NetworkPlan {
   readonly manner: 'streams' | 'parcels';
-  /** Usual time that a parcel takes. */
+  /** The typical one-way latency of a message, in milliseconds. */
   readonly latencyMs: number;
   readonly lossShare: number;
   readonly doubleShare: number;
 }
 
-/** A connection breaks when its way is cut for longer than this. */
+/** A connection breaks if its link is cut for longer than this many milliseconds. */
 const timeoutMs = 3000;
 const resendMs = 50;
 
@@ -28,14 +29,17 @@ export class Network {
   readonly #chance: Chance;
   readonly #marks: Marks;
   readonly plan: NetworkPlan;
-  /** `from to` → nothing gets through. */
+  /** The links that drop all traffic, as `from to` pairs of host names. */
   readonly #cut = new Set<string>();
-  /** `from to` → the factor by which the link is slower. */
+  /** The factor by which each slow link's latency is multiplied, keyed by `from to` host names. */
   readonly #slow = new Map<string, number>();
-  /** `from to` → a firewall rejects the traffic: connections are reset, and new ones are refused. */
+  /**
+   * The links on which a firewall rejects traffic, as `from to` pairs. Existing connections are reset, and new ones are
+   * refused.
+   */
   readonly #rejected = new Set<string>();
   readonly #connections = new Set<Connection>();
-  /** Per-message faults happen only while this is set. */
+  /** Random message loss and duplication happen only while this flag is true. */
   isUnreliable = true;
 
   constructor(options: {
@@ -58,7 +62,10 @@ export class Network {
     this.#slow.set(`${from} ${to}`, times);
   }
 
-  /** Cuts both directions, and makes each side believe that the other's process is gone. */
+  /**
+   * Simulates a rejecting firewall between two hosts. Connections are reset and refused, so each side concludes that
+   * the other's process has died.
+   */
   reject(a: string, b: string): void {
     for (const [from, to] of [
       [a, b],
@@ -101,7 +108,7 @@ export class Network {
     });
   }
 
-  /** One direction of a connection. */
+  /** Creates a lane, which carries one direction of a connection. */
   openLane(from: string, to: string): Lane {
     return new Lane({ network: this, scheduler: this.#scheduler, chance: this.#chance, marks: this.#marks, from, to });
   }
@@ -118,7 +125,7 @@ interface LaneOptions {
   readonly to: string;
 }
 
-/** Parcels from one end of a connection to the other. */
+/** One direction of a simulated connection. It carries messages from one host to the other. */
 export class Lane {
   readonly #options: LaneOptions;
   #lastArrivalMs = 0;
@@ -128,8 +135,9 @@ export class Lane {
   }
 
   /**
-   * @param how `reliably`: in order and once, in either manner.
-   * @param broken the connection breaks, because nothing gets through for too long.
+   * Sends one message, and calls `deliver` when it arrives.
+   * @param how `reliably` delivers the message exactly once and in order, even in `parcels` mode.
+   * @param broken called if the connection breaks because the link stays cut for too long.
    */
   send(options: { readonly how: SendManner; readonly deliver: () => void; readonly broken: () => void }): void {
     const { network, chance, marks } = this.#options;
@@ -163,7 +171,10 @@ export class Lane {
   }
 }
 
-/** A connection between two processes: each end receives what the other sends, until either end is gone. */
+/**
+ * A simulated connection between two processes. Each end receives what the other sends, until either process dies or
+ * the connection breaks.
+ */
 export class Connection {
   readonly #network: Network;
   readonly #ends: readonly [Process, Process];
@@ -189,7 +200,7 @@ export class Connection {
     return this.#isOpen;
   }
 
-  /** Sends from the end `from`. `deliver` runs in the process of the other end. */
+  /** Sends a message from the end with index `from`. `deliver` runs in the process at the other end. */
   send(from: 0 | 1, deliver: () => void, how: SendManner = 'any'): void {
     if (!this.#isOpen) return;
     const receiver = this.#ends[1 - from] as Process;
@@ -214,10 +225,13 @@ export class Connection {
     for (const callback of this.#onBroken) callback();
   }
 
-  /** The operating system resets the connections of a dead process, if the machine has power and the link is up. */
+  /**
+   * Breaks the connection after the process at end `dead` has died. Its operating system sends a reset, provided that
+   * the machine has power and the link is up.
+   */
   #reset(dead: 0 | 1): void {
     if (this.#ends[dead].diedWithoutAWord) {
-      // The other end does not answer. The sender gives up after a while.
+      // A machine without power sends no reset, so the surviving end notices only after a timeout.
       this.#ends[1 - dead]?.after(timeoutMs, () => this.break());
       return;
     }

@@ -1,24 +1,27 @@
-/** The peer ports of the members: who listens where, and how one member's transport reaches another's. */
+/**
+ * Simulates the members' peer ports. It tracks which member listens at which URL, so that one member's transport can
+ * reach another's.
+ */
 import type { KnownCluster, PeerReceiver } from '@flotilla/brain';
 import type { NodeId } from '@flotilla/raft';
 import type { Process } from '../environment/process.ts';
 import type { Network } from './network.ts';
 
 export interface PeerEnd {
-  /** The process, whose name is that of its machine. */
+  /** The member's process. Its name is the name of its machine. */
   readonly process: Process;
   readonly receiver: PeerReceiver;
 }
 
-/** A member that asks who the others are gives up after this time. */
+/** The timeout for a joining member's request for the cluster's member list, in milliseconds. */
 const askTimeoutMs = 1000;
 
 export class PeerPorts {
   readonly network: Network;
-  /** Peer URL → machine. */
+  /** The name of the machine behind each peer URL. */
   readonly #hosts = new Map<string, string>();
   readonly #ends = new Map<NodeId, PeerEnd>();
-  /** Machines without power: their ports do not answer, not even with a refusal. */
+  /** The names of the machines without power. Connections to them time out instead of being refused. */
   readonly dark = new Set<string>();
   readonly #clusterId: bigint;
 
@@ -43,12 +46,12 @@ export class PeerPorts {
     return this.#ends.get(id);
   }
 
-  /** The machine that has one of the URLs; empty for none. */
+  /** Returns the name of the machine behind the first URL, or an empty string if there is none. */
   host(urls: readonly string[]): string {
     return this.#hosts.get(urls[0] ?? '') ?? '';
   }
 
-  /** Asks the member at a URL for the members of its cluster. */
+  /** Requests the cluster's member list from the member at `url`. */
   ask(process: Process, url: string): Promise<KnownCluster> {
     const there = this.host([url]);
     return new Promise((resolve, reject) => {

@@ -1,8 +1,11 @@
 /**
- * Brain's transport on the virtual network. A link to each other member is maintained as in the real transport: the
- * caller says how far its log goes, and is told how far the other's does; what is sent while there is no connection is
- * dropped; a broken connection and a port that refuses are evidence that the process is dead. Messages travel as the
- * real frames.
+ * The store's peer transport, implemented on the simulated network. Like the real transport, it maintains a link to
+ * each other member:
+ *
+ * - When a link connects, the two members exchange their last synced log indexes.
+ * - Messages that are sent while the link is down are dropped.
+ * - A broken connection followed by a refused port is evidence that the peer's process has died.
+ * - Messages are encoded as real frames.
  */
 import { createAsyncQueue, markHandled, errorMessageOf } from '@flotilla/base';
 import { type Peer, type PeerTransport, type SnapshotTransfer, decodeFrame, encodeFrames } from '@flotilla/brain';
@@ -89,7 +92,7 @@ class Link {
     this.#connection?.break();
   }
 
-  /** Makes one attempt to connect. Every outcome leads to the next attempt. */
+  /** Makes one attempt to connect. If the attempt fails or the connection later breaks, another attempt follows. */
   connect(): void {
     const { end, ports, marks } = this.#options;
     const { process, receiver } = end;
@@ -207,7 +210,7 @@ class Link {
     return answered.finally(() => signal.removeEventListener('abort', abort));
   }
 
-  /** Sends a snapshot on a connection of its own, chunk by chunk and in order. */
+  /** Sends a snapshot over a separate connection, chunk by chunk and in order. */
   async sendSnapshot({ message, chunks }: SnapshotTransfer, signal: AbortSignal): Promise<void> {
     const { end, ports, self, marks } = this.#options;
     const other = ports.end(this.#peer);
@@ -229,7 +232,7 @@ class Link {
     };
     await pass();
     const [copy] = encodeFrames([message]).flatMap((frame) => decodeFrame(frame, { from: self, to: this.#peer }));
-    if (copy?.type !== 'snapshot') throw new Error('a snapshot message is one');
+    if (copy?.type !== 'snapshot') throw new Error('a snapshot message was decoded as another message type');
     const taken = new Promise<void>((resolve, reject) => {
       other.process.take(() => {
         other.receiver.receiveSnapshot({ message: copy, chunks: queue }).then(resolve, reject);

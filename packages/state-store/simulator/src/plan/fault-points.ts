@@ -1,6 +1,6 @@
 /**
- * The moments in a member's work at which a fault is most likely to reveal a bug. Code that injects faults waits for
- * one of them.
+ * Fault points are the moments in a member's work at which a fault is most likely to reveal a bug. The fault injector
+ * can wait for a fault point and inject its fault there.
  */
 import type { RaftMoment } from '../checks/observed-raft.ts';
 
@@ -9,7 +9,10 @@ export type FaultPoint = RaftMoment | 'logWrite' | 'witnessWrite' | 'stateWrite'
 export class FaultPoints {
   readonly #awaited = new Map<FaultPoint, () => void>();
 
-  /** Calls `act` once, at the next such moment. An earlier `act` for the same moment is dropped. */
+  /**
+   * Calls `act` once, the next time that the given fault point is reached. It replaces any earlier callback for the
+   * same fault point.
+   */
   atNext(moment: FaultPoint, act: () => void): void {
     this.#awaited.set(moment, act);
   }

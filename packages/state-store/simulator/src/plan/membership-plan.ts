@@ -1,6 +1,6 @@
 /**
- * The changes of the membership that a seed decides. The changes have a random source of their own, so that other
- * seeds' runs stay the same.
+ * Derives from a seed whether and how the cluster's membership changes during a run. These choices use a separate
+ * random source, so they do not affect the runs of seeds without membership changes.
  */
 import type { Transition } from '@flotilla/raft';
 import type { Chance } from '../environment/chance.ts';
@@ -10,27 +10,32 @@ export const changeNames = ['addVoter', 'addLearner', 'promote', 'update', 'remo
 export type ChangeName = (typeof changeNames)[number];
 
 export interface MembershipPlan {
-  /** Members at the beginning. */
+  /** The initial number of members. */
   readonly size: number;
-  /** Time from one change to the next. */
+  /** The mean time between two membership changes, in milliseconds. */
   readonly everyMs: number;
   readonly changes: readonly (readonly [weight: number, change: ChangeName])[];
-  /** `implicit`: all changes go through a joint configuration. */
+  /**
+   * The transition type of the configuration changes. With `implicit`, every change goes through a joint configuration.
+   */
   readonly transition: Transition;
-  /** Share of the removals that strike the leader. */
+  /** The fraction of removals that target the leader. */
   readonly leaderShare: number;
-  /** Share of the changes that are sent to the member that they concern. */
+  /** The fraction of change requests that are sent to the member that is being changed. */
   readonly ownShare: number;
   readonly isStrict: boolean;
   readonly maxLearners: number;
-  /** `lost`: disks are damaged or rolled back, one at a time. `slow`: some are much slower than others. */
+  /**
+   * The disk faults of the run. With `lost`, disks are damaged or rolled back, one at a time. With `slow`, some disks
+   * are much slower than the others.
+   */
   readonly disks: 'usual' | 'lost' | 'slow';
 }
 
 export const mostMembers = 7;
 
 /**
- * Returns undefined when the membership does not change.
+ * Generates a random plan of membership changes. Returns undefined for a run in which the membership stays fixed.
  * @param disks the random source for disk faults
  */
 export function drawMembershipPlan(chance: Chance, disks: Chance): MembershipPlan | undefined {

@@ -1,6 +1,6 @@
 /**
- * The plan of a run, which the seed decides before anything happens: the cluster, its options, its environment, and the
- * fault rate.
+ * Derives the plan of a simulator run from its seed, before the run starts. The plan fixes the cluster, its options,
+ * its environment and the fault rate.
  */
 import { type BrainSettings, brainSettings } from '@flotilla/brain';
 import type { RaftOptions } from '@flotilla/raft';
@@ -37,7 +37,7 @@ export const faultNames = [
 
 export type FaultName = (typeof faultNames)[number];
 
-/** How much raft sends, and hands out, at a time. */
+/** The Raft options that limit how much data is sent, or returned for applying, at a time. */
 export type RaftLimits = Pick<RaftOptions, 'maxMessageBytes' | 'maxInflightMessages' | 'maxCommittedBytes'>;
 
 export interface Plan {
@@ -45,52 +45,55 @@ export interface Plan {
   readonly profile: ProfileName;
   readonly settings: readonly BrainSettings[];
   readonly network: NetworkPlan;
-  /** A speed for each member's drive. */
+  /** The speed of each member's drive. */
   readonly driveSpeeds: readonly DriveSpeed[];
-  /** How long a turn of a member's event loop takes. */
+  /** The duration of one turn of a member's event loop, in milliseconds. */
   readonly turnMs: number;
   /** Maximum clock drift of a member, as a fraction of simulated time. */
   readonly drift: number;
   readonly segmentBytes: number;
   readonly raftLimits: RaftLimits;
-  /** Kinds of fault and their weights. */
+  /** The kinds of fault to inject, with their relative weights. */
   readonly faults: readonly (readonly [weight: number, fault: FaultName])[];
-  /** Time from one fault to the next. */
+  /** The typical time between two faults, in milliseconds. */
   readonly faultEveryMs: number;
-  /** How long a fault lasts: at least, at most. */
+  /** The minimum and maximum duration of a fault, in milliseconds. */
   readonly faultForMs: readonly [number, number];
-  /** Share of the faults that strike the leader. */
+  /** The fraction of faults that target the leader. */
   readonly leaderShare: number;
-  /** The moments at which members die, and their weights. */
+  /** The fault points at which members are crashed, with their relative weights. */
   readonly faultPoints: readonly (readonly [weight: number, moment: FaultPoint])[];
   readonly clients: number;
   readonly keys: number;
   /** Mean time between two operations of a client. */
   readonly thinkMs: number;
-  /** The number of operations that follow each other without a pause. */
+  /** The number of operations that a client sends in a row before it pauses. */
   readonly burst: number;
   readonly leases: number;
-  /** Share of the renewals that go to a member that calls itself leader. */
+  /** The fraction of lease renewals that are sent to a member that believes it is the leader. */
   readonly renewalsAtLeader: number;
   readonly watchers: number;
-  /** Clients that compete for a lock. */
+  /** The number of clients that compete for a lock. */
   readonly locks: number;
-  /** Clients that stand for election. */
+  /** The number of clients that campaign through the Election service. */
   readonly candidates: number;
-  /** Absent: the members stay. */
+  /** The plan of membership changes, or undefined if the membership stays fixed. */
   readonly membership: MembershipPlan | undefined;
   readonly scenario: ScenarioName | undefined;
-  /** Clients look for a leader that is deposed and does not know it, to renew their leases there. */
+  /** If true, clients try to renew their leases at a deposed leader that still believes it leads. */
   readonly seeksDeposed: boolean;
-  /** Followers write a single entry synchronously, as they do where the disk is fast. */
+  /** If true, followers write a single entry synchronously, as they do in production on a fast disk. */
   readonly writesOnTheSpot: boolean;
-  /** Authentication is on, and permissions change. */
+  /** If true, authentication is enabled during the run and permissions keep changing. */
   readonly hasUsers: boolean;
-  /** The quota is small: now and then the store runs out of space. */
+  /** If true, the storage quota is so small that the store sometimes runs out of space. */
   readonly hasLittleSpace: boolean;
-  /** Share of the clients' answers that never arrive. */
+  /** The fraction of responses to clients that are lost. */
   readonly lostAnswers: number;
-  /** The number of acknowledged operations that ends the safety phase, and the shortest duration of that phase. */
+  /**
+   * The number of acknowledged operations that the safety phase must reach. `safetyMs` is the minimum duration of that
+   * phase.
+   */
   readonly operations: number;
   readonly safetyMs: number;
 }
@@ -98,7 +101,7 @@ export interface Plan {
 export function drawPlan(seed: number, chance: Chance): Plan {
   const membership = drawMembershipPlan(Chance.about(seed, 'membership'), Chance.about(seed, 'disks of members'));
   const even = drawEvenPlan(seed, chance, membership);
-  // A leader can be overtaken only where there is a majority without it.
+  // Profiles need at least three members, because a leader can be replaced only if the other members form a majority.
   const profile = even.settings.length >= 3 && chance.happens(0.6) ? chance.pick(profileNames) : 'even';
   const bent = applyProfile(even, profile, chance);
   const plan = bent.seeksDeposed && profile === 'deposed leaders' ? seeking(bent) : bent;
@@ -107,8 +110,8 @@ export function drawPlan(seed: number, chance: Chance): Plan {
 }
 
 /**
- * Adapts a plan so that leaders are paused for long, and then left alone for long: each change of leader would give the
- * leases more time.
+ * Adapts a plan for lease renewals at deposed leaders. Leaders are paused for a long time, and faults are infrequent,
+ * because every leader change would extend the leases.
  */
 function seeking(plan: Plan): Plan {
   const faults: Plan['faults'] = [
@@ -120,8 +123,10 @@ function seeking(plan: Plan): Plan {
 }
 
 /**
- * Adapts a plan to changing members. Only the membership client loses disks, because it knows which member the others can spare. No disk
- * is too slow for an election, because any disk may come to be in every majority. Members also die during a change.
+ * Adapts a plan for a run with membership changes:
+ * - Only the membership client causes disk loss, because it knows which member the cluster can spare.
+ * - No disk is too slow for an election, because any member may end up being needed for every majority.
+ * - Members also crash during a membership change.
  */
 function changing(plan: Plan, { disks }: MembershipPlan): Plan {
   const faults = plan.faults.filter(([, fault]) => fault !== 'damage' && fault !== 'rollBack');
@@ -129,7 +134,8 @@ function changing(plan: Plan, { disks }: MembershipPlan): Plan {
   const usual = plan.driveSpeeds.at(-1) as DriveSpeed;
   const first = disks === 'slow' ? slowButElecting(plan) : usual;
   const driveSpeeds = plan.driveSpeeds.map((_, i) => (i === 0 ? first : usual));
-  // A disk is lost only when no majority can need it, and waiting for that takes time.
+  // Runs with disk loss get a longer safety phase, because they must wait for moments at which no majority needs the
+  // disk.
   const safetyMs = disks === 'lost' ? 15_000 : plan.safetyMs;
   return {
     ...plan,
@@ -141,8 +147,8 @@ function changing(plan: Plan, { disks }: MembershipPlan): Plan {
 }
 
 /**
- * The speed of a slow drive with which two voters can still elect a leader: both votes are durable before the next
- * election begins.
+ * Returns the speed of a drive that is slow, but still lets two voters elect a leader: both votes become durable before
+ * the next election starts.
  */
 export function slowButElecting({ driveSpeeds, settings }: Pick<Plan, 'driveSpeeds' | 'settings'>): DriveSpeed {
   const { writeMs, syncMs } = driveSpeeds.at(-1) as DriveSpeed;
@@ -168,7 +174,7 @@ function drawEvenPlan(seed: number, chance: Chance, membership: MembershipPlan |
     .shuffle(faultNames)
     .slice(0, chance.within(4, faultNames.length))
     .map((fault) => [chance.magnitude(1, 10), fault] as const);
-  // In a cluster of one member, only a kill causes a new election.
+  // A single-member cluster gets extra kills, because nothing else causes a new election there.
   if (size === 1) faults.push([10, 'kill']);
   return {
     seed,
@@ -201,7 +207,7 @@ function drawEvenPlan(seed: number, chance: Chance, membership: MembershipPlan |
     ],
     clients,
     keys: chance.within(3, 16),
-    // A hundred to five hundred operations a second, whatever the members could do.
+    // The think time gives a total of 100 to 500 operations per second, regardless of how fast the members are.
     thinkMs: chance.magnitude(2, 10) * clients,
     burst: chance.within(1, 20),
     leases: chance.within(1, 3),
@@ -221,7 +227,7 @@ function drawEvenPlan(seed: number, chance: Chance, membership: MembershipPlan |
   };
 }
 
-/** The limits are small, so that data that usually travels in one message is split. */
+/** Picks random Raft limits that are small enough to split data that would normally fit in one message. */
 function drawRaftLimits(chance: Chance): RaftLimits {
   return {
     maxMessageBytes: Math.floor(chance.magnitude(50, 5000)),
@@ -254,13 +260,13 @@ function drawSettings(
     ...brainSettings({
       name,
       'data-dir': `/${name}`,
-      // One member reads every value from its pages.
+      // The second member has no value cache, so that it reads every value from its stored pages.
       ...(i === 1 && { 'value-cache-bytes': 0 }),
       'listen-peer-urls': [peerUrl(i)],
       'initial-advertise-peer-urls': [peerUrl(i)],
       ...shared,
     }),
-    // Callers are known by their certificates; the network of a simulation needs no TLS to show one.
+    // Clients are identified by their certificates. The simulated network passes a certificate without using TLS.
     clientCertAuth: true,
   }));
 }

@@ -1,6 +1,6 @@
 /**
- * Profiles: each one shifts a seed's plan towards a kind of trouble that an even mix of faults seldom reaches. A seed
- * has at most one profile.
+ * Fault profiles. Each profile biases a seed's plan toward a kind of trouble that an even mix of faults rarely
+ * produces. A seed has at most one profile.
  */
 import type { Chance } from '../environment/chance.ts';
 import type { FaultPoint } from './fault-points.ts';
@@ -24,7 +24,7 @@ type Bend = (plan: Plan, chance: Chance) => Partial<Plan>;
 const weights = (faults: Partial<Record<FaultName, number>>): Plan['faults'] =>
   Object.entries(faults).map(([fault, weight]) => [weight, fault as FaultName]);
 
-/** Gives the named moments a high weight, and the others a low weight. */
+/** Returns fault point weights that favor the `preferred` points over the default ones. */
 function preferring(preferred: readonly FaultPoint[]): Plan['faultPoints'] {
   return [
     ...preferred.map((moment) => [4, moment] as const),
@@ -35,7 +35,10 @@ function preferring(preferred: readonly FaultPoint[]): Plan['faultPoints'] {
 const bends: Readonly<Record<ProfileName, Bend>> = {
   even: () => ({}),
 
-  /** Leaders that do not know yet that they were replaced, with clients that keep talking to them. */
+  /**
+   * This profile produces leaders that have been replaced but do not know it yet, while clients keep sending requests
+   * to them.
+   */
   'deposed leaders': ({ settings, network, clients }, chance) => ({
     settings: settings.map((one) => ({ ...one, heartbeatMs: 20 })),
     faults: weights({ pause: 3, reject: 4, handOverAndCutOff: 3, cutOff: 1, partitionOneWay: 1 }),
@@ -48,7 +51,7 @@ const bends: Readonly<Record<ProfileName, Bend>> = {
     leases: 3,
   }),
 
-  /** Messages reach one member much later than the others. */
+  /** This profile makes messages reach one member much later than the other members. */
   laggards: ({ network, clients }, chance) => ({
     faults: weights({ slowLink: 6, slowLinkFromLeader: 12, partitionOneWay: 1, kill: 1, losePower: 1 }),
     faultEveryMs: chance.magnitude(200, 600),
@@ -57,7 +60,7 @@ const bends: Readonly<Record<ProfileName, Bend>> = {
     thinkMs: 3 * clients,
   }),
 
-  /** Members that die and are back before the others have noticed, while they vote. */
+  /** This profile crashes members during elections, and restarts them before the other members notice. */
   restarts: (_plan, chance) => ({
     faults: weights({ kill: 4, losePower: 6, campaign: 4, losePowerOfAll: 1, stop: 1 }),
     faultEveryMs: chance.magnitude(50, 300),
@@ -65,7 +68,10 @@ const bends: Readonly<Record<ProfileName, Bend>> = {
     faultPoints: preferring(['vote', 'election', 'witnessWrite']),
   }),
 
-  /** Leaders that are cut off with entries that nobody else has, and that lose those entries when they come back. */
+  /**
+   * This profile partitions leaders that have unreplicated entries, so that those entries are truncated when the old
+   * leader rejoins.
+   */
   truncations: ({ clients }, chance) => ({
     faults: weights({ cutOff: 6, partition: 2, reject: 3, losePower: 4, kill: 2 }),
     faultEveryMs: chance.magnitude(150, 500),
@@ -75,7 +81,7 @@ const bends: Readonly<Record<ProfileName, Bend>> = {
     faultPoints: preferring(['truncation']),
   }),
 
-  /** Short logs, so that a member that was away needs a snapshot. */
+  /** This profile keeps logs short, so that a member that was down needs a snapshot to catch up. */
   compactions: (plan, chance) => ({
     settings: plan.settings.map((settings) => ({ ...settings, snapshotCount: 20, catchUpEntries: 1 })),
     segmentBytes: 4096,
@@ -86,7 +92,7 @@ const bends: Readonly<Record<ProfileName, Bend>> = {
     faultPoints: preferring(['install', 'snapshot', 'stateWrite']),
   }),
 
-  /** One member's disk is far behind its memory. */
+  /** This profile gives one member a slow disk, so that its durable state lags far behind its state in memory. */
   'one slow disk': ({ driveSpeeds }, chance) => ({
     driveSpeeds: driveSpeeds.map(({ writeMs, syncMs }, i) => ({
       writeMs,
@@ -98,7 +104,7 @@ const bends: Readonly<Record<ProfileName, Bend>> = {
     faultPoints: preferring(['stateWrite', 'logWrite']),
   }),
 
-  /** Messages that come late, twice and in any order. */
+  /** This profile delays, duplicates and reorders messages. */
   overtaking: ({ network }, chance) => ({
     network: { ...network, manner: 'parcels', latencyMs: chance.magnitude(1, 20), lossShare: 0.03, doubleShare: 0.2 },
     faults: weights({ slowLink: 6, kill: 1, losePower: 1, cutOff: 2, partition: 1 }),

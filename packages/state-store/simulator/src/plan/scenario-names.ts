@@ -12,7 +12,10 @@ const scenarioNames = [
 
 export type ScenarioName = (typeof scenarioNames)[number];
 
-/** Scenarios about newcomers need a changing membership. Scenarios that replace a leader need two other members. */
+/**
+ * Picks a scenario for about a quarter of the seeds. The scenario for new members requires membership changes, and the
+ * scenarios that replace a leader require at least three members.
+ */
 export function drawScenario({ membership, settings }: Plan, chance: Chance): ScenarioName | undefined {
   if (!chance.happens(0.25)) return undefined;
   if (membership) return 'newcomers lose power';
@@ -30,7 +33,8 @@ const bends: Readonly<Record<ScenarioName, Bend>> = {
   'proposals of an earlier term': ({ network }) => ({
     network: { ...network, manner: 'parcels', doubleShare: 0.8 },
   }),
-  // Elections must be quick compared with the interval at which a leader records a lease's remaining time.
+  // This scenario shortens the election timeout, because elections must be fast compared with the leader's lease
+  // checkpoint interval.
   'renewal after a pause': ({ settings }) => ({
     settings: settings.map((one) => ({ ...one, heartbeatMs: 20, electionTicks: 5 })),
     leases: 3,

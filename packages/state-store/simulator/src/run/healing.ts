@@ -1,47 +1,53 @@
 /**
- * The time limits for a healed cluster: until it serves, and then for each step of progress until all members agree. A
- * longer time means that the code has stalled.
+ * Computes the time limits for the liveness phase: one until the healed cluster serves requests, and one for each step
+ * of progress until all members agree. Exceeding a limit means that the code has stalled.
  *
- * To serve, it needs a majority, whose drives are fast in every mix. To agree, it needs its slowest drive too, and that
- * may take a second for a sync: a member on it is busy for 20 s before it has even started, and one that takes few
- * entries at a time catches up in a hundred syncs. So each step has its bound, in syncs; the steps come to an end,
- * because clients have ended.
+ * Serving needs only a majority, whose drives are fast in every plan. Agreement also needs the slowest drive, which may
+ * take a second per sync. A member on such a drive needs 20 s just to start, and may need a hundred syncs to catch up
+ * if it receives few entries at a time. So each step has a separate limit, measured in syncs. The number of steps is
+ * finite, because the clients have stopped.
  */
 import type { Drive } from '../disk/drive.ts';
 import type { Plan } from '../plan/plan.ts';
 
 export interface HealingBounds {
   readonly servesWithinMs: number;
-  /** A member that is behind must make progress within this time. */
+  /** A lagging member must apply a new entry within this many milliseconds. */
   readonly stepsWithinMs: number;
 }
 
 export interface HealedDrives {
   readonly drives: readonly Pick<Drive, 'busyUntilMs' | 'longestSyncMs'>[];
-  /** The time at which all faults healed. */
+  /** The simulated time at which all faults were healed. */
   readonly nowMs: number;
 }
 
-/** Time for everything except syncs and elections: connections, questions, retries. */
+/**
+ * The time allowed for everything except syncs and elections, such as reconnects, peer requests and retries, in
+ * milliseconds.
+ */
 const recoveryMs = 10_000;
-/** The number of elections that may fail in a row. */
+/** The number of consecutive failed elections that the time limits allow for. */
 const elections = 20;
 
 /**
- * Syncs that follow each other, at the worst, until a member applies more than it ever had:
+ * The worst-case number of consecutive syncs before a member applies an entry that it has never applied before:
  *
- *     16  it begins its directory anew: witness 3, log 3, state 6, log and directory opened 4; or it was told to stop (log,
- *         witness and state, 4) and starts again (at most 12: witness 1, state 1, log repaired 2, opened 2, and restarted
- *         behind a snapshot that was installed just before, 6)
- *      1  the leader's term, in log and witness at once
- *     14  a snapshot: received 1 and announced 1; its rows 1, its record 2, opened 1, the old state closed 1; then the log
- *         behind it: the mark 1, a segment with witness and hard state 4, the mark 1, the old segments gone 1
- *      1  the entries behind the snapshot
- *      8  two segments of the log that are full on the way, 4 each
+ *     16  initializing a new data directory: witness 3, log 3, state 6, opening log and directory 4; or stopping (log,
+ *         witness and state, 4) and restarting (at most 12: witness 1, state 1, repairing the log 2, opening it 2, and
+ *         restarting it after a snapshot that was installed just before, 6)
+ *      1  storing the leader's term, in log and witness in parallel
+ *     14  a snapshot: receiving 1, announcing 1, its rows 1, its record 2, opening it 1, closing the old state 1; then
+ *         restarting the log: the mark 1, a segment with witness and hard state 4, the mark 1, deleting old segments 1
+ *      1  storing the entries after the snapshot
+ *      8  two log segments that fill up in the meantime, 4 each
  */
 const syncsOfAStep = 40;
 
-/** When members change, a majority may need a newcomer. The newcomer begins its directory, is given a snapshot, and follows. */
+/**
+ * The number of catch-up steps allowed before a cluster with membership changes must serve. Its majority may need a new
+ * member, which must initialize its data directory, install a snapshot, and then follow the log.
+ */
 const stepsOfNewcomers = 3;
 
 export function healingBounds(
@@ -57,12 +63,12 @@ export function healingBounds(
   return { servesWithinMs: membership ? stepsOfNewcomers * stepsWithinMs : withinMs, stepsWithinMs };
 }
 
-/** The facts about a member that this check needs. */
+/** The facts about a member that `CatchingUp` needs in order to track its progress. */
 export interface Walker {
   readonly name: string;
-  /** Its last applied entry; -1 while it is not running. */
+  /** The index of the member's last applied entry, or -1 while the member is not running. */
   readonly appliedIndex: number;
-  /** Whether the member waits for its operator, and so will not catch up. */
+  /** True if the member needs an operator and therefore will never catch up. */
   readonly isLost: boolean;
 }
 
@@ -71,13 +77,13 @@ interface Step {
   readonly atMs: number;
 }
 
-/** Follows members as they catch up after healing, and finds those that make no progress. */
+/** Tracks the members as they catch up after all faults have healed, and detects a member that makes no progress. */
 export class CatchingUp {
   readonly #walkers: readonly Walker[];
   readonly #stepsWithinMs: number;
   /**
-   * The highest index that each member has applied, and when. A restarted member makes progress only when it passes
-   * that index.
+   * The highest index that each member has applied, and when it got there. A restarted member counts as making progress
+   * only once it passes that index.
    */
   readonly #furthest = new Map<Walker, Step>();
 
@@ -86,7 +92,10 @@ export class CatchingUp {
     this.#stepsWithinMs = options.stepsWithinMs;
   }
 
-  /** Finds the first member that is behind `lastIndex` and has made no progress for too long. Call this often. */
+  /**
+   * Returns the name of the first member that is behind `lastIndex` and has made no progress for too long, or
+   * undefined. Call it frequently, because it also records each member's progress.
+   */
   stuck({ lastIndex, nowMs }: { readonly lastIndex: number; readonly nowMs: number }): string | undefined {
     for (const walker of this.#walkers) {
       const { name, appliedIndex, isLost } = walker;

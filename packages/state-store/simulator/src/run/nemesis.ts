@@ -1,4 +1,7 @@
-/** Injects faults: one after the other, often several at once, each over after a while. */
+/**
+ * The nemesis is the simulator's fault injector. It injects random faults one after another. Each fault lasts for a
+ * limited time, and several often overlap.
+ */
 import type { Network } from '../network/network.ts';
 import type { Chance } from '../environment/chance.ts';
 import type { Marks } from '../environment/marks.ts';
@@ -15,24 +18,26 @@ export interface NemesisOptions {
   readonly marks: Marks;
   readonly network: Network;
   readonly machines: readonly Machine[];
-  /** Whether to pause, because another fault is under way that must not be disturbed. */
+  /**
+   * Returns true while no faults should be injected, because a scripted scenario is running and must not be disturbed.
+   */
   readonly rests: () => boolean;
 }
 
-/** The interval of checks for machines that are down. */
+/** The interval at which the nemesis checks for machines to restart, in milliseconds. */
 const lookMs = 50;
-/** The longest time that a fault waits for its moment. */
+/** How long a fault waits for its fault point before it is injected anyway, in milliseconds. */
 const longestWaitMs = 2000;
-/** After this, faults come half as often. */
+/** The simulated time after which faults are half as frequent as at the start, in milliseconds. */
 const calmingMs = 8000;
 
 export class Nemesis {
   readonly #options: NemesisOptions;
   readonly #chance: Chance;
   readonly #seen = new Set<FaultName>();
-  /** Machine → down at least until then. */
+  /** For each machine that is down, the earliest simulated time at which it may be restarted. */
   readonly #downUntilMs = new Map<Machine, number>();
-  /** The machine that may have lost its disk by a fault. */
+  /** The one machine whose disk may have been damaged or rolled back in this run. */
   #lostDisk: Machine | undefined;
   #isOver = false;
 
@@ -41,7 +46,7 @@ export class Nemesis {
     this.#chance = options.chance;
   }
 
-  /** The number of kinds of fault that have happened. */
+  /** The number of different kinds of fault that have been injected so far. */
   get kinds(): number {
     return this.#seen.size;
   }
@@ -51,7 +56,7 @@ export class Nemesis {
     this.#lookAfter();
   }
 
-  /** Ends all faults, and injects no new ones. */
+  /** Heals all active faults and stops injecting new ones. */
   heal(): void {
     const { network, machines } = this.#options;
     this.#isOver = true;
@@ -68,7 +73,10 @@ export class Nemesis {
     }
   }
 
-  /** Faults become rarer as a run grows longer. Otherwise a run in which little succeeds would never end. */
+  /**
+   * Schedules the next fault. Faults become rarer as the run goes on, because otherwise a run in which few operations
+   * succeed would never end.
+   */
   #next(): void {
     const { scheduler, plan, machines } = this.#options;
     const calmer = machines.length === 1 ? 1 : 1 + scheduler.nowMs / calmingMs;
@@ -134,7 +142,8 @@ export class Nemesis {
         );
       case 'cutOff':
         marks.hit('member cut off');
-        // Another leader may undo a membership change that has only just begun.
+        // With membership changes, the partition is timed to a fault point, so that a new leader may undo a change that
+        // has only just been proposed.
         return plan.membership
           ? this.#atItsWorst(target, () => this.#cutOff(target, forMs))
           : this.#cutOff(target, forMs);
@@ -190,8 +199,8 @@ export class Nemesis {
   }
 
   /**
-   * Calls `act` now or, more often, during or just after a step of the target that a crash could spoil. If no such step
-   * comes, calls `act` after a timeout.
+   * Calls `act` immediately or, more often, during or just after a fault point on the target, where a crash can do the
+   * most harm. If the fault point is not reached in time, `act` is called anyway.
    */
   #atItsWorst(target: Machine, act: () => void): void {
     if (this.#chance.happens(0.3)) return act();
@@ -207,7 +216,10 @@ export class Nemesis {
     this.#later(longestWaitMs, once);
   }
 
-  /** Damages at most one disk. A majority of disks must survive, in each configuration if the membership changes. */
+  /**
+   * Damages the target's disk, unless another disk has already been lost in this run. A majority of the disks must
+   * survive, in every configuration.
+   */
   #damage(target: Machine): void {
     if (!this.#mayLoseDisk(target)) return;
     this.#lostDisk = target;
@@ -227,7 +239,7 @@ export class Nemesis {
     this.#later(forMs, () => process.isPaused && process.resume());
   }
 
-  /** The leader transfers its leadership, and is cut off before it learns the result. */
+  /** Makes the leader start a leadership transfer, and partitions it before it learns the result. */
   #handOverAndCutOff(target: Machine, forMs: number): void {
     const { marks, machines, plan } = this.#options;
     const run = target.run;

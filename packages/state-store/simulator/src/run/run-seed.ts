@@ -1,7 +1,9 @@
 /**
- * One run from one seed. Safety phase: clients work, everything goes wrong that the plan allows, and nothing that was promised
- * may break. Liveness phase: nothing goes wrong any more; within a bounded time the cluster must serve again, all members must
- * agree, every watcher must have seen everything, and every lease that nobody renews must end.
+ * Runs the simulation for one seed, in two phases.
+ *
+ * - Safety phase: clients send requests while the planned faults are injected, and no safety property may be violated.
+ * - Liveness phase: all faults are healed. Within a bounded time, the cluster must serve again, all members must agree,
+ *   every watcher must receive every event, and every lease that is not renewed must expire.
  */
 import { seededRandomness } from '@flotilla/base';
 import { type BrainMetrics, createBrainMetrics } from '@flotilla/brain';
@@ -39,13 +41,13 @@ import { CatchingUp, healingBounds } from './healing.ts';
 import { Nemesis } from './nemesis.ts';
 import { Scenarios } from './scenarios.ts';
 
-/** Plain data, so that it can be passed between threads. */
+/** The result of running one seed. It is plain data, so that it can be passed between threads. */
 export interface RunReport {
   readonly seed: number;
   readonly profile: ProfileName;
-  /** The first violated property; undefined if all held. */
+  /** A description of the first violated property, or undefined if the run passed. */
   readonly violation: string | undefined;
-  /** Whether enough happened for the run to prove something. */
+  /** True if the run had enough operations, leader changes and kinds of fault to be a meaningful test. */
   readonly counts: boolean;
   readonly members: number;
   readonly acknowledged: number;
@@ -53,7 +55,7 @@ export interface RunReport {
   readonly faultKinds: number;
   readonly virtualMs: number;
   readonly happened: number;
-  /** Whether the search for a linearizable order gave up. */
+  /** True if the linearizability check gave up without a verdict. */
   readonly undecided: boolean;
   readonly marks: MarkCounts;
   readonly traceHash: string;
@@ -62,7 +64,7 @@ export interface RunReport {
 
 const longestSafetyMs = 120_000;
 
-// Counters of a process, not of a run: nothing depends on them.
+// All runs in a process share these metrics, because no result depends on their values.
 let metrics: BrainMetrics | undefined;
 
 export async function runSeed(seed: number, options: { readonly keepsTrace?: boolean } = {}): Promise<RunReport> {
@@ -218,7 +220,8 @@ class Run {
     const drives = this.#machines.map(({ drive }) => drive);
     const { servesWithinMs, stepsWithinMs } = healingBounds(this.#plan, { drives, nowMs: this.#scheduler.nowMs });
     let served = false;
-    // Try the voters in turn: a voter that is behind on a slow disk answers nothing until it has caught up.
+    // Each client tries the voters in turn, because a lagging voter on a slow disk does not respond until it has caught
+    // up.
     const probe = async (client: KeyClient, first: number): Promise<void> => {
       for (let turn = first; !served; turn++) served = (await client.probe(turn)) || served;
     };
@@ -241,10 +244,11 @@ class Run {
     if (staying !== undefined) {
       return this.#verdict.violate(`${staying} was removed, and has not stopped within ${Math.ceil(stepsWithinMs)} ms`);
     }
-    // A member that was away may forward an old grant. Such a lease still has its whole TTL to run.
+    // Wait for pending lease grants first. A member that was down may forward an old grant, and that lease then has its
+    // whole TTL ahead of it.
     await this.#until(stepsWithinMs, () => !this.#leaseClients.some(({ isAsking }) => isAsking));
-    // Wait for the remaining time of every lease on the slowest clock, plus the time that a leader needs to notice its
-    // end.
+    // Allow enough time for the longest lease to expire on the slowest clock, plus the time that a leader needs to
+    // notice the expiry.
     const longestMs = Math.max(...this.#leaseClients.map(({ longestTtlMs }) => longestTtlMs));
     const leaseMs = longestMs * (1 + 2 * this.#plan.drift) + 2 * heartbeatMs * electionTicks + 5000;
     await this.#until(leaseMs, () => this.#leaseClients.every(({ hold }) => hold === 0));
@@ -256,7 +260,7 @@ class Run {
     return living.every(({ appliedIndex }) => appliedIndex === this.#ledger.lastIndex);
   }
 
-  /** A machine whose member was removed, and has not heard of it. */
+  /** Returns the name of a machine whose member was removed but has not learned of it yet, or undefined. */
   #staying(): string | undefined {
     return this.#machines.find(({ isStaying }) => isStaying)?.name;
   }
@@ -280,7 +284,10 @@ class Run {
     this.#verdict.violate(`the history is not linearizable; none of these can come next:\n  ${stuck.join('\n  ')}`);
   }
 
-  /** Leases end without a call of the key clients, and take their keys along. */
+  /**
+   * Returns history operations for the lease revocations that deleted keys. The linearizability check needs them,
+   * because no KeyClient call explains those deletions.
+   */
   #leaseEnds(): ClientContext['history'] {
     const changes = this.#ledger.leaseChanges.filter(({ deletes }) => deletes);
     return changes.map(({ kind, lease, stamp, revision }) => ({
@@ -300,7 +307,7 @@ class Run {
     }));
   }
 
-  /** Value → the revision that wrote it. */
+  /** Returns a map from each written value to the revision that wrote it. */
   #written(): ReadonlyMap<string, number> {
     const written = new Map<string, number>();
     for (let revision = 2; revision <= this.#ledger.revision; revision++) {

@@ -1,6 +1,7 @@
 /**
- * Plots are sequences of faults, each at a chosen moment. They bring a member into a state that random faults hardly
- * ever reach. A seed has at most one plot, drawn from its own random source. While a plot runs, no other fault happens.
+ * Scenarios are scripted sequences of precisely timed faults. They put a member into a state that random faults hardly
+ * ever produce. A seed has at most one scenario, which is chosen with a separate random source. No other faults are
+ * injected while a scenario runs.
  */
 import type { Ledger } from '../checks/ledger.ts';
 import type { Network } from '../network/network.ts';
@@ -23,10 +24,10 @@ export interface ScenariosOptions {
   readonly ledger: Ledger;
 }
 
-/** The limit leaves time for other faults. */
+/** Maximum number of times that a scenario is played in one run. The limit leaves time for random faults. */
 const mostPlays = 6;
 const lookMs = 5;
-/** The longest time that a plot waits for its next step. */
+/** How long a scenario waits for the condition of its next step, in milliseconds. */
 const timeoutMs = 5000;
 
 export class Scenarios {
@@ -40,12 +41,12 @@ export class Scenarios {
     this.#chance = options.chance;
   }
 
-  /** Whether a plot runs now. Other faults wait meanwhile. */
+  /** True while a scenario is running. No random faults are injected in that time. */
   get isOn(): boolean {
     return this.#isOn;
   }
 
-  /** Plays the plot repeatedly, with pauses for other faults. */
+  /** Plays the seed's scenario repeatedly, with pauses in which random faults can occur. */
   async run(): Promise<void> {
     const { plan, network, machines, trace } = this.#options;
     const play = plan.scenario && this.#plays[plan.scenario];
@@ -64,7 +65,7 @@ export class Scenarios {
     }
   }
 
-  /** Ends the plots. */
+  /** Stops the current scenario and prevents further ones. */
   end(): void {
     this.#isOver = true;
     this.#isOn = false;
@@ -75,13 +76,14 @@ export class Scenarios {
     'suffix behind a snapshot': (leader) => this.#suffixBehindSnapshot(leader),
     'proposals of an earlier term': (leader) => this.#lateProposals(leader),
     'renewal after a pause': (leader) => this.#renewalAfterPause(leader),
-    // The fleet plays this plot when it creates a newcomer.
+    // This scenario has no function here, because `Fleet` plays it whenever it creates a new machine.
     'newcomers lose power': undefined,
   };
 
   /**
-   * A leader is cut off with entries that only its own disk has. The next leader's entries replace them, and are
-   * committed and applied on this member long before its disk has them. Then the power fails.
+   * Partitions a leader that has unreplicated entries. When it rejoins, the new leader's entries replace them, and are
+   * committed and applied on the old leader long before its slowed disk has synced them. Then the old leader loses
+   * power.
    */
   async #suffixReplacedSlowly(leader: Machine): Promise<void> {
     const { network, marks } = this.#options;
@@ -104,8 +106,8 @@ export class Scenarios {
   }
 
   /**
-   * A leader is cut off with entries that only it has, until the others need to send it a snapshot; it dies while it
-   * installs the snapshot.
+   * Partitions a leader that has unreplicated entries, until it is so far behind that it needs a snapshot. The old
+   * leader then crashes while it installs the snapshot.
    */
   async #suffixBehindSnapshot(leader: Machine): Promise<void> {
     const { network, marks } = this.#options;
@@ -129,15 +131,15 @@ export class Scenarios {
     await this.#until(() => isDown);
   }
 
-  /** Delays forwarded proposals so long that the leader is deposed meanwhile, and leads again. */
+  /** Delays forwarded proposals for so long that the leader loses and regains leadership before they arrive. */
   async #lateProposals(leader: Machine): Promise<void> {
     const { network, machines, marks, plan } = this.#options;
     const [heir, ...followers] = this.#chance.shuffle(machines.filter((machine) => machine !== leader));
     if (!heir) return;
     const { latencyMs } = plan.network;
-    // One copy of a message may come four times as late as the other.
+    // Latency varies so much that one copy of a duplicated message can take four times as long as the other.
     const delayMs = this.#chance.magnitude(300, 1500);
-    // The remaining followers and the leader are a majority.
+    // Only a minority is slowed, so that the leader and the remaining followers still form a majority.
     const slow = followers.slice(0, (machines.length - 1) >> 1);
     for (const { name } of slow) network.slow(name, leader.name, Math.max(1, delayMs / latencyMs));
     await this.#wait(delayMs * this.#chance.between(0.7, 2));
@@ -153,9 +155,8 @@ export class Scenarios {
   }
 
   /**
-   * A leader is paused just after a lease began. The pause lasts until well after the leader was replaced, but ends
-   * before the leader would record the lease's remaining time. Then the new leader is left alone until the lease has
-   * ended.
+   * Pauses the leader just after a lease is granted. The pause lasts until well after a new leader is elected, but ends
+   * before the old leader would checkpoint the lease. The new leader then runs undisturbed until the lease has expired.
    */
   async #renewalAfterPause(leader: Machine): Promise<void> {
     const { ledger, scheduler } = this.#options;
@@ -173,7 +174,7 @@ export class Scenarios {
     from.run?.process.take(() => from.run?.raft?.transferLeadership(to.id));
   }
 
-  /** Returns the leader of a later term than this one's. */
+  /** Returns another machine that has taken over as leader from `machine`, or undefined if there is none yet. */
   #successorOf(machine: Machine): Machine | undefined {
     const term = machine.run?.raft?.term ?? Infinity;
     return this.#options.machines.find((other) => other !== machine && other.leads && termOf(other) >= term);
@@ -187,7 +188,7 @@ export class Scenarios {
     }
   }
 
-  /** Waits for the condition. Returns false after a timeout, or when everything heals meanwhile. */
+  /** Waits until `condition` is true. Returns false on a timeout, or if the safety phase ends first. */
   async #until(condition: () => boolean): Promise<boolean> {
     const { scheduler } = this.#options;
     const limitMs = scheduler.nowMs + timeoutMs;
@@ -209,7 +210,10 @@ export class Scenarios {
   }
 }
 
-/** The longest TTL that clients use, plus the time that a change of leader adds. */
+/**
+ * The longest lease TTL that clients use in this scenario, plus the extension that a leader change adds, in
+ * milliseconds.
+ */
 const longestLeaseMs = 5500;
 
 function termOf({ run }: Machine): number {

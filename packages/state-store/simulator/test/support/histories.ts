@@ -1,4 +1,7 @@
-/** Histories for the checker's tests: made by an atomic object, so that they are good, and then spoiled. */
+/**
+ * Helpers for testing the linearizability checker: a generator of valid histories, which tests can then corrupt, and a
+ * brute-force reference checker.
+ */
 import type { Randomness } from '@flotilla/base';
 import type { History, Model, Operation } from '@flotilla/simulator';
 
@@ -7,14 +10,15 @@ export function below(randomness: Randomness, count: number): number {
 }
 
 /**
- * Clients that call an atomic object, one call at a time each: every call takes effect at a moment between its begin and
- * its end. Some calls never return, and then take effect late or never.
+ * Generates a linearizable history by simulating clients that call an atomic object, one call at a time per client.
+ * Every call takes effect at a moment between its start and its return. Some calls never return, and those take effect
+ * late or never.
  */
 export function drawHistory<Input, Output, State>(
   randomness: Randomness,
   given: {
     readonly model: Model<Input, Output, State>;
-    /** Returns the object's next state and its answer. */
+    /** Returns the object's next state and the output for an input. */
     readonly serve: (state: State, input: Input) => { readonly state: State; readonly output: Output };
     readonly drawInput: (randomness: Randomness, state: State) => Input;
     readonly clients: number;
@@ -44,7 +48,7 @@ export function drawHistory<Input, Output, State>(
     if (!call) continue;
     const { client, input, calledAt, lost } = call;
     if (lost && randomness.next() < 0.3) {
-      // Given up without having happened.
+      // The client gives up on this call. If the call has not been served yet, it never takes effect.
       busy.splice(at, 1);
       history.push({ client, input, calledAt, result: undefined });
       free.push(nextClient++);
@@ -59,7 +63,10 @@ export function drawHistory<Input, Output, State>(
   return history;
 }
 
-/** Tries every order of every choice of the unknown operations: slow and obviously right. */
+/**
+ * Decides linearizability by trying every order of the operations, with every subset of those whose outcome is unknown.
+ * It is slow but obviously correct.
+ */
 export function bruteForce<Input, Output, State>(
   model: Model<Input, Output, State>,
   history: History<Input, Output>,

@@ -1,18 +1,30 @@
-/** Seeds as a test: each must keep every promise, and almost all must count. */
+/**
+ * Helpers that run simulator seeds in a test. Every seed must pass all checks, and almost all must have enough activity
+ * to count.
+ */
 import { Marks, type RunReport, runSeeds, seedsFrom } from '@flotilla/simulator';
 import type { Test } from 'tap';
 
-/** In few seeds of a thousand too little happens for them to count (`RunReport.counts`): so many more are run. */
+/**
+ * The fraction of extra seeds to run, because a few seeds per thousand have too little activity to count
+ * (`RunReport.counts`).
+ */
 const spare = 0.03;
 
-/** Runs the seeds in one thread of the farm: tap follows every promise of its own thread, which makes a run several times dearer there. */
+/**
+ * Runs the seeds on one worker thread and returns their reports. A run on the main thread is several times slower,
+ * because tap tracks every promise there.
+ */
 export async function runSeedsInThread(seeds: readonly number[]): Promise<readonly RunReport[]> {
   const reports: RunReport[] = [];
   await runSeeds({ seeds, threads: 1, onReport: (report) => reports.push(report) });
   return reports;
 }
 
-/** Each thread optimises the code anew, which costs as much as a dozen seeds. */
+/**
+ * Runs seeds starting at `from`, and fails the test on a violation or if fewer than `mustCount` seeds count. Returns
+ * the coverage marks. Each extra thread must warm up the JIT compiler again, which costs as much as a dozen seeds.
+ */
 export async function testSeeds(
   t: Test,
   { from, mustCount, threads }: { readonly from: number; readonly mustCount: number; readonly threads: number },
