@@ -1,6 +1,7 @@
 /**
- * The replicated alarms: conditions of a member that an operator has to look at, and what they forbid. Entries raise and
- * disarm them, so that every member refuses the same entries.
+ * The replicated table of alarms, and the requests that each alarm forbids. An alarm is a condition of a member, such
+ * as NOSPACE, that needs an operator. Alarms are raised and disarmed through log entries, so that every member rejects
+ * the same entries.
  */
 import { clampInteger, etcdserverpb, toId } from '@flotilla/wire';
 import type { EntryType } from './requests/entry.ts';
@@ -14,7 +15,7 @@ export interface Alarm {
   readonly type: etcdserverpb.AlarmType;
 }
 
-/** An alarm that was raised or disarmed. */
+/** A change to an alarm. `active` is true if the alarm was raised, and false if it was disarmed. */
 export interface AlarmChange extends Alarm {
   readonly active: boolean;
 }
@@ -22,7 +23,7 @@ export interface AlarmChange extends Alarm {
 export class AlarmTable {
   readonly #active = new Map<string, Alarm>();
 
-  /** Returns the alarms of one type, or all alarms. Alarms of the same type are sorted by member. */
+  /** Returns the active alarms of one type, or of all types by default, sorted by type and then by member ID. */
   list(type: etcdserverpb.AlarmType = NONE): readonly Alarm[] {
     const found = [...this.#active.values()].filter((alarm) => type === NONE || alarm.type === type);
     return found.sort((a, b) => a.type - b.type || (a.memberId < b.memberId ? -1 : 1));
@@ -37,14 +38,14 @@ export class AlarmTable {
     return this.#active.size;
   }
 
-  /** Raises an alarm. Returns whether it is new. */
+  /** Raises an alarm. Returns false if the alarm was already active. */
   raise(alarm: Alarm): boolean {
     const isNew = !this.#active.has(nameOf(alarm));
     this.#active.set(nameOf(alarm), alarm);
     return isNew;
   }
 
-  /** Disarms an alarm. Returns whether it was raised. */
+  /** Disarms an alarm. Returns false if the alarm was not active. */
   disarm(alarm: Alarm): boolean {
     return this.#active.delete(nameOf(alarm));
   }
@@ -54,12 +55,12 @@ function nameOf({ memberId, type }: Alarm): string {
   return `${type}/${memberId}`;
 }
 
-/** The alarm that a request names. */
+/** Returns the alarm that an AlarmRequest refers to. */
 export function requestedAlarm({ memberID, alarm }: etcdserverpb.AlarmRequest): Alarm {
   return { memberId: BigInt.asUintN(64, toId(memberID)), type: alarm };
 }
 
-/** Why an entry may not be applied while there are alarms; undefined when it may. */
+/** Returns the error code with which the active alarms reject an entry, or undefined if the entry may be applied. */
 export function forbiddenBy(alarms: AlarmTable, type: EntryType, body: Uint8Array): StoreErrorCode | undefined {
   if (alarms.size === 0) return undefined;
   if (alarms.has(CORRUPT) && changesData(type)) return 'corrupt';
@@ -70,13 +71,16 @@ function changesData(type: EntryType): boolean {
   return type !== 'alarm' && type !== 'memberAttributes' && type !== 'leaseCheckpoint';
 }
 
-/** Whether an entry needs disk space. Deletes, compactions and revocations do not: they free space. */
+/**
+ * Returns true if an entry needs more disk space. Deletes, compactions and lease revocations do not, because they free
+ * space.
+ */
 function needsSpace(type: EntryType, body: Uint8Array): boolean {
   if (type === 'put' || type === 'leaseGrant') return true;
   return type === 'txn' && putBytes(etcdserverpb.TxnRequest.decode(body)) > 0;
 }
 
-/** Raises or disarms an alarm. Returns the alarms for the response. */
+/** Applies an AlarmRequest that raises or disarms an alarm. Returns the alarms to list in the response. */
 export function applyAlarm(
   alarms: AlarmTable,
   request: etcdserverpb.AlarmRequest,

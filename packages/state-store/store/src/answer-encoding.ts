@@ -1,6 +1,7 @@
 /**
- * Encodes the answers to applied entries. Most answers hold only a header, or the same empty response for many puts;
- * those are joined from ready-made bytes. The generated code encodes all others, after the header.
+ * Encodes the responses to applied entries as protobuf. Most responses contain only a header, or repeat the same empty
+ * response for many puts, and these are assembled from pre-encoded bytes. The generated protobuf code encodes all other
+ * responses, after the header.
  */
 import { etcdserverpb } from '@flotilla/wire';
 import { framedLength, headerTag, withHeader, writeFramed } from './encoding/framing.ts';
@@ -11,10 +12,13 @@ type TxnResponse = etcdserverpb.TxnResponse.$Properties;
 
 const txnTags = { succeeded: 0x10, responses: 0x1a } as const;
 
-/** Entry types whose responses are encoded here. */
+/** The entry types whose responses `encodeAnswer` can encode. */
 export type AnsweredType = 'put' | 'deleteRange' | 'txn';
 
-/** @param header the encoded `ResponseHeader`, which `response` lacks. */
+/**
+ * Encodes the response to a put, deleteRange or txn entry.
+ * @param header the encoded `ResponseHeader`, which `response` does not contain
+ */
 export function encodeAnswer(type: AnsweredType, response: EntryResponse, header: Uint8Array): Uint8Array {
   switch (type) {
     case 'put': {
@@ -31,7 +35,7 @@ export function encodeAnswer(type: AnsweredType, response: EntryResponse, header
 function encodeTxn({ succeeded, responses }: TxnResponse, header: Uint8Array): Uint8Array {
   const parts: Uint8Array[] = [];
   let length = framedLength(header.length) + (succeeded === true ? 2 : 0);
-  // The puts of a txn that ask for nothing share one response.
+  // Consecutive puts that do not request `prev_kv` share one response object, so it is encoded only once.
   let last: ResponseOp | undefined;
   let content: Uint8Array = header;
   for (const response of responses ?? []) {

@@ -1,4 +1,4 @@
-/** The replicated state machine and its persistence. */
+/** The public API of the store package: the replicated state machine behind the etcd API, and its persistence. */
 export type { Alarm } from './alarms.ts';
 export { costAtMost, entryQuotaCost } from './requests/quota.ts';
 export { convertEtcdSnapshot } from './persistence/etcd-snapshot.ts';

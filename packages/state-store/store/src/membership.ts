@@ -1,9 +1,9 @@
 /**
- * The members of the cluster: added, changed and removed by the entries that conf changes carry, and described by what
- * members publish of themselves. An id that was removed never returns.
+ * The replicated table of cluster members. The entries inside Raft configuration changes add, update and remove
+ * members, and each member publishes its own name and client URLs. The ID of a removed member can never be reused.
  *
- * Raft's configuration is kept beside them, so that state and configuration are always as of the same entry. It is
- * opaque here.
+ * The table also stores Raft's configuration as opaque bytes, so that the state and the configuration always reflect
+ * the same log entry.
  */
 import { assert } from '@flotilla/base';
 import { etcdserverpb, fromUnsignedId, toId } from '@flotilla/wire';
@@ -11,21 +11,23 @@ import { readUint32, writeUint32 } from './encoding/bytes.ts';
 import { type EntryType, type MembershipEntryType, isMembershipEntry } from './requests/entry.ts';
 import type { StoreErrorCode } from './requests/errors.ts';
 
-/** The cluster's record of a member. */
+/** The information that the cluster stores about one member. */
 export interface MemberRecord {
-  /** Empty until the member has started. */
+  /** The member's name. It is empty until the member has started. */
   readonly name: string;
   readonly peerUrls: readonly string[];
-  /** Empty until the member has started. */
+  /** The URLs on which the member serves clients. The list is empty until the member has started. */
   readonly clientUrls: readonly string[];
   readonly isLearner: boolean;
 }
 
 export interface MembershipView {
-  /** The members, by id. */
+  /** The current members, by member ID. */
   readonly members: ReadonlyMap<bigint, MemberRecord>;
   readonly removed: ReadonlySet<bigint>;
-  /** Raft's configuration as of the last applied conf change; undefined if the state has none yet. */
+  /**
+   * Raft's encoded configuration after the last applied configuration change, or undefined if none has been stored yet.
+   */
   readonly config: Uint8Array | undefined;
 }
 
@@ -36,7 +38,7 @@ export interface InitialMembership {
 }
 
 export interface MembershipChanges {
-  /** Members as they are now; undefined: removed for good. */
+  /** The changed members by ID. The value is the member's new record, or undefined if the member was removed. */
   readonly members: ReadonlyMap<bigint, MemberRecord | undefined>;
   readonly config: Uint8Array | undefined;
 }
@@ -72,7 +74,7 @@ export class MemberTable implements MembershipView {
     this.configure(config);
   }
 
-  /** Takes over what was read from files. */
+  /** Restores the members and the configuration that were loaded from disk. */
   restore({ members, config }: MembershipChanges): void {
     for (const [id, record] of members) {
       if (record) this.#members.set(id, record);
@@ -81,14 +83,20 @@ export class MemberTable implements MembershipView {
     this.#config = config;
   }
 
-  /** Takes what a member published about itself. An id that is not (or no longer) a member is ignored. */
+  /**
+   * Stores the name and client URLs that a member has published. Does nothing if the ID does not belong to a current
+   * member.
+   */
   describe({ ID, name, clientURLs }: etcdserverpb.Member): void {
     const id = BigInt.asUintN(64, toId(ID));
     const record = this.#members.get(id);
     if (record) this.#put(id, { ...record, name, clientUrls: clientURLs });
   }
 
-  /** Applies what a conf change carries, or says why it is refused: then nothing has changed. */
+  /**
+   * Applies the membership entry inside a configuration change. If the change is rejected, returns an error code and
+   * changes nothing.
+   */
   change(type: EntryType, body: Uint8Array): StoreErrorCode | undefined {
     assert(isMembershipEntry(type), `a conf change carries an entry of type ${type}`);
     const judged = this.#judge(type, body);
@@ -104,7 +112,7 @@ export class MemberTable implements MembershipView {
     this.#configChanged = true;
   }
 
-  /** Returns the changes since the last call. */
+  /** Returns the changes since the last call, or undefined if there are none. */
   takeChanges(): MembershipChanges | undefined {
     if (this.#changed.size === 0 && !this.#configChanged) return undefined;
     const changes = { members: this.#changed, config: this.#configChanged ? this.#config : undefined };
@@ -136,7 +144,7 @@ export class MemberTable implements MembershipView {
     return { id, record: { name: '', peerUrls, clientUrls: [], isLearner } };
   }
 
-  /** Whether another member than `id` has one of the URLs. */
+  /** Returns true if a member other than `id` already uses one of the peer URLs. */
   #isTaken(urls: readonly string[], id: bigint): boolean {
     return [...this.#members].some(
       ([other, { peerUrls }]) => other !== id && peerUrls.some((url) => urls.includes(url)),
@@ -160,13 +168,16 @@ export interface MemberAdd {
   readonly id: bigint;
   readonly peerUrls: readonly string[];
   readonly isLearner: boolean;
-  /** The proposing member's limit on learners. It is part of the entry, so that all members decide the same way. */
+  /**
+   * The maximum number of learners, as configured on the proposing member. It is part of the entry, so that all members
+   * make the same decision.
+   */
   readonly maxLearners: number;
 }
 
 const limitBytes = 4;
 
-/** A u32, `maxLearners`, big-endian, and an etcdserverpb.Member. */
+/** Encodes the body of a `memberAdd` entry: `maxLearners` as a big-endian u32, followed by an etcdserverpb.Member. */
 export function encodeMemberAdd({ id, peerUrls, isLearner, maxLearners }: MemberAdd): Uint8Array {
   const member = etcdserverpb.Member.encode({ ID: fromUnsignedId(id), peerURLs: [...peerUrls], isLearner }).finish();
   const body = new Uint8Array(limitBytes + member.length);

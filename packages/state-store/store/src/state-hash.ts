@@ -1,7 +1,7 @@
 /**
- * A hash over the applied state that is equal on any two members that applied the same entries, even if their
- * compactions have not progressed equally. Pages are added one by one, so that the caller decides how much it does in
- * one turn.
+ * Computes a hash of the applied state that is equal on any two members that have applied the same entries, even if one
+ * has got further in a compaction. History pages are hashed one at a time, so the caller controls how much work it does
+ * per event loop turn.
  */
 import { crc32 } from 'node:zlib';
 import { assert } from '@flotilla/base';
@@ -11,7 +11,10 @@ import { RecordCursor } from './mvcc/page.ts';
 import { StateMachine } from './state-machine.ts';
 import type { Store } from './store.ts';
 
-/** The hash of everything: keys with all their versions, leases, members, users, roles, revisions. Linear in the state's size. */
+/**
+ * Returns a hash of the whole state: keys with all their versions, leases, members, users, roles and revisions. It
+ * takes time proportional to the size of the state.
+ */
 export function hashState(store: Store): number {
   assert(store instanceof StateMachine, 'only a store of this package has a hash');
   const { revision, compactRevision, appliedIndex, appliedTerm } = store;
@@ -50,7 +53,10 @@ function authOf({ auth }: Store): unknown {
   return [auth.enabled, auth.revision, users, roles];
 }
 
-/** Hashes the revisions from the last compaction up to the given one; yields the hash so far after each page. */
+/**
+ * Hashes the key changes from the last compaction up to revision `upTo`. Yields the running hash after each history
+ * page.
+ */
 export function* hashRevisions(
   store: Store,
   { upTo, seed = 0 }: { readonly upTo: number; readonly seed?: number },
@@ -71,7 +77,10 @@ export function* hashRevisions(
   }
 }
 
-/** Whether a change at or below a revision (default: the compacted one) is the one that a compaction there keeps of its key. */
+/**
+ * Returns true if `record` is the version of its key that a compaction at `revision` keeps. The record must be at or
+ * below that revision, which defaults to the current compact revision.
+ */
 export function isKept(
   { keyspace, compactRevision }: StateMachine,
   record: RecordCursor,

@@ -1,6 +1,7 @@
 /**
- * Implements `Store`: applies entries in order to keyspace, leases, members and users. It notifies its listeners (the
- * watch hub, the files) once for each call of `apply`. The result of an entry depends only on the entry and the state.
+ * The replicated state machine, which implements `Store`. It applies log entries in order to the keyspace, leases,
+ * members and users, and notifies its listeners (the watch hub and the state writer) once per call of `apply`. The
+ * result of an entry depends only on the entry and the state.
  */
 import { assert } from '@flotilla/base';
 import { clampInteger, etcdserverpb, fromId, fromUnsignedId, toId } from '@flotilla/wire';
@@ -25,24 +26,29 @@ import { maxLeaseTtlSeconds } from './requests/request-checks.ts';
 import { decodePut, decodeTxn } from './requests/request-decoding.ts';
 import type { Applied, CommittedEntry, EntryResponse, Store } from './store.ts';
 
-/** The changes that one call of `apply` made to everything but keys. */
+/**
+ * The changes made by one call of `apply`. Changes to keys are not listed, and are identified only by their revisions.
+ */
 export interface AppliedBatch {
-  /** The state's revision before and after: the changes of the keys are the history between them. */
+  /** The store's revision before this batch. The batch's key changes are the history from there up to `revision`. */
   readonly revisionBefore: number;
   readonly revision: number;
   readonly compactRevision: number;
   readonly index: number;
   readonly term: number;
-  /** Members and raft's configuration; undefined: none changed. */
+  /** The changes to the members and to Raft's configuration, or undefined if there were none. */
   readonly membership: MembershipChanges | undefined;
-  /** Leases granted or checkpointed, as they are then, and revoked (undefined), in order. */
+  /**
+   * The lease changes in order. Each item has the lease's new state after a grant or checkpoint, or undefined after a
+   * revocation.
+   */
   readonly leases: readonly (readonly [id: bigint, lease: Lease | undefined])[];
   readonly alarms: readonly AlarmChange[];
-  /** Users, roles and settings of authentication; undefined: none changed. */
+  /** The changes to users, roles and auth settings, or undefined if there were none. */
   readonly auth: AuthChanges | undefined;
 }
 
-/** The position of the applied state. */
+/** The revisions and the log position that the applied state has reached. */
 export interface StatePosition {
   readonly revision: number;
   readonly compactRevision: number;
@@ -50,7 +56,7 @@ export interface StatePosition {
   readonly appliedTerm: number;
 }
 
-/** Most batches change no lease and raise no alarm. */
+/** A shared empty list, which avoids allocations because most batches change no lease or alarm. */
 const none: readonly never[] = [];
 
 export const emptyPosition: StatePosition = { revision: 1, compactRevision: -1, appliedIndex: 0, appliedTerm: 0 };
@@ -111,7 +117,7 @@ export class StateMachine implements Store {
     return () => this.#listeners.delete(listener);
   }
 
-  /** Takes over a state that was read from files; nothing was applied yet. */
+  /** Sets the revisions and log position of a state that was loaded from disk. No entry may have been applied yet. */
   restore(position: StatePosition): void {
     assert(this.appliedIndex === 0, 'a state is restored over another');
     this.#revision = position.revision;
@@ -186,7 +192,10 @@ export class StateMachine implements Store {
     return rejected ? storeRejection(rejected) : applyReadOnlyTxn(this.#view(), request);
   }
 
-  /** A caller that knows of a later auth revision than this member is refused like one that knows an old one. */
+  /**
+   * Runs the permission check for a read, and returns an error code if the read is denied. A caller whose auth revision
+   * is newer than this member's is rejected like a caller with an old one.
+   */
   #refusedRead(
     caller: Caller | undefined,
     check: (access: Access) => StoreErrorCode | undefined,
@@ -199,7 +208,7 @@ export class StateMachine implements Store {
     return { keyspace: this.keyspace, revision: this.revision, compactRevision: this.compactRevision };
   }
 
-  /** The view for a range outside of a txn. */
+  /** Returns the read view for a range request outside a txn, and counts that request. */
   #readView(): ReadView {
     this.#countRange();
     return this.#view();
@@ -294,7 +303,7 @@ export class StateMachine implements Store {
     const from = this.compactRevision;
     this.#compactRevision = revision;
     if (this.#compactsAtOnce) startCompaction(this.keyspace, { from, to: revision }).step(() => true);
-    // etcd reads a key to get the answer's revision, so count one range.
+    // A compaction counts as one range operation, because etcd reads a key to get the revision for its response.
     this.#countRange();
     return this.#answer({});
   }
@@ -320,7 +329,10 @@ export class StateMachine implements Store {
     });
   }
 
-  /** A checkpoint counts only in the term of the leader that proposed it. Leases that have ended meanwhile stay ended. */
+  /**
+   * Applies a lease checkpoint. The entry is rejected unless it was appended in the term of the leader that proposed
+   * it. Leases that have been revoked in the meantime are skipped.
+   */
   #checkpointLeases(body: Uint8Array, term: number): Outcome<EntryResponse> {
     const checkpoint = decodeLeaseCheckpoint(body);
     if (checkpoint.term !== term) return storeRejection('notPrimaryLessor');
@@ -366,7 +378,10 @@ export class StateMachine implements Store {
   }
 }
 
-/** A store without files, for tests and simulations: empty, entirely in memory, and compacted immediately. */
+/**
+ * Creates an empty in-memory store without files, for tests and simulations. Its compactions run to completion
+ * immediately.
+ */
 export function createStore(): Store {
   return new StateMachine();
 }

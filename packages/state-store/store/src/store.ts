@@ -1,4 +1,7 @@
-/** The interface of a store. `state-machine.ts` implements it. */
+/**
+ * The interface of the store, which is the replicated state machine behind the etcd API. `state-machine.ts` implements
+ * it.
+ */
 import type { etcdserverpb } from '@flotilla/wire';
 import type { Alarm } from './alarms.ts';
 import type { AuthView } from './auth/auth-state.ts';
@@ -10,7 +13,7 @@ import type { SliceLimits, SlicedRange } from './mvcc/sliced-range.ts';
 import type { Caller, EntryType } from './requests/entry.ts';
 import type { Outcome } from './requests/errors.ts';
 
-/** A committed log entry. Data of length 0 is raft's no-op. */
+/** A committed Raft log entry. An entry with empty data is Raft's no-op. */
 export interface CommittedEntry {
   readonly index: number;
   readonly term: number;
@@ -20,7 +23,7 @@ export interface CommittedEntry {
 export type RangeResponse = etcdserverpb.RangeResponse.$Properties;
 export type TxnResponse = etcdserverpb.TxnResponse.$Properties;
 
-/** The response of an entry, by the entry's type. */
+/** The response to an applied entry. Which variant it is depends on the entry's type. */
 export type EntryResponse =
   | etcdserverpb.PutResponse.$Properties
   | etcdserverpb.DeleteRangeResponse.$Properties
@@ -31,16 +34,19 @@ export type EntryResponse =
   | etcdserverpb.AlarmResponse.$Properties
   | etcdserverpb.AuthenticateResponse.$Properties;
 
-/** The outcome of one entry; `isFrom` identifies its proposer. A no-op has type `noop` and request id 0. */
+/**
+ * The result of applying one entry. Use `isFrom` on the entry's data to identify its proposer. A no-op has the type
+ * `noop` and request ID 0.
+ */
 export interface Applied {
   readonly type: EntryType | 'noop';
   readonly requestId: number;
   readonly outcome: Outcome<EntryResponse>;
 }
 
-/** The active alarms. */
+/** A read-only view of the active alarms. */
 export interface AlarmView {
-  /** Those of a type, or all. */
+  /** Returns the active alarms of the given type, or all active alarms if no type is given. */
   list(type?: etcdserverpb.AlarmType): readonly Alarm[];
 }
 
@@ -56,34 +62,36 @@ export interface Store {
   readonly membership: MembershipView;
   readonly alarms: AlarmView;
   readonly auth: AuthView;
-  /** Since the state was opened. */
+  /** The counts of the operations performed since the state was opened. */
   readonly counts: Readonly<OperationCounts>;
   /** The number of keys that exist now. */
   readonly keyCount: number;
-  /** Reports compactions to `observer` from now on. There is only one observer at a time. */
+  /** Registers the observer that is notified of compactions. It replaces any previous observer. */
   observeCompactions(observer: CompactionObserver): void;
   /**
-   * Applies committed entries in order; the first must follow the last applied one. All resulting watch events are sent
-   * before it returns.
-   * @throws OperatingError `UNKNOWN_ENTRY` for an entry of a newer version: the member must stop.
+   * Applies committed entries in order. The first entry must directly follow the last applied entry. All resulting
+   * watch events are sent before the method returns.
+   * @throws OperatingError `UNKNOWN_ENTRY` if a newer version wrote an entry. The member must then stop.
    */
   apply(entries: readonly CommittedEntry[]): readonly Applied[];
   /**
-   * Applies a committed conf change in log order.
-   * @param entry its data is the entry that the conf change carries; empty if raft generated the change itself.
-   * @param settle receives whether the state accepts the change, and returns the configuration that holds from this
-   * entry on: both are written in one step.
-   * @throws OperatingError `UNKNOWN_ENTRY` as `apply`.
+   * Applies a committed Raft configuration change, in log order with the other entries.
+   * @param entry its data is the membership entry embedded in the configuration change, or is empty if Raft generated
+   *   the change itself.
+   * @param settle called with whether the state accepts the change. It returns the encoded Raft configuration from this
+   *   entry onward, which is stored atomically with the change.
+   * @throws OperatingError `UNKNOWN_ENTRY` if a newer version wrote the entry
    */
   applyConfChange(entry: CommittedEntry, settle: (isAccepted: boolean) => Uint8Array): Applied;
   /**
-   * Reads from local state. For a linearizable read, the caller must first wait for the read index.
-   * @param caller the user; ignored while authentication is off
+   * Serves a Range request from the local state. For a linearizable read, the caller must first wait until the read
+   * index has been applied.
+   * @param caller the requesting user. It is ignored while authentication is disabled.
    */
   range(request: etcdserverpb.RangeRequest.$Properties, caller?: Caller): Outcome<RangeResponse>;
   /**
    * Like {@link range}, but returns the encoded `RangeResponse`.
-   * @param headerOf encodes its header; called at most once.
+   * @param headerOf encodes the response header for a revision. It is called at most once.
    */
   encodedRange(
     request: etcdserverpb.RangeRequest.$Properties,
@@ -91,10 +99,10 @@ export interface Store {
     caller?: Caller,
   ): Outcome<Uint8Array>;
   /**
-   * Like {@link encodedRange}, but in slices: each step reads one, and entries may be applied between steps. The
-   * response is as of one revision, the latest at the first step unless the request specifies another; only a
-   * compaction past it moves it to a later one.
-   * @param limits the maximum that one step reads. Default: about two milliseconds of work
+   * Like {@link encodedRange}, but returns a generator that reads one slice per step. Entries may be applied between
+   * steps. The response reflects a single revision: the one in the request, or else the latest at the first step. In
+   * the second case, a compaction past that revision restarts the read at a later one.
+   * @param limits the maximum that one step reads. Default: about two milliseconds of work.
    */
   slicedRange(
     request: etcdserverpb.RangeRequest.$Properties,

@@ -1,11 +1,11 @@
-/** The rules of users, roles and permissions, one by one (etcd's documented behavior). */
+/** Tests the store's rules for users, roles and permissions, which follow etcd's documented behavior. */
 import t from 'tap';
 import { hashState } from '@flotilla/store';
 import { WRITE, READ, READWRITE, addUsers, authStore, bytes, read } from './support/auth-harness.ts';
 
 const everything = { key: bytes('\0'), range_end: bytes('\0') };
 
-t.test('authentication is turned on by a root user with the root role, and then no sooner', (t) => {
+t.test('authEnable fails until a root user with the root role exists', (t) => {
   const { apply, store } = authStore();
   t.equal(apply('authEnable', {}), 'rootUserMissing');
   apply('userAdd', { name: 'root', hashedPassword: 'AAAA' });
@@ -17,70 +17,76 @@ t.test('authentication is turned on by a root user with the root role, and then 
   t.end();
 });
 
-t.test('turning on again and off again succeed; only turning off makes an auth revision', (t) => {
-  const auth = authStore();
-  const { apply, as, store } = auth;
-  t.equal(store.auth.revision, 1);
-  t.equal(apply('authDisable', {}), 'ok');
-  t.equal(store.auth.revision, 1);
-  auth.enable();
-  const { revision } = store.auth;
-  t.equal(apply('authEnable', {}, as('root')), 'ok');
-  t.equal(store.auth.revision, revision);
-  t.equal(apply('authDisable', {}, as('root')), 'ok');
-  t.match(store.auth, { enabled: false, revision: revision + 1 });
-  t.end();
-});
-
-t.test('users and roles: what is refused, and what makes an auth revision', (t) => {
-  const { apply, store } = authStore();
-  const steps = [
-    ['userAdd', { name: '', hashedPassword: 'AAAA' }, 'userNameEmpty', 0],
-    ['userAdd', { name: 'u', hashedPassword: 'AAA' }, 'passwordForNoPasswordUser', 0],
-    ['userAdd', { name: 'u', hashedPassword: 'AAAA' }, 'ok', 1],
-    ['userAdd', { name: 'u' }, 'userExists', 0],
-    ['userAdd', { name: 'n', hashedPassword: 'AAA', options: { no_password: true } }, 'ok', 1],
-    ['userChangePassword', { name: 'x' }, 'userNotFound', 0],
-    ['userChangePassword', { name: 'u', hashedPassword: 'BBBB' }, 'ok', 1],
-    ['userChangePassword', { name: 'n', hashedPassword: 'BBBB' }, 'ok', 1],
-    ['roleAdd', { name: '' }, 'roleNameEmpty', 0],
-    ['roleAdd', { name: 'r' }, 'ok', 1],
-    ['roleAdd', { name: 'r' }, 'roleExists', 0],
-    ['userGrantRole', { user: 'x', role: 'r' }, 'userNotFound', 0],
-    ['userGrantRole', { user: 'u', role: 'x' }, 'roleNotFound', 0],
-    ['userGrantRole', { user: 'u', role: 'r' }, 'ok', 1],
-    ['userGrantRole', { user: 'u', role: 'r' }, 'ok', 0],
-    ['userRevokeRole', { name: 'x', role: 'r' }, 'userNotFound', 0],
-    ['userRevokeRole', { name: 'u', role: 'x' }, 'roleNotGranted', 0],
-    ['roleGrantPermission', { name: 'r' }, 'permissionNotGiven', 0],
-    ['roleGrantPermission', { name: 'x', perm: { key: bytes('a') } }, 'roleNotFound', 0],
-    ['roleGrantPermission', { name: 'r', perm: {} }, 'invalidAuthManagement', 0],
-    [
-      'roleGrantPermission',
-      { name: 'r', perm: { key: bytes('b'), range_end: bytes('a') } },
-      'invalidAuthManagement',
-      0,
-    ],
-    ['roleGrantPermission', { name: 'r', perm: { key: bytes('a') } }, 'ok', 1],
-    ['roleGrantPermission', { name: 'r', perm: { key: bytes('a') } }, 'ok', 1],
-    ['roleRevokePermission', { role: 'x', key: bytes('a') }, 'roleNotFound', 0],
-    ['roleRevokePermission', { role: 'r', key: bytes('a'), range_end: bytes('b') }, 'permissionNotGranted', 0],
-    ['roleRevokePermission', { role: 'r', key: bytes('a') }, 'ok', 1],
-    ['roleDelete', { role: 'x' }, 'roleNotFound', 0],
-    ['roleDelete', { role: 'r' }, 'ok', 1],
-    ['userDelete', { name: 'x' }, 'userNotFound', 0],
-    ['userDelete', { name: 'u' }, 'ok', 1],
-  ] as const;
-  for (const [type, request, code, made] of steps) {
+t.test(
+  'repeating authEnable or authDisable succeeds, and only actually disabling authentication increments the auth revision',
+  (t) => {
+    const auth = authStore();
+    const { apply, as, store } = auth;
+    t.equal(store.auth.revision, 1);
+    t.equal(apply('authDisable', {}), 'ok');
+    t.equal(store.auth.revision, 1);
+    auth.enable();
     const { revision } = store.auth;
-    t.equal(apply(type, request), code, `${type} ${JSON.stringify(request)}`);
-    t.equal(store.auth.revision - revision, made, `${type} makes ${made} revisions`);
-  }
-  t.same([store.auth.userNames(), store.auth.roleNames()], [['n'], []]);
-  t.end();
-});
+    t.equal(apply('authEnable', {}, as('root')), 'ok');
+    t.equal(store.auth.revision, revision);
+    t.equal(apply('authDisable', {}, as('root')), 'ok');
+    t.match(store.auth, { enabled: false, revision: revision + 1 });
+    t.end();
+  },
+);
 
-t.test('a role that is deleted is taken from its users; roles and names are in order of bytes', (t) => {
+t.test(
+  "user and role requests return etcd's errors, and increment the auth revision only when they change something",
+  (t) => {
+    const { apply, store } = authStore();
+    const steps = [
+      ['userAdd', { name: '', hashedPassword: 'AAAA' }, 'userNameEmpty', 0],
+      ['userAdd', { name: 'u', hashedPassword: 'AAA' }, 'passwordForNoPasswordUser', 0],
+      ['userAdd', { name: 'u', hashedPassword: 'AAAA' }, 'ok', 1],
+      ['userAdd', { name: 'u' }, 'userExists', 0],
+      ['userAdd', { name: 'n', hashedPassword: 'AAA', options: { no_password: true } }, 'ok', 1],
+      ['userChangePassword', { name: 'x' }, 'userNotFound', 0],
+      ['userChangePassword', { name: 'u', hashedPassword: 'BBBB' }, 'ok', 1],
+      ['userChangePassword', { name: 'n', hashedPassword: 'BBBB' }, 'ok', 1],
+      ['roleAdd', { name: '' }, 'roleNameEmpty', 0],
+      ['roleAdd', { name: 'r' }, 'ok', 1],
+      ['roleAdd', { name: 'r' }, 'roleExists', 0],
+      ['userGrantRole', { user: 'x', role: 'r' }, 'userNotFound', 0],
+      ['userGrantRole', { user: 'u', role: 'x' }, 'roleNotFound', 0],
+      ['userGrantRole', { user: 'u', role: 'r' }, 'ok', 1],
+      ['userGrantRole', { user: 'u', role: 'r' }, 'ok', 0],
+      ['userRevokeRole', { name: 'x', role: 'r' }, 'userNotFound', 0],
+      ['userRevokeRole', { name: 'u', role: 'x' }, 'roleNotGranted', 0],
+      ['roleGrantPermission', { name: 'r' }, 'permissionNotGiven', 0],
+      ['roleGrantPermission', { name: 'x', perm: { key: bytes('a') } }, 'roleNotFound', 0],
+      ['roleGrantPermission', { name: 'r', perm: {} }, 'invalidAuthManagement', 0],
+      [
+        'roleGrantPermission',
+        { name: 'r', perm: { key: bytes('b'), range_end: bytes('a') } },
+        'invalidAuthManagement',
+        0,
+      ],
+      ['roleGrantPermission', { name: 'r', perm: { key: bytes('a') } }, 'ok', 1],
+      ['roleGrantPermission', { name: 'r', perm: { key: bytes('a') } }, 'ok', 1],
+      ['roleRevokePermission', { role: 'x', key: bytes('a') }, 'roleNotFound', 0],
+      ['roleRevokePermission', { role: 'r', key: bytes('a'), range_end: bytes('b') }, 'permissionNotGranted', 0],
+      ['roleRevokePermission', { role: 'r', key: bytes('a') }, 'ok', 1],
+      ['roleDelete', { role: 'x' }, 'roleNotFound', 0],
+      ['roleDelete', { role: 'r' }, 'ok', 1],
+      ['userDelete', { name: 'x' }, 'userNotFound', 0],
+      ['userDelete', { name: 'u' }, 'ok', 1],
+    ] as const;
+    for (const [type, request, code, made] of steps) {
+      const { revision } = store.auth;
+      t.equal(apply(type, request), code, `${type} ${JSON.stringify(request)}`);
+      t.equal(store.auth.revision - revision, made, `${type} makes ${made} revisions`);
+    }
+    t.same([store.auth.userNames(), store.auth.roleNames()], [['n'], []]);
+    t.end();
+  },
+);
+
+t.test('deleting a role revokes it from its users, and role names are sorted bytewise', (t) => {
   const { apply, store } = authStore();
   for (const name of ['b', 'a', 'é', 'Z']) apply('roleAdd', { name });
   apply('userAdd', { name: 'u', hashedPassword: 'AAAA' });
@@ -92,7 +98,7 @@ t.test('a role that is deleted is taken from its users; roles and names are in o
   t.end();
 });
 
-t.test('root can not be taken away while authentication is on', (t) => {
+t.test('the root user and the root role cannot be deleted or revoked while authentication is enabled', (t) => {
   const auth = authStore();
   const { apply, as } = auth;
   apply('roleAdd', { name: 'root' });
@@ -107,7 +113,7 @@ t.test('root can not be taken away while authentication is on', (t) => {
   t.end();
 });
 
-t.test('only root changes users and roles, whatever auth revision it knows', (t) => {
+t.test('only root may change users and roles, and it may do so even with an old auth revision', (t) => {
   const auth = authStore();
   const { apply, as } = auth;
   addUsers(auth, 'alice');
@@ -120,33 +126,36 @@ t.test('only root changes users and roles, whatever auth revision it knows', (t)
   t.end();
 });
 
-t.test('keys are refused without a caller, with an old revision, to unknown users and without permission', (t) => {
-  const auth = authStore();
-  const { as, store, apply } = auth;
-  addUsers(auth, 'alice');
-  auth.allow('alice', READWRITE, 'a', 'c');
-  t.equal(read(auth, everything), 'ok', 'while authentication is off everybody may do everything');
-  auth.enable();
-  const old = { name: 'alice', authRevision: store.auth.revision - 1 };
-  const later = { name: 'alice', authRevision: store.auth.revision + 1 };
-  for (const [caller, code] of [
-    [undefined, 'userNameEmpty'],
-    [old, 'authRevisionOld'],
-    [as('nobody'), 'permissionDenied'],
-    [as('alice'), 'ok'],
-    [as('root'), 'ok'],
-  ] as const) {
-    t.equal(read(auth, { key: bytes('a') }, caller), code);
-    t.equal(apply('put', { key: bytes('a') }, caller), code);
-  }
-  t.equal(read(auth, { key: bytes('a') }, later), 'authRevisionOld', 'a member that lags does not answer');
-  t.equal(apply('put', { key: bytes('a') }, later), 'ok');
-  t.equal(read(auth, { key: bytes('c') }, as('alice')), 'permissionDenied');
-  t.equal(read(auth, everything, as('root')), 'ok');
-  t.end();
-});
+t.test(
+  'reads and writes are denied for an anonymous caller, an old auth revision, an unknown user or a missing permission',
+  (t) => {
+    const auth = authStore();
+    const { as, store, apply } = auth;
+    addUsers(auth, 'alice');
+    auth.allow('alice', READWRITE, 'a', 'c');
+    t.equal(read(auth, everything), 'ok', 'while authentication is off everybody may do everything');
+    auth.enable();
+    const old = { name: 'alice', authRevision: store.auth.revision - 1 };
+    const later = { name: 'alice', authRevision: store.auth.revision + 1 };
+    for (const [caller, code] of [
+      [undefined, 'userNameEmpty'],
+      [old, 'authRevisionOld'],
+      [as('nobody'), 'permissionDenied'],
+      [as('alice'), 'ok'],
+      [as('root'), 'ok'],
+    ] as const) {
+      t.equal(read(auth, { key: bytes('a') }, caller), code);
+      t.equal(apply('put', { key: bytes('a') }, caller), code);
+    }
+    t.equal(read(auth, { key: bytes('a') }, later), 'authRevisionOld', 'a member that lags does not answer');
+    t.equal(apply('put', { key: bytes('a') }, later), 'ok');
+    t.equal(read(auth, { key: bytes('c') }, as('alice')), 'permissionDenied');
+    t.equal(read(auth, everything, as('root')), 'ok');
+    t.end();
+  },
+);
 
-t.test('a change of users or roles refuses what was proposed before it', (t) => {
+t.test('a put that was authorized before a change to users or roles is rejected with authRevisionOld', (t) => {
   const auth = authStore();
   addUsers(auth, 'alice');
   auth.allow('alice', READWRITE, 'a');
@@ -158,7 +167,7 @@ t.test('a change of users or roles refuses what was proposed before it', (t) => 
   t.end();
 });
 
-t.test('reading and writing are granted apart; an old value that is asked for is read', (t) => {
+t.test('read and write permissions are separate, and a write with prev_kv needs both', (t) => {
   const auth = authStore();
   addUsers(auth, 'reader', 'writer');
   auth.allow('reader', READ, 'a', 'c');
@@ -180,7 +189,7 @@ t.test('reading and writing are granted apart; an old value that is asked for is
   t.end();
 });
 
-t.test('a txn is permitted in all its parts, on both branches, however deep', (t) => {
+t.test('a txn needs permission for every compare and operation in both branches, including nested txns', (t) => {
   const auth = authStore();
   addUsers(auth, 'alice');
   auth.allow('alice', READWRITE, 'a');
@@ -213,29 +222,35 @@ t.test('a txn is permitted in all its parts, on both branches, however deep', (t
   t.end();
 });
 
-t.test('a lease is attached and revoked by those who may write all of its keys', (t) => {
-  const auth = authStore();
-  const { apply, as, store } = auth;
-  addUsers(auth, 'alice', 'bob');
-  auth.allow('alice', WRITE, 'a');
-  auth.allow('bob', WRITE, 'a', 'z');
-  auth.enable();
-  apply('leaseGrant', { ID: 7, TTL: 60 }, as('alice'));
-  t.equal(apply('put', { key: bytes('a'), lease: 7 }, as('alice')), 'ok');
-  t.equal(apply('put', { key: bytes('b'), lease: 7 }, as('bob')), 'ok');
-  t.equal(apply('put', { key: bytes('a'), lease: 7 }, as('alice')), 'permissionDenied');
-  t.equal(apply('txn', { success: [{ request_put: { key: bytes('a'), lease: 7 } }] }, as('alice')), 'permissionDenied');
-  t.equal(apply('put', { key: bytes('a'), lease: 8 }, as('alice')), 'leaseNotFound');
-  t.equal(apply('leaseRevoke', { ID: 7 }, as('alice')), 'permissionDenied');
-  t.equal(apply('leaseRevoke', { ID: 7 }), 'userNameEmpty');
-  t.equal(apply('leaseRevoke', { ID: 7 }, { name: 'root', authRevision: 1 }), 'ok', 'the leader revokes as root');
-  apply('leaseGrant', { ID: 9, TTL: 60 }, as('alice'));
-  t.equal(apply('leaseRevoke', { ID: 9 }), 'ok', 'a lease without keys is nobody’s');
-  t.equal(store.leases.size, 0);
-  t.end();
-});
+t.test(
+  "attaching a key to a lease or revoking the lease requires write permission for all of the lease's keys",
+  (t) => {
+    const auth = authStore();
+    const { apply, as, store } = auth;
+    addUsers(auth, 'alice', 'bob');
+    auth.allow('alice', WRITE, 'a');
+    auth.allow('bob', WRITE, 'a', 'z');
+    auth.enable();
+    apply('leaseGrant', { ID: 7, TTL: 60 }, as('alice'));
+    t.equal(apply('put', { key: bytes('a'), lease: 7 }, as('alice')), 'ok');
+    t.equal(apply('put', { key: bytes('b'), lease: 7 }, as('bob')), 'ok');
+    t.equal(apply('put', { key: bytes('a'), lease: 7 }, as('alice')), 'permissionDenied');
+    t.equal(
+      apply('txn', { success: [{ request_put: { key: bytes('a'), lease: 7 } }] }, as('alice')),
+      'permissionDenied',
+    );
+    t.equal(apply('put', { key: bytes('a'), lease: 8 }, as('alice')), 'leaseNotFound');
+    t.equal(apply('leaseRevoke', { ID: 7 }, as('alice')), 'permissionDenied');
+    t.equal(apply('leaseRevoke', { ID: 7 }), 'userNameEmpty');
+    t.equal(apply('leaseRevoke', { ID: 7 }, { name: 'root', authRevision: 1 }), 'ok', 'the leader revokes as root');
+    apply('leaseGrant', { ID: 9, TTL: 60 }, as('alice'));
+    t.equal(apply('leaseRevoke', { ID: 9 }), 'ok', 'a lease without keys is nobody’s');
+    t.equal(store.leases.size, 0);
+    t.end();
+  },
+);
 
-t.test('a permission takes the place of one on the same keys', (t) => {
+t.test('granting a role a permission replaces its existing permission for the same key range', (t) => {
   const auth = authStore();
   auth.apply('roleAdd', { name: 'r' });
   auth.allow('r', READ, 'b');
@@ -252,7 +267,7 @@ t.test('a permission takes the place of one on the same keys', (t) => {
 });
 
 t.test(
-  'who proves a password gets a token named after the entry; it is void with the user, the password, or all',
+  "authenticate issues a token with the entry's index, and a password change, user deletion or authDisable invalidates it",
   (t) => {
     const auth = authStore();
     const { store, apply } = auth;
@@ -278,7 +293,7 @@ t.test(
   },
 );
 
-t.test('users and roles are part of what members compare', (t) => {
+t.test('hashState differs between two stores whose users have different passwords', (t) => {
   const [one, other] = [authStore(), authStore()];
   for (const { apply } of [one, other]) apply('userAdd', { name: 'u', hashedPassword: 'AAAA' });
   t.equal(hashState(one.store), hashState(other.store));

@@ -1,5 +1,5 @@
 /**
- * CPU time of one request inside the store, without log, network and files, in microseconds.
+ * A benchmark of the CPU time per request inside the store, in microseconds, without the Raft log, network or files.
  *
  *     node packages/state-store/store/dist-test/bench-apply.js [name…]
  */
@@ -14,7 +14,7 @@ const keyOf = (number: number): Buffer => Buffer.from(`/registry/bench/${String(
 
 interface Case {
   readonly name: string;
-  /** Requests in one run. */
+  /** The number of requests that one call of `run` executes. */
   readonly count: number;
   run(store: Store): void;
 }

@@ -1,6 +1,6 @@
 /**
- * Measures the cost of a million keys to a member: CPU, memory and bytes on disk of a load through `apply` and the files, then the
- * time to open them again in a process of its own.
+ * A benchmark of a store member with a million keys. It measures the CPU time, memory and disk writes for loading the
+ * keys through `apply` and persisting them, and then the time to reopen the state in a separate process.
  *
  *     node --expose-gc packages/state-store/store/dist-test/bench-load.js [keys] [puts in an entry] [random|ascending]
  */
@@ -105,7 +105,7 @@ async function reopen(directory: string): Promise<void> {
   await state.close();
 }
 
-/** Makes the entry of an index. */
+/** Returns a function that generates the data of the log entry at a given index. */
 function entryMaker({ keyCount, perEntry, isRandom }: Load): (index: number) => Uint8Array {
   const { next } = seededRandomness(7);
   const keys = Uint32Array.from({ length: keyCount }, (_, i) => i);
@@ -125,12 +125,12 @@ function entryMaker({ keyCount, perEntry, isRandom }: Load): (index: number) => 
   };
 }
 
-/** Bytes that this process has handed to write calls. */
+/** Returns the number of bytes that this process has passed to write system calls. */
 function writtenBytes(): number {
   return Number(/wchar: (\d+)/.exec(readFileSync('/proc/self/io', 'utf8'))?.[1]);
 }
 
-/** Resident memory, and how much of it is files that LevelDB has mapped. */
+/** Prints the resident memory, and how much of it consists of files that LevelDB has memory-mapped. */
 function printMemory(when: string): void {
   const status = readFileSync('/proc/self/status', 'utf8');
   print(`${when}rss MB`, process.memoryUsage().rss / 1e6);

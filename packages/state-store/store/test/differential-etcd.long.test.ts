@@ -1,4 +1,7 @@
-/** The same requests to a store and to a real etcd: every answer must be the same, field by field. */
+/**
+ * Sends the same random requests to the store and to a real etcd, and checks that the responses are equal field by
+ * field.
+ */
 import { isDeepStrictEqual } from 'node:util';
 import { seed, sized } from '@flotilla/base/test/support/test-run';
 import fc from 'fast-check';
@@ -13,11 +16,11 @@ import { execute } from './support/server.ts';
 
 const skip = hasEtcd ? false : 'there is no etcd';
 
-t.test('a store answers random requests as a real etcd does', { skip }, async (t) => {
+t.test('the store gives the same responses as a real etcd to random requests', { skip }, async (t) => {
   await compare(t, operation, sized({ small: 1000, full: 4000 }));
 });
 
-t.test('of several faults of a request it tells the one that a real etcd tells', { skip }, async (t) => {
+t.test('for a request with several problems, the store returns the same error as a real etcd', { skip }, async (t) => {
   await compare(t, faultyOperation, sized({ small: 500, full: 2000 }));
 });
 

@@ -1,3 +1,4 @@
+/** Tests the encoding of log entries, and how the store handles unknown or out-of-order entries. */
 import fc from 'fast-check';
 import t from 'tap';
 import { createStore, decodeEntry, encodeEntry, isFrom, buildEntrySource } from '@flotilla/store';
@@ -7,7 +8,7 @@ const run = fc.integer({ min: 0, max: 2 ** 32 - 1 });
 const requestId = fc.maxSafeNat();
 const type = fc.constantFrom('put', 'deleteRange', 'txn', 'compact', 'leaseGrant', 'leaseRevoke', 'memberAttributes');
 
-t.test('an entry is decoded as it was encoded', (t) => {
+t.test('a log entry survives a round trip through encodeEntry and decodeEntry', (t) => {
   const property = fc.property(
     type,
     memberId,
@@ -26,7 +27,7 @@ t.test('an entry is decoded as it was encoded', (t) => {
   t.end();
 });
 
-t.test('an entry keeps who asked for it', (t) => {
+t.test("decodeEntry returns the caller's name and auth revision that were encoded in the entry", (t) => {
   const named = { name: fc.string({ unit: 'grapheme', minLength: 1 }), authRevision: fc.maxSafeNat() };
   const unnamed = { name: fc.constant(''), authRevision: fc.integer({ min: 1 }) };
   const caller = fc.oneof(fc.record(named), fc.record(unnamed));
@@ -41,7 +42,7 @@ t.test('an entry keeps who asked for it', (t) => {
   t.end();
 });
 
-t.test('an entry is from the run of the member that proposed it, and no other', (t) => {
+t.test('isFrom matches an entry only to the member and run that proposed it', (t) => {
   const source = buildEntrySource({ memberId: 2n ** 63n, run: 7 });
   const data = encodeEntry({ type: 'put', source, requestId: 1, body: new Uint8Array(0) });
   t.ok(isFrom(data, source));
@@ -51,7 +52,7 @@ t.test('an entry is from the run of the member that proposed it, and no other', 
   t.end();
 });
 
-t.test('an entry of a newer version stops the member', (t) => {
+t.test('Store.apply throws UNKNOWN_ENTRY for an entry with an unknown format or type', (t) => {
   const known = Buffer.from(
     encodeEntry({
       type: 'put',
@@ -73,7 +74,7 @@ t.test('an entry of a newer version stops the member', (t) => {
   t.end();
 });
 
-t.test('an entry must follow the one before', (t) => {
+t.test('Store.apply throws if an entry skips an index or has a lower term than the previous entry', (t) => {
   const store = createStore();
   const noop = new Uint8Array(0);
   t.match(store.apply([{ index: 1, term: 1, data: noop }]), [{ type: 'noop', outcome: { ok: true, revision: 1 } }]);

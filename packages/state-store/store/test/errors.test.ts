@@ -1,9 +1,9 @@
-/** The table of errors against the one that clients know. */
+/** Checks the store's error table against the statuses and messages that etcd clients expect. */
 import t from 'tap';
 import { isRpcError } from '@flotilla/wire';
 import { etcdErrors, toRpcError } from '@flotilla/store';
 
-/** gRPC code → texts after `etcdserver: `, as etcd 3.7 sends them. */
+/** The expected messages by gRPC status code, without their `etcdserver: ` prefix, as etcd 3.7 sends them. */
 const expected: Readonly<Record<number, readonly string[]>> = {
   1: ['watch canceled', 'request canceled'],
   2: [
@@ -78,7 +78,7 @@ const expected: Readonly<Record<number, readonly string[]>> = {
   16: ['invalid auth token'],
 };
 
-/** Those that carry no prefix. */
+/** The status codes and messages of the errors that have no `etcdserver: ` prefix. */
 const bare: readonly (readonly [number, string])[] = [
   [2, 'not a primary lessor'],
   [2, '"leader" field must be provided'],
@@ -90,7 +90,7 @@ const bare: readonly (readonly [number, string])[] = [
   [12, 'RangeStream does not support revision filters'],
 ];
 
-t.test('every error has the status and the text that clients match on, and there is none besides', (t) => {
+t.test('etcdErrors contains exactly the gRPC statuses and messages that etcd 3.7 sends', (t) => {
   const prefixed = Object.entries(expected).flatMap(([status, texts]) =>
     texts.map((text) => `${status} etcdserver: ${text}`),
   );
@@ -100,7 +100,7 @@ t.test('every error has the status and the text that clients match on, and there
   t.end();
 });
 
-t.test('an error becomes an RpcError of its status', (t) => {
+t.test("toRpcError converts a store error code to an RpcError with etcd's status and message", (t) => {
   const error = toRpcError('compacted');
   t.ok(isRpcError(error, 11));
   t.equal(error.message, 'etcdserver: mvcc: required revision has been compacted');

@@ -1,15 +1,18 @@
-/** Tests the keys that merged permissions cover, against a model that looks at every key. */
+/** Tests which key ranges a user's merged permissions cover, against a model that checks every key individually. */
 import fc from 'fast-check';
 import t from 'tap';
 import { READ, addUsers, authStore, bytes, read } from './support/auth-harness.ts';
 
-/** Short keys over a small alphabet, so that ranges meet. */
+/** Generates short keys over a small alphabet, so that random ranges often touch or overlap. */
 const key = fc.string({ unit: fc.constantFrom('a', 'b', 'c'), minLength: 1, maxLength: 2 });
 const end = fc.oneof(fc.constant(''), fc.constant('\0'), key);
 const range = fc.tuple(key, end);
 type Range = readonly [key: string, end: string];
 
-/** Every key that matters: those of the alphabet, and the first one after each. */
+/**
+ * The letters from which `keys` is built. That list has every key that can affect the result: each short key, and its
+ * immediate successors.
+ */
 const letters = ['a', 'b', 'c', 'd'];
 const shorter = ['', ...letters, ...letters.flatMap((one) => letters.map((other) => one + other))];
 const keys = shorter.flatMap((name) => [name, `${name}\0`, `${name}\0\0`]).filter((name) => name !== '');
@@ -21,7 +24,7 @@ function holds([first, end]: Range, name: string): boolean {
 
 const isValid = ([first, end]: Range): boolean => end === '' || end === '\0' || first < end;
 
-t.test('a request is permitted when every key of it is', (t) => {
+t.test("a range read is permitted if and only if the user's permissions cover every key in the range", (t) => {
   const property = fc.property(fc.array(range, { maxLength: 4 }), range, (granted, asked) => {
     const auth = authStore();
     addUsers(auth, 'u');
@@ -29,7 +32,7 @@ t.test('a request is permitted when every key of it is', (t) => {
     for (const [first, end] of valid) auth.allow('u', READ, first, end);
     auth.enable();
     const isGranted = (name: string): boolean => valid.some((range) => holds(range, name));
-    // A range that ends before it starts is permitted where its start is.
+    // A range that ends before it starts is permitted if its start key is permitted.
     const wanted = isValid(asked) ? keys.filter((name) => holds(asked, name)) : [asked[0]];
     const isOpen = asked[1] === '\0';
     const expected = wanted.every(isGranted) && (!isOpen || valid.some(([, end]) => end === '\0'));

@@ -1,4 +1,7 @@
-/** The remaining time of leases is written down, so that they do not begin anew with each leader. */
+/**
+ * Tests lease checkpoints, which record each lease's remaining time in the log so that a new leader does not restart
+ * its TTL.
+ */
 import t from 'tap';
 import { fromId } from '@flotilla/wire';
 import {
@@ -27,7 +30,7 @@ function lead(store: Store) {
   return { clock, lessor, fallen };
 }
 
-t.test('a checkpoint says what many leases have left, and passes over those that have ended', (t) => {
+t.test('a lease checkpoint sets the remaining time of several leases and skips leases that no longer exist', (t) => {
   const store = createStore();
   grant(store, 7n, 10);
   grant(store, -8n, 20);
@@ -47,7 +50,7 @@ t.test('a checkpoint says what many leases have left, and passes over those that
   t.end();
 });
 
-t.test('a checkpoint counts in the term of the leader that wrote it only', (t) => {
+t.test('the store rejects a lease checkpoint from a different term than the entry that carries it', (t) => {
   const store = createStore();
   grant(store, 7n, 10);
   t.match(checkpoint(store, [{ id: 7n, remainingMs: 1000 }], 2), { error: { code: 'notPrimaryLessor' } });
@@ -55,7 +58,7 @@ t.test('a checkpoint counts in the term of the leader that wrote it only', (t) =
   t.end();
 });
 
-t.test('a lease that its client renews in time is never written down', (t) => {
+t.test('the lessor never checkpoints a lease that is renewed every third of its TTL', (t) => {
   const store = createStore();
   const ttlSeconds = 5;
   grant(store, 7n, ttlSeconds);
@@ -68,31 +71,34 @@ t.test('a lease that its client renews in time is never written down', (t) => {
   t.end();
 });
 
-t.test('a lease is to be written down whenever it has fallen by two fifths of its TTL, at least a second', (t) => {
-  const store = createStore();
-  grant(store, 7n, 40);
-  grant(store, 8n, 2);
-  const { clock, fallen } = lead(store);
-  clock.advance(999);
-  t.same(fallen(), []);
-  clock.advance(1);
-  t.same(fallen(), [{ id: 8n, remainingMs: 1000 }]);
-  t.same(fallen(), [], 'once');
-  checkpoint(store, [{ id: 8n, remainingMs: 1000 }]);
-  clock.advance(14_999);
-  t.same(fallen(), [], 'what has expired has nothing left to write down');
-  t.same(fallen(1), [{ id: 7n, remainingMs: 24_001 }], 'a little ahead of time, when told');
-  clock.advance(3001);
-  t.same(fallen(), [{ id: 7n, remainingMs: 21_000 }], 'again, when it did not come to the log');
-  checkpoint(store, [{ id: 7n, remainingMs: 21_000 }]);
-  clock.advance(15_999);
-  t.same(fallen(), []);
-  clock.advance(1);
-  t.same(fallen(), [{ id: 7n, remainingMs: 5_000 }]);
-  t.end();
-});
+t.test(
+  "the lessor requests a checkpoint whenever a lease's remaining time drops by 40% of its TTL, but at least one second",
+  (t) => {
+    const store = createStore();
+    grant(store, 7n, 40);
+    grant(store, 8n, 2);
+    const { clock, fallen } = lead(store);
+    clock.advance(999);
+    t.same(fallen(), []);
+    clock.advance(1);
+    t.same(fallen(), [{ id: 8n, remainingMs: 1000 }]);
+    t.same(fallen(), [], 'once');
+    checkpoint(store, [{ id: 8n, remainingMs: 1000 }]);
+    clock.advance(14_999);
+    t.same(fallen(), [], 'what has expired has nothing left to write down');
+    t.same(fallen(1), [{ id: 7n, remainingMs: 24_001 }], 'a little ahead of time, when told');
+    clock.advance(3001);
+    t.same(fallen(), [{ id: 7n, remainingMs: 21_000 }], 'again, when it did not come to the log');
+    checkpoint(store, [{ id: 7n, remainingMs: 21_000 }]);
+    clock.advance(15_999);
+    t.same(fallen(), []);
+    clock.advance(1);
+    t.same(fallen(), [{ id: 7n, remainingMs: 5_000 }]);
+    t.end();
+  },
+);
 
-t.test('a renewal that nobody wrote down moves the next checkpoint', (t) => {
+t.test('renewing a lease postpones its next checkpoint', (t) => {
   const store = createStore();
   grant(store, 7n, 40);
   const { clock, lessor, fallen } = lead(store);
@@ -105,7 +111,7 @@ t.test('a renewal that nobody wrote down moves the next checkpoint', (t) => {
   t.end();
 });
 
-t.test('a lease whose time was given out to be written down is not renewed before its TTL is restored', (t) => {
+t.test('the lessor does not renew a checkpointed lease until its full TTL is back in the log', (t) => {
   const store = createStore();
   grant(store, 7n, 40);
   const { clock, lessor, fallen } = lead(store);
@@ -122,7 +128,7 @@ t.test('a lease whose time was given out to be written down is not renewed befor
   t.end();
 });
 
-t.test('a lowering that came after a restoration was proposed still counts', (t) => {
+t.test('Lessor.restored has no effect if the lease was checkpointed again in the meantime', (t) => {
   const store = createStore();
   grant(store, 7n, 40);
   const { clock, lessor, fallen } = lead(store);
@@ -136,25 +142,28 @@ t.test('a lowering that came after a restoration was proposed still counts', (t)
   t.end();
 });
 
-t.test('a new leader goes on from what is written down, and knows that a renewal must restore it', (t) => {
-  const store = createStore();
-  grant(store, 7n, 40);
-  grant(store, 8n, 40);
-  checkpoint(store, [{ id: 7n, remainingMs: 12_000 }]);
-  const clock = createTestClock();
-  const lessor = createLessor(store, { clock });
-  lessor.promote({ extendMs: 1000 });
-  t.equal(lessor.remainingSeconds(7n), 13);
-  t.equal(lessor.remainingSeconds(8n), 41);
-  t.equal(lessor.renew(7n), 'lowered');
-  t.equal(lessor.renew(8n), 40);
-  clock.advance(13_000);
-  t.same(lessor.expired(clock.monotonicMs(), 10), [7n]);
-  t.equal(lessor.renew(7n), 'expired');
-  t.end();
-});
+t.test(
+  'a new leader continues a lease from its checkpoint, and does not renew it until its full TTL is restored',
+  (t) => {
+    const store = createStore();
+    grant(store, 7n, 40);
+    grant(store, 8n, 40);
+    checkpoint(store, [{ id: 7n, remainingMs: 12_000 }]);
+    const clock = createTestClock();
+    const lessor = createLessor(store, { clock });
+    lessor.promote({ extendMs: 1000 });
+    t.equal(lessor.remainingSeconds(7n), 13);
+    t.equal(lessor.remainingSeconds(8n), 41);
+    t.equal(lessor.renew(7n), 'lowered');
+    t.equal(lessor.renew(8n), 40);
+    clock.advance(13_000);
+    t.same(lessor.expired(clock.monotonicMs(), 10), [7n]);
+    t.equal(lessor.renew(7n), 'expired');
+    t.end();
+  },
+);
 
-t.test('before a handover everything that has fallen at all is written down', (t) => {
+t.test('Lessor.allFallen returns every unexpired lease that has less time left than the log records', (t) => {
   const store = createStore();
   grant(store, 7n, 40);
   grant(store, 8n, 1);
@@ -167,7 +176,7 @@ t.test('before a handover everything that has fallen at all is written down', (t
   t.end();
 });
 
-t.test('however often leaders change, a lease gains at most a step and the extension by each', (t) => {
+t.test('each leader change extends a lease by at most one checkpoint step plus the promotion extension', (t) => {
   const store = createStore();
   grant(store, 7n, 8);
   let lived = 0;
@@ -176,7 +185,7 @@ t.test('however often leaders change, a lease gains at most a step and the exten
     const clock = createTestClock();
     const lessor = createLessor(store, { clock });
     lessor.promote({ extendMs: 500 });
-    // Each leader lives for 3,900 ms, and the one after it knows only the log.
+    // Each leader lasts 3,900 ms, and its successor knows only the checkpoints in the log.
     let ended = false;
     for (let ms = 0; ms < 3900 && !ended; ms += 50) {
       clock.advance(50);
@@ -193,7 +202,7 @@ t.test('however often leaders change, a lease gains at most a step and the exten
   t.end();
 });
 
-t.test('what a lease has left is part of the written state', async (t) => {
+t.test("a lease's checkpointed remaining time survives a restart of the store", async (t) => {
   const machine = createMachine();
   const first = await machine.open();
   const body = encodeLeaseCheckpoint({ term: 1, leases: [{ id: 7n, remainingMs: 12_345 }] });

@@ -1,4 +1,4 @@
-/** The rules of leases, one by one (etcd's documented behavior). */
+/** Tests the store's rules for leases, which follow etcd's documented behavior. */
 import t from 'tap';
 import { seededRandomness } from '@flotilla/base';
 import { fromId, toId } from '@flotilla/wire';
@@ -31,33 +31,36 @@ function primary(store: Store) {
   return { clock, lessor, expired: (limit = 1000) => lessor.expired(clock.monotonicMs(), limit) };
 }
 
-t.test('the shortest TTL is one and a half election timeouts, 2 s by default', (t) => {
+t.test('the minimum lease TTL is one and a half election timeouts, which is 2 s by default', (t) => {
   t.equal(minLeaseTtlSeconds({ electionTicks: 10, heartbeatMs: 100 }), 2);
   t.equal(minLeaseTtlSeconds({ electionTicks: 100, heartbeatMs: 100 }), 15);
   t.equal(minLeaseTtlSeconds({ electionTicks: 5, heartbeatMs: 10 }), 1);
   t.end();
 });
 
-t.test('a server raises a short TTL and draws an id where the client left it open', (t) => {
-  const options = { minTtlSeconds: 2, randomness: seededRandomness(4), isTaken: () => false };
-  for (const ttl of [-5, 0, 1, 2]) t.equal(completeLeaseGrant({ TTL: ttl }, options).TTL, 2);
-  t.equal(completeLeaseGrant({ TTL: 60 }, options).TTL, 60);
-  t.equal(toId(completeLeaseGrant({ ID: fromId(99n) }, options).ID), 99n);
-  const ids = Array.from({ length: 50 }, () => toId(completeLeaseGrant({}, options).ID));
-  t.ok(ids.every((id) => id > 0n && id < 2n ** 63n));
-  let asked = 0;
-  const drawn = completeLeaseGrant({}, { ...options, isTaken: () => asked++ < 3 });
-  t.ok(toId(drawn.ID) > 0n && asked === 4, 'a taken id is drawn anew');
-  t.end();
-});
+t.test(
+  'completeLeaseGrant raises a short TTL to the minimum, and picks an unused lease ID if the client gave none',
+  (t) => {
+    const options = { minTtlSeconds: 2, randomness: seededRandomness(4), isTaken: () => false };
+    for (const ttl of [-5, 0, 1, 2]) t.equal(completeLeaseGrant({ TTL: ttl }, options).TTL, 2);
+    t.equal(completeLeaseGrant({ TTL: 60 }, options).TTL, 60);
+    t.equal(toId(completeLeaseGrant({ ID: fromId(99n) }, options).ID), 99n);
+    const ids = Array.from({ length: 50 }, () => toId(completeLeaseGrant({}, options).ID));
+    t.ok(ids.every((id) => id > 0n && id < 2n ** 63n));
+    let asked = 0;
+    const drawn = completeLeaseGrant({}, { ...options, isTaken: () => asked++ < 3 });
+    t.ok(toId(drawn.ID) > 0n && asked === 4, 'a taken id is drawn anew');
+    t.end();
+  },
+);
 
-t.test('a TTL above nine billion seconds is refused', (t) => {
+t.test('checkLeaseGrant rejects a TTL above nine billion seconds', (t) => {
   t.equal(checkLeaseGrant({ TTL: 9_000_000_000 }), undefined);
   t.same(checkLeaseGrant({ TTL: 9_000_000_001 }), { code: 'leaseTtlTooLarge' });
   t.end();
 });
 
-t.test('an id that is in use is refused, and a grant makes no revision', (t) => {
+t.test('a lease grant does not create a revision, and fails if the lease ID is in use', (t) => {
   const store = createStore();
   t.match(grant(store, 7n), { ok: true, revision: 1, response: { TTL: 10 } });
   t.match(grant(store, 7n), { error: { code: 'leaseExists' } });
@@ -65,63 +68,72 @@ t.test('an id that is in use is refused, and a grant makes no revision', (t) => 
   t.end();
 });
 
-t.test('a put attaches its key, another lease moves it, none detaches it', (t) => {
-  const store = createStore();
-  grant(store, 7n);
-  grant(store, 8n);
-  for (const key of ['b', 'a', 'c']) put(store, key, 7n);
-  t.same(keysOf(store, 7n), ['a', 'b', 'c'], 'sorted');
-  put(store, 'b', 8n);
-  put(store, 'c');
-  execute(store, { type: 'deleteRange', request: { key: b('a') } });
-  t.same([keysOf(store, 7n), keysOf(store, 8n)], [[], ['b']]);
-  execute(store, { type: 'put', request: { key: b('b'), value: b('v'), ignore_lease: true } });
-  t.same(keysOf(store, 8n), ['b'], 'ignore_lease keeps it');
-  t.end();
-});
+t.test(
+  'a put attaches its key to the given lease, moves it from a previous lease, or detaches it if it has no lease',
+  (t) => {
+    const store = createStore();
+    grant(store, 7n);
+    grant(store, 8n);
+    for (const key of ['b', 'a', 'c']) put(store, key, 7n);
+    t.same(keysOf(store, 7n), ['a', 'b', 'c'], 'sorted');
+    put(store, 'b', 8n);
+    put(store, 'c');
+    execute(store, { type: 'deleteRange', request: { key: b('a') } });
+    t.same([keysOf(store, 7n), keysOf(store, 8n)], [[], ['b']]);
+    execute(store, { type: 'put', request: { key: b('b'), value: b('v'), ignore_lease: true } });
+    t.same(keysOf(store, 8n), ['b'], 'ignore_lease keeps it');
+    t.end();
+  },
+);
 
-t.test('a revoke deletes the keys in sorted order in one revision, seen as events', async (t) => {
-  const store = createStore();
-  grant(store, 7n);
-  for (const key of ['c', 'a', 'b']) put(store, key, 7n);
-  const stream = createTestHub(store).open();
-  stream.create({ key: b('a'), range_end: b('z') });
-  await stream.all();
-  t.match(revoke(store, 7n), { ok: true, revision: 5 });
-  const [response] = await stream.all();
-  t.same(
-    response?.events.map(({ type, kv }) => [type, text(kv?.key ?? b('')), Number(kv?.mod_revision)]),
-    [
-      [1, 'a', 5],
-      [1, 'b', 5],
-      [1, 'c', 5],
-    ],
-  );
-  t.match(revoke(store, 7n), { error: { code: 'leaseNotFound' } });
-  grant(store, 8n);
-  t.match(revoke(store, 8n), { ok: true, revision: 5 }, 'without keys there is no revision');
-  t.end();
-});
+t.test(
+  'revoking a lease deletes its keys in key order in one revision, and watchers receive the delete events',
+  async (t) => {
+    const store = createStore();
+    grant(store, 7n);
+    for (const key of ['c', 'a', 'b']) put(store, key, 7n);
+    const stream = createTestHub(store).open();
+    stream.create({ key: b('a'), range_end: b('z') });
+    await stream.all();
+    t.match(revoke(store, 7n), { ok: true, revision: 5 });
+    const [response] = await stream.all();
+    t.same(
+      response?.events.map(({ type, kv }) => [type, text(kv?.key ?? b('')), Number(kv?.mod_revision)]),
+      [
+        [1, 'a', 5],
+        [1, 'b', 5],
+        [1, 'c', 5],
+      ],
+    );
+    t.match(revoke(store, 7n), { error: { code: 'leaseNotFound' } });
+    grant(store, 8n);
+    t.match(revoke(store, 8n), { ok: true, revision: 5 }, 'without keys there is no revision');
+    t.end();
+  },
+);
 
-t.test('a lease expires after its TTL, never before, and is given out again after 3 s', (t) => {
-  const store = createStore();
-  const { clock, expired } = primary(store);
-  grant(store, 7n, 10);
-  grant(store, 8n, 20);
-  clock.advance(9999);
-  t.same(expired(), []);
-  clock.advance(1);
-  t.same(expired(), [7n]);
-  t.same(expired(), [], 'once');
-  clock.advance(3000);
-  t.same(expired(), [7n], 'its revoke may have been lost');
-  revoke(store, 7n);
-  clock.advance(7000);
-  t.same(expired(), [8n]);
-  t.end();
-});
+t.test(
+  'the lessor reports a lease as expired only after its TTL, and again after 3 s if it has not been revoked',
+  (t) => {
+    const store = createStore();
+    const { clock, expired } = primary(store);
+    grant(store, 7n, 10);
+    grant(store, 8n, 20);
+    clock.advance(9999);
+    t.same(expired(), []);
+    clock.advance(1);
+    t.same(expired(), [7n]);
+    t.same(expired(), [], 'once');
+    clock.advance(3000);
+    t.same(expired(), [7n], 'its revoke may have been lost');
+    revoke(store, 7n);
+    clock.advance(7000);
+    t.same(expired(), [8n]);
+    t.end();
+  },
+);
 
-t.test('a renewal starts the TTL anew, and comes too late once the lease has expired', async (t) => {
+t.test('renewing a lease restarts its TTL, but fails once the lease has expired', async (t) => {
   const store = createStore();
   const { clock, lessor, expired } = primary(store);
   grant(store, 7n, 10);
@@ -142,7 +154,7 @@ t.test('a renewal starts the TTL anew, and comes too late once the lease has exp
   t.equal(lessor.remainingSeconds(7n), undefined);
 });
 
-t.test('a new leader starts a lease that nobody wrote down with its whole TTL and the extension', (t) => {
+t.test('a new leader gives a lease without a checkpoint its full TTL plus the promotion extension', (t) => {
   const store = createStore();
   grant(store, 7n, 10);
   const clock = createTestClock();
@@ -162,7 +174,7 @@ t.test('a new leader starts a lease that nobody wrote down with its whole TTL an
   t.end();
 });
 
-t.test('after a change of leader at most 750 leases fall due in a second', (t) => {
+t.test('after a leader change, at most 750 leases expire per second', (t) => {
   const store = createStore();
   for (let id = 1n; id <= 3000n; id++) grant(store, id, 10);
   const { clock, expired } = primary(store);
@@ -181,7 +193,7 @@ t.test('after a change of leader at most 750 leases fall due in a second', (t) =
   t.end();
 });
 
-t.test('leases are listed soonest expiry first', (t) => {
+t.test('Lessor.listByExpiry sorts leases by expiry time on the leader, and by ID on other members', (t) => {
   const store = createStore();
   const { lessor, clock } = primary(store);
   grant(store, 7n, 30);
@@ -197,13 +209,16 @@ t.test('leases are listed soonest expiry first', (t) => {
   t.end();
 });
 
-t.test('waiting for a revoke ends with the lease, the leadership or the signal', async (t) => {
-  const store = createStore();
-  const { lessor } = primary(store);
-  grant(store, 7n);
-  const aborted = new AbortController();
-  const waits = [lessor.revoked(7n), lessor.revoked(7n, aborted.signal), lessor.revoked(99n)];
-  aborted.abort();
-  lessor.demote();
-  await t.resolves(Promise.all(waits));
-});
+t.test(
+  'Lessor.revoked resolves if the lease does not exist, the lessor is demoted or the signal is aborted',
+  async (t) => {
+    const store = createStore();
+    const { lessor } = primary(store);
+    grant(store, 7n);
+    const aborted = new AbortController();
+    const waits = [lessor.revoked(7n), lessor.revoked(7n, aborted.signal), lessor.revoked(99n)];
+    aborted.abort();
+    lessor.demote();
+    await t.resolves(Promise.all(waits));
+  },
+);

@@ -1,4 +1,7 @@
-/** Members: what conf changes do to them, what they publish, and that state and configuration stay together on disk. */
+/**
+ * Tests the store's member table: membership changes, published member attributes, and that the members and Raft's
+ * configuration are persisted together.
+ */
 import t from 'tap';
 import {
   type Applied,
@@ -50,7 +53,10 @@ const remove = (id: number): Uint8Array => entryData('memberRemove', { ID: id })
 const promote = (id: number): Uint8Array => entryData('memberPromote', { ID: id });
 const update = (id: number, ...peerURLs: string[]): Uint8Array => entryData('memberUpdate', { ID: id, peerURLs });
 
-/** Applies a conf change; the configuration after it is its index as text. */
+/**
+ * Applies a configuration change. The stored Raft configuration is a placeholder such as `applied 2`, with the outcome
+ * and the entry's index.
+ */
 function change(store: Store, data: Uint8Array): Applied {
   const entry = nextEntry(store, data);
   return store.applyConfChange(entry, (isAccepted) =>
@@ -75,52 +81,58 @@ function textOfMembers({ members, removed }: MembershipView): string {
 
 const configText = ({ store }: OpenedState): string => Buffer.from(store.membership.config ?? []).toString();
 
-t.test('a cluster begins with the members of its flags', async (t) => {
+t.test('a new state starts with the initial members and Raft configuration that it is opened with', async (t) => {
   const opened = await createPlace().open();
   t.equal(textOfMembers(opened.store.membership), '1@http://a:1 2@http://b:1');
   t.equal(configText(opened), 'begin');
   await opened.state.close();
 });
 
-t.test('members are added, promoted, moved and removed, each as etcd allows it', async (t) => {
-  const { store, state } = await createPlace().open();
-  t.equal(rejection(store, add({ id: 3n, isLearner: true })), 'accepted');
-  t.equal(textOfMembers(store.membership), '1@http://a:1 2@http://b:1 3@http://m3:1?');
-  t.equal(rejection(store, add({ id: 4n, isLearner: true })), 'etcdserver: too many learner members in cluster');
-  t.equal(rejection(store, add({ id: 2n })), 'etcdserver: member ID already exist');
-  t.equal(
-    rejection(store, add({ id: 4n, urls: ['http://x:1', 'http://a:1'] })),
-    'etcdserver: Peer URLs already exists',
-  );
-  t.equal(rejection(store, promote(2)), 'etcdserver: can only promote a learner member');
-  t.equal(rejection(store, promote(9)), 'etcdserver: member not found');
-  t.equal(rejection(store, promote(3)), 'accepted');
-  t.equal(rejection(store, update(9, 'http://x:1')), 'etcdserver: member not found');
-  t.equal(rejection(store, update(1, 'http://b:1')), 'etcdserver: Peer URLs already exists');
-  t.equal(rejection(store, update(1, 'http://a:1', 'http://a:2')), 'accepted');
-  t.equal(rejection(store, remove(9)), 'etcdserver: member not found');
-  t.equal(rejection(store, remove(2)), 'accepted');
-  t.equal(rejection(store, remove(2)), 'etcdserver: member not found');
-  t.equal(textOfMembers(store.membership), '1@http://a:1+http://a:2 3@http://m3:1 -2');
-  t.equal(rejection(store, add({ id: 2n })), 'etcdserver: member not found', 'an id that was removed never returns');
-  await state.close();
-});
+t.test(
+  "the store adds, promotes, updates and removes members, and rejects invalid changes with etcd's errors",
+  async (t) => {
+    const { store, state } = await createPlace().open();
+    t.equal(rejection(store, add({ id: 3n, isLearner: true })), 'accepted');
+    t.equal(textOfMembers(store.membership), '1@http://a:1 2@http://b:1 3@http://m3:1?');
+    t.equal(rejection(store, add({ id: 4n, isLearner: true })), 'etcdserver: too many learner members in cluster');
+    t.equal(rejection(store, add({ id: 2n })), 'etcdserver: member ID already exist');
+    t.equal(
+      rejection(store, add({ id: 4n, urls: ['http://x:1', 'http://a:1'] })),
+      'etcdserver: Peer URLs already exists',
+    );
+    t.equal(rejection(store, promote(2)), 'etcdserver: can only promote a learner member');
+    t.equal(rejection(store, promote(9)), 'etcdserver: member not found');
+    t.equal(rejection(store, promote(3)), 'accepted');
+    t.equal(rejection(store, update(9, 'http://x:1')), 'etcdserver: member not found');
+    t.equal(rejection(store, update(1, 'http://b:1')), 'etcdserver: Peer URLs already exists');
+    t.equal(rejection(store, update(1, 'http://a:1', 'http://a:2')), 'accepted');
+    t.equal(rejection(store, remove(9)), 'etcdserver: member not found');
+    t.equal(rejection(store, remove(2)), 'accepted');
+    t.equal(rejection(store, remove(2)), 'etcdserver: member not found');
+    t.equal(textOfMembers(store.membership), '1@http://a:1+http://a:2 3@http://m3:1 -2');
+    t.equal(rejection(store, add({ id: 2n })), 'etcdserver: member not found', 'an id that was removed never returns');
+    await state.close();
+  },
+);
 
-t.test('members describe themselves, and who is none is not described', async (t) => {
-  const { store, state } = await createPlace().open();
-  applyData(store, entryData('memberAttributes', { ID: 1, name: 'one', clientURLs: ['http://c:1'] }));
-  applyData(store, entryData('memberAttributes', { ID: 7, name: 'seven' }));
-  t.same(store.membership.members.get(1n), {
-    name: 'one',
-    peerUrls: ['http://a:1'],
-    clientUrls: ['http://c:1'],
-    isLearner: false,
-  });
-  t.equal(store.membership.members.has(7n), false);
-  await state.close();
-});
+t.test(
+  "a memberAttributes entry sets a member's name and client URLs, and is ignored for an unknown member",
+  async (t) => {
+    const { store, state } = await createPlace().open();
+    applyData(store, entryData('memberAttributes', { ID: 1, name: 'one', clientURLs: ['http://c:1'] }));
+    applyData(store, entryData('memberAttributes', { ID: 7, name: 'seven' }));
+    t.same(store.membership.members.get(1n), {
+      name: 'one',
+      peerUrls: ['http://a:1'],
+      clientUrls: ['http://c:1'],
+      isLearner: false,
+    });
+    t.equal(store.membership.members.has(7n), false);
+    await state.close();
+  },
+);
 
-t.test('state and configuration are read back as of the same entry', async (t) => {
+t.test('after a restart, the stored members and Raft configuration reflect the same log entry', async (t) => {
   const place = createPlace();
   const first = await place.open();
   applyData(first.store, entryData('memberAttributes', { ID: 1, name: 'one' }));
@@ -149,7 +161,7 @@ t.test('state and configuration are read back as of the same entry', async (t) =
   await third.state.close();
 });
 
-t.test('a state knows the members that it began with before anything else was written', async (t) => {
+t.test('the initial members are persisted when the state is created, before any entry is written', async (t) => {
   const place = createPlace();
   const first = await place.open();
   change(first.store, remove(2));
@@ -161,42 +173,45 @@ t.test('a state knows the members that it began with before anything else was wr
   await again.state.close();
 });
 
-t.test('a snapshot brings members and configuration; a newcomer has none before', async (t) => {
-  const sender = await createPlace().open();
-  change(sender.store, add({ id: 3n }));
-  change(sender.store, remove(2));
-  sender.state.logSyncedTo(2);
-  await sender.state.reachedEntry(2);
-  const exported = sender.state.exportSnapshot();
-  t.equal(exported.index, 2);
+t.test(
+  'a snapshot gives a new member the members and Raft configuration, but restoreState uses the new initial members',
+  async (t) => {
+    const sender = await createPlace().open();
+    change(sender.store, add({ id: 3n }));
+    change(sender.store, remove(2));
+    sender.state.logSyncedTo(2);
+    await sender.state.reachedEntry(2);
+    const exported = sender.state.exportSnapshot();
+    t.equal(exported.index, 2);
 
-  const newcomer = await openState({ ...createPlace().options, initialMembership: undefined });
-  t.equal(newcomer.store.membership.config, undefined);
-  const incoming = await newcomer.state.receiveSnapshot(exported);
-  const chunks: Uint8Array[] = [];
-  for await (const chunk of exported.chunks) {
-    chunks.push(chunk);
-    await incoming.write(chunk);
-  }
-  await exported.close();
-  let received: OpenedState | undefined;
-  await incoming.finish((opened) => (received = opened));
-  if (!received) throw new Error('nothing took over');
-  t.equal(textOfMembers(received.store.membership), '1@http://a:1 3@http://m3:1 -2');
-  t.equal(configText(received), 'applied 2');
-  await received.state.close();
+    const newcomer = await openState({ ...createPlace().options, initialMembership: undefined });
+    t.equal(newcomer.store.membership.config, undefined);
+    const incoming = await newcomer.state.receiveSnapshot(exported);
+    const chunks: Uint8Array[] = [];
+    for await (const chunk of exported.chunks) {
+      chunks.push(chunk);
+      await incoming.write(chunk);
+    }
+    await exported.close();
+    let received: OpenedState | undefined;
+    await incoming.finish((opened) => (received = opened));
+    if (!received) throw new Error('nothing took over');
+    t.equal(textOfMembers(received.store.membership), '1@http://a:1 3@http://m3:1 -2');
+    t.equal(configText(received), 'applied 2');
+    await received.state.close();
 
-  const restored = createPlace();
-  await restoreState(
-    restored.options,
-    (async function* () {
-      yield* chunks;
-      await Promise.resolve();
-    })(),
-  );
-  const opened = await openState({ ...restored.options, initialMembership: undefined });
-  t.equal(textOfMembers(opened.store.membership), '1@http://a:1 2@http://b:1', 'a restored cluster begins anew');
-  t.equal(configText(opened), 'begin');
-  await opened.state.close();
-  await sender.state.close();
-});
+    const restored = createPlace();
+    await restoreState(
+      restored.options,
+      (async function* () {
+        yield* chunks;
+        await Promise.resolve();
+      })(),
+    );
+    const opened = await openState({ ...restored.options, initialMembership: undefined });
+    t.equal(textOfMembers(opened.store.membership), '1@http://a:1 2@http://b:1', 'a restored cluster begins anew');
+    t.equal(configText(opened), 'begin');
+    await opened.state.close();
+    await sender.state.close();
+  },
+);

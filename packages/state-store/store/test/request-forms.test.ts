@@ -1,4 +1,7 @@
-/** However a client's library writes a request, what is applied is the same as what the generated decoder reads. */
+/**
+ * Tests that the store's fast request decoders give the same result as the generated decoder, however a client library
+ * encodes a request.
+ */
 import fc from 'fast-check';
 import t from 'tap';
 import { etcdserverpb } from '@flotilla/wire';
@@ -7,7 +10,7 @@ import { applyData } from './support/server.ts';
 
 const source = buildEntrySource({ memberId: 1n, run: 1 });
 
-/** A field as its bytes; `number` fields are varints of any length. */
+/** The encoded bytes of one protobuf field. Numeric fields are varints of any length, including non-minimal ones. */
 type Field = readonly number[];
 
 const bytesOf = (tag: number, content: readonly number[]): Field => [tag, content.length, ...content];
@@ -18,7 +21,7 @@ const putField: fc.Arbitrary<Field> = fc.oneof(
   { weight: 4, arbitrary: fc.array(fc.nat(255), { maxLength: 5 }).map((content) => bytesOf(0x12, content)) },
   { weight: 1, arbitrary: flag.map((number) => [0x20, ...number]) },
   { weight: 1, arbitrary: fc.constantFrom([0x18, 0], [0x18, 0x80, 0]) },
-  // A field of a later version, of each wire type.
+  // These are unknown fields of various wire types, as a newer client might send.
   { weight: 1, arbitrary: fc.constantFrom([0x78, 7], [0x7a, 1, 0], [0xf8, 0x01, 3], [0x7d, 1, 2, 3, 4]) },
 );
 const put = fc
@@ -47,21 +50,24 @@ const txn = fc
   )
   .map((fields) => fields.flat());
 
-t.test('a put in any form does what its message says', (t) => {
+t.test('a put in any valid protobuf encoding has the same effect as its canonical encoding', (t) => {
   t.doesNotThrow(() =>
     fc.assert(fc.property(fc.array(put, { minLength: 1, maxLength: 8 }), (bodies) => isSame('put', bodies))),
   );
   t.end();
 });
 
-t.test('a txn in any form does what its message says', (t) => {
+t.test('a txn in any valid protobuf encoding has the same effect as its canonical encoding', (t) => {
   t.doesNotThrow(() =>
     fc.assert(fc.property(fc.array(txn, { minLength: 1, maxLength: 8 }), (bodies) => isSame('txn', bodies))),
   );
   t.end();
 });
 
-/** Applies the bodies as they are, and as the generated code writes what it has read of them. */
+/**
+ * Applies the bodies unchanged to one store, and re-encoded by the generated code to another. Returns true if all
+ * results and states are equal.
+ */
 function isSame(type: 'put' | 'txn', bodies: readonly (readonly number[])[]): boolean {
   const message = type === 'put' ? etcdserverpb.PutRequest : etcdserverpb.TxnRequest;
   const asIs = createStore();

@@ -1,9 +1,10 @@
 /**
- * The entries that change users, roles and whether authentication is on. Each rule returns the rejection, which changed
- * nothing, or undefined. Whether the caller may ask for it was checked before (`request-access.ts`).
+ * Applies the log entries that change users, roles, or whether authentication is enabled. Each function returns
+ * undefined on success, or an error code if it rejected the entry and changed nothing. The caller's permission has
+ * already been checked (`request-access.ts`).
  *
- * Source: etcd's auth store. As there, granting a role again, enabling twice and disabling twice succeed without a new
- * auth revision.
+ * The behavior follows etcd's auth store. As in etcd, granting a role twice, enabling twice and disabling twice all
+ * succeed without incrementing the auth revision.
  */
 import { authpb, etcdserverpb } from '@flotilla/wire';
 import { compareBytes, noBytes } from '../encoding/bytes.ts';
@@ -14,7 +15,7 @@ import { fromMessage, namesKeys, sameKeys, toMessage } from './permission.ts';
 
 type Rejected = StoreErrorCode | undefined;
 
-/** Applies an entry. */
+/** Applies an auth entry. Returns an error code if the entry is rejected, and undefined otherwise. */
 export function applyAuth(auth: AuthState, type: AuthEntryType, body: Uint8Array): Rejected {
   switch (type) {
     case 'authEnable':
@@ -43,9 +44,9 @@ export function applyAuth(auth: AuthState, type: AuthEntryType, body: Uint8Array
 }
 
 /**
- * Gives a token to a user whose password the handler found right. The token names the entry, so that each member knows whether
- * it has applied it.
- * @returns the token, or the rejection.
+ * Issues a token to a user whose password the gRPC handler has already verified. The token contains the entry's index,
+ * so that each member can check whether it has applied that entry.
+ * @returns the token, or an error code if authentication is rejected
  */
 export function authenticate(
   auth: AuthState,
@@ -110,7 +111,7 @@ function changePassword(
   return undefined;
 }
 
-/** The role root can be granted before anybody has added it. */
+/** Grants a role to a user. The root role can be granted even if it has not been created. */
 function grantRole(auth: AuthState, { user: name, role }: etcdserverpb.AuthUserGrantRoleRequest): Rejected {
   const user = auth.user(name);
   if (!user) return 'userNotFound';
@@ -152,8 +153,8 @@ function deleteRole(auth: AuthState, { role }: etcdserverpb.AuthRoleDeleteReques
 }
 
 /**
- * As in etcd, a grant is compared only with the first permission that has the same start key. If the ranges are equal,
- * it replaces that one.
+ * Grants a permission to a role. As in etcd, the new permission is compared only with the role's first permission that
+ * has the same start key, and replaces that permission if their ranges are equal.
  */
 function grantPermission(auth: AuthState, { name, perm }: etcdserverpb.AuthRoleGrantPermissionRequest): Rejected {
   if (!perm) return 'permissionNotGiven';
@@ -189,7 +190,7 @@ function decodeHash(text: string): Uint8Array | undefined {
   return base64.test(text) ? new Uint8Array(Buffer.from(text, 'base64')) : undefined;
 }
 
-/** A role's permissions in wire format; the root role has all. */
+/** Returns a role's permissions as protobuf messages. The root role has read and write access to all keys. */
 export function toWirePermissions({ name, permissions }: Role): authpb.Permission.$Properties[] {
   if (name === root) return [{ permType: authpb.Permission.Type.READWRITE, key: noBytes, range_end: Buffer.of(0) }];
   return permissions.map(toMessage);

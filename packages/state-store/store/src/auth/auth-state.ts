@@ -1,9 +1,11 @@
 /**
- * Users, roles, whether authentication is on, and the auth revision: replicated state, changed by entries alone
- * (`apply-auth.ts`).
+ * The replicated auth state: users, roles, whether authentication is enabled, and the auth revision. Only log entries
+ * change it (`apply-auth.ts`).
  *
- * Invariants: while authentication is on there is a user root with the role root. The auth revision grows with every
- * change except the one that turns authentication on. A user's roles are sorted; no user holds a deleted role.
+ * Invariants:
+ * - While authentication is enabled, the user root exists and has the role root.
+ * - Every change increments the auth revision, except enabling authentication.
+ * - A user's roles are sorted, and no user has a deleted role.
  */
 import { assert } from '@flotilla/base';
 import { authpb } from '@flotilla/wire';
@@ -13,37 +15,37 @@ import { toKeyInterval } from '../requests/interval.ts';
 import { KeyRanges } from './key-ranges.ts';
 import type { Permission } from './permission.ts';
 
-/** The name of the user, and of the role, that may do everything. */
+/** The name of the superuser, and also of the role that has every permission. */
 export const root = 'root';
 
 export interface User {
   readonly name: string;
-  /** A bcrypt hash. If it is empty, no password matches. */
+  /** The bcrypt hash of the user's password. If it is empty, no password matches. */
   readonly passwordHash: Uint8Array;
-  /** The user has no password, and can authenticate only with a certificate. */
+  /** True if the user has no password and can authenticate only with a client certificate. */
   readonly noPassword: boolean;
   readonly roles: readonly string[];
 }
 
 export interface Role {
   readonly name: string;
-  /** Sorted by key. */
+  /** The role's permissions, sorted by start key. */
   readonly permissions: readonly Permission[];
 }
 
-/** The keys of a request, as it names them. */
+/** The key or key range of a request, in the request's own wire fields. */
 export interface RequestedKeys {
   readonly key?: Uint8Array | null;
   readonly range_end?: Uint8Array | null;
 }
 
-/** Callbacks for changes of sessions. They run while the change is applied. */
+/** Callbacks for when auth tokens are issued or invalidated. They run synchronously while the log entry is applied. */
 export interface AuthObserver {
-  /** Called when a user has authenticated with a password, and holds this token from now on. */
+  /** Called when a user has authenticated with a password and has been issued `token`. */
   authenticated(session: { readonly user: string; readonly token: string }): void;
-  /** Called when this user's tokens are invalidated. */
+  /** Called when all of a user's tokens are invalidated, because the user was deleted or its password changed. */
   invalidated(user: string): void;
-  /** Called when all tokens are invalidated. */
+  /** Called when authentication is disabled, which invalidates all tokens. */
   disabled(): void;
 }
 
@@ -53,19 +55,21 @@ export interface AuthView {
   readonly revision: number;
   user(name: string): User | undefined;
   role(name: string): Role | undefined;
-  /** Sorted bytewise. */
+  /** Returns the names of all users, sorted bytewise. */
   userNames(): readonly string[];
   roleNames(): readonly string[];
-  /** Why the caller is denied root operations; undefined if it is allowed. */
+  /**
+   * Returns an error code if the caller may not perform operations that need the root role, and undefined if it may.
+   */
   rejectedAdmin(caller: Caller | undefined): StoreErrorCode | undefined;
-  /** Why the caller may not read or write these keys; undefined if it may. */
+  /** Returns an error code if the caller lacks the given access to the keys, and undefined if it has access. */
   rejectedKeys(caller: Caller | undefined, keys: RequestedKeys, access: 'read' | 'write'): StoreErrorCode | undefined;
   observe(observer: AuthObserver): () => void;
 }
 
-/** The changes of one call of `apply`. */
+/** The changes to users, roles and auth settings made by one call of `apply`. */
 export interface AuthChanges {
-  /** Name → the user as it is now, or undefined when it is gone. */
+  /** The changed users by name. The value is the user's new state, or undefined if the user was deleted. */
   readonly users: ReadonlyMap<string, User | undefined>;
   readonly roles: ReadonlyMap<string, Role | undefined>;
   readonly settings: AuthSettings | undefined;
@@ -84,7 +88,7 @@ interface Granted {
 export class AuthState implements AuthView {
   readonly #users = new Map<string, User>();
   readonly #roles = new Map<string, Role>();
-  /** User → the keys that its roles grant. Computed on first use. */
+  /** A cache of the key ranges that each user's roles grant, by user name. An item is computed on first use. */
   readonly #granted = new Map<string, Granted>();
   readonly #observers = new Set<AuthObserver>();
   #enabled = false;
@@ -187,7 +191,7 @@ export class AuthState implements AuthView {
     for (const observer of this.#observers) observer.invalidated(user);
   }
 
-  /** Takes over settings that were read from files. */
+  /** Restores the auth settings that were loaded from disk. */
   restoreSettings({ enabled, revision }: AuthSettings): void {
     assert(revision >= 1, 'the auth revision begins with 1');
     this.#enabled = enabled;
@@ -223,7 +227,7 @@ export class AuthState implements AuthView {
   }
 }
 
-/** In order of bytes, as etcd keeps them. */
+/** Returns the names sorted bytewise, which is the order in which etcd lists them. */
 export function sortNames(names: Iterable<string>): string[] {
   return [...names].sort((a, b) => Buffer.compare(Buffer.from(a), Buffer.from(b)));
 }

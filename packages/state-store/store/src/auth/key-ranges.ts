@@ -1,9 +1,10 @@
 /**
- * The keys that permissions grant, merged: two grants that touch or overlap are one, so that a request may span them.
+ * The set of keys that a user's permissions grant. Adjacent or overlapping ranges are merged, so that one request may
+ * span several grants.
  *
  *   granted [a, c) and [b, e) and the key "e"   →   [a, e\0)
  *
- * Invariant: ranges are sorted, and between two of them lies at least one key that is not granted.
+ * Invariant: the ranges are sorted, and at least one key that is not granted lies between any two ranges.
  */
 import { compareBytes } from '../encoding/bytes.ts';
 import type { Interval } from '../requests/interval.ts';
@@ -24,7 +25,10 @@ export class KeyRanges {
     this.#ranges = merged;
   }
 
-  /** Whether every key of the interval is granted. If it ends before it starts, only its start is checked. */
+  /**
+   * Returns true if every key in the interval is granted. If the interval ends before it starts, only its start key is
+   * checked.
+   */
   covers({ start, end }: Bounds): boolean {
     const range = this.#lastAtOrBefore(start);
     if (!range) return false;
@@ -44,7 +48,10 @@ export class KeyRanges {
   }
 }
 
-/** @param end undefined: there is none */
+/**
+ * Returns true if a range that ends at `end` contains `key` or ends exactly at it.
+ * @param end undefined for a range without an upper bound
+ */
 function reaches(end: Uint8Array | undefined, key: Uint8Array): boolean {
   return end === undefined || compareBytes(key, end) <= 0;
 }

@@ -1,4 +1,7 @@
-/** A permission says what may be done with which keys. This file also converts it from and to its protobuf message. */
+/**
+ * Defines a permission, which grants read or write access to a key or key range, and converts it to and from its
+ * protobuf message.
+ */
 import { authpb } from '@flotilla/wire';
 import { compareBytes, noBytes } from '../encoding/bytes.ts';
 
@@ -8,7 +11,10 @@ export interface Permission {
   readonly rangeEnd: Uint8Array;
 }
 
-/** The bytes are copied. A decoded message is a view into an entry or a row, and would keep all of that in memory. */
+/**
+ * Converts a protobuf message to a Permission. The bytes are copied, because a decoded message is a view into a log
+ * entry or database row and would keep that whole buffer in memory.
+ */
 export function fromMessage({ permType, key, range_end }: authpb.Permission.$Properties): Permission {
   return {
     type: permType ?? authpb.Permission.Type.READ,
@@ -27,7 +33,10 @@ export function sameKeys(a: Keys, b: Keys): boolean {
   return compareBytes(a.key, b.key) === 0 && compareBytes(a.rangeEnd, b.rangeEnd) === 0;
 }
 
-/** One key, a range that begins before it ends, or all keys from one on (a range_end of one zero byte). */
+/**
+ * Returns true if the fields form a valid key range: a single key, a range that starts before it ends, or all keys from
+ * `key` onward (a range_end of one zero byte).
+ */
 export function namesKeys({ key, rangeEnd }: Keys): boolean {
   if (key.length === 0) return false;
   if (rangeEnd.length === 0 || (rangeEnd.length === 1 && rangeEnd[0] === 0)) return true;

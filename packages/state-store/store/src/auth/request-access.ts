@@ -1,4 +1,7 @@
-/** The permissions that each request needs. Each function returns the rejection, or undefined. The order of the checks is etcd's. */
+/**
+ * Checks the permissions that each kind of request needs, in the same order as etcd. Each function returns an error
+ * code if the request is denied, and undefined otherwise.
+ */
 import { etcdserverpb, toId } from '@flotilla/wire';
 import type { LeaseView } from '../mvcc/lease-table.ts';
 import { type Caller, type EntryType, isAuthEntry } from '../requests/entry.ts';
@@ -8,7 +11,7 @@ import type { AuthView } from './auth-state.ts';
 type Rejected = StoreErrorCode | undefined;
 type RequestOp = etcdserverpb.RequestOp.$Properties;
 
-/** The caller, and the state on which the answer depends. */
+/** The inputs of a permission check: the caller, the auth state and the leases. */
 export interface Access {
   readonly auth: AuthView;
   readonly leases: Pick<LeaseView, 'keys'>;
@@ -19,7 +22,10 @@ export function rejectedRange({ auth, caller }: Access, request: etcdserverpb.Ra
   return auth.rejectedKeys(caller, request, 'read');
 }
 
-/** A caller who attaches a lease must be able to revoke it, and so to write all of its keys. */
+/**
+ * Checks the permissions for a put. A caller who attaches a lease must be allowed to revoke it, and therefore needs
+ * write access to all of the lease's keys.
+ */
 export function rejectedPut(access: Access, request: etcdserverpb.PutRequest.$Properties): Rejected {
   const { auth, caller } = access;
   const keys = { key: request.key ?? null };
@@ -38,7 +44,7 @@ export function rejectedDeleteRange(
   return rejected ?? (request.prev_kv === true ? auth.rejectedKeys(caller, request, 'read') : undefined);
 }
 
-/** Both branches are checked, whichever is taken. */
+/** Checks the permissions for a txn. Both branches are checked, regardless of which branch will run. */
 export function rejectedTxn(access: Access, request: etcdserverpb.TxnRequest.$Properties): Rejected {
   for (const compare of request.compare ?? []) {
     const rejected = access.auth.rejectedKeys(access.caller, compare, 'read');
@@ -58,7 +64,10 @@ function rejectedOp(access: Access, op: RequestOp): Rejected {
   return op.request_txn ? rejectedTxn(access, op.request_txn) : undefined;
 }
 
-/** A lease that does not exist, or has no keys, is never rejected. */
+/**
+ * Checks that the caller has the given access to every key attached to a lease. A lease that does not exist or has no
+ * keys always passes.
+ */
 export function rejectedLeaseKeys({ auth, leases, caller }: Access, id: bigint, access: 'read' | 'write'): Rejected {
   if (id === 0n || auth.rejectedAdmin(caller) === undefined) return undefined;
   for (const key of leases.keys(id)) {
@@ -69,8 +78,8 @@ export function rejectedLeaseKeys({ auth, leases, caller }: Access, id: bigint, 
 }
 
 /**
- * Checks the caller's permission to apply an entry. Two groups always pass: entries that their service has already
- * checked (lease grants, compactions, alarms), and entries that members propose for themselves.
+ * Checks the caller's permission to apply an entry. Two groups of entries always pass: those that their gRPC service
+ * has already checked (lease grants, compactions, alarms), and those that members propose internally.
  */
 export function rejectedEntry(access: Access, type: EntryType, body: Uint8Array): StoreErrorCode | undefined {
   if (isAuthEntry(type)) return access.auth.rejectedAdmin(access.caller);

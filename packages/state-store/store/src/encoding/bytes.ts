@@ -1,6 +1,6 @@
-/** Byte strings: order, equality, and numbers in fixed places. */
+/** Helpers for byte strings: comparing them, and reading and writing fixed-width big-endian integers. */
 
-/** Order of two byte strings: negative, 0 or positive. */
+/** Compares two byte strings lexicographically. Returns a negative number, 0 or a positive number. */
 export function compareBytes(a: Uint8Array, b: Uint8Array): number {
   const shorter = Math.min(a.length, b.length);
   for (let i = 0; i < shorter; i++) {
@@ -10,7 +10,7 @@ export function compareBytes(a: Uint8Array, b: Uint8Array): number {
   return a.length - b.length;
 }
 
-/** The length of the common prefix of two byte strings. */
+/** Returns the length of the common prefix of two byte strings. */
 export function commonLength(a: Uint8Array, b: Uint8Array): number {
   const shorter = Math.min(a.length, b.length);
   let length = 0;
@@ -20,12 +20,12 @@ export function commonLength(a: Uint8Array, b: Uint8Array): number {
 
 export const noBytes: Uint8Array = new Uint8Array(0);
 
-/** The bytes as a key of a Map or Set. */
+/** Converts bytes to a Latin-1 string, for use as a key in a Map or Set. */
 export function bytesToText(bytes: Uint8Array): string {
   return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength).toString('latin1');
 }
 
-/** Writes a safe integer of at least 0 as eight bytes, big-endian, so that byte order is number order. */
+/** Writes a non-negative safe integer as eight big-endian bytes, so that the encoded values sort in numeric order. */
 export function writeUint64(target: Uint8Array, offset: number, value: number): void {
   writeUint32(target, offset, Math.floor(value / 2 ** 32));
   writeUint32(target, offset + 4, value % 2 ** 32);

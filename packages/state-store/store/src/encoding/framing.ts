@@ -1,18 +1,18 @@
-/** Protobuf fields whose content is bytes that are encoded already: tag, length, content. */
+/** Writes length-delimited protobuf fields (tag, length, content) whose content is already encoded. */
 import { varintLength, writeVarint } from './varint.ts';
 
-/** A tag of one byte and what follows its length. */
+/** A length-delimited protobuf field: its one-byte tag and its encoded content. */
 export interface Framed {
   readonly tag: number;
   readonly content: Uint8Array;
 }
 
-/** The encoded size of a length-delimited field. */
+/** Returns the encoded size of a length-delimited field, including its tag and length prefix. */
 export function framedLength(contentLength: number): number {
   return 1 + varintLength(contentLength) + contentLength;
 }
 
-/** Writes a field and returns the offset after it. */
+/** Writes a length-delimited field at `offset`, and returns the offset after the field. */
 export function writeFramed(target: Uint8Array, offset: number, { tag, content }: Framed): number {
   target[offset] = tag;
   const at = writeVarint(target, offset + 1, content.length);
@@ -20,10 +20,10 @@ export function writeFramed(target: Uint8Array, offset: number, { tag, content }
   return at + content.length;
 }
 
-/** The tag of the `header` field, which is field 1 of every response. */
+/** The protobuf tag of the `header` field, which is field 1 of every etcd response. */
 export const headerTag = 0x0a;
 
-/** Puts the header in front of a message that was encoded without it. */
+/** Prepends the encoded response header to a response that was encoded without a header. */
 export function withHeader(header: Uint8Array, rest: Uint8Array | undefined): Uint8Array {
   const bytes = Buffer.allocUnsafe(framedLength(header.length) + (rest?.length ?? 0));
   const at = writeFramed(bytes, 0, { tag: headerTag, content: header });

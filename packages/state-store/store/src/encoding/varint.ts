@@ -1,4 +1,4 @@
-/** Protobuf's variable-length integers, for safe integers of at least 0 and for any 64-bit id. */
+/** Encodes and decodes protobuf varints, for non-negative safe integers and for 64-bit IDs. */
 import { assert } from '@flotilla/base';
 
 export function varintLength(value: number): number {
@@ -7,7 +7,7 @@ export function varintLength(value: number): number {
   return length;
 }
 
-/** Writes and returns the offset after it. */
+/** Writes `value` as a varint at `offset`, and returns the offset after the varint. */
 export function writeVarint(target: Uint8Array, offset: number, value: number): number {
   let at = offset;
   let rest = value;
@@ -40,7 +40,7 @@ export function writeId(target: Uint8Array, offset: number, id: bigint): number 
   return at;
 }
 
-/** Reads varints one after the other. */
+/** Reads consecutive varints from a byte array. */
 export class VarintReader {
   at = 0;
   bytes: Uint8Array;
@@ -71,7 +71,10 @@ export class VarintReader {
     }
   }
 
-  /** Bytes are checked before they get here: an end inside a number is a bug, and must not loop. */
+  /**
+   * Reads the next byte. The input has already been validated, so reaching the end inside a varint is a bug. The
+   * assertion prevents an endless loop in that case.
+   */
   #byte(): number {
     const byte = this.bytes[this.at++];
     assert(byte !== undefined, 'a version ends inside a number');

@@ -1,6 +1,6 @@
 /**
- * Which lease is due next: a binary heap of (time, lease id). Only a lease's latest `set` counts. Its older entries
- * stay in the heap, and are skipped when they reach the top.
+ * A priority queue of leases by due time, implemented as a binary heap of (time, lease ID). Only the latest `set` for a
+ * lease is valid. Older items stay in the heap and are skipped when they reach the top.
  */
 interface Due {
   readonly atMs: number;
@@ -9,7 +9,7 @@ interface Due {
 
 export class DueQueue {
   readonly #heap: Due[] = [];
-  /** Lease id → the time of its latest `set`. */
+  /** The due time from the latest `set` call, by lease ID. */
   readonly #timesMs = new Map<bigint, number>();
 
   set(id: bigint, atMs: number): void {
@@ -26,7 +26,9 @@ export class DueQueue {
     this.#heap.length = 0;
   }
 
-  /** Takes out the lease whose time comes first, if that is at most `nowMs`. */
+  /**
+   * Removes the lease with the earliest due time and returns its ID. Returns undefined if no lease is due at `nowMs`.
+   */
   take(nowMs: number): bigint | undefined {
     for (let next = this.#heap[0]; next && next.atMs <= nowMs; next = this.#heap[0]) {
       this.#pop();

@@ -1,15 +1,17 @@
 /**
- * Tracks when leases expire. Only the leader's lessor is primary, and only a primary decides that a lease has expired.
- * Even then the lease ends only by a revoke entry, which the member proposes. Times come from this member's monotonic
- * clock.
+ * The lessor tracks when leases expire. Only the leader's lessor is primary, and only a primary lessor decides that a
+ * lease has expired. Even then, the lease ends only when the member proposes and applies a revoke entry. Times come
+ * from this member's monotonic clock.
  *
- * A lease must not get its whole TTL again from each new leader. So the member writes a checkpoint of the remaining
- * time whenever that time has fallen by one step. This is called a _lowering_. The renewal of a lowered lease waits
- * until the whole TTL is in the log again; otherwise the next leader would end the lease earlier than promised.
+ * A lease must not get its full TTL again from each new leader. So the leader writes a checkpoint of the remaining time
+ * to the log whenever that time has dropped by one step. This is called a _lowering_. Renewing a lowered lease waits
+ * until the full TTL is in the log again, because otherwise the next leader would expire the lease earlier than
+ * promised.
  *
- * Invariants: while primary, every lease has an expiry time. An expired lease is never renewed, so it cannot live on
- * for one client after another client was told that it ended. A lease without a lowering has its whole TTL in the log,
- * whether or not this leader's pending proposals commit.
+ * Invariants:
+ * - While the lessor is primary, every lease has an expiry time.
+ * - An expired lease is never renewed, so it cannot stay alive for one client after another client has seen it expire.
+ * - A lease without a lowering has its full TTL in the log, whether or not this leader's pending proposals commit.
  */
 import { type Clock, type Randomness, assert } from '@flotilla/base';
 import { clampInteger, etcdserverpb, fromId, toId } from '@flotilla/wire';
@@ -26,54 +28,72 @@ export interface LessorOptions {
   readonly onRevoked?: (() => void) | undefined;
 }
 
-/** The granted TTL in seconds, or why a lease is not renewed; see {@link Lessor.renew}. */
+/**
+ * The result of a renewal: the granted TTL in seconds, or the reason why the lease was not renewed. See {@link
+ * Lessor.renew}.
+ */
 export type Renewal = number | 'notFound' | 'expired' | 'lowered' | 'notPrimary';
 
 export interface Lessor {
   readonly isPrimary: boolean;
   /**
-   * Makes this lessor primary. Each lease gets its remaining time from the log plus `extendMs`, so that none expires
-   * only because there was no leader.
+   * Makes this lessor primary. Each lease gets the remaining time recorded in the log plus `extendMs`, so that no lease
+   * expires merely because the cluster had no leader.
    */
   promote(options: { extendMs: number }): void;
   demote(): void;
   /**
-   * The granted TTL in seconds. `expired`: it is being revoked; wait for {@link revoked} and respond with TTL 0.
-   * `lowered`: not renewed, because the log may record less than the full TTL; checkpoint the full TTL, call {@link
-   * restored} and retry. While not primary: `notPrimary`.
+   * Renews a lease and returns its granted TTL in seconds. If the lease is not renewed, returns the reason:
+   * - `notFound`: the lease does not exist.
+   * - `expired`: the lease is being revoked. Wait for {@link revoked} and respond with TTL 0.
+   * - `lowered`: the log may record less than the full TTL. Checkpoint the full TTL, call {@link restored} and retry.
+   * - `notPrimary`: this lessor is not primary.
    */
   renew(id: bigint): Renewal;
-  /** Whole seconds left, at least 0; undefined for an unknown lease or while not primary. */
+  /**
+   * Returns the whole seconds until a lease expires, at least 0. Returns undefined if the lease is unknown or this
+   * lessor is not primary.
+   */
   remainingSeconds(id: bigint): number | undefined;
-  /** Ids of all leases, soonest expiry first (by id while not primary). */
+  /** Returns the IDs of all leases, sorted by expiry time, or by ID if this lessor is not primary. */
   listByExpiry(): readonly bigint[];
-  /** Up to `limit` leases that are past their expiry; each is returned again only after 3 s. */
+  /** Returns the IDs of up to `limit` expired leases. A lease that has been returned is not returned again for 3 s. */
   expired(nowMs: number, limit: number): readonly bigint[];
   /**
-   * Up to `limit` leases whose remaining time will have dropped by {@link checkpointStepMs} within `withinMs`, with
-   * their current remaining time. The caller checkpoints them. A lease is returned again only after that checkpoint and
-   * a further drop, or after 3 s.
+   * Returns up to `limit` leases that need a checkpoint, with their current remaining time. A lease needs one if its
+   * remaining time will have dropped by {@link checkpointStepMs} within `withinMs`. The caller proposes the
+   * checkpoints. A lease is returned again only after its checkpoint and a further drop, or after 3 s.
    */
   fallen(nowMs: number, options: { readonly withinMs: number; readonly limit: number }): readonly LeaseRemainder[];
-  /** Like {@link fallen}, for all leases with less time left than the log records. */
+  /** Like {@link fallen}, but returns every lease that has less time left than the log records. */
   allFallen(nowMs: number): readonly LeaseRemainder[];
-  /** Identifies the latest lowering of a lease; undefined if its full TTL is in the log. */
+  /**
+   * Returns a number that identifies the latest lowering of a lease (a checkpoint of less than its full TTL). Returns
+   * undefined if the full TTL is in the log.
+   */
   lowering(id: bigint): number | undefined;
-  /** Reports that the full TTL, proposed after that lowering, is in the log. */
+  /**
+   * Records that the lease's full TTL is in the log again. Does nothing if the lease has been lowered again since
+   * `lowering`.
+   */
   restored(id: bigint, lowering: number): void;
   /** Resolves when the lease is revoked, this lessor is demoted, or `signal` is aborted. */
   revoked(id: bigint, signal?: AbortSignal): Promise<void>;
-  /** Stops following the store. */
+  /** Stops observing the store's leases, and resolves all pending `revoked` promises. */
   close(): void;
 }
 
-/** etcd revokes 1,000 leases a second; after a change of leader three quarters of that may fall due in one second. */
+/**
+ * Maximum number of leases that may expire per second after a leader change. It is three quarters of etcd's revocation
+ * rate of 1,000 per second.
+ */
 const expiriesPerSecond = 750;
 const retryMs = 3000;
 
 /**
- * A lease's remaining time is checkpointed whenever it has dropped by this step, so a leader change extends the lease by at most
- * one step. Clients renew a lease every third of its TTL. A smaller step would cost every live lease two entries per renewal.
+ * Returns the checkpoint interval of a lease, in milliseconds. The remaining time is checkpointed whenever it has
+ * dropped by this step, so a leader change extends the lease by at most one step. Clients renew a lease every third of
+ * its TTL, so a smaller step would add two log entries to every renewal.
  */
 export function checkpointStepMs({ ttlSeconds }: Pick<Lease, 'ttlSeconds'>): number {
   return Math.max(1000, ttlSeconds * 400);
@@ -84,7 +104,10 @@ export function createLessor(store: Store, { clock, onGranted, onRevoked }: Less
   assert(store instanceof StateMachine, 'a lessor needs a store of this package');
   const { leaseTable } = store;
   const expiriesMs = new Map<bigint, number>();
-  /** Renewals do not update the queues. A lease that comes up too early is queued again with its current time. */
+  /**
+   * The queues of upcoming expiries and checkpoints. Renewals do not update these queues. Instead, a lease that is
+   * dequeued too early is queued again with its current due time.
+   */
   const expiries = new DueQueue();
   const checkpoints = new DueQueue();
   const lowerings = new Map<bigint, number>();
@@ -98,7 +121,10 @@ export function createLessor(store: Store, { clock, onGranted, onRevoked }: Less
   };
   const checkpointAtMs = (lease: Lease): number =>
     (expiriesMs.get(lease.id) ?? 0) - lease.remainingMs + checkpointStepMs(lease);
-  /** Records a lowering: from now on the log may hold less than the whole TTL for this lease. */
+  /**
+   * Records a lowering, which means that the log may now hold less than the lease's full TTL. Returns the remaining
+   * time to checkpoint.
+   */
   const lower = (id: bigint, nowMs: number): LeaseRemainder => {
     lowerings.set(id, ++lastLowering);
     checkpoints.set(id, nowMs + retryMs);
@@ -190,7 +216,7 @@ export function createLessor(store: Store, { clock, onGranted, onRevoked }: Less
         const id = checkpoints.take(nowMs + withinMs);
         if (id === undefined) break;
         const lease = leaseTable.get(id);
-        // An expired lease ends; it needs no checkpoint.
+        // An expired lease needs no checkpoint, because it is about to be revoked.
         if (!lease || (expiriesMs.get(id) ?? 0) <= nowMs) continue;
         const atMs = checkpointAtMs(lease);
         if (atMs > nowMs + withinMs) checkpoints.set(id, atMs);
@@ -239,14 +265,14 @@ interface Due {
   readonly atMs: number;
 }
 
-/** Delays expiries so that at most `expiriesPerSecond` fall into one second. */
+/** Postpones expiry times so that at most `expiriesPerSecond` leases expire in any one second. */
 function spread(expiries: readonly Due[]): Due[] {
   const sorted = [...expiries].sort((a, b) => a.atMs - b.atMs);
   const slotMs = 1000 / expiriesPerSecond;
   let windowMs = -Infinity;
   let inWindow = 0;
   return sorted.map(({ id, atMs }) => {
-    // A window lasts one second, or as long as its expiries need at that rate.
+    // A rate-limit window lasts one second, or longer if its expiries need more time at the maximum rate.
     if (atMs >= windowMs + Math.max(1000, inWindow * slotMs)) {
       windowMs = atMs;
       inWindow = 0;
@@ -257,16 +283,16 @@ function spread(expiries: readonly Due[]): Due[] {
 }
 
 /**
- * The minimum lease TTL, in seconds: one and a half election timeouts, rounded up.
- * @param heartbeatMs length of a tick.
+ * Returns the minimum lease TTL in seconds, which is one and a half election timeouts, rounded up.
+ * @param heartbeatMs the duration of one Raft tick
  */
 export function minLeaseTtlSeconds(options: { electionTicks: number; heartbeatMs: number }): number {
   return Math.ceil((Math.floor((3 * options.electionTicks) / 2) * options.heartbeatMs) / 1000);
 }
 
 /**
- * Completes a grant before it is proposed, so that every member applies the same one: raises the TTL to the minimum,
- * and picks a positive 63-bit id if the client gave none.
+ * Fills in a LeaseGrant request before it is proposed, so that every member applies the same grant. It raises the TTL
+ * to the minimum, and picks a random positive 63-bit ID if the client did not specify one.
  */
 export function completeLeaseGrant(
   request: etcdserverpb.LeaseGrantRequest.$Properties,

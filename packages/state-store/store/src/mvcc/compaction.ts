@@ -1,10 +1,11 @@
 /**
- * Drops what a compaction made unreachable: of each key every version below the newest one at or under the
- * compacted revision, and that one too when it is a tombstone below it. (A tombstone exactly at the compacted
- * revision stays, so that hashes and watchers at that revision see it.)
+ * Discards the versions that an MVCC compaction has made unreachable. For each key, that is every version older than
+ * the newest one at or below the compacted revision. That newest version is discarded too if it is a tombstone below
+ * the compacted revision. A tombstone exactly at the compacted revision stays, so that hashes and watchers at that
+ * revision see it.
  *
- * It runs in slices and may be repeated: only changes from the last compacted revision to the new one are looked at,
- * because nothing older can have become unreachable since. Reads never see a difference.
+ * The work is done in slices and can safely be repeated. It examines only the changes between the previous compacted
+ * revision and the new one, because nothing older can have become unreachable since. Read results are never affected.
  */
 import { decodeKeyVersion } from './key-value.ts';
 import type { KeyId } from './key-table.ts';
@@ -13,18 +14,23 @@ import type { Keyspace } from './keyspace.ts';
 import { RecordCursor } from './page.ts';
 import { type Revision, countSupersededUpTo, dropSuperseded, supersededAt } from './superseded.ts';
 
-/** A compaction under way. */
+/** A compaction in progress. */
 export interface Compaction {
   /**
-   * Compacts page after page while `goesOn` returns true for the number of pages done. Returns true when all is done.
+   * Compacts one page after another for as long as `goesOn` returns true. `goesOn` receives the number of pages done in
+   * this call. Returns true when the compaction is complete.
    */
   step(goesOn: (pages: number) => boolean): boolean;
 }
 
-/** @param from the revision of the last finished compaction. */
+/**
+ * Starts an incremental compaction up to revision `to`.
+ * @param from the revision of the last completed compaction
+ */
 export function startCompaction(keyspace: Keyspace, { from, to }: { from: number; to: number }): Compaction {
   const { history, compactionObserver } = keyspace;
-  // Pages are walked by index, because one revision may fill many. None is removed before the walk has ended.
+  // Pages are iterated by index rather than by revision, because one revision may fill many pages. The indexes stay
+  // valid, because no page is removed until this pass has ended.
   let next = history.pageIndexFrom(from);
   let sparse: Iterator<SparsePage> | undefined;
   const step = (goesOn: (pages: number) => boolean): boolean => {
@@ -55,7 +61,10 @@ export function startCompaction(keyspace: Keyspace, { from, to }: { from: number
   };
 }
 
-/** Drops everything unreachable from the index at once, as after a load; pages are cleaned by later compactions. */
+/**
+ * Removes all unreachable versions from the key index in one pass, for example after loading the state. Later
+ * compactions remove them from the history pages.
+ */
 export function compactIndex(keyspace: Keyspace, to: number): void {
   const { order, table } = keyspace;
   const candidates: KeyId[] = [];
@@ -66,7 +75,10 @@ export function compactIndex(keyspace: Keyspace, to: number): void {
   for (const id of candidates) compactKey(keyspace, id, to);
 }
 
-/** The version of a key that a compaction keeps for reads at its revision; a tombstone below it is not kept. */
+/**
+ * Returns the revision of the key's version that a compaction keeps for reads at revision `compacted`. Returns
+ * undefined if there is no such version, or if it is a tombstone below `compacted`.
+ */
 export function keptRevision(keyspace: Keyspace, id: KeyId, compacted: number): Revision | undefined {
   const { table } = keyspace;
   if (table.modRevision(id) <= compacted) {
@@ -106,7 +118,7 @@ function compactKey(keyspace: Keyspace, id: KeyId, to: number): void {
   }
 }
 
-/** Whether the index still leads to a record. */
+/** Returns true if the key index still refers to this history record. */
 function isReachable(keyspace: Keyspace, record: RecordCursor): boolean {
   const { table } = keyspace;
   const id = keyspace.find(decodeKeyVersion(record.version()).key);

@@ -1,7 +1,7 @@
 /**
- * Answers a Range with the bytes of its `RangeResponse`: versions are `mvccpb.KeyValue` bytes wherever they lie, and
- * are copied as they are. A request with another sort order, with filters or without values is answered from decoded
- * messages instead.
+ * Serves a Range request directly as an encoded `RangeResponse`. Versions are stored as `mvccpb.KeyValue` bytes, so
+ * they are copied without decoding. A request with a non-default sort order, with filters, or without values is served
+ * from decoded messages instead.
  */
 import { clampInteger, etcdserverpb } from '@flotilla/wire';
 import { framedLength, withHeader, writeFramed } from '../encoding/framing.ts';
@@ -10,7 +10,7 @@ import type { Outcome } from '../requests/errors.ts';
 import { toKeyInterval } from '../requests/interval.ts';
 import { type RangeRequest, type ReadView, findVersions, hasFilters, readRange, resolveReadRevision } from './range.ts';
 
-/** Makes the bytes of the `ResponseHeader` of a revision. */
+/** A function that returns the encoded `ResponseHeader` for a revision. */
 export type EncodedHeader = (revision: number) => Uint8Array;
 
 const tags = { header: 0x0a, kvs: 0x12, more: 0x18, count: 0x20 } as const;
@@ -33,7 +33,7 @@ export function encodedRange(view: ReadView, request: RangeRequest, headerOf: En
   return { ok: true, response: encode({ header, versions, count }), revision: view.revision };
 }
 
-/** Whether the request wants whole versions in key order, without filters. */
+/** Returns true if the request asks for complete key-value pairs in ascending key order, without filters. */
 function isPlain(request: RangeRequest): boolean {
   if (request.keys_only === true || request.count_only === true || hasFilters(request)) return false;
   return (request.sort_target ?? SortTarget.KEY) === SortTarget.KEY && request.sort_order !== SortOrder.DESCEND;

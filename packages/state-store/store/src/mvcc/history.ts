@@ -1,13 +1,15 @@
 /**
- * All changes that are not compacted away, in the order of revisions, in pages. The newest page is open and takes
- * appends; a closed page changes only when compaction takes dead records out of it. A page that an archive (level)
- * holds may be dropped from memory and is read back, without awaiting, when asked for; without an archive all pages
- * stay.
+ * The MVCC history: all changes that have not been compacted, in revision order, stored in pages. The newest page is
+ * open and receives appends. A closed page changes only when compaction removes dead records from it. A page that is
+ * stored in the archive (LevelDB) may be evicted from memory, and is read back synchronously on demand. Without an
+ * archive, all pages stay in memory.
  *
- * Invariants: pages are ordered by their first revision and do not overlap; a page's name is the first revision it ever
- * held, also after that record is gone; a page stays in memory until the archive holds its current content; a tombstone
- * stays as long as any page holds an older version of its key, even a dead one, because pages do not record which
- * versions are dead.
+ * Invariants:
+ * - Pages are ordered by their first revision and do not overlap.
+ * - A page's name is the first revision that it ever held, even after that record is removed.
+ * - A page stays in memory until the archive has its current content.
+ * - A tombstone stays as long as any page holds an older version of its key, even a dead one, because pages do not
+ *   record which versions are dead.
  */
 import { AssertionFailure, assert } from '@flotilla/base';
 import { type KeyVersion, encodeInto, encodedLength } from './key-value.ts';
@@ -17,47 +19,57 @@ import type { Revision } from './superseded.ts';
 export const pageRecordsMax = 64;
 export const pageBytesMax = 16 * 1024;
 const defaultCacheBytes = 32 * 1024 * 1024;
-/** The cache starts at this size, and grows by each page that is read back. An API server seldom reads what it wrote. */
+/**
+ * The initial size of the page cache, in bytes. The cache grows with each page that is read back from the archive. It
+ * starts small, because an API server rarely reads old revisions.
+ */
 const initialCacheBytes = 4 * 1024 * 1024;
 /**
- * The bytes that deleting a page counts as. Without this, a batch of thousands of deletions would block the event loop.
+ * The number of dirty bytes that one page deletion counts as. Otherwise a batch could collect thousands of deletions
+ * and block the event loop.
  */
 const deletionBytes = 4 * 1024;
 
-/** The archive from which pages are read back. */
+/** The on-disk storage from which evicted history pages are read back. */
 export interface PageArchive {
-  /** The records of the page of that name. @throws OperatingError when they are damaged. */
+  /**
+   * Returns the records of the page with the given name.
+   * @throws OperatingError if the stored page is damaged
+   */
   read(name: Revision): Uint8Array;
 }
 
-/** A page to be written to the archive, or deleted from it. */
+/** A page to write to the archive, or to delete from it if `records` is undefined. */
 export interface PageChange {
   readonly name: Revision;
   readonly records: Uint8Array | undefined;
 }
 
-/** The content of a page that is taken over. */
+/** A summary of an archived page, which `History.adopt` needs in order to register the page. */
 export interface PageContent {
   readonly lastMain: number;
   readonly recordCount: number;
-  /** Bytes of its records. */
+  /** The total size of the page's records, in bytes. */
   readonly length: number;
 }
 
-/** The place of a change's encoded version. */
+/** The location of an encoded version within a page's buffer. */
 export interface VersionPlace {
   readonly bytes: Uint8Array;
   readonly start: number;
   readonly end: number;
 }
 
-/** A page that is worth cleaning. */
+/**
+ * A page with enough dead records to be worth rewriting. `takesTombstones` is true if its dead tombstones may be
+ * removed too.
+ */
 export interface SparsePage {
   readonly name: Revision;
   readonly takesTombstones: boolean;
 }
 
-/** A run of changes. Only the history may modify a page. */
+/** A page of consecutive changes. Only `History` may modify a page. */
 export interface Page {
   readonly name: Revision;
   readonly lastMain: number;
@@ -69,18 +81,21 @@ class PageState implements Page {
   lastMain: number;
   recordCount = 0;
   /**
-   * The number of records that compaction made unreachable, and how many of those are tombstones kept because of older
-   * pages.
+   * The number of records that compaction has made unreachable. `keptTombstones` counts those among them that are
+   * tombstones which must stay because of older pages.
    */
   deadCount = 0;
   keptTombstones = 0;
-  /** Absent: only the archive has it. */
+  /** The page's records, or undefined if the page has been evicted and exists only in the archive. */
   buffer: Uint8Array | undefined;
   length = 0;
   isOpen: boolean;
-  /** Rises with each change, so that a finished write knows whether it wrote the page as it is now. */
+  /**
+   * A counter that is incremented on every change to the page. It shows whether the page changed again while it was
+   * being written.
+   */
   changeCount = 0;
-  /** The `changeCount` of the last finished write. */
+  /** The value of `changeCount` that the last completed write to the archive covered. */
   writtenCount = 0;
   isInArchive = false;
 
@@ -96,17 +111,17 @@ export class History {
   readonly #archive: PageArchive | undefined;
   readonly #cacheMaxBytes: number;
   #cacheBytes: number;
-  /** Resident pages that the archive holds too, the longest unused first. */
+  /** The pages in memory that are also in the archive and can be evicted, least recently used first. */
   readonly #cached = new Set<PageState>();
   #cachedBytes = 0;
-  /** Pages whose current content the archive lacks, in the order in which they first changed. */
+  /** The pages with changes that have not been written to the archive, in the order in which they first changed. */
   readonly #dirty = new Set<PageState>();
   #deleted: Revision[] = [];
-  /** The indexes of the pages that `clean` has emptied, ascending. */
+  /** The indexes of the pages that `clean` has emptied, in ascending order. */
   #emptied: number[] = [];
   #dirtyBytes = 0;
 
-  /** @param options.cacheMaxBytes can only lower the cache's own bound */
+  /** @param options.cacheMaxBytes the size limit of the page cache. It is capped at `defaultCacheBytes`. */
   constructor(options: { readonly archive: PageArchive | undefined; readonly cacheMaxBytes: number }) {
     this.#archive = options.archive;
     this.#cacheMaxBytes = Math.min(options.cacheMaxBytes, defaultCacheBytes);
@@ -117,7 +132,9 @@ export class History {
     return this.#pages.length;
   }
 
-  /** Bytes appended or rewritten since the last `takeChanges`, plus `deletionBytes` for each deleted page. */
+  /**
+   * The number of bytes appended or rewritten since the last `takeChanges`, plus `deletionBytes` for each deleted page.
+   */
   get dirtyBytes(): number {
     return this.#dirtyBytes;
   }
@@ -126,7 +143,10 @@ export class History {
     return this.#pages[index];
   }
 
-  /** Appends a change. Returns the place of its version in the page, which is valid until the next change. */
+  /**
+   * Appends a change to the history. Returns the location of the encoded version in its page, which is valid until the
+   * next change.
+   */
   append({ main, sub }: Revision, version: KeyVersion): VersionPlace {
     const versionLength = encodedLength(version);
     const recordBytes = recordHeaderBytes + versionLength;
@@ -148,7 +168,7 @@ export class History {
     return { bytes, start, end };
   }
 
-  /** Index of the first page that may hold a change of at least that main revision. */
+  /** Returns the index of the first page that may contain a change with a main revision of `main` or higher. */
   pageIndexFrom(main: number): number {
     let low = 0;
     let high = this.#pages.length;
@@ -160,14 +180,17 @@ export class History {
     return low;
   }
 
-  /** The records of a page, as a view whose bytes never change. */
+  /**
+   * Returns the records of the page at `index`, reading the page from the archive if needed. The bytes of the returned
+   * view never change.
+   */
   records(index: number): Uint8Array {
     const page = this.#pages[index];
     assert(page !== undefined, 'a page beyond the history is read');
     return this.#resident(page);
   }
 
-  /** Returns the encoded version of a change, which must exist. */
+  /** Returns the encoded version that was written at the given revision, which must exist in the history. */
   version(revision: Revision): Uint8Array {
     const index = this.#indexOf(revision);
     const cursor = new RecordCursor(this.records(index));
@@ -194,7 +217,10 @@ export class History {
     return !page.isOpen && page.deadCount * 2 >= page.recordCount;
   }
 
-  /** Takes dead records out of a closed page, in the order of `sparsePages`. Call `dropEmptied` before pages are read again. */
+  /**
+   * Removes the dead records from a closed page. Pages must be cleaned in the order that `sparsePages` returns. Call
+   * `dropEmptied` before reading pages again.
+   */
   clean({ name, takesTombstones }: SparsePage, isAlive: (record: RecordCursor) => boolean): void {
     const index = this.#indexOf(name);
     const page = this.#pages[index] as PageState;
@@ -219,7 +245,10 @@ export class History {
     this.#touch(page);
   }
 
-  /** Takes the emptied pages out together: one by one, each would move all later pages. */
+  /**
+   * Removes the pages that `clean` has emptied from the page list. This is done in one pass, because each single
+   * removal would shift all later pages.
+   */
   dropEmptied(): void {
     const [first, last] = [this.#emptied[0], this.#emptied.at(-1)];
     if (first === undefined || last === undefined) return;
@@ -230,8 +259,8 @@ export class History {
   }
 
   /**
-   * The closed pages, up to a main revision, of which at least half is dead, the oldest first. Their dead tombstones may go only
-   * where all older pages are without dead versions by then:
+   * Returns the closed pages up to a main revision in which at least half of the records are dead, oldest first. A
+   * page's dead tombstones may be removed only if no older page will still contain dead versions:
    *
    *     [a=1 b=1 c=1]  [d=1 a† d=2 d†]   compacted: a=1 is one of three, and stays; a† must stay with it
    */
@@ -249,8 +278,8 @@ export class History {
   }
 
   /**
-   * Returns the changes that the archive lacks, up to a main revision. `settle` is called once all of it is written: closed pages may
-   * then leave memory.
+   * Returns the page changes up to a main revision that have not been written to the archive. The caller must call
+   * `settle` once they are all written, after which the closed pages may be evicted from memory.
    */
   takeChanges(upToMain: number): { readonly changes: readonly PageChange[]; settle(): void } {
     const changes: PageChange[] = this.#deleted.map((name) => ({ name, records: undefined }));
@@ -279,13 +308,17 @@ export class History {
     };
   }
 
-  /** The page that takes the next change; a change that is larger than a page gets one of its own. */
+  /**
+   * Returns the page to which the next record is appended, starting a new page if needed. A record that is larger than
+   * a page gets a page to itself.
+   */
   #openPage(name: Revision, recordBytes: number): PageState {
     const last = this.#pages.at(-1);
     if (last?.isOpen === true) {
       if (last.length + recordBytes <= (last.buffer as Uint8Array).length) return last;
       close(last);
-      // In a quiet store it was written while it was open, and no further write will come.
+      // In an idle store, the page may already have been written while it was open. It is cached now, because no later
+      // write would do that.
       if (last.writtenCount === last.changeCount) this.#cache(last);
     }
     const page = new PageState(name, true);
@@ -348,7 +381,7 @@ export class History {
   }
 }
 
-/** Closes a page. A page with few bytes frees its unused memory. */
+/** Closes a page. If less than half of its buffer is used, the buffer is shrunk to free memory. */
 function close(page: PageState): void {
   page.isOpen = false;
   const buffer = page.buffer as Uint8Array;

@@ -1,15 +1,17 @@
 /**
- * Finds the row of a key without a search: a table of (hash, id) with linear probing, eight bytes a slot, at most half
- * full. Which slot a key has is no part of the state: nothing that is applied depends on it.
+ * A hash table that maps a key to its row in the key table. It stores (hash, ID) pairs with linear probing, uses eight
+ * bytes per slot, and is at most half full. Slot positions are not part of the replicated state, and no applied result
+ * depends on them.
  *
- * Invariant: no free slot lies between a key's home slot and the slot it is in, so a removal moves the run after it.
+ * Invariant: there is no free slot between a key's home slot and its actual slot, so a removal shifts the following
+ * keys back.
  */
 import type { KeyId, KeyTable } from './key-table.ts';
 import { readKeyWord } from './key-words.ts';
 
 const initialSlots = 2048;
 
-/** A slot is two words: id + 1 (0: free) and the key's hash. */
+/** Each slot has two 32-bit words: the key's ID plus 1 (0 for a free slot), and the key's hash. */
 const wordsPerSlot = 2;
 
 export class KeyHash {
@@ -43,7 +45,7 @@ export class KeyHash {
     slots[hole * wordsPerSlot] = 0;
     for (let slot = (hole + 1) & this.#mask; slots[slot * wordsPerSlot] !== 0; slot = (slot + 1) & this.#mask) {
       const hash = slots[slot * wordsPerSlot + 1] as number;
-      // The key may move back into the hole, unless its home slot lies after the hole.
+      // The key in this slot is moved back into the hole, unless its home slot comes after the hole.
       if (((slot - hash) & this.#mask) < ((slot - hole) & this.#mask)) continue;
       this.#fill(hole, { id: (slots[slot * wordsPerSlot] as number) - 1, hash });
       slots[slot * wordsPerSlot] = 0;
@@ -82,7 +84,10 @@ export class KeyHash {
   }
 }
 
-/** Hashes four bytes at a time. The bits are mixed at the end, because the low bits choose the slot. */
+/**
+ * Returns the hash of a key, computed four bytes at a time. The bits are mixed at the end, because the low bits select
+ * the slot.
+ */
 function hashOf(key: Uint8Array): number {
   let hash = key.length;
   for (let at = 0; at < key.length; at += 4) {

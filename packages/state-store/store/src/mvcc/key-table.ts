@@ -1,27 +1,35 @@
 /**
- * One row of numbers for each key: where its newest version lies, and its most used fields. There is no object for a
- * key, and a row fits in one or two cache lines. A row's number is reused once the key is gone from history too.
+ * The key table has one row of numbers per key: the location of the key's newest version, and its most frequently used
+ * fields. No JavaScript object is allocated per key, and a row fits in one or two cache lines. A row's number is reused
+ * once the key has also been compacted out of the history.
  *
- * `bytes` of a row are the newest version as `mvccpb.KeyValue`; a tombstone is a version too (version 0), and keeps the
- * row until it is compacted. The bytes of an evicted row end behind its key: the history has the whole version.
+ * A row's bytes are its newest version, encoded as `mvccpb.KeyValue`. A tombstone is also a version (version 0), and
+ * keeps the row until it is compacted. An evicted row keeps its bytes only up to the end of the key, and the complete
+ * version is read from the history.
  */
 import { assert } from '@flotilla/base';
 import { keyOffset } from './key-value.ts';
 import { readKeyWord } from './key-words.ts';
 import { type Handle, Slabs } from './slabs.ts';
 
-/** Names a key's row. */
+/** The number of a key's row in the key table. */
 export type KeyId = number;
 
 const initialRows = 1024;
 
-/** A row is seven doubles: three revisions and counts, then eight whole numbers of 32 bits. */
+/**
+ * The size of a row in doubles: three doubles for the revisions and the version, followed by space for eight 32-bit
+ * integers.
+ */
 const doublesPerRow = 7;
 const wordsPerRow = doublesPerRow * 2;
 const doubleAt = { modRevision: 0, createRevision: 1, version: 2 } as const;
 const wordAt = { handle: 6, length: 7, keyLength: 8, sub: 9, leaseSlot: 10, olderHandle: 11, olderCount: 12 } as const;
 
-/** The new version of a key after a put or delete: its encoded bytes, which are a part of a larger buffer, and the facts for its row. */
+/**
+ * The new version of a key after a put or delete: the location of its encoded bytes within a larger buffer, and the
+ * fields for its row.
+ */
 export interface NewVersion {
   readonly bytes: Uint8Array;
   readonly start: number;
@@ -29,9 +37,9 @@ export interface NewVersion {
   readonly keyLength: number;
   readonly createRevision: number;
   readonly modRevision: number;
-  /** 0: a tombstone. */
+  /** The key's version number, or 0 for a tombstone. */
   readonly version: number;
-  /** Order of the change inside its revision. */
+  /** The sub revision, which is the position of this change within its main revision. */
   readonly sub: number;
   readonly leaseSlot: number;
 }
@@ -41,11 +49,11 @@ export class KeyTable {
   #rowCount = 0;
   #valueBytes = 0;
   readonly #freeIds: KeyId[] = [];
-  /** The rows, and the same memory as words. */
+  /** The storage of all rows. `#words` is a view of the same memory as 32-bit integers. */
   #doubles = new Float64Array(initialRows * doublesPerRow);
   #words = new Uint32Array(this.#doubles.buffer);
 
-  /** Ids are below this. */
+  /** The number of rows allocated so far, including free ones. Every key ID is less than this number. */
   get rowCount(): number {
     return this.#rowCount;
   }
@@ -67,7 +75,7 @@ export class KeyTable {
     return this.#doubles[id * doublesPerRow + doubleAt.createRevision] as number;
   }
 
-  /** 0: deleted. */
+  /** Returns the key's version number, or 0 if the key is deleted. */
   version(id: KeyId): number {
     return this.#doubles[id * doublesPerRow + doubleAt.version] as number;
   }
@@ -76,17 +84,17 @@ export class KeyTable {
     return this.#doubles[id * doublesPerRow + doubleAt.version] !== 0;
   }
 
-  /** Slot of the attached lease; 0: none. */
+  /** Returns the lease table slot of the key's lease, or 0 if the key has no lease. */
   leaseSlot(id: KeyId): number {
     return this.#words[id * wordsPerRow + wordAt.leaseSlot] as number;
   }
 
-  /** Sets the lease of a key that was restored before its lease. */
+  /** Sets the lease slot of a key. This is needed during a restore, when keys are loaded before their leases. */
   setLeaseSlot(id: KeyId, slot: number): void {
     this.#words[id * wordsPerRow + wordAt.leaseSlot] = slot;
   }
 
-  /** The handle of the list of superseded versions, see `superseded.ts`. */
+  /** Returns the slab handle of the key's list of superseded versions. See `superseded.ts`. */
   olderHandle(id: KeyId): Handle {
     return this.#words[id * wordsPerRow + wordAt.olderHandle] as Handle;
   }
@@ -101,7 +109,7 @@ export class KeyTable {
     this.#words[row + wordAt.olderCount] = older.count;
   }
 
-  /** Adds a row for a key that has none. */
+  /** Adds a row for a new key and returns its ID. */
   add(newest: NewVersion): KeyId {
     const id = this.#freeIds.pop() ?? this.#rowCount++;
     if (id * doublesPerRow >= this.#doubles.length) this.#grow();
@@ -110,7 +118,10 @@ export class KeyTable {
     return id;
   }
 
-  /** Replaces the newest version; the caller has kept what it needs of the old one. */
+  /**
+   * Replaces the key's newest version and frees the old bytes. The caller must first save whatever it needs from the
+   * old version.
+   */
   replace(id: KeyId, newest: NewVersion): void {
     this.#free(id);
     this.#place(id, newest);
@@ -122,7 +133,7 @@ export class KeyTable {
     this.#freeIds.push(id);
   }
 
-  /** Keeps only the key of the newest version. */
+  /** Evicts the newest version's value from memory, keeping only the key. */
   evict(id: KeyId): void {
     const kept = this.newestBytes(id).subarray(0, this.newestLength(id) - this.valueLength(id));
     const handle = this.#copy(kept);
@@ -131,18 +142,21 @@ export class KeyTable {
     this.#words[id * wordsPerRow + wordAt.length] = kept.length;
   }
 
-  /** The bytes in memory behind the key. It is 0 only for an evicted row, because every version has a revision. */
+  /**
+   * Returns the number of the newest version's bytes in memory that follow the key. This is 0 only for an evicted row,
+   * because every version encodes at least a revision.
+   */
   valueLength(id: KeyId): number {
     const keyLength = this.keyLength(id);
     return this.newestLength(id) - keyOffset(keyLength) - keyLength;
   }
 
-  /** Length of the newest version's encoded bytes. */
+  /** Returns the length of the newest version's encoded bytes in memory. */
   newestLength(id: KeyId): number {
     return this.#words[id * wordsPerRow + wordAt.length] as number;
   }
 
-  /** The newest version's encoded bytes: a view that is valid until the next change. */
+  /** Returns the newest version's encoded bytes, as a view that is valid until the table next changes. */
   newestBytes(id: KeyId): Uint8Array {
     const handle = this.#handle(id);
     const offset = this.slabs.offsetOf(handle);
@@ -153,7 +167,7 @@ export class KeyTable {
     return this.#words[id * wordsPerRow + wordAt.keyLength] as number;
   }
 
-  /** The key: a view that is valid until the next change. */
+  /** Returns the key's bytes, as a view that is valid until the table next changes. */
   key(id: KeyId): Uint8Array {
     const handle = this.#handle(id);
     const length = this.keyLength(id);
@@ -161,28 +175,31 @@ export class KeyTable {
     return this.slabs.bytesOf(handle).subarray(offset, offset + length);
   }
 
-  /** The buffer that holds the newest version, including its key. The buffer holds other versions too. */
+  /**
+   * Returns the buffer that contains the key's newest version, including the key. The buffer also contains versions of
+   * other keys.
+   */
   memoryOf(id: KeyId): Uint8Array {
     return this.slabs.bytesOf(this.#handle(id));
   }
 
-  /** The offset of the newest version in its memory. */
+  /** Returns the offset of the newest version in the buffer that `memoryOf` returns. */
   versionStart(id: KeyId): number {
     return this.slabs.offsetOf(this.#handle(id));
   }
 
-  /** The offset of the key in the memory of the newest version. */
+  /** Returns the offset of the key in the buffer that `memoryOf` returns. */
   keyStart(id: KeyId): number {
     return this.slabs.offsetOf(this.#handle(id)) + keyOffset(this.keyLength(id));
   }
 
-  /** Four bytes of the key, see {@link readKeyWord}. */
+  /** Returns four bytes of the key, starting at `from`, as one number. See {@link readKeyWord}. */
   keyWord(id: KeyId, from: number): number {
     const start = this.keyStart(id);
     return readKeyWord(this.memoryOf(id), start + from, start + this.keyLength(id));
   }
 
-  /** Order of the row's key and another. */
+  /** Compares the row's key with `other`. Returns a negative number, 0 or a positive number. */
   compareKey(id: KeyId, other: Uint8Array): number {
     const handle = this.#handle(id);
     const length = this.keyLength(id);

@@ -1,13 +1,13 @@
 /**
- * `mvccpb.KeyValue` bytes: the one form of a version, in memory, in pages, on level and on the wire. Written by
- * hand because every put passes here. A tombstone is a KeyValue with key and mod revision only, as in a
- * watch's delete event.
+ * Encodes and decodes `mvccpb.KeyValue`, which is the format of a key's version everywhere: in memory, in history
+ * pages, in LevelDB and on the wire. The codec is handwritten for speed, because every put uses it. A tombstone is a
+ * KeyValue with only a key and a mod revision, as in a watch's delete event.
  */
 import { fromId, type mvccpb } from '@flotilla/wire';
 import { noBytes } from '../encoding/bytes.ts';
 import { VarintReader, idLength, varintLength, writeId, writeVarint } from '../encoding/varint.ts';
 
-/** One version of a key. Version 0: a tombstone. */
+/** One version of a key. If `version` is 0, it is a tombstone. */
 export interface KeyVersion {
   readonly key: Uint8Array;
   readonly createRevision: number;
@@ -28,7 +28,7 @@ export function encodedLength(kv: KeyVersion): number {
   return length;
 }
 
-/** Writes the bytes and returns the offset after them. */
+/** Encodes `kv` into `target` at `offset`, and returns the offset after the encoded bytes. */
 export function encodeInto(target: Uint8Array, offset: number, kv: KeyVersion): number {
   let at = writeBytes(target, offset, tags.key, kv.key);
   at = writeNumber(target, at, tags.createRevision, kv.createRevision);
@@ -40,12 +40,12 @@ export function encodeInto(target: Uint8Array, offset: number, kv: KeyVersion): 
   return writeId(target, at + 1, kv.lease);
 }
 
-/** Offset of the key inside the bytes. */
+/** Returns the offset of the key within an encoded KeyValue. */
 export function keyOffset(keyLength: number): number {
   return 1 + varintLength(keyLength);
 }
 
-/** Key and value are views into `bytes`. */
+/** Decodes a KeyValue. The returned key and value are views into `bytes`, not copies. */
 export function decodeKeyVersion(bytes: Uint8Array): KeyVersion {
   const head = new VersionHead();
   head.read(bytes, 0, bytes.length);
@@ -55,7 +55,7 @@ export function decodeKeyVersion(bytes: Uint8Array): KeyVersion {
   return { key, value, createRevision, modRevision, version, lease };
 }
 
-/** Parses one version after another, without allocating views of key or value. */
+/** A reusable parser for encoded KeyValues. It records the offsets of the key and value instead of allocating views. */
 export class VersionHead {
   keyStart = 0;
   keyLength = 0;
@@ -67,7 +67,7 @@ export class VersionHead {
   lease = 0n;
   readonly #reader = new VarintReader(noBytes);
 
-  /** Reads the version that lies from `start` to `end`. */
+  /** Parses the KeyValue in `bytes` between `start` and `end` into this object's fields. */
   read(bytes: Uint8Array, start: number, end: number): void {
     this.#clear();
     const reader = this.#reader;
@@ -107,7 +107,7 @@ export class VersionHead {
   }
 }
 
-/** The message of a version, for a response. */
+/** Converts a key's version to the `mvccpb.KeyValue` message used in responses. */
 export function toMessage(kv: KeyVersion): mvccpb.KeyValue.$Properties {
   return {
     key: kv.key,

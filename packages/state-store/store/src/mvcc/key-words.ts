@@ -1,28 +1,29 @@
 /**
- * For each key of a sorted list, a _word_: the four bytes that follow the common prefix. The keys are spread over
- * memory, so a search compares the words, and reads a key only where the words are equal.
+ * Speeds up binary search in a sorted list of keys. For each key, it stores a _word_: the four bytes that follow the
+ * prefix that all keys share. The keys themselves are scattered in memory, so a search compares words, and reads a key
+ * only if the words are equal.
  *
- * Invariant: all keys of the list begin with the same `prefixLength` bytes; if {@link accepts} rejects a new key, the
- * words must be computed again.
+ * Invariant: all keys in the list begin with the same `prefixLength` bytes. If {@link accepts} rejects a new key, the
+ * words must be recomputed.
  *
- * Worked example. Of the keys /a/17, /a/21 and /a/21x the prefix is "/a/" and the words are "17\0\0", "21\0\0" and
- * "21x\0". A search for /a/20 finds its place by words alone; one for /a/21 also looks at the second key.
+ * Example: the keys /a/17, /a/21 and /a/21x have the prefix "/a/" and the words "17\0\0", "21\0\0" and "21x\0". A
+ * search for /a/20 finds its position from the words alone. A search for /a/21 also reads the second key.
  */
 import { commonLength, noBytes } from '../encoding/bytes.ts';
 
-/** The list that the words belong to. */
+/** The sorted list of keys that a `KeyWords` instance indexes. */
 export interface KeyList {
-  /** Order of the key at a position and another. */
+  /** Compares the key at `position` with `key`. Returns a negative number, 0 or a positive number. */
   compareAt(position: number, key: Uint8Array): number;
-  /** The key at a position, as a view that the caller must not keep. */
+  /** Returns the key at `position`, as a view that the caller must not retain. */
   keyAt(position: number): Uint8Array;
-  /** Four bytes of the key at a position, as {@link readKeyWord} has them. */
+  /** Returns four bytes of the key at `position`, starting at `from`, in the format of {@link readKeyWord}. */
   wordAt(position: number, from: number): number;
 }
 
 export class KeyWords {
   #words: Uint32Array;
-  /** Bytes that begin with the common prefix. */
+  /** A copy of one key, whose first `#prefixLength` bytes are the common prefix. */
   #sample: Uint8Array = noBytes;
   #prefixLength = 0;
 
@@ -30,7 +31,7 @@ export class KeyWords {
     this.#words = new Uint32Array(capacity);
   }
 
-  /** Whether the key begins with the prefix. */
+  /** Returns true if the key begins with the list's common prefix. */
   accepts(key: Uint8Array): boolean {
     const length = this.#prefixLength;
     if (key.length < length) return false;
@@ -54,7 +55,7 @@ export class KeyWords {
     this.#words.copyWithin(position, position + 1, count);
   }
 
-  /** Computes all words of a list again. */
+  /** Recomputes the common prefix and all words from the keys in `list`. */
   take(list: KeyList, count: number): void {
     this.#sample = list.keyAt(0).slice();
     this.#prefixLength = commonLength(this.#sample, list.keyAt(count - 1));
@@ -62,7 +63,10 @@ export class KeyWords {
     for (let i = 0; i < count; i++) this.#words[i] = list.wordAt(i, this.#prefixLength);
   }
 
-  /** Copies another list's words from `first` on. Computes them again only if the common prefix is now much longer. */
+  /**
+   * Initializes the words for a part of another list by copying that list's words, starting at `first`. The words are
+   * recomputed only if the part has a much longer common prefix.
+   */
   takePart(from: KeyWords, first: number, list: KeyList, count: number): void {
     const sample = list.keyAt(0).slice();
     if (commonLength(sample, list.keyAt(count - 1)) >= from.#prefixLength + worthwhileBytes)
@@ -72,7 +76,7 @@ export class KeyWords {
     this.#words.set(from.#words.subarray(first, first + count));
   }
 
-  /** How many of the list's keys are below `key`. */
+  /** Returns the number of keys in the list that are less than `key`. */
   position(key: Uint8Array, list: KeyList, count: number): number {
     const prefixLength = this.#prefixLength;
     const sample = this.#sample;
@@ -101,12 +105,15 @@ export class KeyWords {
   }
 }
 
-/** How much longer the prefix of a part must be before its words are taken anew. */
+/**
+ * The number of bytes by which the common prefix must grow before `takePart` recomputes the words instead of copying
+ * them.
+ */
 const worthwhileBytes = 2;
 
 /**
- * Returns four bytes as one number, padded with zeros from `end` on. If two keys are equal before `at`, the smaller key
- * never has the larger word.
+ * Returns the four bytes at `at` as one big-endian number, padded with zeros from `end` onward. If two keys are equal
+ * before `at`, the smaller key never has the larger word.
  */
 export function readKeyWord(bytes: Uint8Array, at: number, end: number): number {
   if (at + 4 <= end) {

@@ -1,6 +1,7 @@
 /**
- * The keys with all their versions that are not compacted away: the newest of each at hand unless it was
- * evicted, the older ones in history. One writer; every change is given its revision by the caller.
+ * The MVCC keyspace: all keys with all their versions that have not been compacted. The newest version of each key is
+ * in the key table, unless it was evicted, and older versions are in the history. There is a single writer, and the
+ * caller assigns the revision of every change.
  */
 import { assert } from '@flotilla/base';
 import type { LeaseTable } from './lease-table.ts';
@@ -18,11 +19,14 @@ import { ValueEvictor } from './value-evictor.ts';
 export interface PutChange extends Revision {
   readonly key: Uint8Array;
   readonly value: Uint8Array;
-  /** Slot of the lease to attach; 0: none. */
+  /** The lease table slot of the lease to attach, or 0 for no lease. */
   readonly leaseSlot: number;
 }
 
-/** Callbacks that let an observer with a clock measure compactions. */
+/**
+ * Callbacks for the start and end of a compaction and of each of its slices, so that the caller can measure their
+ * duration.
+ */
 export interface CompactionObserver {
   began(): void;
   sliceBegan(): void;
@@ -31,9 +35,15 @@ export interface CompactionObserver {
 }
 
 export interface KeyspaceOptions {
-  /** The archive from which the history's pages are read back. Without an archive, the history stays in memory and is compacted at once. */
+  /**
+   * The archive from which evicted history pages are read back. Without an archive, the whole history stays in memory
+   * and each compaction runs to completion immediately.
+   */
   readonly archive?: PageArchive | undefined;
-  /** The most bytes of newest values that stay in memory, and of the history's pages. Default: all. */
+  /**
+   * The memory limit in bytes for the newest values of keys. The same limit applies to cached history pages. Default:
+   * unlimited.
+   */
   readonly valueCacheBytes?: number | undefined;
 }
 
@@ -54,18 +64,18 @@ export class Keyspace {
     this.#evictor = new ValueEvictor(this.table, valueCacheBytes);
   }
 
-  /** The id of a key that lives, or lived and is not compacted away. */
+  /** Returns the ID of a key that exists, or that was deleted but not yet compacted. Otherwise returns undefined. */
   find(key: Uint8Array): KeyId | undefined {
     return this.#hash.find(key);
   }
 
-  /** The id of a key that lives now. */
+  /** Returns the ID of a key that currently exists, or undefined. */
   findLive(key: Uint8Array): KeyId | undefined {
     const id = this.#hash.find(key);
     return id !== undefined && this.table.isLive(id) ? id : undefined;
   }
 
-  /** Adds a key that is not there. */
+  /** Adds a new key to the key table, the hash index and the sorted index. */
   #add(key: Uint8Array, newest: NewVersion): KeyId {
     const id = this.table.add(newest);
     this.#hash.add(key, id);
@@ -83,7 +93,8 @@ export class Keyspace {
   }
 
   /**
-   * Adds a change while a state is restored. Changes must come in order. {@link restored} sorts the keys at the end.
+   * Adds one change to the index while the state is being restored. Changes must arrive in revision order. {@link
+   * restored} sorts the keys at the end.
    */
   restore(key: Uint8Array, newest: NewVersion): KeyId {
     let id = this.#hash.find(key);
@@ -98,14 +109,14 @@ export class Keyspace {
     return id;
   }
 
-  /** Ends the restore: sorts the keys. */
+  /** Finishes a restore by building the sorted index of the keys. */
   restored(): void {
     const ids = Uint32Array.from({ length: this.table.rowCount }, (_, id) => id);
     sortByKey(this.table, ids);
     this.order.build(ids);
   }
 
-  /** Forgets a key whose last version, a tombstone, is compacted away. */
+  /** Removes a deleted key from all indexes, once its tombstone has been compacted. */
   forget(id: KeyId): void {
     const key = this.keyCopy(id);
     this.order.remove(key);
@@ -133,7 +144,7 @@ export class Keyspace {
     this.#evictor.makeRoom(end - start);
   }
 
-  /** Deletes a key that lives. */
+  /** Deletes a key by writing a tombstone. The key must currently exist. */
   delete(id: KeyId, { main, sub }: Revision): void {
     const { table } = this;
     assert(table.isLive(id), 'a key that does not live is deleted');
@@ -149,7 +160,7 @@ export class Keyspace {
     return Buffer.from(this.table.key(id));
   }
 
-  /** Returns a copy of the newest version. */
+  /** Returns a copy of the key's newest version. */
   newest(id: KeyId): KeyVersion {
     return decodeKeyVersion(Buffer.from(this.#newestBytes(id)));
   }
@@ -160,20 +171,26 @@ export class Keyspace {
     return this.history.version({ main: table.modRevision(id), sub: table.sub(id) });
   }
 
-  /** Returns a copy of a key's version at a main revision, if the key existed then. */
+  /** Returns a copy of the key's version as of a main revision, or undefined if the key did not exist then. */
   at(id: KeyId, revision: number): KeyVersion | undefined {
     const bytes = this.bytesAt(id, revision);
     return bytes && decodeKeyVersion(Buffer.from(bytes));
   }
 
-  /** As {@link at}, as `mvccpb.KeyValue` bytes: a view that is valid until the next change. */
+  /**
+   * Like {@link at}, but returns the encoded `mvccpb.KeyValue`, as a view that is valid until the keyspace next
+   * changes.
+   */
   bytesAt(id: KeyId, revision: number): Uint8Array | undefined {
     if (this.table.modRevision(id) <= revision) return this.table.isLive(id) ? this.#newestBytes(id) : undefined;
     const found = this.revisionAt(id, revision);
     return found && this.history.version(found);
   }
 
-  /** The change that a key's version at a main revision came from, if it lived then. */
+  /**
+   * Returns the revision that wrote the key's version as of the given main revision, or undefined if the key did not
+   * exist then.
+   */
   revisionAt(id: KeyId, revision: number): Revision | undefined {
     const { table } = this;
     if (table.modRevision(id) <= revision) {

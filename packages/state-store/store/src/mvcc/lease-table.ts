@@ -1,8 +1,8 @@
 /**
- * The replicated leases and what is attached to them. No time passes here: a lease ends by a revoke entry and
- * nothing else, and what it has left is what the last checkpoint said.
+ * The replicated table of leases and their attached keys. It does not track time: only a revoke entry ends a lease, and
+ * a lease's remaining time is the value from its last checkpoint.
  *
- * Invariant: a live key's lease slot is 0 or that of a lease that counts the key among its keys.
+ * Invariant: a live key's lease slot is either 0 or the slot of a lease that lists the key.
  */
 import { assert } from '@flotilla/base';
 import { compareBytes } from '../encoding/bytes.ts';
@@ -10,28 +10,28 @@ import type { KeyId } from './key-table.ts';
 
 export interface Lease {
   readonly id: bigint;
-  /** Granted TTL, seconds. */
+  /** The granted TTL, in seconds. */
   readonly ttlSeconds: number;
   /** The remaining time at the last checkpoint, at most the TTL. The full TTL if there is no checkpoint. */
   readonly remainingMs: number;
 }
 
-/** Returns a lease whose remaining time is its whole TTL. */
+/** Returns a lease whose remaining time is its full TTL. */
 export function wholeLease({ id, ttlSeconds }: Pick<Lease, 'id' | 'ttlSeconds'>): Lease {
   return { id, ttlSeconds, remainingMs: ttlSeconds * 1000 };
 }
 
-/** The leases of the applied state, for reading. */
+/** A read-only view of the leases in the applied state. */
 export interface LeaseView {
   readonly size: number;
   get(id: bigint): Lease | undefined;
-  /** Keys attached to the lease, sorted; empty when it is unknown. */
+  /** Returns the keys attached to a lease, in sorted order. Returns an empty list if the lease is unknown. */
   keys(id: bigint): readonly Uint8Array[];
-  /** All leases, by id. */
+  /** Returns all leases, sorted by ID. */
   list(): readonly Lease[];
 }
 
-/** A lease and the number by which keys refer to it. */
+/** A lease with its attached keys and its slot, which is the number by which keys refer to the lease. */
 export interface LeaseRecord extends Lease {
   remainingMs: number;
   readonly slot: number;
@@ -41,14 +41,14 @@ export interface LeaseRecord extends Lease {
 /** Callbacks for every grant, checkpoint and revoke. They run while the entry is applied. */
 export interface LeaseObserver {
   granted(lease: Lease): void;
-  /** The lease's remaining time has changed. */
+  /** Called when a checkpoint has changed the lease's remaining time. */
   checkpointed(lease: Lease): void;
   revoked(id: bigint): void;
 }
 
 export class LeaseTable {
   readonly #byId = new Map<bigint, LeaseRecord>();
-  /** Slot → lease; slot 0 stays empty, for keys without one. */
+  /** The leases by slot. Slot 0 is always empty, and stands for keys without a lease. */
   readonly #bySlot: (LeaseRecord | undefined)[] = [undefined];
   readonly #freeSlots: number[] = [];
   readonly #observers = new Set<LeaseObserver>();
@@ -65,7 +65,7 @@ export class LeaseTable {
     return [...this.#byId.values()].sort((a, b) => (a.id < b.id ? -1 : 1));
   }
 
-  /** The lease that a key's slot names; 0n for slot 0. */
+  /** Returns the ID of the lease in a slot, or 0n for slot 0 (no lease). */
   idOf(slot: number): bigint {
     if (slot === 0) return 0n;
     const lease = this.#bySlot[slot];
@@ -88,7 +88,7 @@ export class LeaseTable {
     for (const observer of this.#observers) observer.checkpointed(lease);
   }
 
-  /** Removes a lease whose keys are deleted. */
+  /** Removes a lease. Its keys must already have been deleted. */
   remove(lease: LeaseRecord): void {
     assert(lease.keyIds.size === 0, 'a lease is removed while keys are attached');
     this.#byId.delete(lease.id);
@@ -116,7 +116,10 @@ export function plainLease({ id, ttlSeconds, remainingMs }: Lease): Lease {
   return { id, ttlSeconds, remainingMs };
 }
 
-/** Returns a read-only view of a lease table. @param keyOf returns a copy of the key with an id. */
+/**
+ * Returns a read-only view of a lease table.
+ * @param keyOf returns a copy of the key that has the given ID
+ */
 export function viewLeases(table: LeaseTable, keyOf: (id: KeyId) => Uint8Array): LeaseView {
   return {
     get size() {

@@ -1,20 +1,23 @@
 /**
- * Counts the operations on a keyspace since it was opened, as etcd counts them. The counts are plain fields.
+ * Counts the operations on a keyspace since it was opened, in the same way as etcd. The counts are plain fields.
  *
- * Worked example: a put that asks for the previous version reads it first, which is a range and a put, and two
- * operations at once are a txn: `ranges`, `puts` and `txns` rise by one each. A txn chooses its path in a read of its
- * own before it writes.
+ * Example: a put with `prev_kv` first reads the previous version, which counts as a range and a put. Two operations
+ * together also count as a txn, so `ranges`, `puts` and `txns` each increase by one. A txn evaluates its compares in a
+ * separate read before it writes.
  */
 export class OperationCounts {
   ranges = 0;
   puts = 0;
-  /** Total size of the keys and values of all puts. */
+  /** The total size of the keys and values of all puts, in bytes. */
   putBytes = 0;
-  /** Range deletes, each counted once regardless of its size, plus one for each key of a revoked lease. */
+  /**
+   * The number of deletes. A range delete counts once regardless of its size, and a lease revocation counts once per
+   * key.
+   */
   deletes = 0;
-  /** Runs of more than one operation. */
+  /** The number of transactions, where any group of more than one operation counts as a transaction. */
   txns = 0;
-  /** Changes that compactions have dropped. */
+  /** The number of key versions that compactions have discarded. */
   compacted = 0;
   #counted = 0;
 
@@ -33,7 +36,7 @@ export class OperationCounts {
     this.compacted += other.compacted;
   }
 
-  /** Marks the end of a run of related operations. */
+  /** Marks the end of a group of related operations, and counts a txn if the group had more than one. */
   endRun(): void {
     const operations = this.ranges + this.puts + this.deletes;
     if (operations - this.#counted > 1) this.txns++;

@@ -1,6 +1,6 @@
 /**
- * A page: a run of changes in the order of revisions. Pages are what history is kept in, in memory, on level and
- * in a snapshot. A record of a page is
+ * The binary format of a history page, which is a sequence of changes in revision order. The history is stored in pages
+ * in memory, in LevelDB and in snapshots. Each record of a page has this layout:
  *
  *   offset 0  u64  main revision, big-endian
  *          8  u32  sub revision
@@ -13,21 +13,21 @@ import type { Revision } from './superseded.ts';
 
 export const recordHeaderBytes = 17;
 
-/** Order of two changes. */
+/** Compares two revisions by main and then sub revision. Returns a negative number, 0 or a positive number. */
 export function compareRevisions(a: Revision, b: Revision): number {
   return a.main - b.main || a.sub - b.sub;
 }
 
-/** Walks the records of a page; its fields are the record at hand after `next` returned true. */
+/** A cursor over the records of a page. After `next` returns true, the fields describe the current record. */
 export class RecordCursor implements Revision {
   main = 0;
   sub = 0;
   isTombstone = false;
-  /** The offset of the record. */
+  /** The offset of the current record in the page. */
   start = 0;
-  /** The offset of the version. */
+  /** The offset of the current record's encoded version in the page. */
   versionStart = 0;
-  /** The end of the record and of its version. */
+  /** The offset at which the current record and its version end. */
   end = 0;
   readonly #bytes: Uint8Array;
 
@@ -47,7 +47,7 @@ export class RecordCursor implements Revision {
     return true;
   }
 
-  /** The version's bytes: a view. */
+  /** Returns the current record's encoded version, as a view into the page. */
   version(): Uint8Array {
     return this.#bytes.subarray(this.versionStart, this.end);
   }
@@ -66,7 +66,7 @@ export function writeRecordHeader(
   return offset + recordHeaderBytes;
 }
 
-/** Length of the records up to a main revision, that one included. */
+/** Returns the total length in bytes of a page's records up to and including the main revision `main`. */
 export function lengthUpTo(bytes: Uint8Array, main: number): number {
   const cursor = new RecordCursor(bytes);
   while (cursor.next()) if (cursor.main > main) return cursor.start;

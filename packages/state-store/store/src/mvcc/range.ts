@@ -1,4 +1,4 @@
-/** Answers a Range from a keyspace as of one moment. */
+/** Serves a Range request from the keyspace at a given revision, including its limit, filters and sort order. */
 import { clampInteger, etcdserverpb } from '@flotilla/wire';
 import { compareBytes, noBytes } from '../encoding/bytes.ts';
 import { type Outcome, type Rejection, storeRejection } from '../requests/errors.ts';
@@ -10,23 +10,26 @@ import type { Keyspace } from './keyspace.ts';
 export type RangeRequest = etcdserverpb.RangeRequest.$Properties;
 export type RangeResponse = etcdserverpb.RangeResponse.$Properties;
 
-/** The state as a request sees it. */
+/** The state that a read request sees. */
 export interface ReadView {
   readonly keyspace: Keyspace;
-  /** The newest revision: inside a txn that has written, the one it is making. */
+  /** The newest revision. Inside a txn that has already written, this is the revision that the txn is creating. */
   readonly revision: number;
   readonly compactRevision: number;
 }
 
 interface Found<T> {
   readonly versions: T[];
-  /** Keys in the interval, whatever the limit. */
+  /** The total number of keys in the interval, regardless of the limit. */
   readonly count: number;
 }
 
 const { SortOrder, SortTarget } = etcdserverpb.RangeRequest;
 
-/** The revision that a request is about, where 0 or less is the newest; or why it is refused. */
+/**
+ * Returns the revision at which a Range request reads, where a requested revision of 0 or less means the newest.
+ * Returns a rejection if the revision is compacted or in the future.
+ */
 export function resolveReadRevision(view: ReadView, request: RangeRequest): number | Rejection {
   const asked = clampInteger(request.revision);
   if (asked > view.revision) return storeRejection('futureRevision');
@@ -55,7 +58,10 @@ function answer(view: ReadView, response: RangeResponse): Outcome<RangeResponse>
   return { ok: true, response, revision: view.revision };
 }
 
-/** How many versions to fetch. One more than the limit tells whether there are more. */
+/**
+ * Returns how many versions to fetch for a request. Fetching one more than the limit shows whether there are more
+ * results.
+ */
 function fetchLimit(request: RangeRequest, limit: number): number {
   if (request.count_only === true) return 0;
   return limit > 0 && (request.sort_order ?? 0) === SortOrder.NONE && !hasFilters(request) ? limit + 1 : Infinity;
@@ -64,13 +70,13 @@ function fetchLimit(request: RangeRequest, limit: number): number {
 interface Query {
   readonly interval: Interval;
   readonly revision: number;
-  /** The most versions to read; the others are counted. */
+  /** Maximum number of versions to read. Any further keys are only counted. */
   readonly limit: number;
 }
 
 /**
- * Reads the versions of the keys that lived at a revision, in key order. @param read returns the result for one such
- * key.
+ * Reads the versions of the keys in an interval that existed at a revision, in key order.
+ * @param read returns the result for one such key
  */
 export function findVersions<T>(view: ReadView, query: Query, read: (id: KeyId) => T | undefined): Found<T> {
   const { keyspace } = view;
@@ -143,7 +149,10 @@ function filtered(versions: KeyVersion[], request: RangeRequest): KeyVersion[] {
 
 type Order = (a: KeyVersion, b: KeyVersion) => number;
 
-/** The versions arrive by key. A target without an order is sorted ascending. */
+/**
+ * Sorts the versions as the request specifies. The input is already sorted by key. A sort target without a sort order
+ * means ascending.
+ */
 function sorted(versions: KeyVersion[], request: RangeRequest): KeyVersion[] {
   const ascending = orderBy(request.sort_target ?? SortTarget.KEY);
   if (request.sort_order === SortOrder.DESCEND) return versions.sort((a, b) => ascending(b, a));
@@ -165,7 +174,10 @@ function orderBy(target: etcdserverpb.RangeRequest.SortTarget): Order {
   }
 }
 
-/** Since etcd 3.7 keys_only is answered from the index, which knows no lease, unless values decide the order. */
+/**
+ * Returns the function that strips a version for a keys_only request. Since etcd 3.7, such a response has no lease
+ * either, because it is served from the index, unless the request sorts by value.
+ */
 function hideValue(request: RangeRequest): (version: KeyVersion) => KeyVersion {
   if (request.sort_target === SortTarget.VALUE) return (version) => ({ ...version, value: noBytes });
   return (version) => ({ ...version, value: noBytes, lease: 0n });

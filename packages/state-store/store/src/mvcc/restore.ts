@@ -1,6 +1,6 @@
 /**
- * Rebuilds the index from pages of history, fed in the order of revisions. Versions are copied as they are, without a
- * look at their values, and keys are sorted once, at the end.
+ * Rebuilds the key index from history pages, which must be added in revision order. Versions are copied without
+ * decoding their values, and the keys are sorted once at the end.
  */
 import type { LeaseTable } from './lease-table.ts';
 import { compactIndex } from './compaction.ts';
@@ -12,12 +12,15 @@ import type { Revision } from './superseded.ts';
 
 export interface KeyspaceRestore {
   addPage(name: Revision, records: Uint8Array): void;
-  /** Attaches leases and drops what a compaction left in pages; returns a lease that a key names but that is not there. */
+  /**
+   * Attaches keys to their leases, and drops compacted versions that were still in the pages from the index. Returns
+   * the ID of a missing lease if a key refers to one, and undefined otherwise.
+   */
   finish(options: { leases: LeaseTable; compactRevision: number }): bigint | undefined;
 }
 
 export function restoreKeyspace(keyspace: Keyspace): KeyspaceRestore {
-  /** Keys whose newest version so far has a lease. */
+  /** The lease ID of each key whose newest version so far has a lease. */
   const attached = new Map<KeyId, bigint>();
   const head = new VersionHead();
   return {

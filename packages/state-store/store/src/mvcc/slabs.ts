@@ -1,38 +1,42 @@
 /**
- * Byte strings outside the JavaScript heap, found by a number. A million of them cost a few thousand chunks and no
- * object each, so the garbage collector has nothing to look at.
+ * A slab allocator that stores byte strings outside the JavaScript heap and identifies them by numeric handles. A
+ * million strings need only a few thousand chunks and no object each, so they add almost no work for the garbage
+ * collector.
  *
- * Lengths are rounded up to size classes (steps of 16 up to 1 KiB, then eight classes for each doubling); a chunk holds
- * slots of one class, and longer strings than `maxSlotBytes` have a chunk of their own. A chunk without a used slot is
- * given back.
+ * Lengths are rounded up to size classes: steps of 16 bytes up to 1 KiB, then eight classes per doubling. A chunk holds
+ * slots of one class, and a string longer than `maxSlotBytes` gets a dedicated chunk. A chunk without used slots is
+ * released.
  *
- * Invariant: a chunk is in its class's `open` list exactly while it has a free slot; the free slots of a chunk form a
- * list whose links are the first two bytes of each.
+ * Invariants: a chunk is in its class's `open` list if and only if it has a free slot. The freed slots of a chunk form
+ * a linked list, with the link in the first two bytes of each slot.
  */
 import { assert } from '@flotilla/base';
 
 const minChunkBytes = 64 * 1024;
 const maxChunkBytes = 1024 * 1024;
-/** Up to this size a new value reuses a freed slot, so V8's garbage collector sees no new memory. */
+/**
+ * The largest slot size, in bytes. Values up to this size reuse freed slots, so V8's garbage collector sees no new
+ * allocations.
+ */
 const maxSlotBytes = maxChunkBytes;
 const slotsPerHandle = 65_536;
 const noSlot = 0xffff;
 
-/** The place of a byte string: a whole number below 2^32. */
+/** Identifies a byte string in the slabs. It is an integer below 2^32 that encodes the chunk and the slot. */
 export type Handle = number;
 
 class Chunk {
   readonly bytes: Uint8Array;
-  /** The same memory as doubles: slots begin at multiples of 16. */
+  /** A view of the chunk's memory as doubles. Slots are aligned for it, because they start at multiples of 16 bytes. */
   readonly doubles: Float64Array;
   readonly slotBytes: number;
   readonly slotCount: number;
   usedSlots = 0;
-  /** Head of the list of slots that were given back. */
+  /** The first slot in the linked list of freed slots, or `noSlot`. */
   freeSlot = noSlot;
-  /** Slots from here on were never used. */
+  /** The first slot that has never been used. All later slots are unused too. */
   freshSlot = 0;
-  /** Place in the class's `open` list; -1 when full. */
+  /** The chunk's position in its size class's `open` list, or -1 if the chunk is full. */
   openAt = -1;
 
   constructor(slotBytes: number, slotCount: number) {
@@ -47,11 +51,11 @@ class Chunk {
 export class Slabs {
   readonly #chunks: (Chunk | undefined)[] = [];
   readonly #freeChunkIndexes: number[] = [];
-  /** Slot size → indexes of its chunks with a free slot. */
+  /** For each slot size, the indexes of the chunks that have a free slot. */
   readonly #open = new Map<number, number[]>();
   #reservedBytes = 0;
 
-  /** Bytes of all chunks. */
+  /** The total size of all allocated chunks, in bytes. */
   get reservedBytes(): number {
     return this.#reservedBytes;
   }
@@ -96,7 +100,8 @@ export class Slabs {
       chunk.openAt = open.length;
       open.push(index);
     }
-    // Keep the last open chunk of a class. Otherwise a class with one string would allocate a chunk again and again.
+    // An empty chunk is released, unless it is the last open chunk of its class. Otherwise a class with one string
+    // would allocate a chunk again and again.
     if (chunk.usedSlots === 0 && open.length > 1) {
       const last = open.pop() as number;
       if (last !== index) {
@@ -107,7 +112,7 @@ export class Slabs {
     }
   }
 
-  /** The memory that holds the string, from {@link offsetOf} on. */
+  /** Returns the buffer that contains a handle's bytes. They start at {@link offsetOf}. */
   bytesOf(handle: Handle): Uint8Array {
     return this.#chunk(Math.floor(handle / slotsPerHandle)).bytes;
   }
@@ -116,12 +121,14 @@ export class Slabs {
     return (handle % slotsPerHandle) * this.#chunk(Math.floor(handle / slotsPerHandle)).slotBytes;
   }
 
-  /** The same memory as doubles, from `offsetOf / 8` on. */
+  /**
+   * Returns the buffer that contains a handle's bytes, viewed as doubles. They start at index `offsetOf(handle) / 8`.
+   */
   doublesOf(handle: Handle): Float64Array {
     return this.#chunk(Math.floor(handle / slotsPerHandle)).doubles;
   }
 
-  /** Bytes that fit where the handle points. */
+  /** Returns the size of a handle's slot, in bytes. */
   capacityOf(handle: Handle): number {
     return this.#chunk(Math.floor(handle / slotsPerHandle)).slotBytes;
   }
@@ -157,7 +164,7 @@ function takeSlot(chunk: Chunk): number {
   return slot;
 }
 
-/** The slot size of a length: at most an eighth larger beyond 1 KiB. */
+/** Rounds a length up to its size class. Above 1 KiB, the slot is at most one eighth larger than the length. */
 function slotBytesFor(length: number): number {
   if (length <= 1024) return Math.max(16, Math.ceil(length / 16) * 16);
   const step = 2 ** (Math.floor(Math.log2(length - 1)) - 3);

@@ -1,15 +1,14 @@
 /**
- * A Range of one revision, answered a slice at a time, so that a large one does not hold up everything else. Between
- * two slices the state may go on: what was read at a revision stays readable from history until a compaction goes
- * beyond it.
+ * Serves a Range request at one revision in slices, so that a large range does not block the event loop. The state may
+ * change between slices, because a revision stays readable from the history until a compaction passes it.
  *
- * Worked example. At revision 9 a range over a million keys begins. After the first slice the keys k2 (already read)
- * and k7 (not yet) are put at 10: the next slice still finds k7 as of 9, now as a superseded version. After a
- * compaction at 10 it would not: a range of the newest revision then begins anew, one of a revision that was asked for
- * is refused as compacted.
+ * Example: a range over a million keys starts at revision 9. After the first slice, the keys k2 (already read) and k7
+ * (not yet read) are updated at revision 10. The next slice still finds k7 as of revision 9, now as a superseded
+ * version. After a compaction at revision 10, it would not. A range at the newest revision then restarts, and a range
+ * at an explicit revision is rejected as compacted.
  *
- * Counts and ranges in key order are sliced, with or without values. Another order, or filters, need all versions at
- * once, and are answered in one step.
+ * Counts and ranges in key order are sliced, with or without values. A range with another sort order or with filters
+ * needs all versions together, and is served in one step.
  */
 import { clampInteger, etcdserverpb } from '@flotilla/wire';
 import { noBytes } from '../encoding/bytes.ts';
@@ -22,29 +21,41 @@ import type { KeyId } from './key-table.ts';
 import { decodeKeyVersion, encodeInto, encodedLength } from './key-value.ts';
 import { type RangeRequest, type ReadView, hasFilters, resolveReadRevision } from './range.ts';
 
-/** How much of a range is read in one step. */
+/** Limits on how much of a range is read in one slice. */
 export interface SliceLimits {
-  /** Keys that are looked at; one whose version comes from a page counts as {@link pageReadKeys}. */
+  /**
+   * Maximum number of keys to examine. A key whose version must be read from a history page counts as {@link
+   * pageReadKeys} keys.
+   */
   readonly keys: number;
-  /** Bytes of versions after which the slice ends. */
+  /** The slice ends once the versions that it has read reach this many bytes. */
   readonly bytes: number;
 }
 
-/** A page may have to be read from the disk, and checked. */
+/**
+ * The number of keys that one read from a history page counts as, because the page may have to be loaded from disk and
+ * verified.
+ */
 const pageReadKeys = 32;
 
-/** A slice of this size takes about two milliseconds. */
+/** The default slice limits. A slice of this size takes about two milliseconds. */
 export const usualSlice: SliceLimits = { keys: 4096, bytes: 1024 * 1024 };
 
-/** Bytes of the `RangeResponse`, in pieces to be sent one after the other. */
+/**
+ * A generator that yields after each slice. It returns the encoded `RangeResponse` as pieces that are to be sent in
+ * order.
+ */
 export type SlicedRange = Generator<void, Outcome<readonly Uint8Array[]>>;
 
-/** When compactions have interrupted this many attempts, the range is answered in one step. */
+/** The number of times that compactions may interrupt a sliced range. After that, the range is served in one step. */
 const attemptsMax = 3;
 const tags = { header: 0x0a, kvs: 0x12, more: 0x18, count: 0x20 } as const;
 const { SortOrder, SortTarget } = etcdserverpb.RangeRequest;
 
-/** @param viewOf returns the current state; it is called again for each slice */
+/**
+ * Serves a Range request, yielding between slices.
+ * @param viewOf returns the current state. It is called again for each slice.
+ */
 export function* slicedRange(
   viewOf: () => ReadView,
   request: RangeRequest,
@@ -61,18 +72,22 @@ export function* slicedRange(
   return whole.ok ? { ...whole, response: [whole.response] } : whole;
 }
 
-/** Whether the range may cover many keys, and can be answered in one pass over them in key order. */
+/** Returns true if the range may cover many keys and can be served in one pass in key order. */
 function isSliceable(request: RangeRequest, { keys }: SliceLimits): boolean {
   if (toKeyInterval(request.key, request.range_end).isPoint || hasFilters(request)) return false;
   if ((request.sort_target ?? SortTarget.KEY) !== SortTarget.KEY || request.sort_order === SortOrder.DESCEND)
     return false;
   if (clampInteger(request.revision) > 0) return true;
-  // At the newest revision whole blocks of keys are counted at once, so a count or a small limit needs no slices.
+  // At the newest revision, a count or a range with a small limit needs no slicing, because keys are counted a whole
+  // block at a time.
   const limit = clampInteger(request.limit);
   return request.count_only !== true && (limit <= 0 || limit > keys);
 }
 
-/** Returns undefined when a compaction removed versions that were not read yet. */
+/**
+ * Makes one attempt to read the range in slices. Returns undefined if the range must restart, because a compaction
+ * removed versions that were not read yet.
+ */
 function* oneAttempt(
   viewOf: () => ReadView,
   request: RangeRequest,
@@ -96,9 +111,9 @@ function* oneAttempt(
   return { ok: true, response: pieces, revision: view.revision };
 }
 
-/** How far a range has come. */
+/** The progress of a sliced range read. */
 class Reading {
-  /** Keys that lived at the revision, whatever the limit. */
+  /** The number of keys found so far that existed at the revision, regardless of the limit. */
   count = 0;
   hasMore = false;
   isDone = false;
@@ -106,7 +121,7 @@ class Reading {
   readonly #interval: Interval;
   /** The key at which the next slice begins. */
   #start: Uint8Array;
-  /** Versions that are still wanted. */
+  /** The number of versions that the response still has room for under the request's limit. */
   #wanted: number;
   readonly #isCount: boolean;
   readonly #keysOnly: boolean;
@@ -120,7 +135,7 @@ class Reading {
     this.#wanted = this.#isCount ? 0 : Math.max(0, clampInteger(request.limit)) || Infinity;
   }
 
-  /** Reads a slice; returns its versions as fields of the response. */
+  /** Reads the next slice, and returns its versions encoded as `kvs` fields of the response. */
   read(keyspace: ReadView['keyspace'], limits: SliceLimits): Uint8Array {
     const versions: Framed[] = [];
     let keys = 0;
@@ -158,7 +173,10 @@ class Reading {
   }
 }
 
-/** As etcd answers keys_only: from the index, which knows neither value nor lease. */
+/**
+ * Re-encodes a version without its value and lease. This matches etcd, which serves keys_only requests from an index
+ * that has neither.
+ */
 function withoutValue(version: Uint8Array): Uint8Array {
   const head = { ...decodeKeyVersion(version), value: noBytes, lease: 0n };
   const bytes = Buffer.allocUnsafe(encodedLength(head));

@@ -1,18 +1,22 @@
 /**
- * Sorts ids by their keys, a million in a fraction of a second: three bytes of a key and its place make one number,
- * numbers are sorted natively, and ids whose three bytes are equal are sorted by what comes after them.
+ * Sorts key IDs by their keys, and handles a million in a fraction of a second. Three bytes of each key and its
+ * position are packed into one number, and the numbers are sorted natively. IDs with the same three bytes are then
+ * sorted recursively by the bytes that follow.
  */
 import type { KeyId, KeyTable } from './key-table.ts';
 
 const bytesPerRound = 3;
 /**
- * This is more than the number of ids that fit into memory. With 257 values for each byte (0: the key has ended)
- * numbers stay safe integers.
+ * The number of positions that can be packed into a sort key, which is more than the number of IDs that fit in memory.
+ * With 257 values per key byte (0 means that the key has ended), the packed numbers stay safe integers.
  */
 const placeCount = 2 ** 28;
 const fewIds = 12;
 
-/** @param from how many first bytes all the keys are known to share. */
+/**
+ * Sorts `ids` in place by their keys.
+ * @param from the length of a prefix that all the keys are known to share
+ */
 export function sortByKey(table: KeyTable, ids: Uint32Array, from = 0): void {
   if (ids.length <= fewIds) return sortFew(table, ids);
   const depth = sharedLength(table, ids, from);
@@ -33,7 +37,7 @@ export function sortByKey(table: KeyTable, ids: Uint32Array, from = 0): void {
   if (ids.length - runStart > 1) sortByKey(table, ids.subarray(runStart), depth + bytesPerRound);
 }
 
-/** Sorts by insertion. */
+/** Sorts a short list of IDs by key, using insertion sort. */
 function sortFew(table: KeyTable, ids: Uint32Array): void {
   for (let i = 1; i < ids.length; i++) {
     const id = ids[i] as KeyId;
@@ -44,7 +48,7 @@ function sortFew(table: KeyTable, ids: Uint32Array): void {
   }
 }
 
-/** How many first bytes all the keys share. */
+/** Returns the length of the prefix that all the keys share. */
 function sharedLength(table: KeyTable, ids: Uint32Array, from: number): number {
   const first = table.key(ids[0] as KeyId);
   let shared = first.length;
@@ -59,7 +63,10 @@ function sharedLength(table: KeyTable, ids: Uint32Array, from: number): number {
   return shared;
 }
 
-/** The bytes of a key from `from` on as one number in byte order, whose first digit is 0 where the key has ended. */
+/**
+ * Packs three bytes of a key, starting at `from`, into a base-257 number that sorts like the bytes. A digit is 0 if the
+ * key ends before that byte.
+ */
 function threeBytes(table: KeyTable, id: KeyId, from: number): number {
   const memory = table.memoryOf(id);
   const start = table.keyStart(id);

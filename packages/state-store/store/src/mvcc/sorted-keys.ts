@@ -1,8 +1,9 @@
 /**
- * The ids of all keys in key order: a list of blocks of up to 512. An insert moves a few hundred numbers at most,
- * a search is two binary searches, and whole blocks are counted without a look at their keys.
+ * The sorted index: the IDs of all keys in key order, stored as a list of blocks of up to 512 IDs. An insert moves at
+ * most a few hundred numbers, a lookup takes two binary searches, and whole blocks are counted without reading their
+ * keys.
  *
- * Invariants: no block is empty; `live` of a block is the number of its keys that are not deleted.
+ * Invariants: no block is empty, and a block's `live` is the number of its keys that are not deleted.
  */
 import { assert } from '@flotilla/base';
 import { compareBytes, noBytes } from '../encoding/bytes.ts';
@@ -10,7 +11,7 @@ import type { KeyId, KeyTable } from './key-table.ts';
 import { type KeyList, KeyWords, readKeyWord } from './key-words.ts';
 
 const blockCapacity = 512;
-/** The number of keys in a newly built block. The rest is room for inserts. */
+/** The number of keys that `build` puts in each block. The remaining capacity is left for later inserts. */
 const builtCount = 384;
 
 class Block implements KeyList {
@@ -18,7 +19,7 @@ class Block implements KeyList {
   readonly words = new KeyWords(blockCapacity);
   count = 0;
   live = 0;
-  /** A copy of the first key: the search among blocks stays in few cache lines. */
+  /** A copy of the block's first key, so that the search across blocks touches few cache lines. */
   firstKey: Uint8Array = noBytes;
   readonly #table: KeyTable;
 
@@ -38,7 +39,7 @@ class Block implements KeyList {
     return this.#table.keyWord(this.ids[position] as KeyId, from);
   }
 
-  /** How many of the block's keys are below `key`. */
+  /** Returns the number of keys in the block that are less than `key`. */
   position(key: Uint8Array): number {
     return this.words.position(key, this, this.count);
   }
@@ -49,7 +50,8 @@ class Block implements KeyList {
     ids[position] = id;
     this.count++;
     if (position === 0) this.firstKey = Uint8Array.from(key);
-    // A key between two others shares their prefix. A key at either end may not.
+    // A key inserted between two others always shares their common prefix. A key at either end may not, and then the
+    // words must be recomputed.
     const isBetween = position > 0 && position < count;
     if (isBetween || (count > 0 && words.accepts(key))) words.insert(position, key, count);
     else words.take(this, this.count);
@@ -62,7 +64,7 @@ class Block implements KeyList {
     if (position === 0 && this.count > 0) this.firstKey = this.keyAt(0).slice();
   }
 
-  /** Moves all after the first `kept` keys to a new block. */
+  /** Splits the block. It keeps its first `kept` keys, and the rest move to a new block, which is returned. */
   split(kept: number): Block {
     const right = new Block(this.#table);
     right.fill(this.ids.subarray(kept, this.count));
@@ -73,7 +75,7 @@ class Block implements KeyList {
     return right;
   }
 
-  /** Fills the block with these keys. The caller must then compute the words. */
+  /** Fills the block with the given key IDs. The caller must then compute the block's `words`. */
   fill(ids: Uint32Array): void {
     this.ids.set(ids);
     this.count = ids.length;
@@ -82,7 +84,7 @@ class Block implements KeyList {
   }
 }
 
-/** A place in the order. */
+/** A position in the sorted index: a block, and a position within that block. */
 export interface Place {
   readonly block: number;
   readonly position: number;
@@ -91,7 +93,7 @@ export interface Place {
 export class SortedKeys implements KeyList {
   readonly #table: KeyTable;
   readonly #blocks: Block[] = [];
-  /** The first words of the blocks' first keys. */
+  /** The search words (see `KeyWords`) for the first key of each block. */
   readonly #firstWords = new KeyWords(64);
   #count = 0;
   #live = 0;
@@ -108,7 +110,7 @@ export class SortedKeys implements KeyList {
     return this.#live;
   }
 
-  /** Fills the empty list with all keys at once. `ids` must be sorted by key. */
+  /** Builds the index from all keys in one step. The index must be empty, and `ids` must be sorted by key. */
   build(ids: Uint32Array): void {
     assert(this.#count === 0, 'an order is built over another');
     for (let first = 0; first < ids.length; first += builtCount) {
@@ -122,14 +124,15 @@ export class SortedKeys implements KeyList {
     if (ids.length > 0) this.#firstWords.take(this, this.#blocks.length);
   }
 
-  /** Inserts a key that is not there. */
+  /** Inserts a key, which must not be in the index yet. */
   insert(key: Uint8Array, id: KeyId): void {
     let index = this.#blockOf(key);
     let block = this.#blocks[index];
     let position = block?.position(key) ?? 0;
     const isAtEnd = index === this.#blocks.length - 1 && position === blockCapacity;
     if (!block || isAtEnd) {
-      // Keys that arrive in order leave full blocks behind.
+      // Appending to a full last block starts a new block instead of splitting, so that keys inserted in order produce
+      // full blocks.
       block = new Block(this.#table);
       index = this.#blocks.length;
       position = 0;
@@ -149,7 +152,7 @@ export class SortedKeys implements KeyList {
     if (this.#table.isLive(id)) this.#addLive(block, 1);
   }
 
-  /** Removes a key that is there and not live. */
+  /** Removes a key from the index. The key must be in the index and already deleted. */
   remove(key: Uint8Array): void {
     const index = this.#blockOf(key);
     const block = this.#blocks[index] as Block;
@@ -164,12 +167,15 @@ export class SortedKeys implements KeyList {
     }
   }
 
-  /** Records that a key in the list was created again (1) or deleted (-1). */
+  /** Updates the live counts after a key in the index was re-created (1) or deleted (-1). */
   changeLiveness(key: Uint8Array, change: 1 | -1): void {
     this.#addLive(this.#blocks[this.#blockOf(key)] as Block, change);
   }
 
-  /** Visits the ids of [start, end) in key order until `visit` returns false; returns where it stopped. */
+  /**
+   * Calls `visit` with the ID of each key in [start, end), in key order. If `visit` returns false, the scan stops and
+   * returns that position.
+   */
   scan(start: Uint8Array, end: Uint8Array | undefined, visit: (id: KeyId) => boolean): Place | undefined {
     let { block: index, position } = this.place(start);
     const last = end === undefined ? undefined : this.place(end);
@@ -184,7 +190,7 @@ export class SortedKeys implements KeyList {
     return undefined;
   }
 
-  /** Live keys from a place to the end of the interval. */
+  /** Returns the number of live keys from position `from` up to, but not including, the key `end`. */
   countLive(from: Place, end: Uint8Array | undefined): number {
     const last = end === undefined ? { block: this.#blocks.length, position: 0 } : this.place(end);
     let live = 0;
@@ -198,7 +204,7 @@ export class SortedKeys implements KeyList {
     return live;
   }
 
-  /** The place of the first key that is not below `key`. */
+  /** Returns the position of the first key that is greater than or equal to `key`. */
   place(key: Uint8Array): Place {
     const index = this.#blockOf(key);
     return { block: index, position: this.#blocks[index]?.position(key) ?? 0 };
@@ -236,7 +242,9 @@ export class SortedKeys implements KeyList {
     else this.#firstWords.take(this, this.#blocks.length);
   }
 
-  /** The last block whose first key is not above `key`, or the first of all. */
+  /**
+   * Returns the index of the last block whose first key is less than or equal to `key`, or 0 if there is no such block.
+   */
   #blockOf(key: Uint8Array): number {
     const count = this.#blocks.length;
     if (count === 0) return 0;

@@ -1,15 +1,16 @@
 /**
- * The superseded versions of a key: their revisions only, oldest first, 16 bytes each in the slabs. Their content is
- * read from history by revision.
+ * Stores the list of each key's superseded versions. A list holds only their revisions, oldest first, in 16 bytes each
+ * in the slabs. The contents of a version are read from the history by revision.
  *
- * Worked example. After put at 5, put at 7, delete at 9 and put at 12 a key's newest version is 12 and its superseded
- * ones are [5, 7, 9†]. Reading at 8 finds 7, at 10 finds the tombstone 9 (no key), at 4 nothing. compact(7) leaves [7,
- * 9†]; compact(10) leaves [] because a tombstone below the compacted revision goes too; compact(9) leaves [9†].
+ * Example: after puts at 5 and 7, a delete at 9 and a put at 12, a key's newest version is 12 and its superseded
+ * versions are [5, 7, 9†], where † marks a tombstone. A read at 8 finds 7, a read at 10 finds the tombstone 9 (no key),
+ * and a read at 4 finds nothing. compact(7) leaves [7, 9†] and compact(9) leaves [9†]. compact(10) leaves [], because a
+ * tombstone below the compacted revision is removed too.
  */
 import type { KeyId, KeyTable } from './key-table.ts';
 import type { Handle } from './slabs.ts';
 
-/** One change in the order of all changes. */
+/** Identifies one change by its main revision and its sub revision within that transaction. */
 export interface Revision {
   readonly main: number;
   readonly sub: number;
@@ -21,7 +22,7 @@ export interface VersionRevision extends Revision {
 
 const entryBytes = 16;
 
-/** Appends the key's newest version, which is about to be replaced. */
+/** Appends the key's newest version to its list of superseded versions. Call it before that version is replaced. */
 export function pushSuperseded(table: KeyTable, id: KeyId): void {
   const count = table.olderCount(id);
   let handle = table.olderHandle(id);
@@ -45,7 +46,7 @@ export function supersededAt(table: KeyTable, id: KeyId, position: number): Vers
   return { main: doubles[at] as number, sub: Math.floor(packed / 2), isTombstone: packed % 2 === 1 };
 }
 
-/** How many superseded versions have a main revision of at most `revision`. */
+/** Returns the number of the key's superseded versions whose main revision is at most `revision`. */
 export function countSupersededUpTo(table: KeyTable, id: KeyId, revision: number): number {
   let low = 0;
   let high = table.olderCount(id);

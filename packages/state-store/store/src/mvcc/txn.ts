@@ -1,6 +1,7 @@
 /**
- * Txn: choose the path, check it, run it. The path is chosen and checked against the state before the txn, so a
- * rejection means that nothing happened; the operations then run in order and see each other's writes.
+ * Executes etcd transactions in three steps: choose the branch, validate its operations, and run them. The first two
+ * steps use the state before the txn, so a rejected txn changes nothing. The operations then run in order and see each
+ * other's writes.
  */
 import { assert } from '@flotilla/base';
 import { clampInteger, etcdserverpb, toId } from '@flotilla/wire';
@@ -19,17 +20,17 @@ type ResponseOp = etcdserverpb.ResponseOp.$Properties;
 type Compare = etcdserverpb.Compare.$Properties;
 type PutRequest = etcdserverpb.PutRequest.$Properties;
 
-/** The branch that a txn takes, with those of its nested txns. */
+/** The branch that a txn takes, including the branches of its nested txns. */
 interface Branch {
   readonly succeeded: boolean;
   readonly ops: readonly RequestOp[];
-  /** For each operation, the branch that its nested txn takes; absent when no txn is nested. */
+  /** For each operation that is a nested txn, the branch that it takes. Undefined if the branch has no nested txns. */
   readonly nested: readonly (Branch | undefined)[] | undefined;
 }
 
 const { CompareResult, CompareTarget } = etcdserverpb.Compare;
 
-/** Runs a txn that `checkTxn` let pass and that changes nothing. */
+/** Runs a read-only txn that has passed `checkTxn`. */
 export function applyReadOnlyTxn(view: ReadView, request: TxnRequest): Outcome<TxnResponse> {
   const branch = chooseBranch(view, request);
   const rejected = rejectedOperation(view, branch);
@@ -38,7 +39,7 @@ export function applyReadOnlyTxn(view: ReadView, request: TxnRequest): Outcome<T
   return outcome;
 }
 
-/** Runs a txn that `checkTxn` let pass. */
+/** Runs a txn that has passed `checkTxn`. */
 export function applyTxn(view: ReadView, request: TxnRequest): Outcome<TxnResponse> {
   const { counts } = view.keyspace;
   const branch = chooseBranch(view, request);
@@ -56,7 +57,7 @@ function runBranch(view: ReadView, branch: Branch): Outcome<TxnResponse> {
   return { ok: true, response, revision: txn.revision };
 }
 
-/** Why a put by itself is refused, if it is. */
+/** Validates a put outside a txn. Returns an error code if the put is rejected, and undefined otherwise. */
 export function rejectedSinglePut(view: ReadView, put: PutRequest): StoreErrorCode | undefined {
   const rejected = rejectedLease(view, put);
   if (rejected || hasWhatItKeeps(view, put)) return rejected;
@@ -73,8 +74,8 @@ function chooseBranch(view: ReadView, request: TxnRequest): Branch {
 }
 
 /**
- * A compare on an interval must hold for every key in it; an interval without any key counts as one key whose numbers
- * are all 0.
+ * Evaluates one compare of a txn. A compare on a key range must be true for every key in the range. An empty range
+ * counts as one key whose numeric fields are all 0.
  */
 function holds({ keyspace }: ReadView, compare: Compare): boolean {
   keyspace.counts.ranges++;
@@ -93,7 +94,10 @@ function holds({ keyspace }: ReadView, compare: Compare): boolean {
   return found ? all : holdsFor(keyspace, compare, undefined);
 }
 
-/** @param id the live key; undefined if there is none, and then a comparison of the value fails. */
+/**
+ * Evaluates a compare for one key.
+ * @param id the key's ID, or undefined if the key does not exist. A value compare on a missing key always fails.
+ */
 function holdsFor(keyspace: Keyspace, compare: Compare, id: KeyId | undefined): boolean {
   if (id === undefined && compare.target === CompareTarget.VALUE) return false;
   const difference = differenceOf(keyspace, compare, id);
@@ -111,7 +115,10 @@ function holdsFor(keyspace: Keyspace, compare: Compare, id: KeyId | undefined): 
   }
 }
 
-/** Compares the key's field with the value in the compare. An unknown target counts as equal, as in etcd. */
+/**
+ * Returns a negative number, 0 or a positive number if the key's field is less than, equal to or greater than the
+ * compare's operand. An unknown target counts as equal, as in etcd.
+ */
 function differenceOf(keyspace: Keyspace, compare: Compare, id: KeyId | undefined): number {
   const { table, leases } = keyspace;
   switch (compare.target ?? CompareTarget.VERSION) {
@@ -134,8 +141,8 @@ function differenceOf(keyspace: Keyspace, compare: Compare, id: KeyId | undefine
 }
 
 /**
- * Returns the first rejection among the branch's operations, in order, including nested txns. For a put the lease is
- * checked before the key. All checks use the state before the txn. A delete is never refused.
+ * Validates the branch's operations in order, including nested txns, and returns the first error code. For a put, the
+ * lease is checked before the key. All checks use the state before the txn. A delete is never rejected.
  */
 function rejectedOperation(view: ReadView, branch: Branch): StoreErrorCode | undefined {
   for (let i = 0; i < branch.ops.length; i++) {
@@ -160,7 +167,7 @@ function rejectedAlone(
   return request ? rejectedRevision(view, request) : undefined;
 }
 
-/** A put with `ignore_value` or `ignore_lease` needs an existing key. */
+/** Returns false if the put sets `ignore_value` or `ignore_lease` but its key does not exist. */
 function hasWhatItKeeps({ keyspace }: ReadView, put: PutRequest): boolean {
   return !keeps(put) || keyspace.findLive(put.key ?? noBytes) !== undefined;
 }
@@ -170,9 +177,9 @@ function keeps(put: PutRequest): boolean {
 }
 
 /**
- * Refuses a put with `ignore_value` or `ignore_lease` on a key that the txn itself has deleted before. etcd notices it
- * only while it runs the operations, so it comes after all other rejections.
- * @param deleted the intervals that earlier operations delete; this function adds to it
+ * Rejects a put with `ignore_value` or `ignore_lease` on a key that an earlier operation of the same txn deletes. This
+ * check runs last, because etcd detects the case only while it executes the operations.
+ * @param deleted the intervals that earlier operations delete. This function appends to the list.
  */
 function rejectedAfterDelete(branch: Branch, deleted: Interval[]): StoreErrorCode | undefined {
   for (let i = 0; i < branch.ops.length; i++) {
@@ -195,7 +202,10 @@ function rejectedLease(view: ReadView, put: PutRequest): StoreErrorCode | undefi
   return id !== 0n && !view.keyspace.leases.get(id) ? 'leaseNotFound' : undefined;
 }
 
-/** Inside a txn only 0 means the newest revision: a negative one is compared like any other. */
+/**
+ * Validates the revision of a range inside a txn. Here only 0 means the newest revision, and a negative revision is
+ * checked like any other.
+ */
 function rejectedRevision(view: ReadView, request: RangeRequest): StoreErrorCode | undefined {
   const revision = clampInteger(request.revision);
   if (revision > view.revision) return 'futureRevision';
@@ -206,7 +216,10 @@ function run(txn: WriteTxn, { succeeded, ops, nested }: Branch): TxnResponse {
   return { succeeded, responses: ops.map((op, i) => runOp(txn, op, nested?.[i])) };
 }
 
-/** Nested headers carry the revision alone; a nested txn's is empty. */
+/**
+ * Runs one operation of a txn and returns its response. The response's header contains only the revision, or is empty
+ * for a nested txn.
+ */
 function runOp(txn: WriteTxn, op: RequestOp, nested: Branch | undefined): ResponseOp {
   if (nested) return { response_txn: { header: {}, ...run(txn, nested) } };
   if (op.request_put) {

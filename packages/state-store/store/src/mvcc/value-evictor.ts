@@ -1,14 +1,18 @@
 /**
- * Bounds the memory of the newest values. The history has every version too, so beyond the bound a row gives up its value, which is then
- * read from its page as an older version would be. No answer depends on what is evicted.
+ * Limits the memory used by the newest values of keys. The history also has every version, so above the limit a row's
+ * value is evicted and later read from its history page, like an older version. Eviction never changes a response.
  *
- * A hand goes round the rows, a few steps for each write, so the keys that were created first go first. A write brings its key back.
+ * A clock hand cycles through the rows and advances a few steps per write, so the oldest keys are evicted first.
+ * Writing to an evicted key brings its value back into memory.
  */
 import type { KeyId, KeyTable } from './key-table.ts';
 
-/** Smaller values stay: they gain little, and locks and elections compare theirs in every transaction. */
+/**
+ * Values up to this many bytes are not evicted. Evicting them would save little, and locks and elections compare their
+ * values in every transaction.
+ */
 const smallValueBytes = 128;
-/** The rows that a write may pass: this many, and one for as many of its bytes. */
+/** Controls how many rows one write may scan for eviction: `stride` rows, plus one row per `stride` bytes written. */
 const stride = 16;
 
 export class ValueEvictor {
@@ -21,13 +25,13 @@ export class ValueEvictor {
     this.#maxBytes = maxBytes;
   }
 
-  /** Called after a write of this size. */
+  /** Evicts values while the memory limit is exceeded. Call it after each write, with the size of that write. */
   makeRoom(writtenBytes: number): void {
     const table = this.#table;
     const keptBytes = Math.min(smallValueBytes, this.#maxBytes);
     for (let steps = stride + writtenBytes / stride; steps > 0 && table.valueBytes > this.#maxBytes; steps--) {
       const id = (this.#hand = (this.#hand + 1) % table.rowCount);
-      // A free row was a tombstone last, so it is not live.
+      // The liveness check also skips free rows, because a row's last version before it is freed is always a tombstone.
       if (table.isLive(id) && table.valueLength(id) > keptBytes) table.evict(id);
     }
   }

@@ -1,6 +1,6 @@
 /**
- * The changes of one entry: all share one main revision and are numbered in their order. Every function here expects
- * that the request has already passed all checks.
+ * Applies the writes of one log entry to the keyspace. They share one main revision and get consecutive sub revisions.
+ * Every method expects that the request has already been validated.
  */
 import { type etcdserverpb, toId } from '@flotilla/wire';
 import { assert } from '@flotilla/base';
@@ -27,19 +27,19 @@ export class WriteTxn implements ReadView {
   #changes = 0;
   #plainPutResponse: ResponseOp | undefined;
 
-  /** @param before the state that it changes. */
+  /** @param before a view of the state before this transaction */
   constructor(before: ReadView) {
     this.keyspace = before.keyspace;
     this.compactRevision = before.compactRevision;
     this.#main = before.revision + 1;
   }
 
-  /** The new revision, or the previous one as long as nothing has changed. */
+  /** The revision that this transaction creates, or the previous revision if it has not changed anything yet. */
   get revision(): number {
     return this.#changes > 0 ? this.#main : this.#main - 1;
   }
 
-  /** The answer inside a transaction to a put that asks for nothing. All such puts share it. */
+  /** The response to a put without `prev_kv` inside this transaction. All such puts share the same object. */
   get plainPutResponse(): ResponseOp {
     return (this.#plainPutResponse ??= { response_put: { header: { revision: this.#main } } });
   }
@@ -85,7 +85,7 @@ export class WriteTxn implements ReadView {
     return { deleted: ids.length, prev_kvs };
   }
 
-  /** Deletes the keys of a lease, in key order. */
+  /** Deletes all keys attached to a lease, in key order. */
   deleteAttached(lease: LeaseRecord): void {
     const { table, counts } = this.keyspace;
     counts.deletes += lease.keyIds.size;

@@ -1,6 +1,6 @@
 /**
- * Converts a snapshot of etcd to one of ours. Keys keep their history, revisions and leases; users and roles are kept too. Members
- * and alarms belong to the old cluster, and are left out.
+ * Converts an etcd snapshot to Flotilla's snapshot format. Keys keep their history, revisions and leases, and users and
+ * roles are converted too. Members and alarms are omitted, because they belong to the old cluster.
  */
 import type { FileHandle } from 'node:fs/promises';
 import { readUint64 } from '../encoding/bytes.ts';
@@ -25,11 +25,14 @@ import {
 import { RowLedger } from './row-ledger.ts';
 import { streamSnapshot } from './snapshot-stream.ts';
 
-/** Returns the chunks that `exportSnapshot` would give; undefined if the file is not etcd's. The file must stay open meanwhile. */
+/**
+ * Converts an etcd snapshot file to chunks in the format of `exportSnapshot`. Returns undefined if the file is not an
+ * etcd snapshot. The file must stay open until all chunks have been read.
+ */
 export async function convertEtcdSnapshot(file: FileHandle): Promise<AsyncIterable<Uint8Array> | undefined> {
   const bolt = await openBolt(file);
   if (!bolt) return undefined;
-  // The head comes first and adds up all rows, so the file is read twice.
+  // The file is read twice, because the snapshot's head comes first and contains totals over all rows.
   const head = await headOf(bolt);
   async function* rows(from: BoltFile): AsyncGenerator<Row, void> {
     for await (const { key, value } of contentsOf(from)) yield { key, value: sealRow(key, value).value };
@@ -47,12 +50,16 @@ async function headOf(bolt: BoltFile): Promise<Head> {
     ...['scheduledCompactRev', 'finishedCompactRev'].map((name) => numberOf(meta.get(name)) ?? -1),
   );
   const index = Math.max(1, numberOf(meta.get('consistent_index')) ?? 1);
-  // Compaction may have removed the newest change, if that was a deletion.
+  // The revision is at least the compacted revision, because compaction may have removed the newest change if it was a
+  // deletion.
   const revision = Math.max(lastChange, compactRevision);
   return { previousIndex: 0, index, term: 1, revision, compactRevision, ...ledger.totals };
 }
 
-/** The rows, without their checksums. Users and roles are the same messages in both stores. */
+/**
+ * Yields the converted rows, without their checksums. Users and roles are copied unchanged, because both stores use the
+ * same protobuf messages.
+ */
 async function* contentsOf(bolt: BoltFile): AsyncGenerator<Row, void> {
   const auth = await settingsOf(bolt, 'auth');
   const enabled = auth.get('authEnabled')?.[0] === 1;
@@ -76,7 +83,10 @@ function numberOf(value: Buffer | undefined): number | undefined {
   return value && readUint64(value, 0);
 }
 
-/** Reads `leasepb.Lease`: 1 ID, 2 TTL, 3 remaining TTL at the last checkpoint. */
+/**
+ * Decodes etcd's `leasepb.Lease`. Field 1 is the ID, field 2 the TTL, and field 3 the remaining TTL at the last
+ * checkpoint.
+ */
 function leaseOf(bytes: Buffer): Lease {
   const reader = new VarintReader(bytes);
   const fields = new Map<number, bigint>();
@@ -109,7 +119,10 @@ function pageOf(records: readonly Buffer[]): Row {
   return { key: pageKey(first), value };
 }
 
-/** etcd's key is `MAIN_SUB`, with a `t` behind it for a deletion, whose value lacks the revision. */
+/**
+ * Converts an entry of etcd's `key` bucket to a history record. The entry's key is `MAIN_SUB`, followed by `t` for a
+ * deletion. The revision is taken from that key, because a deletion's value lacks it.
+ */
 function recordOf({ key, value }: BoltEntry): Buffer {
   const main = readUint64(key, 0);
   const version = { ...decodeKeyVersion(value), modRevision: main };

@@ -1,10 +1,10 @@
 /**
- * Copies a database's files, so that a second LevelDB can open them while the first is still open. The copy needs
- * almost no space: tables, logs and value files no longer change, so they are hard links. The manifest is copied,
- * because the LevelDB that is open appends to it as long as it compacts.
+ * Copies a database's files, so that a second LevelDB instance can open the copy while the first is still open. The
+ * copy needs almost no space, because tables, logs and value files no longer change and are hard-linked. The manifest
+ * is really copied, because the open instance appends to it while it compacts.
  *
- * LevelDB can open its files as they were at any single moment. So the files must be the same before and after the
- * linking.
+ * LevelDB can open its files only as they were at one single moment. So the copy is valid only if the files are the
+ * same before and after the linking.
  */
 import { constants } from 'node:fs';
 import { copyFile, link, mkdir, open, readdir, rm, stat } from 'node:fs/promises';
@@ -15,13 +15,18 @@ import { errorCodeOf, syncDirectory } from '@flotilla/base';
 const attempts = 50;
 const pauseMs = 20;
 
-/** Files that belong to one LevelDB alone: its lock and its own log messages. */
+/**
+ * Matches the files that are not copied because they belong to one LevelDB instance: its lock and its diagnostic logs.
+ */
 const keptBack = /^(LOCK|LOG|LOG\.old)$/;
 const copied = /^(CURRENT|MANIFEST-\d+)$/;
-/** Error codes of a file system without hard links. */
+/** The error codes that mean that a hard link is not possible, so the file must be copied instead. */
 const noLinks = new Set(['EPERM', 'ENOTSUP', 'EOPNOTSUPP', 'ENOSYS', 'EMLINK', 'EXDEV']);
 
-/** Makes a durable copy. Returns false when the files kept changing: try again later. */
+/**
+ * Makes a durable copy of a database directory. Returns false if the files kept changing, in which case the caller
+ * should retry later.
+ */
 export async function copyAtRest(from: string, to: string): Promise<boolean> {
   for (let attempt = 0; attempt < attempts; attempt++) {
     await rm(to, { recursive: true, force: true });
@@ -46,7 +51,7 @@ async function copyUnlessChanged(from: string, to: string): Promise<boolean> {
     const after = await sizesOf(from);
     return before.size === after.size && [...before].every(([name, size]) => after.get(name) === size);
   } catch (error) {
-    // A file was removed during the copy.
+    // ENOENT means that LevelDB removed a file during the copy, so this attempt has failed.
     if (errorCodeOf(error) === 'ENOENT') return false;
     throw error;
   }
@@ -69,7 +74,7 @@ async function copyOne(from: string, to: string, mustCopy: boolean): Promise<voi
   }
 }
 
-/** Path of each file, from `directory` → its bytes. */
+/** Returns the size in bytes of each file under `directory`, by its path relative to `directory`. */
 async function sizesOf(directory: string): Promise<Map<string, number>> {
   const sizes = new Map<string, number>();
   const entries = await readdir(directory, { withFileTypes: true });

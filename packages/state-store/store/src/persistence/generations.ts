@@ -1,8 +1,10 @@
 /**
- * Records which generation of the state is current. A generation is written completely before one synced record makes
- * it current. So a crash leaves the old or the new one current, and any other is a leftover. A crash during the very
- * first start leaves a database without a record. That is refused here; the caller removes it if it knows that the
- * start never finished.
+ * Records which generation (numbered database directory) of the state is current. A generation is written completely
+ * before a single synced record makes it current. So after a crash either the old or the new generation is current, and
+ * any other is a leftover.
+ *
+ * A crash during the very first start leaves a database without a record. This module rejects such a database, and the
+ * caller removes it if it knows that the first start never finished.
  */
 import { crc32 } from 'node:zlib';
 import { OperatingError } from '@flotilla/base';
@@ -16,9 +18,10 @@ export function generationName(number: number): string {
 }
 
 /**
- * Number of the current generation, with all leftovers removed; undefined on the first start.
- * @throws OperatingError `STATE_DAMAGED` when the record is missing beside generations, or cannot be read;
- *   `STATE_FORMAT` when a newer version wrote it.
+ * Returns the number of the current generation, and removes all other generations. Returns undefined on the first
+ * start.
+ * @throws OperatingError `STATE_DAMAGED` if the record is unreadable, or is missing although generations exist, or
+ *   `STATE_FORMAT` if a newer version wrote the record
  */
 export async function findGeneration(directory: StateDirectory): Promise<number | undefined> {
   const record = await directory.readCurrent();

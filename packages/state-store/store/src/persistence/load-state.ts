@@ -1,4 +1,4 @@
-/** Reads a database into a state machine, and refuses it when anything in it is not as it was written. */
+/** Loads a state database into a state machine, and rejects the database if any row is corrupt or missing. */
 import type { Revision } from '../mvcc/superseded.ts';
 import type { PageArchive } from '../mvcc/history.ts';
 import { restoreKeyspace } from '../mvcc/restore.ts';
@@ -28,18 +28,22 @@ export interface LoadedState {
   readonly machine: StateMachine;
   readonly ledger: RowLedger;
   readonly head: Head;
-  /** Version of the format that it was found in. */
+  /** The format version in which the database was stored. */
   readonly format: number;
 }
 
 interface LoadOptions {
   readonly identity: Identity;
-  /** For a state that knows no members yet. */
+  /** The members to start with if the stored state has no membership yet. */
   readonly initialMembership: InitialMembership | undefined;
   readonly valueCacheBytes?: number | undefined;
 }
 
-/** @throws OperatingError `STATE_DAMAGED`, `STATE_FOREIGN` or `STATE_FORMAT` */
+/**
+ * Reads and verifies all rows of a state database, and builds the state machine from them.
+ * @throws OperatingError `STATE_DAMAGED` if a row is corrupt or missing, `STATE_FOREIGN` if the state belongs to
+ *   another cluster or member, or `STATE_FORMAT` if its format is unsupported
+ */
 export async function loadState(
   database: StateDatabase,
   { identity, initialMembership, valueCacheBytes }: LoadOptions,
@@ -91,7 +95,7 @@ export async function loadState(
   return { machine, ledger, head, format };
 }
 
-/** Pages read back from a database. */
+/** Returns a PageArchive that reads history pages from the database and verifies their checksums. */
 function archiveOf(database: StateDatabase): PageArchive {
   return {
     read(name: Revision) {

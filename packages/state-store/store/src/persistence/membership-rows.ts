@@ -1,4 +1,4 @@
-/** The changes of the membership, as changes of rows. */
+/** Converts changes to the cluster membership into row changes for the state database. */
 import { type InitialMembership, type MembershipChanges, MemberTable } from '../membership.ts';
 import type { AppliedBatch } from '../state-machine.ts';
 import type { RowLedger } from './row-ledger.ts';
@@ -9,7 +9,10 @@ export function membershipRowChanges(ledger: RowLedger, batches: readonly Applie
   return batches.flatMap(({ membership }) => (membership ? rowChangesOf(ledger, membership) : []));
 }
 
-/** The rows of the members that a state begins with: the flags of a later start may not name them any more. */
+/**
+ * Returns the rows for the initial members of a new state. They must be stored, because the flags of a later start may
+ * no longer list those members.
+ */
 export function initialMembershipRows(ledger: RowLedger, initial: InitialMembership | undefined): RowChange[] {
   const members = new MemberTable();
   if (initial) members.seed(initial);

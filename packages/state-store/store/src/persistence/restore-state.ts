@@ -1,6 +1,6 @@
 /**
- * Makes the state of a new cluster's member from a snapshot of another cluster. The old members are left out;
- * everything else, the revision and the position in the log included, goes on from where the snapshot stood.
+ * Creates the state for a member of a new cluster from a snapshot of another cluster. The old cluster's members are
+ * dropped. Everything else, including the revision and the log position, continues from the snapshot.
  */
 import { join } from 'node:path';
 import { OperatingError } from '@flotilla/base';
@@ -19,24 +19,25 @@ export interface RestoreOptions extends Pick<
   'directory' | 'memberId' | 'clusterId' | 'initialMembership' | 'openDatabase' | 'openDirectory'
 > {
   /**
-   * Raises the revision by this much, and compacts everything up to the new revision. Then a client that knew a later
-   * revision than the snapshot's never sees a revision twice, and a client that watches from one learns that it must
-   * list again. Default: 0.
+   * The amount by which to increase the revision. Everything up to the new revision is then compacted. This way, a
+   * client that saw a later revision than the snapshot's never sees a revision number twice, and a client that watches
+   * from an old revision learns that it must list again. Default: 0.
    */
   readonly bumpRevisionBy?: number;
 }
 
-/** The position and revision of the restored state. */
+/** The log position, revision and number of rows of the restored state. */
 export interface RestoredState extends EntryPosition {
   readonly revision: number;
   readonly rowCount: number;
 }
 
 /**
- * @param options.bumpRevisionBy at least 0.
- * @param chunks a snapshot from `exportSnapshot`; anything may follow it.
- * @throws OperatingError `SNAPSHOT_DAMAGED`, `STATE_DAMAGED`, or `REVISION_TOO_LARGE` for a bump beyond the safe
- * integers; whatever was written is then not a valid state.
+ * Restores a snapshot into a state directory that has no state yet.
+ * @param options.bumpRevisionBy must not be negative
+ * @param chunks a snapshot from `exportSnapshot`. Any bytes after the snapshot are ignored.
+ * @throws OperatingError `SNAPSHOT_DAMAGED` or `STATE_DAMAGED` if the snapshot is corrupt, or `REVISION_TOO_LARGE` if
+ *   the bumped revision exceeds the safe integers. The files written so far are then not a valid state.
  */
 export async function restoreState(options: RestoreOptions, chunks: AsyncIterable<Uint8Array>): Promise<RestoredState> {
   const { directory: path, memberId, clusterId } = options;
@@ -47,7 +48,7 @@ export async function restoreState(options: RestoreOptions, chunks: AsyncIterabl
   const reader = new SnapshotReader({ isPadded: true });
   const ledger = new RowLedger();
   try {
-    // The rows are views into the chunk, which is the caller's.
+    // Each chunk is copied, because the parsed rows are views into it and the caller may reuse its buffer.
     for await (const chunk of chunks)
       await database.batch(keptRows(reader.read(chunk.slice()), ledger), { sync: false });
     const members = initialMembershipRows(ledger, options.initialMembership);

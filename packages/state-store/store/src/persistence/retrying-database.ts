@@ -1,15 +1,17 @@
 /**
- * A state database that outlives a full disk. A batch that finds no room is retried until there is room. If a write of
- * LevelDB itself failed, LevelDB accepts no more writes (it is _spent_). The state then moves to a copy of the files,
- * which is opened as a new generation:
+ * A state database that survives a full disk. A batch that fails for lack of space is retried until there is space. If
+ * a write by LevelDB itself failed, LevelDB accepts no more writes (it is _spent_). The state then moves to a copy of
+ * the files, which is opened as a new generation:
  *
- *     generation 4 is spent → 5 is copied from it, opened, checked → the record says 5 → reads and batches go to 5
+ *     generation 4 is spent → 5 is copied from it, opened and checked → 5 is recorded as current → 5 is used
  *
- * Reads use the old generation until the new one is ready, so they never stop. Open snapshots keep reading the old one,
- * which is removed when the last of them ends. After a crash one of the two is current, and both are complete.
+ * Reads use the old generation until the new one is ready, so they are never interrupted. Open snapshots keep reading
+ * the old generation, which is removed when the last snapshot closes. After a crash, one of the two generations is
+ * current, and both are complete.
  *
- * Invariant: the copy holds all batches that were written, and perhaps the one that failed. Its rows must add up to its
- * head, and that is the one of the old database, or of the batch that failed. To write a batch again changes nothing.
+ * Invariant: the copy contains every batch that was written, and possibly the batch that failed. Its rows must match
+ * the totals in its head row, which is the head of either the old database or the failed batch. Writing a batch twice
+ * changes nothing.
  */
 import { join } from 'node:path';
 import { OperatingError, errorCodeOf, endAll } from '@flotilla/base';
@@ -21,14 +23,17 @@ import type { StateDirectory } from './state-directory.ts';
 
 /** The policy for state writes when the disk is full. */
 export interface DiskSpacePolicy {
-  /** Retries the failed `write` for as long as the disk is full. @throws the last error of `write` */
+  /**
+   * Retries `write`, which has failed with the error `failed`, for as long as the disk is full.
+   * @throws the last error from `write` if the policy gives up
+   */
   repeat<T>(failed: unknown, write: () => Promise<T>): Promise<T>;
 }
 
-/** The `DiskSpacePolicy` that does not wait: the write fails at once. */
+/** A `DiskSpacePolicy` that never retries, so a write to a full disk fails immediately. */
 export const failFast: DiskSpacePolicy = { repeat: (failed) => Promise.reject(failed as Error) };
 
-/** Runs `write`, and repeats it for as long as `room` waits for disk space. */
+/** Runs `write`. If it fails because the disk is full, retries it according to the `diskSpace` policy. */
 export async function retryOnDiskFull<T>(diskSpace: DiskSpacePolicy, write: () => Promise<T>): Promise<T> {
   try {
     return await write();
@@ -42,28 +47,33 @@ export interface RetryingOptions {
   readonly directory: StateDirectory;
   readonly openDatabase: OpenDatabase;
   readonly diskSpace: DiskSpacePolicy;
-  /** A number that no generation has yet. */
+  /** Returns an unused generation number. */
   readonly nextNumber: () => number;
-  /** Called when a database that is no longer needed could not be removed. */
+  /** Called if an obsolete generation could not be closed or removed. */
   readonly onFailure: (error: unknown) => void;
 }
 
 export interface NumberedDatabase {
-  /** The number of its generation. */
+  /** The generation number of the database. */
   readonly number: number;
   readonly database: StateDatabase;
 }
 
 export class RetryingDatabase implements StateDatabase {
   readonly #options: RetryingOptions;
-  /** Whether this generation is the current one. If not, the expected rows are not known yet. */
+  /**
+   * True if this database is the current generation. If false, it is still being filled, so its rows cannot be verified
+   * yet.
+   */
   readonly #isCurrent: boolean;
   #now: NumberedDatabase;
-  /** The row of the head in the last batch, which may be under way. */
+  /** The head row from the most recent batch, which may still be in progress. */
   #nextHead: Uint8Array | undefined;
   #isSpent = false;
   #renewing: Promise<void> | undefined;
-  /** The copy, opened and checked. The record may not name it as current yet. */
+  /**
+   * The copy that will replace the spent database, already opened and verified. It may not be recorded as current yet.
+   */
   #successor: NumberedDatabase | undefined;
   #isSuperseded = false;
   #isClosed = false;
@@ -71,7 +81,7 @@ export class RetryingDatabase implements StateDatabase {
   readonly #whenClosed: Promise<void>;
   #tellClosed: () => void = () => undefined;
   readonly #snapshots = new Map<NumberedDatabase, Set<StateSnapshot>>();
-  /** Old databases that are being closed and removed. */
+  /** The pending removals of old generations. */
   readonly #leaving = new Set<Promise<void>>();
 
   constructor(now: NumberedDatabase, { isCurrent, ...options }: RetryingOptions & { readonly isCurrent: boolean }) {
@@ -81,7 +91,7 @@ export class RetryingDatabase implements StateDatabase {
     this.#whenClosed = new Promise((resolve) => (this.#tellClosed = resolve));
   }
 
-  /** The number of its current generation. */
+  /** The number of the generation that is currently in use. */
   get number(): number {
     return this.#now.number;
   }
@@ -117,15 +127,15 @@ export class RetryingDatabase implements StateDatabase {
   }
 
   /**
-   * Call this before another generation becomes current. No copy of this database becomes current afterwards. Resolves
-   * when no such switch is running.
+   * Prevents any copy of this database from becoming current, and waits until a switch that is in progress has
+   * finished. Call it before another generation becomes current.
    */
   async supersede(): Promise<void> {
     this.#isSuperseded = true;
     await this.#settled();
   }
 
-  /** Writes that wait for room fail at their next try. */
+  /** Makes the writes that are waiting for disk space fail at their next attempt. */
   giveUp(): void {
     this.#isClosed = true;
     this.#tellClosed();
@@ -140,7 +150,7 @@ export class RetryingDatabase implements StateDatabase {
     await endAll([() => this.#successor?.database.close(), () => this.#now.database.close()]);
   }
 
-  /** Removes the database's files. It must be closed, and its generation must not be current. */
+  /** Removes the database's files. The database must be closed, and its generation must not be current. */
   async remove(): Promise<void> {
     for (const one of [this.#successor, this.#now]) {
       if (one) await this.#options.directory.removeGeneration(generationName(one.number));
@@ -152,7 +162,8 @@ export class RetryingDatabase implements StateDatabase {
   }
 
   async #try(write: (database: StateDatabase) => Promise<void>): Promise<void> {
-    // The batch is no longer needed, but must not fail yet: the caller would treat that as a fatal error.
+    // A superseded database no longer needs this batch. The batch still must not fail until the database is closed,
+    // because the caller would treat that as a fatal error.
     if (this.#isSpent && this.#isSuperseded) await this.#whenClosed;
     if (this.#isClosed) throw givenUp();
     if (this.#isSpent) {
@@ -170,7 +181,8 @@ export class RetryingDatabase implements StateDatabase {
   async #renew(): Promise<void> {
     const successor = (this.#successor ??= await this.#makeSuccessor());
     const { number } = successor;
-    // If this fails, the record may name either generation, so both are kept until that is known.
+    // If recording the new generation fails, the record may name either generation. So both are kept until a retry
+    // succeeds.
     if (this.#isCurrent) await recordGeneration(this.#options.directory, number);
     const before = this.#now;
     this.#now = successor;
@@ -198,7 +210,11 @@ export class RetryingDatabase implements StateDatabase {
     }
   }
 
-  /** @throws OperatingError when the rows are not those that were written. */
+  /**
+   * Verifies that a copied database contains exactly the rows that were written.
+   * @throws OperatingError `STATE_WRITE_FAILED` if the copy has lost batches, or `STATE_DAMAGED` if its rows do not
+   *   match its head
+   */
   async #check(database: StateDatabase): Promise<void> {
     const found = database.get(headKey);
     const heads = [this.#now.database.get(headKey), this.#nextHead];
@@ -229,7 +245,7 @@ export class RetryingDatabase implements StateDatabase {
     this.#leave(one);
   }
 
-  /** Closes and removes a generation that is no longer read and no longer current. */
+  /** Closes and removes a generation that is no longer current and has no readers left. */
   #leave(one: NumberedDatabase): void {
     this.#snapshots.delete(one);
     const { directory, onFailure } = this.#options;

@@ -1,6 +1,7 @@
 /**
- * The expected content of the database: count, bytes and sum of checksums of its rows, kept current with every batch. A
- * start adds up what it reads and compares: it notices any row that silently vanished, came back or changed.
+ * Tracks the expected content of the state database: the number of rows, their total size, and the sum of their
+ * checksums. Every batch updates these totals. At startup, the rows that are read are compared with the stored totals,
+ * which detects any row that silently disappeared, reappeared or changed.
  */
 import { bytesToText } from '../encoding/bytes.ts';
 import type { RowChange } from './database/state-database.ts';
@@ -27,7 +28,10 @@ export class RowLedger {
     return this.#bytes;
   }
 
-  /** Enters a row that was read; `bytes` are those of key and value. */
+  /**
+   * Adds a row to the totals, replacing any earlier row with the same key. `row.bytes` is the size of its key and
+   * value.
+   */
   enter(key: Uint8Array, row: LedgerRow): void {
     const name = bytesToText(key);
     this.#strike(name);
@@ -36,7 +40,10 @@ export class RowLedger {
     this.#digest = (this.#digest + row.checksum) % 2 ** 52;
   }
 
-  /** Records a row in the ledger, and returns the change that stores it. @param memory see {@link sealRow} */
+  /**
+   * Records a row in the ledger, and returns the change that stores it.
+   * @param memory the buffer from which the stored value is allocated. See {@link sealRow}.
+   */
   put(key: Uint8Array, content: Uint8Array, memory?: RowMemory): RowChange {
     const { value, checksum } = sealRow(key, content, memory);
     this.enter(key, { checksum, bytes: key.length + value.length });

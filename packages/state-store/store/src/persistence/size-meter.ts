@@ -1,4 +1,7 @@
-/** Measures the size of a generation's files. That is slow, so it is done only now and then, in the background. */
+/**
+ * Measures the disk size of the current generation's files. Measuring is slow, so it runs only occasionally and in the
+ * background.
+ */
 import type { Clock } from '@flotilla/base';
 import { generationName } from './generations.ts';
 import type { StateDirectory } from './state-directory.ts';
@@ -14,13 +17,16 @@ export interface SizeMeterOptions {
 export interface SizeMeter {
   readonly sizeBytes: number;
   measure(): Promise<void>;
-  /** Measures in the background when the last time is a while ago. */
+  /** Starts a measurement in the background if the last one began at least `measureIntervalMs` ago. */
   measureIfOld(): void;
-  /** Resolves when no measurement is under way. */
+  /** Resolves when the background measurement in progress, if any, has finished. */
   settled(): Promise<void>;
 }
 
-/** @param number returns the number of the current generation. */
+/**
+ * Creates a meter for the disk size of the state.
+ * @param number returns the number of the current generation
+ */
 export function createSizeMeter({ directory, clock, onFailure }: SizeMeterOptions, number: () => number): SizeMeter {
   let sizeBytes = 0;
   let measuredMs = -Infinity;

@@ -1,11 +1,11 @@
 /**
- * A state as a stream of bytes: what a member that is too far behind is sent.
+ * Encodes and decodes a snapshot of the state as a byte stream, which is sent to a member that is too far behind.
  *
- *   "FLOTSNAP"  u8 format version   u64 cluster id   head as a row's sealed value
- *   then for each row: u32 length of key, u32 length of value, key, sealed value
+ *   "FLOTSNAP"  u8 format version   u64 cluster ID   the head row's stored value, with its checksum
+ *   then for each row: u32 length of key, u32 length of value, key, stored value with its checksum
  *
- * The head says how many rows follow and what they add up to, so the stream needs no end mark. Ids of members are not
- * in it: the receiver writes its own.
+ * The head gives the number of rows and their totals, so the stream needs no end marker. The sender's member ID is not
+ * included, because the receiver writes its own.
  */
 import { OperatingError } from '@flotilla/base';
 import { readUint32, writeUint32 } from '../encoding/bytes.ts';
@@ -18,7 +18,10 @@ const streamVersion = 1;
 const preludeBytes = magic.length + 1 + 8 + headBytes + 4;
 const rowHeaderBytes = 8;
 const chunkBytes = 256 * 1024;
-/** No row is longer: a value may have 1.5 MiB by default, and a page one more than its target. */
+/**
+ * The maximum size of a row in a snapshot, in bytes. It is far above any valid row: by default a value has at most 1.5
+ * MiB, and a page exceeds its target size by at most one value.
+ */
 const rowBytesMax = 256 * 1024 * 1024;
 
 export function snapshotBytes({ rowCount, rowBytes }: Head): number {
@@ -38,8 +41,8 @@ export async function* streamSnapshot(
   let parts: Uint8Array[] = [prelude];
   let size = prelude.length;
   for await (const { key, value } of snapshot.rows()) {
-    // Only the head and the format have one-letter keys. The head was already sent, and the receiver writes its own
-    // format row.
+    // The head row and the format row, which are the only rows with one-byte keys, are skipped. The head has already
+    // been sent, and the receiver writes its own format row.
     if (key.length === 1) continue;
     const header = new Uint8Array(rowHeaderBytes);
     writeUint32(header, 0, key.length);
@@ -55,26 +58,29 @@ export async function* streamSnapshot(
 }
 
 export interface SnapshotReaderOptions {
-  /** The cluster that the snapshot must come from. Default: any. */
+  /** The ID of the cluster that the snapshot must come from. Default: any cluster. */
   readonly clusterId?: bigint;
-  /** Whether anything may follow the stream. */
+  /** If true, any bytes after the end of the snapshot are ignored. */
   readonly isPadded?: boolean;
 }
 
-/** Takes a stream apart and checks every row. */
+/** Parses a snapshot stream chunk by chunk, and verifies the checksum of every row. */
 export class SnapshotReader {
   readonly #options: SnapshotReaderOptions;
   readonly #ledger = new RowLedger();
   #rest: Uint8Array = new Uint8Array(0);
   #head: Head | undefined;
-  /** Bytes of the stream up to the last whole row. */
+  /** The number of bytes of the stream that have been consumed, up to the end of the last complete row. */
   #takenBytes = 0;
 
   constructor(options: SnapshotReaderOptions) {
     this.#options = options;
   }
 
-  /** The rows that are complete with this chunk. @throws OperatingError */
+  /**
+   * Consumes the next chunk and returns the rows that it completes.
+   * @throws OperatingError `SNAPSHOT_DAMAGED` or `STATE_DAMAGED` if the stream is corrupt
+   */
   read(chunk: Uint8Array): RowChange[] {
     let bytes: Uint8Array = this.#rest.length > 0 ? Buffer.concat([this.#rest, chunk]) : chunk;
     if (!this.#head) {
@@ -103,7 +109,10 @@ export class SnapshotReader {
     return this.#keep(bytes.subarray(at), rows);
   }
 
-  /** The head, once the whole stream is there. @throws OperatingError */
+  /**
+   * Checks that the whole snapshot has been read, and returns its head.
+   * @throws OperatingError `SNAPSHOT_DAMAGED` if the stream is incomplete
+   */
   finish(): Head {
     const head = this.#head;
     if (!head || this.#rest.length > 0 || !this.#ledger.matches(head)) {

@@ -1,4 +1,4 @@
-/** Reads the summary of a snapshot without building its state. */
+/** Computes a summary of a snapshot (revision, key count and hash) without loading it into a state machine. */
 import { crc32 } from '@flotilla/base';
 import { RecordCursor } from '../mvcc/page.ts';
 import { parseRowName, openRow } from './format/rows.ts';
@@ -6,15 +6,16 @@ import { SnapshotReader } from './snapshot-stream.ts';
 
 export interface SnapshotSummary {
   readonly revision: number;
-  /** Uncompacted key changes, plus everything else that has a row: leases, users, alarms, members. */
+  /** The number of uncompacted key versions, plus one for every other row, such as a lease, user, alarm or member. */
   readonly keyCount: number;
-  /** A hash over the keys and values of all rows, in their order: equal for snapshots of the same state. */
+  /** A hash over the keys and values of all rows, in order. Snapshots of the same state have the same hash. */
   readonly hash: number;
 }
 
 /**
- * @param chunks a snapshot from `exportSnapshot`; anything may follow it.
- * @throws OperatingError `SNAPSHOT_DAMAGED`, `STATE_DAMAGED`
+ * Reads and verifies a whole snapshot, and returns its summary.
+ * @param chunks a snapshot from `exportSnapshot`. Any bytes after the snapshot are ignored.
+ * @throws OperatingError `SNAPSHOT_DAMAGED` or `STATE_DAMAGED` if the snapshot is corrupt
  */
 export async function summarizeSnapshot(chunks: AsyncIterable<Uint8Array>): Promise<SnapshotSummary> {
   const reader = new SnapshotReader({ isPadded: true });

@@ -1,11 +1,12 @@
 /**
- * The folder of the applied state, as far as it is files of ours: the record that says which generation is current, and
- * the generations' directories (each a database).
+ * Manages the directory of the applied state. It contains one subdirectory per generation, each a database, and a
+ * record that names the current generation.
  *
- *   current             which generation counts
+ *   current             the record that names the current generation
  *   generation-000001   a database
  *
- * Short operations are synchronous. They run at the start, when other parts of the process keep the thread pool busy.
+ * Short operations are synchronous, because they run at startup, when other parts of the process keep the thread pool
+ * busy.
  */
 import { type Dirent, mkdirSync, readFileSync, readdirSync } from 'node:fs';
 import { readdir, rm, stat } from 'node:fs/promises';
@@ -15,22 +16,25 @@ import { copyAtRest } from './generation-copy.ts';
 import type { MemoryDatabases } from './database/memory-database.ts';
 import type { SyncOptions } from './database/state-database.ts';
 
-/** A seam, so that a simulator can hold the folder in memory. */
+/** The operations on the state directory. It is an interface so that a simulator can keep the directory in memory. */
 export interface StateDirectory {
   readonly path: string;
-  /** The record, or undefined when there is none. */
+  /** Reads the record that names the current generation. Returns undefined if there is no record. */
   readCurrent(): Promise<Uint8Array | undefined>;
-  /** Atomically replaces the record: a crash leaves the old or the new one, and always the new one once this has resolved. */
+  /**
+   * Atomically replaces the record that names the current generation. A crash leaves the old or the new record, and
+   * always the new one once the promise has resolved.
+   */
   writeCurrent(record: Uint8Array): Promise<void>;
-  /** Names of the generations' directories. */
+  /** Returns the directory names of all generations. */
   generations(): Promise<readonly string[]>;
   removeGeneration(name: string): Promise<void>;
   /**
-   * Copies a database that accepts no more batches to an unused name, while the original is still open. Returns false,
-   * and makes no copy, when the files kept changing.
+   * Copies a generation that accepts no more writes to an unused name, while the original is still open. Returns false,
+   * and makes no copy, if the files kept changing.
    */
   copyGeneration(name: string, copy: string): Promise<boolean>;
-  /** Size of a generation's files, in bytes. */
+  /** Returns the total size of a generation's files, in bytes. */
   sizeOf(name: string): Promise<number>;
 }
 
@@ -73,7 +77,7 @@ export function openStateDirectory(path: string, { syncs = true }: SyncOptions =
   };
 }
 
-/** The in-memory twin of the state directory; its content lives as long as the object. */
+/** Creates an in-memory StateDirectory. Its content lasts as long as the returned object. */
 export function createMemoryStateDirectory(path: string, { batches, copy, sizeOf }: MemoryDatabases): StateDirectory {
   let current: Uint8Array | undefined;
   const prefix = `${path}/`;
@@ -100,7 +104,7 @@ export function createMemoryStateDirectory(path: string, { batches, copy, sizeOf
   };
 }
 
-/** The directory may have been deleted, together with its database. */
+/** Lists a directory recursively. Returns an empty list if the directory has been deleted along with its database. */
 async function entriesIn(directory: string): Promise<readonly Dirent[]> {
   try {
     return await readdir(directory, { recursive: true, withFileTypes: true });
@@ -110,7 +114,7 @@ async function entriesIn(directory: string): Promise<readonly Dirent[]> {
   }
 }
 
-/** Files may be deleted during the measurement. A missing file counts as 0 bytes. */
+/** Returns the size of a file in bytes, or 0 if the file was deleted during the measurement. */
 async function sizeOfFile(path: string): Promise<number> {
   try {
     return (await stat(path)).size;

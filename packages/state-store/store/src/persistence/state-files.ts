@@ -1,4 +1,7 @@
-/** The files under a store: opening, writing behind, snapshots out and in. */
+/**
+ * Persists a store's applied state: opens its files, writes changes to them in the background, and exports and receives
+ * snapshots.
+ */
 import { join } from 'node:path';
 import type { Clock } from '@flotilla/base';
 import type { InitialMembership } from '../membership.ts';
@@ -40,33 +43,42 @@ import { StateWriter, defaultLagMs } from './state-writer.ts';
 import { type HashRange, type StoredHash, hashStored } from './stored-hash.ts';
 
 export interface OpenStateOptions {
-  /** The directory of the state. Nothing else may use it. */
+  /** The directory in which the state is stored. Nothing else may use it. */
   readonly directory: string;
   readonly memberId: bigint;
   readonly clusterId: bigint;
-  /** The members of a new cluster, used until the state knows its own. A member that joins a running cluster omits it. */
+  /**
+   * The initial members of a new cluster. They are used only if the state has no membership yet. A member that joins a
+   * running cluster omits this option.
+   */
   readonly initialMembership?: InitialMembership | undefined;
   readonly clock: Clock;
   /** Called when the state could not be written or read in the background. The member must then stop. */
   readonly onFailure: (error: unknown) => void;
-  /** Called with the time that each batch of state took to write. */
+  /** Called after each batch of state is written, with the duration of the write. */
   readonly onWrite?: (durationMs: number) => void;
-  /** Called once the files are locked to this process, before their rows are read. */
+  /** Called once this process has locked the state's files, before their rows are read. */
   readonly onLocked?: () => void;
   /** Maximum delay before applied state is written, in milliseconds. Default: 1 s. */
   readonly lagMs?: number;
-  /** The most bytes of the keys' newest values that stay in memory. Others are read from disk. Default: all. */
+  /**
+   * The memory limit in bytes for the newest values of keys. Values beyond the limit are read from disk. Default:
+   * unlimited.
+   */
   readonly valueCacheBytes?: number;
-  /** Default: a database on disk. */
+  /** Opens the database of a generation. Default: LevelDB on disk. */
   readonly openDatabase?: OpenDatabase;
-  /** Default: the local file system. */
+  /** Opens the state directory. Default: a directory on the local file system. */
   readonly openDirectory?: (path: string) => StateDirectory;
   /**
-   * Schedules the next slice of a compaction, and so sets its pace. The previous slice took `tookMs`. Default:
-   * `setImmediate`.
+   * Schedules the next slice of a compaction, which sets the compaction's pace. `tookMs` is the duration of the
+   * previous slice. Default: `setImmediate`.
    */
   readonly defer?: (slice: () => void, tookMs: number) => void;
-  /** Waits for space on a full disk, and retries the failed write. Default: a full disk is a failure like any other. */
+  /**
+   * The policy for retrying writes when the disk is full. Default: no retry, so a full disk is a failure like any
+   * other.
+   */
   readonly diskSpace?: DiskSpacePolicy;
 }
 
@@ -75,61 +87,75 @@ export interface EntryPosition {
   readonly term: number;
 }
 
-/** The state as of one applied index, to be sent to another member. */
+/** A snapshot of the state at one applied index, ready to be sent to another member. */
 export interface ExportedSnapshot extends EntryPosition {
   readonly sizeBytes: number;
-  /** Iterated once; the snapshot is held until `close`. */
+  /**
+   * The snapshot's bytes, which can be iterated only once. The underlying database snapshot stays open until `close`.
+   */
   readonly chunks: AsyncIterable<Uint8Array>;
   close(): Promise<void>;
 }
 
-/** A snapshot being received into its own generation. */
+/** A snapshot that is being received into a new generation of the state. */
 export interface IncomingSnapshot {
-  /** @throws OperatingError `SNAPSHOT_DAMAGED` or `STATE_DAMAGED`: call `abort` then. */
+  /**
+   * Verifies and stores the next chunk of the snapshot.
+   * @throws OperatingError `SNAPSHOT_DAMAGED` or `STATE_DAMAGED` if the chunk is corrupt. The caller must then call
+   *   `abort`.
+   */
   write(chunk: Uint8Array): Promise<void>;
   /**
-   * Verifies and syncs the snapshot, makes it current and opens it; then closes the old state, and removes it.
-   * @param replace must switch to the new state immediately: until then the old one can be read
-   * @throws OperatingError `SNAPSHOT_DAMAGED`: it is aborted, and the old state stays current.
+   * Verifies and syncs the snapshot, makes it the current generation and opens it. Then closes and removes the old
+   * state.
+   * @param replace called with the new state. It must switch over immediately, because the old state is readable only
+   *   until it returns.
+   * @throws OperatingError `SNAPSHOT_DAMAGED` if the snapshot is invalid. The snapshot is then aborted, and the old
+   *   state stays current.
    */
   finish(replace: (opened: OpenedState) => void): Promise<void>;
-  /** Removes the received data. Idempotent; no effect after `finish`. */
+  /** Removes the data received so far. It is idempotent, and has no effect after `finish`. */
   abort(): Promise<void>;
 }
 
-/** The files under a store. One writer: batches are written in order, one at a time, off the request path. */
+/**
+ * The on-disk files of a store's applied state. Batches are written in order, one at a time, and off the request path.
+ */
 export interface StateFiles {
   /**
-   * Reports that the member's own log is synced up to `index`, so state up to there may be written. If synced entries
-   * were overwritten, call this with the lower index before applying the new entries: they may be committed but not yet
-   * synced here.
+   * Reports that this member's Raft log is synced up to `index`, so the state up to that index may be written. If
+   * synced entries were overwritten, call this with the lower index before applying their replacements, because those
+   * may be committed but not yet synced on this member.
    */
   logSyncedTo(index: number): void;
-  /** The last entry whose state is durable: the log may be truncated up to its index. */
+  /**
+   * The position of the last entry whose effects are durable in the state. The Raft log may be compacted up to that
+   * index.
+   */
   readonly durable: EntryPosition;
-  /** Writes and syncs all that `logSyncedTo` allows. */
+  /** Writes and syncs the applied state, up to the index given to `logSyncedTo`. */
   flush(): Promise<void>;
   /** Resolves when the data dropped by the compaction at `revision` is also gone from disk, or when these files are closed. */
   compacted(revision: number): Promise<void>;
   /** Reclaims the space of deleted data; reads and writes continue. */
   defragment(): Promise<void>;
   /**
-   * Hashes the stored data up to a revision (see {@link StoredHash}), once it is on disk.
-   * @throws OperatingError `STATE_DAMAGED` when a row does not match its checksum.
+   * Hashes the stored data up to a revision (see {@link StoredHash}), after waiting until that data is on disk.
+   * @throws OperatingError `STATE_DAMAGED` if a row does not match its checksum
    */
   hash(range: HashRange): Promise<Outcome<StoredHash>>;
-  /** Resolves when an exported snapshot holds that revision. */
+  /** Resolves once the state up to `revision` has been written, so that `exportSnapshot` would include it. */
   reached(revision: number): Promise<void>;
-  /** Resolves when an exported snapshot is as of that entry or a later one. */
+  /** Resolves once the state up to the entry at `index` has been written, so that `exportSnapshot` would include it. */
   reachedEntry(index: number): Promise<void>;
-  /** Size of the files on disk as last measured, in bytes. */
+  /** The size of the state's files on disk at the last measurement, in bytes. */
   readonly sizeBytes: number;
-  /** Size of the rows in use, in bytes. */
+  /** The total size of the live rows, in bytes. */
   readonly sizeInUseBytes: number;
-  /** The state as of the last batch that was written. */
+  /** Returns a snapshot of the state as of the last batch that was written. */
   exportSnapshot(): ExportedSnapshot;
   receiveSnapshot(position: EntryPosition): Promise<IncomingSnapshot>;
-  /** Flushes and closes. Idempotent. */
+  /** Flushes pending writes and closes the files. It is idempotent. */
   close(): Promise<void>;
 }
 
@@ -138,7 +164,7 @@ export interface OpenedState {
   readonly state: StateFiles;
 }
 
-/** The parts that stay the same over generations. */
+/** The dependencies and settings that all generations of the state share. */
 interface Dependencies {
   readonly identity: Identity;
   readonly initialMembership: InitialMembership | undefined;
@@ -151,17 +177,17 @@ interface Dependencies {
   readonly lagMs: number;
   readonly valueCacheBytes: number | undefined;
   readonly diskSpace: DiskSpacePolicy;
-  /** A number that no generation has yet. */
+  /** Returns an unused generation number. */
   readonly nextNumber: () => number;
 }
 
 const receiveBatchBytes = 1024 * 1024;
 
 /**
- * Opens the applied state of a member, or creates an empty one on the first start. If that start crashes, its leftovers
- * are rejected later: the caller removes them.
- * @throws OperatingError `STATE_DAMAGED`, `STATE_FOREIGN` (another cluster's or member's), `STATE_FORMAT` or
- * `STATE_LOCKED`, with the file, the reason and the remedy.
+ * Opens the applied state of a member, or creates an empty state on the first start. If the first start crashes, the
+ * next call rejects the leftover files, and the caller must remove them.
+ * @throws OperatingError `STATE_DAMAGED`, `STATE_FOREIGN` (the state belongs to another cluster or member),
+ *   `STATE_FORMAT` or `STATE_LOCKED`. The message gives the file, the reason and the remedy.
  */
 export async function openState(options: OpenStateOptions): Promise<OpenedState> {
   const { clusterId, memberId, clock, onFailure } = options;
@@ -210,7 +236,7 @@ const emptyHead: Head = {
   compactRevision: emptyPosition.compactRevision,
 };
 
-/** The rows that make a database a state. */
+/** Returns the format row and the head row, which every state database must have. */
 export function firstRows(identity: Identity, head: Head): RowChange[] {
   return [formatRow(identity), { key: headKey, value: sealRow(headKey, encodeHead(head)).value }];
 }
@@ -231,7 +257,7 @@ async function openGeneration(dependencies: Dependencies, number: number, onLock
   return stateOf(dependencies, { number, database }, onLocked);
 }
 
-/** Builds the state from a database. The state owns that database from then on. */
+/** Loads the store from an open database. The returned state takes ownership of the database and closes it. */
 async function stateOf(
   dependencies: Dependencies,
   opened: NumberedDatabase,
@@ -327,7 +353,10 @@ function filesOf(dependencies: Dependencies, open: OpenGeneration): StateFiles {
   return files;
 }
 
-/** Ignores a full disk while the state is closed: the log still holds the last writes. */
+/**
+ * Rethrows an error unless it means that the disk is full. A full disk is harmless while closing, because the Raft log
+ * still contains the unwritten changes.
+ */
 function unlessDiskFull(error: unknown): void {
   if (!isDiskFull(error) && !(error instanceof Error && isDiskFull(error.cause))) throw error as Error;
 }
@@ -370,7 +399,7 @@ async function receiveSnapshot(
   const writeAll = async (): Promise<void> => {
     const head = reader.finish();
     if (head.index !== position.index || head.term !== position.term) {
-      throw snapshotDamaged(`it is as of entry ${head.index}, not ${position.index}`);
+      throw snapshotDamaged(`it contains the state at entry ${head.index}, but entry ${position.index} was expected`);
     }
     await writeWaiting();
     await database.batch(firstRows(identity, head), { sync: true });
@@ -383,7 +412,7 @@ async function receiveSnapshot(
   };
   return {
     async write(chunk) {
-      // The rows are views into the chunk, which is the caller's.
+      // The chunk is copied, because the parsed rows are views into it and the caller may reuse its buffer.
       waiting.push(...reader.read(chunk.slice()));
       waitingBytes += chunk.length;
       if (waitingBytes >= receiveBatchBytes) await writeWaiting();
@@ -407,7 +436,7 @@ async function receiveSnapshot(
   };
 }
 
-/** Creates an empty generation. It is not current yet. */
+/** Creates and opens an empty generation, without making it current. */
 async function beginGeneration(dependencies: Dependencies): Promise<RetryingDatabase> {
   const { directory, nextNumber } = dependencies;
   const number = nextNumber();

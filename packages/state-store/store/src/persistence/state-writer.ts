@@ -1,11 +1,13 @@
 /**
- * Writes what was applied to the database, in the background: in batches, one at a time, never further than the
- * member's own log has synced. Most batches are not synced; one that is makes all before it durable.
+ * Writes the applied state to the database in the background. It writes one batch at a time, and never beyond the index
+ * that the member's own Raft log has synced. Most batches are not synced, and a synced batch makes all earlier ones
+ * durable.
  *
- * Each batch carries the head: the applied index it leads to, the one before it, and the sum over all rows.
+ * Each batch includes the head row, with the batch's applied index, the previous batch's index, and the totals over all
+ * rows.
  *
- * It also finishes compactions, in slices, once the batch that holds them is written: otherwise the state on disk could
- * lack versions without recording the compaction that dropped them.
+ * The writer also carries out compactions, in slices, after the batch that records them has been written. Otherwise the
+ * state on disk could lack versions without recording the compaction that dropped them.
  */
 import { type Clock, OperatingError, type Timer, errorCodeOf, errorMessageOf } from '@flotilla/base';
 import type { AuthChanges, Role, User } from '../auth/auth-state.ts';
@@ -32,14 +34,17 @@ import {
 import { membershipRowChanges } from './membership-rows.ts';
 import type { RowLedger } from './row-ledger.ts';
 
-/** A batch is written once this many bytes wait, or after `lagMs`. Rare batches disturb the log's writes less. */
+/**
+ * A batch is written once this many bytes are pending, or after `lagMs`. Infrequent batches interfere less with writes
+ * to the Raft log.
+ */
 const writeBytes = 1024 * 1024;
 export const defaultLagMs = 1000;
-/** A batch is synced once the last synced one is this old, or when asked. */
+/** A batch is synced if the last sync was at least this many milliseconds ago, or if a flush requests it. */
 const syncIntervalMs = 1000;
 /**
- * A slice of this size normally takes well below a millisecond. On a slow processor, a time limit ends the slice
- * earlier.
+ * Maximum number of history pages per compaction slice, which normally takes well under a millisecond. On a slow CPU,
+ * the time limit `sliceMs` ends the slice earlier.
  */
 const pagesPerSlice = 4;
 const sliceMs = 1;
@@ -50,21 +55,27 @@ export interface StateWriterOptions {
   readonly ledger: RowLedger;
   readonly head: Head;
   readonly clock: Clock;
-  /** How long a change waits at most, milliseconds, once the log has synced it. */
+  /** Maximum delay before a change is written, in milliseconds, counted from when the Raft log has synced its entry. */
   readonly lagMs: number;
-  /** Schedules the next slice of a compaction, and so sets its pace. The previous slice took `tookMs`. */
+  /**
+   * Schedules the next slice of a compaction, which sets the compaction's pace. `tookMs` is the duration of the
+   * previous slice.
+   */
   readonly defer: (slice: () => void, tookMs: number) => void;
   readonly onFailure: (error: unknown) => void;
-  /** Called after a batch was written. */
+  /** Called after each batch is written, with the duration of the write. */
   readonly onWritten: (durationMs: number) => void;
 }
 
 export class StateWriter {
   readonly #options: StateWriterOptions;
   readonly #unfollow: () => void;
-  /** Batches that are applied, but whose entries the log has not synced yet. */
+  /** The batches that have been applied, but whose entries the Raft log has not synced yet. */
   readonly #unsynced: AppliedBatch[] = [];
-  /** Batches that may be written. A batch that changes only pages is replaced by the next one, which covers both. */
+  /**
+   * The batches that are ready to be written. A batch that changes only history pages is replaced by the next batch,
+   * whose write includes those pages.
+   */
   #waiting: AppliedBatch[] = [];
   #logSyncedIndex: number;
   #head: Head;
@@ -78,9 +89,9 @@ export class StateWriter {
   #awaitingWrite: (() => void)[] = [];
   /** Callbacks that wait for a compaction to end. */
   #awaitingCompaction: (() => void)[] = [];
-  /** A compaction has cleaned pages that no batch has taken yet. */
+  /** True if a compaction has rewritten history pages that are not yet part of a batch. */
   #hasCleanedPages = false;
-  /** The memory for the pages of the batch that is being written. */
+  /** The reusable buffer for the history pages of the batch that is being written. */
   readonly #memory = new RowMemory();
   #failure: OperatingError | undefined;
   #isClosed = false;
@@ -98,12 +109,12 @@ export class StateWriter {
     });
   }
 
-  /** As of the last batch that was handed to the database. */
+  /** The head row of the last batch that was handed to the database. */
   get head(): Head {
     return this.#head;
   }
 
-  /** As of the last batch that was written with sync. */
+  /** The head row of the last batch that was written and synced. */
   get durable(): Head {
     return this.#durable;
   }
@@ -113,7 +124,10 @@ export class StateWriter {
     this.#admitSynced();
   }
 
-  /** Writes and syncs all that may be written. @throws what made an earlier write fail. */
+  /**
+   * Writes and syncs every change whose entry the Raft log has synced.
+   * @throws the error of this write, or of an earlier write that failed
+   */
   async flush(): Promise<void> {
     while (this.#writing) await this.#writing;
     if (this.#failure !== undefined) throw this.#failure;
@@ -123,12 +137,17 @@ export class StateWriter {
     await this.flush();
   }
 
-  /** Resolves when the database holds a revision, durably; or when this is closed. @throws what made a write fail. */
+  /**
+   * Resolves when the state up to `revision` is durable in the database, or when the writer is closed.
+   * @throws the error of a failed write
+   */
   reached(revision: number): Promise<void> {
     return this.holds((head) => head.revision >= revision);
   }
 
-  /** Resolves when the database holds a state of which `condition` is true, durably; or when this is closed. */
+  /**
+   * Resolves when the database durably stores a state whose head satisfies `condition`, or when the writer is closed.
+   */
   async holds(condition: (head: Head) => boolean): Promise<void> {
     await this.flush();
     while (!this.#isClosed && !condition(this.#head)) {
@@ -138,8 +157,9 @@ export class StateWriter {
   }
 
   /**
-   * Resolves when what a compaction made unreachable is gone, from the disk too; or when this is closed.
-   * @throws what made a write fail.
+   * Resolves when the compaction at `revision` has removed the unreachable versions from memory and disk, or when the
+   * writer is closed.
+   * @throws the error of a failed write
    */
   async compacted(revision: number): Promise<void> {
     await this.flush();
@@ -149,7 +169,7 @@ export class StateWriter {
     await this.flush();
   }
 
-  /** Lets the write under way end; nothing is written any more. */
+  /** Stops the writer. It waits for the write in progress and starts no further writes. */
   async close(): Promise<void> {
     this.#isClosed = true;
     this.#timer?.cancel();
@@ -192,7 +212,8 @@ export class StateWriter {
     const isDue = now - this.#lastSyncMs >= syncIntervalMs;
     this.#writing = this.#write({ sync: sync || isDue })
       .catch((error: unknown) => {
-        // The state was closed while the batch waited for room. The log, or a newer state, holds the batch's changes.
+        // `STATE_CLOSED` is not a failure. It means that the state was closed while the batch waited for disk space,
+        // and the Raft log or a newer state still has the changes.
         if (errorCodeOf(error) !== 'STATE_CLOSED') this.#fail(error);
       })
       .finally(() => {
@@ -253,7 +274,7 @@ export class StateWriter {
     pages: readonly { name: { main: number; sub: number }; records: Uint8Array | undefined }[],
   ): RowChange[] {
     const { ledger } = this.#options;
-    // The batch before has ended: one is written at a time.
+    // The buffer can be reused, because only one batch is written at a time and the previous one has finished.
     this.#memory.begin();
     return pages.map(({ name, records }) => {
       const key = pageKey(name);
@@ -261,7 +282,10 @@ export class StateWriter {
     });
   }
 
-  /** Starts to drop what the written compactions made unreachable. */
+  /**
+   * Starts removing the versions that are unreachable under the latest compaction that has been written to the
+   * database.
+   */
   #compact(): void {
     const to = this.#head.compactRevision;
     if (this.#compaction || to <= this.#compactedTo) return;
@@ -273,7 +297,7 @@ export class StateWriter {
       const tookMs = (): number => clock.monotonicMs() - beganMs;
       try {
         if (!this.#compaction.step((pages) => pages < pagesPerSlice && tookMs() < sliceMs)) {
-          // The rest of the pages is written as it comes, and not in one large batch at the end.
+          // Rewritten pages are written during the compaction, to avoid one large batch at the end.
           if (this.#options.machine.keyspace.history.dirtyBytes >= writeBytes) this.#start({ sync: false });
           return defer(slice, tookMs());
         }
@@ -284,7 +308,7 @@ export class StateWriter {
       this.#compactedTo = to;
       this.#hasCleanedPages = true;
       this.#compactionEnded();
-      // The cleaned pages go with the next batch. An idle state gets a batch just for them.
+      // The rewritten pages are stored by the next batch. Start one now, because an idle store would not write another.
       this.#start({ sync: false });
     };
     defer(slice, 0);
@@ -307,12 +331,12 @@ export class StateWriter {
     this.#failure = error instanceof OperatingError ? error : writeFailure(error);
     this.#timer?.cancel();
     this.#compactionEnded();
-    // After `close`, the failure is expected.
+    // A failure after `close` is expected, so it is not reported.
     if (!this.#isClosed) this.#options.onFailure(this.#failure);
   }
 }
 
-/** Whether a batch changes any rows other than pages. */
+/** Returns true if a batch changes any rows other than history pages. */
 function changesRows({ leases, alarms, membership, auth }: AppliedBatch): boolean {
   return leases.length > 0 || alarms.length > 0 || membership !== undefined || auth !== undefined;
 }
@@ -322,7 +346,10 @@ function writeFailure(error: unknown): OperatingError {
   return new OperatingError('STATE_WRITE_FAILED', message, { cause: error });
 }
 
-/** When a row changed several times, the last change counts. */
+/**
+ * Returns the row changes for the users, roles and auth settings that the batches changed. If a row changed several
+ * times, only its last value is written.
+ */
 function authRowChanges(ledger: RowLedger, batches: readonly AppliedBatch[]): RowChange[] {
   const changed = batches.flatMap(({ auth }): AuthChanges[] => (auth ? [auth] : []));
   if (changed.length === 0) return [];

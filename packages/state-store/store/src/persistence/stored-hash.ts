@@ -1,8 +1,8 @@
 /**
- * A hash over the stored rows, in a form that is equal on all members that hold the same revisions: record by record in
- * the order of changes, however they lie in pages, and without what the last compaction makes unreachable, whether or
- * not a member has dropped it already. It reads the disk, not memory, because its purpose is to find damage on the
- * disk.
+ * Computes a hash of the stored rows that is equal on all members with the same revisions. Records are hashed one by
+ * one in revision order, so page boundaries do not matter. Versions that the last compaction made unreachable are
+ * skipped, whether or not this member has removed them yet. The rows are read from disk rather than memory, because the
+ * purpose is to detect corruption on disk.
  */
 import { crc32 } from 'node:zlib';
 import { RecordCursor } from '../mvcc/page.ts';
@@ -13,20 +13,20 @@ import type { StateDatabase, StateSnapshot } from './database/state-database.ts'
 import { decodeHead, headKey, parseRowName, openRow, stateDamaged } from './format/rows.ts';
 
 export interface StoredHash {
-  /** The hash of the changes up to `revision`. */
+  /** The hash of the key changes up to `revision`. */
   readonly revisions: number;
-  /** The hash of those changes and of all other rows: leases, members, alarms. */
+  /** The hash of the key changes together with all other rows, such as leases, members and alarms. */
   readonly everything: number;
   readonly revision: number;
   readonly compactRevision: number;
 }
 
 export interface HashRange {
-  /** The last revision. */
+  /** The last revision to include in the hash. */
   readonly upTo: number;
   /**
-   * Hash only the versions that a compaction at the last revision would keep, so that earlier compactions do not change
-   * the hash. Default: all changes since the last compaction.
+   * If true, only the versions that a compaction at `upTo` would keep are hashed, so that earlier compactions do not
+   * affect the hash. Default: false, which hashes all changes since the last compaction.
    */
   readonly isCompacted?: boolean;
 }
@@ -34,11 +34,14 @@ export interface HashRange {
 interface HashOptions extends HashRange {
   readonly machine: StateMachine;
   readonly database: StateDatabase;
-  /** Resolves when the state machine's last compaction is recorded in the rows. */
+  /** Resolves when the state machine's latest compaction has been recorded in the database. */
   readonly settled: () => Promise<void>;
 }
 
-/** Starts again if a compaction happens meanwhile, because that changes which versions are skipped. */
+/**
+ * Hashes the rows on disk. If a compaction happens in the meantime, it starts over, because that changes which versions
+ * are skipped.
+ */
 export async function hashStored(options: HashOptions): Promise<Outcome<StoredHash>> {
   const { machine, database, settled, upTo } = options;
   for (;;) {
@@ -57,7 +60,10 @@ export async function hashStored(options: HashOptions): Promise<Outcome<StoredHa
   }
 }
 
-/** Returns undefined when the rows record a different compaction than the state machine. */
+/**
+ * Hashes the rows of a database snapshot. Returns undefined if the snapshot's compact revision differs from the state
+ * machine's.
+ */
 async function hashSnapshot(
   snapshot: StateSnapshot,
   { machine, upTo, isCompacted = false }: HashOptions,

@@ -1,32 +1,33 @@
 /**
- * A log entry's data: a fixed header and a body.
+ * Encodes and decodes the data of a Raft log entry, which consists of a fixed header and a body.
  *
  *   offset 0  u8   format version, 1
  *          1  u8   type
- *          2  u64  request id, big-endian: at most 2^53 - 1
- *         10       source: u64 member that proposed it, u32 number of that member's run
- *         22  u64  auth revision (0: authentication is off)
- *         30  u16  length of the user's name (0: none), then the name
+ *          2  u64  request ID, big-endian: at most 2^53 - 1
+ *         10       source: u64 ID of the proposing member, u32 number of that member's run
+ *         22  u64  auth revision (0: authentication is disabled)
+ *         30  u16  length of the user's name (0: no user), then the name
  *         32       body
  *
- * Source and request id name the waiting call. A source is compared as bytes: no entry needs a 64-bit conversion.
+ * The source and request ID together identify the call that waits for the entry. Sources are compared as bytes, which
+ * avoids a BigInt conversion per entry.
  *
  * The body depends on the type:
  * - put, deleteRange, txn, compact, alarm: the client's own protobuf request
- * - leaseGrant, leaseRevoke: the request as the handler completed it
+ * - leaseGrant, leaseRevoke: the request, after the handler has filled in missing fields
  * - leaseCheckpoint: see `lease-checkpoint.ts`
  * - memberAttributes: an etcdserverpb.Member
  * - users and roles: the client's request, with a hash in place of the password
  * - authenticate: an InternalAuthenticateRequest
- * - memberAdd: see `membership.ts`; other changes of members: the client's request
+ * - memberAdd: see `membership.ts`; other membership changes: the client's request
  *
- * Changes of members are carried by raft's conf changes and are never entries by themselves. Data of length 0 is raft's
- * no-op and not an entry of ours.
+ * Membership changes are always embedded in Raft configuration changes, and are never normal entries. An entry with
+ * empty data is Raft's no-op and does not use this format.
  */
 import { OperatingError, assert } from '@flotilla/base';
 import { readUint64, writeUint64 } from '../encoding/bytes.ts';
 
-/** The user who makes a request, and the auth revision at which the member identified that user. */
+/** The user who makes a request, and the auth revision at which the member authenticated that user. */
 export interface Caller {
   readonly name: string;
   readonly authRevision: number;
@@ -42,7 +43,10 @@ const headerBytes = nameLengthAt + 2;
 /** Maximum length of a caller's name in an entry, in UTF-8 bytes. */
 export const maxCallerNameBytes = 2 ** 16 - 1;
 
-/** Type → its number on disk. Numbers are never used again; 20 to 31 are those of users. */
+/**
+ * The on-disk number of each entry type. A number must never be reused. The numbers 20 to 31 are for authentication,
+ * users and roles.
+ */
 const typeNumbers = {
   put: 1,
   deleteRange: 2,
@@ -73,7 +77,10 @@ const typeNumbers = {
 
 export type EntryType = keyof typeof typeNumbers;
 
-/** Entries that only root may propose while authentication is on. */
+/**
+ * The types of the entries that change users, roles or the auth setting. While authentication is enabled, only root may
+ * propose them.
+ */
 export type AuthEntryType = Extract<EntryType, `auth${'En' | 'Dis'}able` | `user${string}` | `role${string}`>;
 
 export function isAuthEntry(type: EntryType): type is AuthEntryType {
@@ -82,32 +89,35 @@ export function isAuthEntry(type: EntryType): type is AuthEntryType {
   return isAboutAuth && type !== 'authenticate';
 }
 
-/** Entries that carry a membership change. */
+/** The types of the entries that describe a membership change. */
 export type MembershipEntryType = 'memberAdd' | 'memberUpdate' | 'memberRemove' | 'memberPromote';
 
 export function isMembershipEntry(type: EntryType): type is MembershipEntryType {
   return typeNumbers[type] >= typeNumbers.memberAdd && typeNumbers[type] <= typeNumbers.memberPromote;
 }
 
-/** The entry types, by number. */
+/** The entry types, indexed by their on-disk number. */
 const types: readonly (EntryType | undefined)[] = Array.from({ length: 256 }, (_, number) =>
   (Object.keys(typeNumbers) as EntryType[]).find((type) => typeNumbers[type] === number),
 );
 
-/** The proposer: one run of one member. See {@link buildEntrySource}. */
+/** Identifies the proposer of an entry: one member, and one run of its process. See {@link buildEntrySource}. */
 export type EntrySource = Uint8Array;
 
 export interface Entry {
   readonly type: EntryType;
   readonly source: EntrySource;
-  /** Identifies the call that waits for this entry at the source. A safe integer of at least 0. */
+  /** Identifies the call that waits for this entry on the proposing member. It is a non-negative safe integer. */
   readonly requestId: number;
   /** The user who made the request; undefined for an anonymous request. */
   readonly caller?: Caller | undefined;
   readonly body: Uint8Array;
 }
 
-/** @param run a 32-bit number that almost certainly differs from that of every earlier run of the member. */
+/**
+ * Builds the source bytes that identify this member's process in the entries that it proposes.
+ * @param run a 32-bit number that almost certainly differs from that of every earlier run of the member
+ */
 export function buildEntrySource({ memberId, run }: { readonly memberId: bigint; readonly run: number }): EntrySource {
   const source = Buffer.alloc(sourceBytes);
   source.writeBigUInt64BE(memberId);
@@ -129,7 +139,7 @@ export function encodeEntry(entry: Entry): Uint8Array {
   return bytes;
 }
 
-/** The same entry with a caller in its header. */
+/** Returns a copy of an encoded entry with the caller added to its header. */
 function withCaller(entry: Uint8Array, { name, authRevision }: Caller): Uint8Array {
   const nameBytes = Buffer.from(name);
   assert(nameBytes.length <= maxCallerNameBytes, 'the name of a caller is too long for an entry');
@@ -139,14 +149,14 @@ function withCaller(entry: Uint8Array, { name, authRevision }: Caller): Uint8Arr
   return bytes;
 }
 
-/** Whether the source proposed it; a no-op has none. */
+/** Returns true if the entry was proposed by `source`. Always false for a no-op, which has no source. */
 export function isFrom(data: Uint8Array, source: EntrySource): boolean {
   if (data.length < headerBytes) return false;
   for (let i = 0; i < sourceBytes; i++) if (data[sourceAt + i] !== source[i]) return false;
   return true;
 }
 
-/** Returns the source and the request id of an entry; undefined if the data is too short to hold them. */
+/** Returns the source and request ID of an encoded entry, or undefined if the data is shorter than an entry header. */
 export function proposalName(data: Uint8Array): { readonly source: string; readonly requestId: number } | undefined {
   if (data.length < headerBytes) return undefined;
   const source = Buffer.from(data.buffer, data.byteOffset + sourceAt, sourceBytes).toString('latin1');
@@ -154,8 +164,8 @@ export function proposalName(data: Uint8Array): { readonly source: string; reado
 }
 
 /**
- * The body is a view into `bytes`.
- * @throws OperatingError code `UNKNOWN_ENTRY`: a newer version wrote it, and this member must stop.
+ * Decodes a log entry. The returned body is a view into `bytes`.
+ * @throws OperatingError `UNKNOWN_ENTRY` if a newer version wrote the entry. The member must then stop.
  */
 export function decodeEntry(bytes: Uint8Array): Omit<Entry, 'source'> {
   assert(bytes.length >= headerBytes, 'an entry is shorter than its header');

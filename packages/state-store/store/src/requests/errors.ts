@@ -1,7 +1,7 @@
 /**
- * Every error text that clients of etcd match on, in one table: our code → gRPC status and the exact text.
- * Spelling and capitals are part of the wire. Two rows carry UNKNOWN although etcd declares another status:
- * that is what its servers send.
+ * The table of all error messages that etcd clients match on. It maps each store error code to a gRPC status and the
+ * exact text. Spelling and capitalization are part of the wire protocol. Two rows use UNKNOWN although etcd declares
+ * another status, because that is what etcd servers actually send.
  *
  * Source: etcd's `api/v3rpc/rpctypes/error.go`, as of v3.7.1.
  */
@@ -9,7 +9,7 @@ import { RpcError, StatusCode } from '@flotilla/wire';
 
 interface EtcdError {
   readonly status: StatusCode;
-  /** The whole text as it stands on the wire. */
+  /** The complete error message, exactly as it is sent to clients. */
   readonly text: string;
 }
 
@@ -55,7 +55,7 @@ export const etcdErrors = {
   wrongDowngradeVersionFormat: row(INVALID_ARGUMENT, 'wrong downgrade target version format'),
   invalidDowngradeVersion: row(INVALID_ARGUMENT, 'invalid downgrade target version'),
 
-  /** gRPC's own text, which etcd's handlers pass on as it is. */
+  /** This is gRPC's own message, which etcd's handlers pass on without the `etcdserver:` prefix. */
   deadlineExceeded: bare(DEADLINE_EXCEEDED, 'context deadline exceeded'),
 
   leaseNotFound: row(NOT_FOUND, 'requested lease not found'),
@@ -64,13 +64,13 @@ export const etcdErrors = {
   permissionDenied: row(PERMISSION_DENIED, 'permission denied'),
 
   noSpace: row(RESOURCE_EXHAUSTED, 'mvcc: database space exceeded'),
-  /** Declared RESOURCE_EXHAUSTED, sent as UNKNOWN. */
+  /** etcd declares this error as RESOURCE_EXHAUSTED, but its servers send UNKNOWN. */
   tooManyRequests: row(UNKNOWN, 'too many requests'),
 
   leaseExists: row(FAILED_PRECONDITION, 'lease already exists'),
   memberExists: row(FAILED_PRECONDITION, 'member ID already exist'),
   peerUrlsExist: row(FAILED_PRECONDITION, 'Peer URLs already exists'),
-  /** Declared FAILED_PRECONDITION, sent as UNKNOWN. */
+  /** etcd declares this error as FAILED_PRECONDITION, but its servers send UNKNOWN. */
   notEnoughStartedMembers: row(UNKNOWN, 're-configuration failed due to not enough started members'),
   notLearner: row(FAILED_PRECONDITION, 'can only promote a learner member'),
   learnerNotReady: row(FAILED_PRECONDITION, 'can only promote a learner member which is in sync with leader'),
@@ -113,7 +113,7 @@ export const etcdErrors = {
   rangeStreamSort: bare(UNIMPLEMENTED, 'RangeStream does not support custom sort orders'),
   rangeStreamFilters: bare(UNIMPLEMENTED, 'RangeStream does not support revision filters'),
 
-  /** Absent from etcd's own map, so its raw text arrives as UNKNOWN. */
+  /** This error is missing from etcd's own error map, so etcd sends its raw text with the status UNKNOWN. */
   notPrimaryLessor: bare(UNKNOWN, 'not a primary lessor'),
   timeoutLeaderTransfer: row(UNKNOWN, 'request timed out, leader transfer took too long'),
   passwordForNoPasswordUser: bare(UNKNOWN, 'auth: authentication failed, password was given for no password user'),
@@ -124,7 +124,10 @@ export const etcdErrors = {
 
 export type StoreErrorCode = keyof typeof etcdErrors;
 
-/** One of etcd's standard errors: an outcome, not an exception. The request changed nothing. */
+/**
+ * One of etcd's standard errors. It is returned as a result rather than thrown, and means that the request changed
+ * nothing.
+ */
 export interface StoreError {
   readonly code: StoreErrorCode;
 }
@@ -135,7 +138,7 @@ export function toRpcError(code: StoreErrorCode): RpcError {
   return new RpcError(status, text);
 }
 
-/** Formats an error as a watch's cancel reason: etcd's text without the status. */
+/** Returns the cancel reason of a watch for an error code, which is etcd's error message without the gRPC status. */
 export function formatCancelReason(code: StoreErrorCode): string {
   return etcdErrors[code].text;
 }
@@ -143,7 +146,7 @@ export function formatCancelReason(code: StoreErrorCode): string {
 /** A successful outcome: the response, with the revision for its header. */
 export interface Answer<R> {
   readonly ok: true;
-  /** The protobuf message without its header. */
+  /** The protobuf response message, without its header. */
   readonly response: R;
   /** The `revision` of the response header. */
   readonly revision: number;

@@ -1,14 +1,14 @@
 /**
- * The keys that a request names, in etcd's convention: no range_end is the one key, a range_end of one
- * zero byte is every key from `key` on, anything else is [key, range_end).
+ * The key interval of a request, following etcd's convention. An empty range_end means the single key `key`, a
+ * range_end of one zero byte means every key from `key` onward, and anything else means [key, range_end).
  */
 import { compareBytes, noBytes } from '../encoding/bytes.ts';
 
 export interface Interval {
   readonly start: Uint8Array;
-  /** First key after the interval; undefined: no end. */
+  /** The exclusive end of the interval, or undefined if it has no upper bound. */
   readonly end: Uint8Array | undefined;
-  /** Whether it was asked for as one key, `[start, start + 0x00)`. */
+  /** True if the request named a single key. The interval is then `[start, start + 0x00)`. */
   readonly isPoint: boolean;
 }
 
@@ -23,7 +23,7 @@ export function intervalContains({ start, end }: Interval, key: Uint8Array): boo
   return compareBytes(key, start) >= 0 && (end === undefined || compareBytes(key, end) < 0);
 }
 
-/** The smallest key above `key`. */
+/** Returns the smallest key that is greater than `key`. */
 function keyAfter(key: Uint8Array): Uint8Array {
   const next = new Uint8Array(key.length + 1);
   next.set(key);

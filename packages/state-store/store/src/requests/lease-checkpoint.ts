@@ -1,11 +1,11 @@
 /**
- * The body of a lease checkpoint: the remaining times of many leases, as the leader knew them. The next leader
- * continues from these times and not from the whole TTL.
+ * Encodes and decodes the body of a lease checkpoint entry, which records the remaining times of many leases as the
+ * leader knew them. The next leader continues from these times instead of from the full TTL.
  *
- *   offset 0  u64   the term of the leader: in another term the entry does nothing, because the leader of that one may have
- *                   renewed these leases
- *          8  i64   lease id         } of each
- *         16  u64   time left, ms    } lease
+ *   offset 0  u64   the proposing leader's term. In any other term the entry is ignored, because that term's leader may
+ *                   have renewed these leases.
+ *          8  i64   lease ID              } repeated for
+ *         16  u64   remaining time, ms    } each lease
  *
  * Numbers are big-endian.
  */
@@ -14,7 +14,7 @@ import { readUint64, writeUint64 } from '../encoding/bytes.ts';
 
 export interface LeaseRemainder {
   readonly id: bigint;
-  /** The lease's remaining time. The full TTL cancels an earlier checkpoint. */
+  /** The lease's remaining time, in milliseconds. A value equal to the full TTL cancels an earlier checkpoint. */
   readonly remainingMs: number;
 }
 
@@ -26,7 +26,7 @@ export interface LeaseCheckpoint {
 const termBytes = 8;
 const leaseBytes = 16;
 
-/** Maximum number of leases in one entry, which then has 16 KiB. */
+/** Maximum number of leases in one checkpoint entry. A full entry is about 16 KiB. */
 export const maxCheckpointLeases = 1024;
 
 export function encodeLeaseCheckpoint({ term, leases }: LeaseCheckpoint): Uint8Array {

@@ -1,17 +1,26 @@
-/** The space that a request takes of the quota, by etcd's estimate. It is checked before the request is proposed. */
+/**
+ * Estimates how much of the storage quota a request uses, in the same way as etcd. The quota is checked before the
+ * request is proposed.
+ */
 import { etcdserverpb } from '@flotilla/wire';
 import type { EntryType } from './entry.ts';
 
-/** The estimated size of a key beside its bytes, and of a lease. */
+/**
+ * The estimated overhead per key in bytes, in addition to its key and value. `leaseBytes` is the estimated size of a
+ * lease.
+ */
 const keyOverheadBytes = 256;
 const leaseBytes = 64;
 
-/** An upper bound of an entry's cost. It is cheap to compute, and good enough while the quota is far away. */
+/**
+ * Returns an upper bound on an entry's quota cost without decoding the entry. The bound is good enough while usage is
+ * far below the quota.
+ */
 export function costAtMost(body: Uint8Array, maxTxnOps: number): number {
   return body.length + keyOverheadBytes * Math.max(1, maxTxnOps);
 }
 
-/** The bytes that an entry may add; 0 for one that adds none. */
+/** Returns the estimated number of bytes that an entry adds to the store, or 0 if it adds none. */
 export function entryQuotaCost(type: EntryType, body: Uint8Array): number {
   switch (type) {
     case 'put':
@@ -29,7 +38,7 @@ function putCost({ key, value }: etcdserverpb.PutRequest.$Properties): number {
   return keyOverheadBytes + (key?.length ?? 0) + (value?.length ?? 0);
 }
 
-/** Returns the bytes that the larger branch of a transaction puts. */
+/** Returns the estimated number of bytes that a transaction's puts add, for whichever branch adds more. */
 export function putBytes({ success, failure }: etcdserverpb.TxnRequest.$Properties): number {
   return Math.max(branchBytes(success ?? []), branchBytes(failure ?? []));
 }

@@ -1,7 +1,7 @@
 /**
- * Stateless validation of requests, which handlers run before they propose. Each check returns the error, or undefined
- * for a valid request. The order of the checks is etcd's (`v3rpc/key.go`), because a request with two faults gets the
- * first error.
+ * Stateless validation of requests, which the gRPC handlers run before they propose. Each check returns an error, or
+ * undefined for a valid request. The checks run in etcd's order (`v3rpc/key.go`), so that a request with two problems
+ * gets the same error as from etcd.
  */
 import { clampInteger, etcdserverpb } from '@flotilla/wire';
 import type { StoreError, StoreErrorCode } from './errors.ts';
@@ -40,7 +40,11 @@ export function checkDeleteRange(request: DeleteRangeRequest): StoreError | unde
   return isEmpty(request.key) ? error('keyNotProvided') : undefined;
 }
 
-/** @param maxTxnOps maximum number of compares or operations in one branch; a nested txn gets what its parent left. */
+/**
+ * Validates a txn, including its nested txns, and checks that no branch writes a key twice.
+ * @param maxTxnOps maximum number of compares or operations in one branch. A nested txn's limit is what remains after
+ *   its parent.
+ */
 export function checkTxn(request: TxnRequest, maxTxnOps: number): StoreError | undefined {
   return checkTxnShape(request, maxTxnOps) ?? findDuplicateKey(request);
 }
@@ -65,17 +69,22 @@ function checkOp(op: RequestOp, maxTxnOps: number): StoreError | undefined {
   return error('keyNotFound');
 }
 
-/** A grant as a client sends it; id and TTL may still be completed by `completeLeaseGrant`. */
+/** Validates a LeaseGrant request as the client sent it, before `completeLeaseGrant` fills in the ID and TTL. */
 export function checkLeaseGrant(request: LeaseGrantRequest): StoreError | undefined {
   return clampInteger(request.TTL) > maxLeaseTtlSeconds ? error('leaseTtlTooLarge') : undefined;
 }
 
-/** True if no branch writes: such a txn needs no log entry. A nested txn always goes through the log, as in etcd. */
+/**
+ * Returns true if the txn contains only range operations and therefore needs no log entry. A txn with a nested txn
+ * always goes through the log, as in etcd.
+ */
 export function isReadOnlyTxn(request: TxnRequest): boolean {
   return opsOf(request).every((op) => Boolean(op.request_range));
 }
 
-/** Whether the txn may be served from local state without a quorum: every operation is a serializable range. */
+/**
+ * Returns true if every operation is a serializable range, so the txn may be served from local state without a quorum.
+ */
 export function isSerializableTxn(request: TxnRequest): boolean {
   return opsOf(request).every((op) => op.request_range?.serializable === true);
 }

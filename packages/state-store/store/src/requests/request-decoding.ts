@@ -1,10 +1,10 @@
 /**
- * Fast decoders for the most common requests: puts, and txns of compares and puts. They expect what clients send
- * (fields in the order of their numbers, each at most once), and are several times faster than the generated code. At
- * anything else they give up and the generated decoder takes the whole request, so that what is applied never depends
- * on which decoder ran.
+ * Fast decoders for the most common requests: puts, and txns of compares and puts. They handle only the encoding that
+ * clients normally send, with fields in field-number order and each at most once, and are several times faster than the
+ * generated code. For any other encoding, the generated decoder parses the whole request, so the applied result never
+ * depends on which decoder ran.
  *
- * Keys and values are views into the bytes.
+ * Decoded keys and values are views into the input bytes.
  */
 import { etcdserverpb, fromId } from '@flotilla/wire';
 import { RequestReader } from './request-reader.ts';
@@ -81,7 +81,8 @@ function readTxn(reader: RequestReader, end: number): TxnRequest {
   const compare: Compare[] = [];
   const success: RequestOp[] = [];
   const failure: RequestOp[] = [];
-  // The lists come one after the other; a tag may follow itself.
+  // Passing `tag - 1` lets the same tag repeat, because these are repeated fields. The three lists must still appear in
+  // order.
   for (let tag = reader.tag(0, end); tag !== 0; tag = reader.tag(tag - 1, end)) {
     const fieldEnd = reader.fieldEnd(end);
     if (tag === txnTags.compare) compare.push(readCompare(reader, fieldEnd));
@@ -101,7 +102,7 @@ function readOp(reader: RequestReader, end: number): RequestOp {
   };
   const tag = reader.tag(0, end);
   const fieldEnd = reader.fieldEnd(end);
-  // An operation with two requests, or with none, is left to the generated decoder.
+  // An operation that contains two requests, or none, is left to the generated decoder.
   if (fieldEnd !== end) reader.isOdd = true;
   if (reader.isOdd) return op;
   if (tag === opTags.put) op.request_put = readPut(reader, end);

@@ -1,7 +1,7 @@
 /**
- * Reads the fields of a protobuf message as clients write them. Anything else (a field out of order, a number beyond
- * the safe integers, a length beyond the end) sets `isOdd`; then discard everything that was read. The reader never
- * loops for ever.
+ * Reads the fields of a protobuf message in the encoding that clients normally send. Anything else (a field out of
+ * order, a number beyond the safe integers, a length past the end) sets `isOdd`. The caller must then discard
+ * everything that it has read. The reader always terminates.
  */
 export class RequestReader {
   isOdd = false;
@@ -12,16 +12,19 @@ export class RequestReader {
     this.#bytes = bytes;
   }
 
-  /** The next field's tag, which must be above the one before; 0 at the end, or when the message is odd. */
+  /**
+   * Reads the next field's tag, which must be greater than `previous`. Returns 0 at the end of the message, or once
+   * `isOdd` is set.
+   */
   tag(previous: number, end: number): number {
     if (this.isOdd || this.#at >= end) return 0;
     const tag = this.#bytes[this.#at++] as number;
-    // A tag of more than one byte is not a field of the requests that are read here.
+    // A tag of 128 or more takes several bytes, and no field of the supported requests has such a tag.
     if (tag <= previous || tag >= 128) return this.#odd();
     return tag;
   }
 
-  /** A number of up to seven bytes: below 2^49. */
+  /** Reads a varint of up to seven bytes, which is a number below 2^49. A longer varint sets `isOdd`. */
   number(end: number): number {
     let value = 0;
     let factor = 1;
@@ -40,7 +43,7 @@ export class RequestReader {
     return value === 1;
   }
 
-  /** A signed number of 64 bits. */
+  /** Reads a varint as a signed 64-bit integer. */
   id(end: number): bigint {
     let value = 0n;
     for (let shift = 0n; this.#at < end && shift < 70n; shift += 7n) {
@@ -52,14 +55,14 @@ export class RequestReader {
     return 0n;
   }
 
-  /** Reads a length; returns where the field ends, which is not beyond `end`. */
+  /** Reads a field's length prefix and returns the offset at which the field ends. The result never exceeds `end`. */
   fieldEnd(end: number): number {
     const length = this.number(end);
     if (this.#at + length > end) this.#odd();
     return this.isOdd ? end : this.#at + length;
   }
 
-  /** A field of bytes: a view. */
+  /** Reads a length-delimited field and returns its content as a view. */
   bytesField(end: number): Uint8Array {
     return this.rest(this.fieldEnd(end));
   }

@@ -1,11 +1,13 @@
 /**
- * Finds a key that one branch of a txn would write twice: two puts, or a put inside a deleted range.
+ * Detects a key that one branch of a txn would write twice, either with two puts or with a put inside a deleted range.
  *
- * The rule, with etcd's own edges kept because clients may rely on what passes: both branches are checked;
- * deletes may overlap; a key put in a nested success branch may be put in the same nested txn's failure branch
- * (only one runs); a nested txn's puts and deletes count against its parent; a nested txn's deletes count
- * against its later siblings, but not its earlier ones; a delete "from the key to the end of all keys" (range_end
- * of one zero byte) counts against nothing.
+ * The rules include etcd's edge cases, because clients may rely on what etcd accepts:
+ * - Both branches are checked.
+ * - Deletes may overlap.
+ * - A nested txn may put the same key in its success and failure branches, because only one of them runs.
+ * - A nested txn's puts and deletes conflict with the operations of its parent.
+ * - A nested txn's deletes conflict with its later sibling txns, but not with its earlier ones.
+ * - A delete to the end of the keyspace (a range_end of one zero byte) conflicts with nothing.
  */
 import type { etcdserverpb } from '@flotilla/wire';
 import { bytesToText } from '../encoding/bytes.ts';
@@ -13,10 +15,10 @@ import type { StoreError } from './errors.ts';
 
 type RequestOp = etcdserverpb.RequestOp.$Properties;
 
-/** Keys as text of one char a byte, whose order is byte order. */
+/** A deleted key range. Keys are Latin-1 strings with one character per byte, so string order equals byte order. */
 interface DeletedRange {
   readonly start: string;
-  /** Absent: the one key. */
+  /** The exclusive end of the range, or undefined if only the key `start` is deleted. */
   readonly end: string | undefined;
 }
 
@@ -31,7 +33,7 @@ export function findDuplicateKey({ success, failure }: etcdserverpb.TxnRequest.$
   return collectWrites(success ?? []) && collectWrites(failure ?? []) ? undefined : duplicate;
 }
 
-/** The writes of a branch, or undefined when it writes a key twice. */
+/** Returns the puts and deletes of a branch, or undefined if the branch writes a key twice. */
 function collectWrites(ops: readonly RequestOp[]): Writes | undefined {
   const puts = new Set<string>();
   const deletes: DeletedRange[] = [];

@@ -1,6 +1,6 @@
 /**
- * A run of events that several watchers receive. The header and the events are encoded once, and each watcher adds only
- * its id. Id 0 is not encoded, so all watchers with that id share one whole response.
+ * A batch of watch events that several watchers receive. The header and the events are encoded once, and only the watch
+ * ID differs per watcher. Protobuf omits an ID of 0, so all watchers with that ID share the same encoded response.
  */
 import { Encoded, type EncodedRun, etcdserverpb, fromUnsignedId } from '@flotilla/wire';
 
@@ -11,14 +11,14 @@ export interface WatchHeader {
   readonly raftTerm: number;
 }
 
-/** An encoded `events` field of a response. */
+/** One event, encoded as an `events` field of a WatchResponse, and its revision. */
 export interface FramedEvent {
   readonly revision: number;
   readonly bytes: Uint8Array;
 }
 
 export class EventBatch {
-  /** At least one; whole revisions, rising. */
+  /** The events, in ascending revision order. There is at least one, and no revision is split across batches. */
   readonly events: readonly FramedEvent[];
   /** The revision in the header of the responses. */
   readonly headerRevision: number;
@@ -35,7 +35,7 @@ export class EventBatch {
     return this.events[0]?.revision ?? Infinity;
   }
 
-  /** The part of it from a revision on; undefined when nothing is left. */
+  /** Returns the part of the batch from `revision` onward, or undefined if no events remain. */
   from(revision: number): EventBatch | undefined {
     if (revision <= this.firstRevision) return this;
     const rest = this.events.filter((event) => event.revision >= revision);
@@ -43,8 +43,9 @@ export class EventBatch {
   }
 
   /**
-   * All events as one response. All callers pass the same member's header, whose ids never change.
-   * @param fields what stands between the header and the events, encoded
+   * Returns one encoded response with all the events. The header is cached, so every caller must pass the same cluster
+   * and member IDs.
+   * @param fields the encoded fields that go between the header and the events, such as the watch ID
    */
   response(header: WatchHeader, fields: Uint8Array): Encoded {
     const { head, tail } = this.#frameOf(header);
@@ -52,12 +53,15 @@ export class EventBatch {
     return (this.#whole ??= new Encoded(Buffer.concat([head, tail])));
   }
 
-  /** One response for each item of `fields`, each with all events. @param fields see {@link response} */
+  /**
+   * Returns one encoded response for each item of `fields`, each with all the events.
+   * @param fields see {@link response}
+   */
   responses(header: WatchHeader, fields: readonly Uint8Array[]): EncodedRun {
     return { ...this.#frameOf(header), middles: fields };
   }
 
-  /** Returns the bytes with which all responses begin and end. */
+  /** Returns the bytes that all responses share: the encoded header (`head`) and the encoded events (`tail`). */
   #frameOf(header: WatchHeader): { readonly head: Uint8Array; readonly tail: Uint8Array } {
     if (this.#head?.raftTerm !== header.raftTerm) {
       this.#head = { raftTerm: header.raftTerm, bytes: encodeHead(header, this.headerRevision) };
@@ -68,7 +72,7 @@ export class EventBatch {
   }
 }
 
-/** A response's header as the wire's object. */
+/** Builds the ResponseHeader message for a watch response at the given revision. */
 export function headerMessage(
   { clusterId, memberId, raftTerm }: WatchHeader,
   revision: number,

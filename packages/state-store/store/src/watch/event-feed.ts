@@ -1,7 +1,7 @@
 /**
- * Sends a run of history to watchers: finds the watchers of each change, collects the events for each class of
- * watchers, and sends them in responses of whole revisions. The same code serves live changes and watchers that catch
- * up.
+ * Sends a range of the history to watchers. It finds the watchers for each change, collects the events per watcher
+ * class, and sends them in responses that contain whole revisions. The same code serves live changes and watchers that
+ * are catching up.
  */
 import { RecordCursor } from '../mvcc/page.ts';
 import { type EventSource, WatchEvent } from './event.ts';
@@ -9,13 +9,16 @@ import { EventBatch, type FramedEvent } from './event-batch.ts';
 import type { Watcher } from './watcher.ts';
 import type { WatcherClass, WatcherIndex } from './watcher-index.ts';
 
-/** A response is sent once it holds this much; a revision is never split for it. */
+/**
+ * A watch response is sent once its events reach this many bytes, or `responseRevisions` revisions. A revision is never
+ * split to meet these limits.
+ */
 const responseBytes = 512 * 1024;
 const responseRevisions = 1000;
-/** Roughly the most bytes that one stream gets in one write when many of its watchers receive the same events. */
+/** The approximate limit in bytes for one write to a stream when many of its watchers receive the same events. */
 const runBytes = 64 * 1024;
 
-/** The events that a class of watchers is about to get. */
+/** The events collected for one watcher class that have not been sent yet. */
 interface Gathered {
   readonly events: FramedEvent[];
   bytes: number;
@@ -24,16 +27,16 @@ interface Gathered {
 }
 
 export interface FeedRange {
-  /** Main revisions, both included. */
+  /** The first main revision to send. The range includes both `from` and `to`. */
   readonly from: number;
   readonly to: number;
-  /** The revision of a response's header. Default: the revision of its last event. */
+  /** The revision to put in each response's header. Default: the revision of the response's last event. */
   readonly headerRevision?: number;
 }
 
 /**
- * Returns the watchers that could not be sent everything because their stream is full, with the first revision that
- * they still lack. The walk leaves them out from then on.
+ * Sends the changes in a range of revisions to the watchers in `index`. A watcher whose stream is full gets no further
+ * events from this call. Returns those watchers, each with the first revision that it has not received.
  */
 export function feedWatchers(index: WatcherIndex, source: EventSource, range: FeedRange): Map<Watcher, number> {
   const { history } = source.keyspace;
@@ -105,7 +108,10 @@ class Feed {
     this.#offer(run, whole);
   }
 
-  /** @param watchers of one stream */
+  /**
+   * Sends a batch to the watchers, or records them as behind if their stream is full.
+   * @param watchers must all belong to the same stream
+   */
   #offer(watchers: readonly Watcher[], batch: EventBatch): void {
     const [first] = watchers;
     if (!first) return;

@@ -1,6 +1,7 @@
 /**
- * A change as the bytes of a watch response's `events` field, encoded at most once in each form (with and without the
- * previous version) however many watchers get it. The versions are `mvccpb.KeyValue` already and are only framed.
+ * Encodes a change as the `events` field of a watch response. Each of the two forms (with and without the previous
+ * version) is encoded at most once, however many watchers receive it. Versions are already stored as `mvccpb.KeyValue`
+ * bytes, so they only need a tag and a length.
  */
 import { decodeKeyVersion } from '../mvcc/key-value.ts';
 import type { Keyspace } from '../mvcc/keyspace.ts';
@@ -35,7 +36,10 @@ export class WatchEvent {
     return (this.#plain ??= frame(this.#version, { isTombstone: this.isTombstone }));
   }
 
-  /** With the version before this revision; without, when there was none or it is compacted away. */
+  /**
+   * Returns the encoded event with the key's previous version. The previous version is omitted if there was none or it
+   * has been compacted.
+   */
   withPrevious(): Uint8Array {
     if (this.#isCreate) return this.plain();
     return (this.#withPrevious ??= this.#framePrevious());
@@ -50,7 +54,7 @@ export class WatchEvent {
   }
 }
 
-/** The source of previous versions. */
+/** The state from which a watch event reads a key's previous version. */
 export interface EventSource {
   readonly keyspace: Keyspace;
   readonly compactRevision: number;

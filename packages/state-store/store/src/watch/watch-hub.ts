@@ -1,13 +1,14 @@
 /**
- * The watch hub: it listens to the store, and sends the changes to every watcher of every stream.
+ * The watch hub listens to the store and sends each change to the matching watchers on all streams.
  *
- * A watcher is synced or behind. Synced ones are fed at the end of each `apply`, in the same turn. One whose stream has
- * no room falls behind; those behind are taken through history in slices, as far as their streams have room, until they
- * have reached the store's revision. A slow stream therefore costs a bounded queue and holds up nobody.
+ * A watcher is either synced or behind. Synced watchers get their events synchronously at the end of each `apply`. A
+ * watcher whose stream is full falls behind. Watchers that are behind are fed from the history in slices, as their
+ * streams have space, until they reach the store's revision. So a slow stream uses only a bounded queue and does not
+ * block other streams.
  *
- * What a watcher is sent: every change of its interval from its start revision on, once, in order of revision and sub
- * revision, a revision whole in one response (unless it asked for fragments), or one answer that it was cancelled
- * because its next revision is compacted.
+ * A watcher receives every change in its interval from its start revision onward, exactly once, in order of main and
+ * sub revision. Each revision arrives in one response, unless the watcher requested fragments. If the watcher's next
+ * revision has been compacted, it gets one cancellation response instead.
  */
 import { type Clock, type Randomness, assert } from '@flotilla/base';
 import { type AppliedBatch, StateMachine } from '../state-machine.ts';
@@ -19,15 +20,15 @@ import { WatcherIndex } from './watcher-index.ts';
 
 export interface WatchHubOptions {
   readonly clock: Clock;
-  /** Adds jitter to the periodic progress notifications. */
+  /** The random source for the jitter of periodic progress notifications. */
   readonly randomness: Randomness;
   /** Interval of the periodic progress notifications. Default: 10 minutes. */
   readonly progressIntervalMs?: number;
   /** Maximum size of the events queued in one stream. Default: 8 MiB, plus 4 KiB per watcher. */
   readonly maxQueuedBytes?: number;
-  /** Runs a later slice of work after pending I/O was served. Default: `setImmediate`. */
+  /** Schedules the next slice of catch-up work to run after pending I/O. Default: `setImmediate`. */
   readonly defer?: (slice: () => void) => void;
-  /** Called when history could not be read: the state is damaged, and the member must stop. */
+  /** Called if the history could not be read. The state is then damaged, and the member must stop. */
   readonly onFailure: (error: unknown) => void;
 }
 
@@ -38,14 +39,17 @@ export interface WatchHub {
   /** The number of watchers that are behind the applied state. */
   readonly slowWatcherCount: number;
   /**
-   * The events that streams have taken so far, counted once for each watcher, and how many of them still wait for a
-   * client.
+   * The total number of events queued on streams so far, counted once per watcher. `pendingEvents` is the number that
+   * have not been sent to a client yet.
    */
   readonly takenEvents: number;
   readonly pendingEvents: number;
-  /** Switches to the store of a received snapshot; watchers catch up from it, or are notified that they cannot. */
+  /**
+   * Switches to the store that was loaded from a received snapshot. Watchers catch up from that store, or are canceled
+   * if their next revision is compacted.
+   */
   replaceStore(store: Store): void;
-  /** Ends every stream, with the error if there is one, and cancels every timer. */
+  /** Ends every stream, with `error` if it is given, and cancels all timers. */
   close(error?: Error): void;
 }
 
@@ -201,7 +205,9 @@ class Hub implements WatchHub {
     });
   }
 
-  /** Sends a limited amount of history to watchers that are behind. Returns whether to continue at once. */
+  /**
+   * Sends one slice of the history to the watchers that are behind. Returns true if another slice should be scheduled.
+   */
   #catchUp(): boolean {
     const chosen = this.#chooseBehind();
     if (chosen.length === 0) return false;
@@ -221,7 +227,8 @@ class Hub implements WatchHub {
   }
 
   /**
-   * Returns the watchers that are behind and whose streams have room. Cancels those whose next revision is compacted.
+   * Returns the watchers that are behind and whose streams have space. Cancels the watchers whose next revision has
+   * been compacted.
    */
   #chooseBehind(): Watcher[] {
     const { compactRevision } = this.#machine;

@@ -1,9 +1,10 @@
 /**
- * One Watch call: its watchers, and the responses that wait for the client.
+ * Implements one Watch call: its watchers, and the queue of responses for the client.
  *
- * Responses go straight to the call's sink until it takes no more; then they wait in a queue that is bounded in bytes: a
- * stream without room is sent no more events, its watchers fall behind and catch up from history once the client has
- * read. Answers to the client's own requests are queued regardless; a client that asks without reading is cut off.
+ * Responses are written directly to the call's sink until it applies backpressure. They then wait in a queue that is
+ * bounded in bytes. A stream with a full queue gets no more events, so its watchers fall behind, and they catch up from
+ * the history once the client has read. Responses to the client's own requests are queued even then, and a client that
+ * keeps sending requests without reading is disconnected.
  */
 import { type Clock, type Randomness, type Timer, assert } from '@flotilla/base';
 import { type Encoded, type ResponseSink, clampInteger, etcdserverpb } from '@flotilla/wire';
@@ -17,25 +18,28 @@ type WatchResponse = etcdserverpb.WatchResponse.$Properties;
 type CreateRequest = etcdserverpb.WatchCreateRequest.$Properties;
 
 export interface WatchStreamOptions {
-  /** Called again for each response. */
+  /** Returns the current header fields. It is called for each response. */
   header(): WatchHeader;
-  /** A response at least this large is split for watchers that asked for fragments (max-request-bytes + 512 KiB). */
+  /** The size at which a response is split for watchers that requested fragments (max-request-bytes + 512 KiB). */
   readonly maxFragmentBytes: number;
-  /** Ended when the stream is closed. */
+  /** The sink to which responses are written. It is ended when the stream closes. */
   readonly sink: ResponseSink<WatchResponse>;
   /** Called once when the stream is closed, for any reason. */
   onClose?(): void;
 }
 
-/** One Watch call. */
+/** The server side of one Watch call. */
 export interface WatchStream {
-  /** @param rejection if given, the request creates no watcher and is rejected with this reason */
+  /**
+   * Handles a create, cancel or progress request from the client.
+   * @param rejection if given, a create request creates no watcher and is rejected with this reason
+   */
   receive(request: etcdserverpb.WatchRequest.$Properties, rejection?: string): void;
-  /** Ends the call, with the status of the error if there is one; queued responses are dropped. */
+  /** Ends the call, with the gRPC status of `error` if it is given. Queued responses are dropped. */
   close(error?: Error): void;
 }
 
-/** The part of the hub that a stream uses. */
+/** The part of the watch hub that a stream uses. */
 export interface StreamHub {
   readonly revision: number;
   readonly clock: Clock;
@@ -44,20 +48,20 @@ export interface StreamHub {
   readonly maxQueuedBytes: number | undefined;
   add(watcher: Watcher): void;
   remove(watcher: Watcher): void;
-  /** The client has read, and watchers of the stream may go on. */
+  /** Called when the client has read enough that the stream has space again, so its watchers can catch up. */
   spaceMade(): void;
-  /** A stream has taken events, once for each watcher. */
+  /** Called when a stream has accepted events, with their number counted once per watcher. */
   eventsTaken(count: number): void;
   closed(stream: QueuedStream): void;
 }
 
 /**
- * A stream queues this many bytes of events, plus a little for each watcher, so that one change for very many watchers
- * fits.
+ * The default size limit of a stream's event queue, in bytes. `queueBytesPerWatcher` is added for each watcher, so that
+ * one change for very many watchers still fits.
  */
 const queueBytesMax = 8 * 1024 * 1024;
 const queueBytesPerWatcher = 4096;
-/** The memory of a queued response beside its bytes. */
+/** The estimated memory overhead of a queued response in bytes, in addition to its encoded size. */
 const responseOverheadBytes = 128;
 const queuedAnswersMax = 10_000;
 const noWatchId = -1;
@@ -66,7 +70,7 @@ const progressJitter = 0.1;
 interface Queued {
   readonly response: WatchResponse | Encoded;
   readonly bytes: number;
-  /** The number of events in the response; 0 for the answer to a request. */
+  /** The number of events in the response. It is 0 for a response to a client's request. */
   readonly events: number;
 }
 
@@ -74,7 +78,7 @@ export class QueuedStream implements WatchStream, WatcherSink {
   readonly watchers = new Map<number, Watcher>();
   readonly #hub: StreamHub;
   readonly #options: WatchStreamOptions;
-  /** The responses that the sink has not taken yet, from `#next` on. */
+  /** The queued responses. Those from index `#next` onward have not been written to the sink yet. */
   #queue: Queued[] = [];
   #next = 0;
   #isBlocked = false;
@@ -96,7 +100,7 @@ export class QueuedStream implements WatchStream, WatcherSink {
     return this.#queuedBytes < maxQueuedBytes;
   }
 
-  /** Events that wait for the client. */
+  /** The number of queued events that have not been sent to the client yet. */
   get pendingEvents(): number {
     return this.#queuedEvents;
   }
@@ -131,7 +135,7 @@ export class QueuedStream implements WatchStream, WatcherSink {
     }
   }
 
-  /** Sends the responses of several watchers in one write, if possible. Returns whether it did. */
+  /** Tries to send the responses for several watchers in one write. Returns false if they must be sent individually. */
   #sentAsRun(watchers: readonly Watcher[], batch: EventBatch): boolean {
     const { sink, header } = this.#options;
     if (watchers.length === 1 || !sink.writeRun || this.#isBlocked || this.#isClosed) return false;
@@ -193,7 +197,8 @@ export class QueuedStream implements WatchStream, WatcherSink {
     });
     const { wantsProgress } = watcher.options;
     this.watchers.set(id, watcher);
-    // Answer first, before the hub can send an event for this id.
+    // The `created` response is sent before the watcher is added to the hub, so that no event for this ID can precede
+    // it.
     this.#answer({ header: this.#header(this.#hub.revision), watch_id: id, created: true });
     this.#hub.add(watcher);
     if (wantsProgress) this.#startProgress();
@@ -218,7 +223,8 @@ export class QueuedStream implements WatchStream, WatcherSink {
   }
 
   /**
-   * Answers a progress request only if no event up to the revision can still follow on this stream. Otherwise drops it.
+   * Answers a progress request, provided that every watcher on this stream has received all events up to the current
+   * revision. Otherwise the request is dropped.
    */
   #progressOfAll(): void {
     const { revision } = this.#hub;
@@ -272,7 +278,10 @@ export class QueuedStream implements WatchStream, WatcherSink {
     void this.#options.sink.drained().then(() => this.#drained());
   }
 
-  /** Writes queued responses while the sink takes them. Watchers that fell behind may then continue. */
+  /**
+   * Writes queued responses until the sink applies backpressure again. If the queue has space afterwards, the hub is
+   * told to resume the watchers that fell behind.
+   */
   #drained(): void {
     this.#isBlocked = false;
     while (!this.#isBlocked && !this.#isClosed && this.#next < this.#queue.length) {
@@ -295,17 +304,26 @@ function encodeFields(fields: WatchResponse): Uint8Array {
   return etcdserverpb.WatchResponse.encode(fields).finish();
 }
 
-/** Everything up to the revision was sent, and the watcher's start is not still to come. */
+/**
+ * Returns true if the watcher has received all events up to `revision`, and its requested start revision is not in the
+ * future.
+ */
 function isAt(watcher: Watcher, revision: number): boolean {
   return watcher.isSynced && watcher.options.progressRevision <= revision;
 }
 
-/** As a range, but an empty key is the smallest one. */
+/**
+ * Returns the key interval of a watch. The rules are those of a Range request, except that an empty key means the
+ * smallest possible key.
+ */
 function watchInterval({ key, range_end }: CreateRequest): Interval {
   return toKeyInterval(key?.length ? key : Buffer.from([0]), range_end);
 }
 
-/** Splits events over responses no larger than a limit; each has at least one event, and the order is kept. */
+/**
+ * Splits events into fragments of less than `maxBytes` each, keeping their order. Each fragment has at least one event,
+ * even if that event is larger.
+ */
 function fragmentsOf(events: readonly FramedEvent[], maxBytes: number): readonly (readonly FramedEvent[])[] {
   const total = events.reduce((sum, event) => sum + event.bytes.length, 0);
   if (total < maxBytes || events.length < 2) return [events];

@@ -1,13 +1,13 @@
 /**
- * Finds the watchers of a key. Watchers of a single key are in a map. Watchers of intervals are grouped by interval, so
- * that a thousand watchers of one prefix cost one comparison. Watchers with the same interval and options form a
- * _class_, which is visited once.
+ * An index that finds the watchers of a key. Watchers of a single key are in a map. Watchers of key ranges are grouped
+ * by range, so a thousand watchers of one prefix need only one comparison. Watchers with the same range and options
+ * form a _class_, which is visited once.
  */
 import { bytesToText } from '../encoding/bytes.ts';
 import { type Interval, intervalContains } from '../requests/interval.ts';
 import type { Watcher } from './watcher.ts';
 
-/** Watchers of one interval that get the same events. */
+/** A group of watchers with the same interval and options, which therefore receive identical events. */
 export interface WatcherClass {
   readonly wantsPuts: boolean;
   readonly wantsDeletes: boolean;
@@ -47,7 +47,7 @@ export class WatcherIndex {
     if (group.classes.every(({ members }) => members.size === 0)) groups.delete(name);
   }
 
-  /** Visits the classes of a key. Watchers may be removed while they are visited. */
+  /** Calls `visit` for each watcher class whose interval contains `key`. Watchers may be removed during the visit. */
   match(key: Uint8Array, visit: (watchers: WatcherClass) => void): void {
     if (this.#points.size > 0) this.#points.get(bytesToText(key))?.classes.forEach(visit);
     for (const { interval, classes } of this.#ranges.values()) {
@@ -71,7 +71,10 @@ function classFor({ classes }: Group, { options }: Watcher): WatcherClass {
   return made;
 }
 
-/** Keys may hold any byte, so the start's length is part of the name. */
+/**
+ * Returns a unique map key for an interval. It includes the length of the start key, because keys may contain any byte,
+ * including the separator.
+ */
 function nameOf({ start, end, isPoint }: Interval): string {
   if (isPoint) return bytesToText(start);
   return `${start.length}:${bytesToText(start)}${end ? `-${bytesToText(end)}` : ''}`;

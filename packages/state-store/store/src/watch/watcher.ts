@@ -1,29 +1,35 @@
-/** A subscription of a stream: what it asked for and how far it has come. */
+/**
+ * A watcher is one subscription on a Watch stream. It stores the options that the client requested, and which revisions
+ * it has been sent.
+ */
 import type { Interval } from '../requests/interval.ts';
 import type { EventBatch } from './event-batch.ts';
 
-/** The receiver of a watcher's responses. */
+/** The stream to which a watcher's responses are sent. */
 export interface WatcherSink {
-  /** Whether another response may be queued. */
+  /** True if the stream has space to queue another response. */
   readonly hasSpace: boolean;
   /**
-   * @param watchers each gets the whole batch. Pass a single watcher, or so few that their responses total some tens of
-   * KiB.
+   * Sends a batch of events to each of the given watchers.
+   * @param watchers either a single watcher, or so few that their responses total only some tens of KiB
    */
   sendEvents(watchers: readonly Watcher[], batch: EventBatch): void;
-  /** The watcher's start is compacted away: cancels it. */
+  /** Cancels a watcher because the next revision that it needs has been compacted. */
   sendCompacted(watcher: Watcher, compactRevision: number): void;
 }
 
 export interface WatcherOptions {
   readonly id: number;
-  /** The id as the field of a response. Empty for 0: a default is not on the wire. */
+  /** The watch ID, encoded as a field of WatchResponse. It is empty for ID 0, because protobuf omits default values. */
   readonly idField: Uint8Array;
   readonly sink: WatcherSink;
   readonly interval: Interval;
-  /** The first revision that is wanted. */
+  /** The first revision that the watcher should receive. */
   readonly startRevision: number;
-  /** Progress is answered from this revision on: the start that was asked for, 0 when it was left open. */
+  /**
+   * The start revision from the request, or 0 if none was given. The watcher gets progress notifications only once the
+   * store has reached this revision.
+   */
   readonly progressRevision: number;
   readonly wantsPuts: boolean;
   readonly wantsDeletes: boolean;
@@ -34,11 +40,17 @@ export interface WatcherOptions {
 
 export class Watcher {
   readonly options: WatcherOptions;
-  /** Synced: it has been sent everything up to the store's revision, and is fed as entries are applied. */
+  /**
+   * True if the watcher has been sent every event up to the store's revision, and now gets events as entries are
+   * applied.
+   */
   isSynced = false;
-  /** While not synced: everything below has been sent. Once synced: the first revision that is wanted, or one below. */
+  /**
+   * While the watcher is behind, the first revision that it has not been sent. Once it is synced, this is only a lower
+   * bound, and events of earlier revisions are skipped.
+   */
   nextRevision: number;
-  /** No event went out since the last automatic progress answer. */
+  /** True if no event has been sent to this watcher since the last periodic progress check. */
   isQuiet = true;
 
   constructor(options: WatcherOptions) {

@@ -1,4 +1,7 @@
-/** Answers that are put together from bytes say what the messages say. */
+/**
+ * Checks that the responses that the store assembles from raw bytes decode to the same messages as the generated
+ * protobuf code produces.
+ */
 import fc from 'fast-check';
 import t from 'tap';
 import { etcdserverpb } from '@flotilla/wire';
@@ -10,7 +13,7 @@ import { execute, responseTypes } from '../support/server.ts';
 const header = { cluster_id: 5, member_id: 6, raft_term: 7 };
 const headerOf = (revision: number) => etcdserverpb.ResponseHeader.encode({ ...header, revision }).finish();
 
-t.test('ranges, puts, deletes and txns are encoded as their messages are', (t) => {
+t.test('encodedRange and encodeAnswer produce the same responses as the generated protobuf encoder', (t) => {
   let compared = 0;
   const property = fc.property(fc.array(operation, { minLength: 1, maxLength: 40 }), (operations) => {
     const store = createStore();
@@ -36,7 +39,7 @@ t.test('ranges, puts, deletes and txns are encoded as their messages are', (t) =
   t.end();
 });
 
-t.test('a txn of many puts answers each of them', (t) => {
+t.test('encodeAnswer includes a response for every put in a txn with 100 puts', (t) => {
   const store = createStore();
   const success = Array.from({ length: 100 }, (_, i) => ({ request_put: { key: Buffer.from(`key ${i}`) } }));
   const outcome = execute(store, { type: 'txn', request: { success } });

@@ -1,11 +1,11 @@
-/** The rules of Range, Put, DeleteRange and Compact, one by one (etcd's documented behavior). */
+/** Tests the store's rules for Range, Put, DeleteRange and Compact, which follow etcd's documented behavior. */
 import t from 'tap';
 import { fromId } from '@flotilla/wire';
 import { checkPut, checkRange, createStore } from '@flotilla/store';
 import { type RangeRequest, b, text, all, put, remove, storeWith, runRange, compact } from '../support/kv-harness.ts';
 import { entryData, execute, nextEntry } from '../support/server.ts';
 
-t.test('a fresh store is at revision 1 and its first write makes 2', (t) => {
+t.test('a new store is at revision 1, and its first write creates revision 2', (t) => {
   const store = createStore();
   t.equal(store.revision, 1);
   t.match(execute(store, { type: 'put', request: { key: b('a') } }), { ok: true, revision: 2 });
@@ -13,7 +13,7 @@ t.test('a fresh store is at revision 1 and its first write makes 2', (t) => {
   t.end();
 });
 
-t.test('a range needs a key and known sort options', (t) => {
+t.test('checkRange rejects a request without a key or with an unknown sort option', (t) => {
   t.same(checkRange({}), { code: 'keyNotProvided' });
   t.same(checkRange({ key: b('a'), sort_order: 9 as never }), { code: 'invalidSortOption' });
   t.same(checkRange({ key: b('a'), sort_target: 9 as never }), { code: 'invalidSortOption' });
@@ -21,22 +21,29 @@ t.test('a range needs a key and known sort options', (t) => {
   t.end();
 });
 
-t.test('range_end decides the interval', (t) => {
-  const store = storeWith(put('a'), put('ab'), put('b'), put('c'));
-  t.same(runRange(store, { key: b('a') }), { keys: 'a', count: 1, more: false }, 'none: the one key');
-  t.same(
-    runRange(store, { key: b('ab'), range_end: b('\0') }),
-    { keys: 'ab b c', count: 3, more: false },
-    'zero byte: all from it',
-  );
-  t.same(runRange(store, all), { keys: 'a ab b c', count: 4, more: false }, 'both zero bytes: everything');
-  t.same(runRange(store, { key: b('a'), range_end: b('b') }), { keys: 'a ab', count: 2, more: false });
-  t.same(runRange(store, { key: b('b'), range_end: b('a') }), { keys: '', count: 0, more: false }, 'backwards: empty');
-  t.same(runRange(store, { key: b('b'), range_end: b('b') }), { keys: '', count: 0, more: false });
-  t.end();
-});
+t.test(
+  "a Range request's range_end selects a single key, a half-open interval, or all keys from the start key",
+  (t) => {
+    const store = storeWith(put('a'), put('ab'), put('b'), put('c'));
+    t.same(runRange(store, { key: b('a') }), { keys: 'a', count: 1, more: false }, 'none: the one key');
+    t.same(
+      runRange(store, { key: b('ab'), range_end: b('\0') }),
+      { keys: 'ab b c', count: 3, more: false },
+      'zero byte: all from it',
+    );
+    t.same(runRange(store, all), { keys: 'a ab b c', count: 4, more: false }, 'both zero bytes: everything');
+    t.same(runRange(store, { key: b('a'), range_end: b('b') }), { keys: 'a ab', count: 2, more: false });
+    t.same(
+      runRange(store, { key: b('b'), range_end: b('a') }),
+      { keys: '', count: 0, more: false },
+      'backwards: empty',
+    );
+    t.same(runRange(store, { key: b('b'), range_end: b('b') }), { keys: '', count: 0, more: false });
+    t.end();
+  },
+);
 
-t.test('revisions are read as long as they are not compacted', (t) => {
+t.test('a Range request can read an old revision until it is compacted, but not a future revision', (t) => {
   const store = storeWith(put('a', '1'), put('a', '2'), put('a', '3'));
   t.equal(runRange(store, { key: b('a'), revision: 5 }), 'futureRevision');
   t.match(runRange(store, { key: b('a'), revision: -5 }), { count: 1 }, 'a negative one is the newest');
@@ -49,19 +56,22 @@ t.test('revisions are read as long as they are not compacted', (t) => {
   t.end();
 });
 
-t.test('a target without an order sorts ascending, but the limit takes the first keys', (t) => {
-  const store = storeWith(put('a', '3'), put('b', '1'), put('c', '2'));
-  const byValue = { ...all, sort_target: 4 } as const;
-  t.match(runRange(store, byValue), { keys: 'b c a' });
-  t.match(runRange(store, { ...byValue, limit: 1 }), { keys: 'b', more: true }, 'of a and b, the first two keys');
-  t.match(runRange(store, { ...byValue, sort_order: 1, limit: 1 }), { keys: 'b', more: true });
-  t.match(runRange(store, { ...byValue, sort_order: 2, limit: 1 }), { keys: 'a', more: true });
-  t.match(runRange(store, { ...all, sort_order: 2 }), { keys: 'c b a' });
-  t.match(runRange(storeWith(put('a', '3'), put('b', '2'), put('c', '1')), { ...byValue, limit: 1 }), { keys: 'b' });
-  t.end();
-});
+t.test(
+  'a Range with a sort target but no sort order sorts ascending, but fetches only the first keys if it has a limit',
+  (t) => {
+    const store = storeWith(put('a', '3'), put('b', '1'), put('c', '2'));
+    const byValue = { ...all, sort_target: 4 } as const;
+    t.match(runRange(store, byValue), { keys: 'b c a' });
+    t.match(runRange(store, { ...byValue, limit: 1 }), { keys: 'b', more: true }, 'of a and b, the first two keys');
+    t.match(runRange(store, { ...byValue, sort_order: 1, limit: 1 }), { keys: 'b', more: true });
+    t.match(runRange(store, { ...byValue, sort_order: 2, limit: 1 }), { keys: 'a', more: true });
+    t.match(runRange(store, { ...all, sort_order: 2 }), { keys: 'c b a' });
+    t.match(runRange(storeWith(put('a', '3'), put('b', '2'), put('c', '1')), { ...byValue, limit: 1 }), { keys: 'b' });
+    t.end();
+  },
+);
 
-t.test('count is of the interval, whatever the limit and the filters', (t) => {
+t.test('the count in a Range response covers the whole interval, regardless of the limit and filters', (t) => {
   const store = storeWith(put('a'), put('b'), put('c'), put('c'));
   t.same(runRange(store, { ...all, limit: 2 }), { keys: 'a b', count: 3, more: true });
   t.same(runRange(store, { ...all, limit: 3 }), { keys: 'a b c', count: 3, more: false });
@@ -76,7 +86,7 @@ t.test('count is of the interval, whatever the limit and the filters', (t) => {
   t.end();
 });
 
-t.test('count is exact over more keys than a block of the index holds', (t) => {
+t.test('the count in a Range response is exact when the interval spans several blocks of the key index', (t) => {
   const store = createStore();
   const keys = Array.from({ length: 3000 }, (_, i) => `k${String((i * 7919) % 3000).padStart(4, '0')}`);
   store.apply(keys.map((key, i) => nextEntry(store, entryData('put', { key: b(key) }), i)));
@@ -98,7 +108,7 @@ t.test('count is exact over more keys than a block of the index holds', (t) => {
   t.end();
 });
 
-t.test('keys_only leaves out the value, and the lease unless values decide the order', (t) => {
+t.test('a keys_only Range omits the value, and also omits the lease unless it sorts by value', (t) => {
   const store = createStore();
   execute(store, { type: 'leaseGrant', request: { ID: fromId(7n), TTL: 60 } });
   execute(store, { type: 'put', request: { key: b('a'), value: b('v'), lease: 7 } });
@@ -112,7 +122,7 @@ t.test('keys_only leaves out the value, and the lease unless values decide the o
   t.end();
 });
 
-t.test('a version starts at 1, grows, and starts anew after a delete', (t) => {
+t.test("a key's version starts at 1, increases with each put, and restarts at 1 after a delete", (t) => {
   const store = storeWith(put('a'), put('a'), remove('a'), put('a'));
   const at = (revision: number) => {
     const outcome = store.range({ key: b('a'), revision });
@@ -123,23 +133,26 @@ t.test('a version starts at 1, grows, and starts anew after a delete', (t) => {
   t.end();
 });
 
-t.test('ignore flags keep what is there, and need a key', (t) => {
-  t.same(checkPut({}), { code: 'keyNotProvided' });
-  t.same(checkPut({ key: b('a'), value: b('v'), ignore_value: true }), { code: 'valueProvided' });
-  t.same(checkPut({ key: b('a'), lease: 1, ignore_lease: true }), { code: 'leaseProvided' });
-  const store = storeWith(put('a', 'kept'));
-  t.match(execute(store, { type: 'put', request: { key: b('x'), ignore_value: true } }), {
-    error: { code: 'keyNotFound' },
-  });
-  t.match(execute(store, { type: 'put', request: { key: b('x'), lease: 9 } }), { error: { code: 'leaseNotFound' } });
-  t.equal(store.revision, 2, 'a refusal changes nothing');
-  execute(store, { type: 'put', request: { key: b('a'), ignore_value: true } });
-  const outcome = store.range({ key: b('a') });
-  t.equal(outcome.ok && text(outcome.response.kvs?.[0]?.value), 'kept');
-  t.end();
-});
+t.test(
+  'a put with ignore_value keeps the old value and needs an existing key, and checkPut rejects conflicting fields',
+  (t) => {
+    t.same(checkPut({}), { code: 'keyNotProvided' });
+    t.same(checkPut({ key: b('a'), value: b('v'), ignore_value: true }), { code: 'valueProvided' });
+    t.same(checkPut({ key: b('a'), lease: 1, ignore_lease: true }), { code: 'leaseProvided' });
+    const store = storeWith(put('a', 'kept'));
+    t.match(execute(store, { type: 'put', request: { key: b('x'), ignore_value: true } }), {
+      error: { code: 'keyNotFound' },
+    });
+    t.match(execute(store, { type: 'put', request: { key: b('x'), lease: 9 } }), { error: { code: 'leaseNotFound' } });
+    t.equal(store.revision, 2, 'a refusal changes nothing');
+    execute(store, { type: 'put', request: { key: b('a'), ignore_value: true } });
+    const outcome = store.range({ key: b('a') });
+    t.equal(outcome.ok && text(outcome.response.kvs?.[0]?.value), 'kept');
+    t.end();
+  },
+);
 
-t.test('a delete of several keys makes one revision, one of none makes no revision', (t) => {
+t.test('deleting several keys creates one revision, and deleting no keys creates none', (t) => {
   const store = storeWith(put('a'), put('b'));
   const outcome = execute(store, { type: 'deleteRange', request: { ...all, prev_kv: true } });
   t.match(outcome, { ok: true, revision: 4, response: { deleted: 2 } });
@@ -147,7 +160,7 @@ t.test('a delete of several keys makes one revision, one of none makes no revisi
   t.end();
 });
 
-t.test('a compaction must go forward and not beyond the newest revision', (t) => {
+t.test('a compaction is rejected unless its revision is above the last compaction and not in the future', (t) => {
   const store = storeWith(put('a'), put('a'));
   t.equal(compact(store, 4), 'futureRevision');
   t.equal(compact(store, 2), 3);
@@ -157,7 +170,7 @@ t.test('a compaction must go forward and not beyond the newest revision', (t) =>
   t.end();
 });
 
-t.test('a compaction keeps the newest version of each key at or under it', (t) => {
+t.test("a compaction keeps each key's newest version at or below the compacted revision", (t) => {
   const store = storeWith(put('a', '1'), put('b', '1'), put('a', '2'), remove('b'), put('c'));
   compact(store, 5);
   t.match(runRange(store, { ...all, revision: 5 }), { keys: 'a', count: 1 });

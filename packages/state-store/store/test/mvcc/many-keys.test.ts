@@ -1,4 +1,7 @@
-/** Many keys and values of all sizes come and go: the index, the slabs and the pages against a plain map. */
+/**
+ * Stress-tests the key index, slabs and history pages against a plain map, by putting and deleting many keys with
+ * values of all sizes.
+ */
 import t from 'tap';
 import { seededRandomness } from '@flotilla/base';
 import { createStore } from '@flotilla/store';
@@ -8,7 +11,7 @@ const operationCount = 30_000;
 const keyCount = 4000;
 const checkEvery = 10_000;
 
-t.test('what was put and not deleted is there, whatever came and went', (t) => {
+t.test('the store matches a plain map after 30,000 random puts and deletes with periodic compactions', (t) => {
   const { next } = seededRandomness(20);
   const below = (limit: number): number => Math.floor(next() * limit);
   const store = createStore();

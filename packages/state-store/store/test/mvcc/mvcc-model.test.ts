@@ -1,4 +1,4 @@
-/** The store against the slow, obvious model, under random operations. */
+/** Compares the store with a slow but obviously correct model, using random operations. */
 import { isDeepStrictEqual } from 'node:util';
 import fc from 'fast-check';
 import t from 'tap';
@@ -7,7 +7,10 @@ import { Model } from '../support/model.ts';
 import { type OperationAt, operation } from '../support/operations.ts';
 import { asClientSees, checkOperation, execute } from '../support/server.ts';
 
-/** Runs operations on both and returns the first answer that differs. */
+/**
+ * Runs the operations on both the store and the model. Returns the first response that differs, or undefined if all are
+ * equal.
+ */
 function firstDifference(operations: readonly OperationAt[]): unknown {
   const store = createStore();
   const model = new Model();
@@ -21,7 +24,7 @@ function firstDifference(operations: readonly OperationAt[]): unknown {
   return undefined;
 }
 
-t.test('the store answers as the model does, whatever is asked', (t) => {
+t.test('the store gives the same responses as the reference model for short random sequences of requests', (t) => {
   const check = fc.property(fc.array(operation, { maxLength: 60, size: 'max' }), (operations) => {
     const difference = firstDifference(operations);
     if (difference !== undefined) throw new Error(JSON.stringify(difference, undefined, 1));
@@ -30,7 +33,7 @@ t.test('the store answers as the model does, whatever is asked', (t) => {
   t.end();
 });
 
-t.test('the store answers as the model does over a long life', (t) => {
+t.test('the store gives the same responses as the reference model over 1,500 random requests', (t) => {
   t.same(firstDifference(fc.sample(operation, { seed: 7, numRuns: 1500 })), undefined);
   t.end();
 });

@@ -1,4 +1,4 @@
-/** The rules of Txn, one by one (etcd's documented behavior). */
+/** Tests the store's rules for Txn, which follow etcd's documented behavior. */
 import t from 'tap';
 import { type etcdserverpb } from '@flotilla/wire';
 import { checkTxn, isReadOnlyTxn, isSerializableTxn } from '@flotilla/store';
@@ -18,25 +18,28 @@ import {
 } from '../support/kv-harness.ts';
 import { execute } from '../support/server.ts';
 
-t.test('a txn is bounded by its widest part, and a nested one by what its parent left', (t) => {
-  const puts = (count: number) => Array.from({ length: count }, (_, i) => put(`k${i}`));
-  t.equal(checkTxn({ success: puts(3) }, 3), undefined);
-  t.same(checkTxn({ success: puts(4) }, 3), { code: 'tooManyOperations' });
-  t.same(checkTxn({ failure: puts(4) }, 3), { code: 'tooManyOperations' });
-  t.same(checkTxn({ compare: [1, 2, 3, 4].map(() => ({ key: b('a') })) }, 3), { code: 'tooManyOperations' });
-  t.equal(checkTxn({ success: [nested(puts(2))] }, 3), undefined);
-  t.same(checkTxn({ success: [nested(puts(3))] }, 3), { code: 'tooManyOperations' });
-  t.end();
-});
+t.test(
+  'checkTxn limits the longest list in a txn to maxTxnOps, and a nested txn to what its parent leaves over',
+  (t) => {
+    const puts = (count: number) => Array.from({ length: count }, (_, i) => put(`k${i}`));
+    t.equal(checkTxn({ success: puts(3) }, 3), undefined);
+    t.same(checkTxn({ success: puts(4) }, 3), { code: 'tooManyOperations' });
+    t.same(checkTxn({ failure: puts(4) }, 3), { code: 'tooManyOperations' });
+    t.same(checkTxn({ compare: [1, 2, 3, 4].map(() => ({ key: b('a') })) }, 3), { code: 'tooManyOperations' });
+    t.equal(checkTxn({ success: [nested(puts(2))] }, 3), undefined);
+    t.same(checkTxn({ success: [nested(puts(3))] }, 3), { code: 'tooManyOperations' });
+    t.end();
+  },
+);
 
-t.test('an empty operation is "key not found", an empty key in a compare "not provided"', (t) => {
+t.test('checkTxn returns keyNotFound for an empty operation, and keyNotProvided for an empty key', (t) => {
   t.same(checkTxn({ success: [{}] }, 128), { code: 'keyNotFound' });
   t.same(checkTxn({ compare: [{}] }, 128), { code: 'keyNotProvided' });
   t.same(checkTxn({ failure: [get('')] }, 128), { code: 'keyNotProvided' });
   t.end();
 });
 
-t.test('no branch may write a key twice', (t) => {
+t.test('checkTxn rejects a txn in which one branch writes the same key twice', (t) => {
   const duplicate = { code: 'duplicateKey' };
   const check = (success: RequestOp[]) => [checkTxn({ success }, 128), checkTxn({ failure: success }, 128)];
   const rejected = [duplicate, duplicate];
@@ -54,7 +57,7 @@ t.test('no branch may write a key twice', (t) => {
   t.end();
 });
 
-t.test('compares are all decided before the first write', (t) => {
+t.test('all compares of a txn, including nested ones, are evaluated before its first write', (t) => {
   const store = storeWith(put('a', '1'));
   const outcome = runTxn(store, {
     compare: [{ key: b('a'), target: 3, value: b('1') }],
@@ -70,22 +73,25 @@ t.test('compares are all decided before the first write', (t) => {
   t.end();
 });
 
-t.test('a missing key compares as zeros, and never by value', (t) => {
-  const succeeded = (compare: etcdserverpb.Compare.$Properties, store = storeWith(put('x', 'v'))) => {
-    const outcome = runTxn(store, { compare: [compare] });
-    return typeof outcome === 'object' && outcome.response.succeeded;
-  };
-  t.equal(succeeded({ key: b('no'), target: 1, create_revision: 0 }), true);
-  t.equal(succeeded({ key: b('no'), target: 0, result: 1, version: 0 }), false);
-  t.equal(succeeded({ key: b('no'), target: 3, result: 3, value: b('v') }), false, 'not even as different');
-  t.equal(succeeded({ key: b('a'), range_end: b('b'), target: 2, mod_revision: 0 }), true, 'an empty interval too');
-  const store = storeWith(put('a', '1'), put('b', '2'));
-  t.equal(succeeded({ ...all, target: 0, version: 1 }, store), true, 'every key of the interval');
-  t.equal(succeeded({ ...all, target: 3, value: b('1') }, store), false);
-  t.end();
-});
+t.test(
+  "a txn compare treats a missing key's revisions and version as 0, and always fails a compare on its value",
+  (t) => {
+    const succeeded = (compare: etcdserverpb.Compare.$Properties, store = storeWith(put('x', 'v'))) => {
+      const outcome = runTxn(store, { compare: [compare] });
+      return typeof outcome === 'object' && outcome.response.succeeded;
+    };
+    t.equal(succeeded({ key: b('no'), target: 1, create_revision: 0 }), true);
+    t.equal(succeeded({ key: b('no'), target: 0, result: 1, version: 0 }), false);
+    t.equal(succeeded({ key: b('no'), target: 3, result: 3, value: b('v') }), false, 'not even as different');
+    t.equal(succeeded({ key: b('a'), range_end: b('b'), target: 2, mod_revision: 0 }), true, 'an empty interval too');
+    const store = storeWith(put('a', '1'), put('b', '2'));
+    t.equal(succeeded({ ...all, target: 0, version: 1 }, store), true, 'every key of the interval');
+    t.equal(succeeded({ ...all, target: 3, value: b('1') }, store), false);
+    t.end();
+  },
+);
 
-t.test('operations see earlier writes of their txn, and share its revision', (t) => {
+t.test('the operations of a txn see its earlier writes and share one revision', (t) => {
   const store = storeWith(put('a', 'old'), put('b', 'old'));
   const outcome = runTxn(store, {
     success: [get('a'), put('a', 'new'), get('a'), get('a', { revision: 2 }), remove('b'), get('b')],
@@ -101,7 +107,7 @@ t.test('operations see earlier writes of their txn, and share its revision', (t)
   t.end();
 });
 
-t.test('a txn that is refused has changed nothing', (t) => {
+t.test('a rejected txn changes nothing, even if a valid write precedes the invalid operation', (t) => {
   const store = storeWith(put('a'));
   t.equal(runTxn(store, { success: [put('b'), get('a', { revision: 9 })] }), 'futureRevision');
   t.equal(runTxn(store, { success: [put('b'), put('c', '', { lease: 9 })] }), 'leaseNotFound');
@@ -119,7 +125,7 @@ t.test('a txn that is refused has changed nothing', (t) => {
   t.end();
 });
 
-t.test('the first operation with a fault decides, and of a put its lease before its key', (t) => {
+t.test("a txn returns the error of its first invalid operation, and checks a put's lease before its key", (t) => {
   const store = storeWith(put('a'), put('a'), put('a'));
   compact(store, 3);
   const future = get('a', { revision: 9 });
@@ -149,28 +155,31 @@ t.test('the first operation with a fault decides, and of a put its lease before 
   t.end();
 });
 
-t.test('a put that is alone is asked for its lease first too', (t) => {
+t.test('a put outside a txn also reports a missing lease before a missing key', (t) => {
   const request = { key: b('d'), lease: 9, ignore_value: true };
   const outcome = execute(storeWith(), { type: 'put', request });
   t.match(outcome, { ok: false, error: { code: 'leaseNotFound' } });
   t.end();
 });
 
-t.test('a txn that changes nothing makes no revision', (t) => {
+t.test('a txn that changes nothing does not create a revision', (t) => {
   const store = storeWith(put('a'));
   t.match(runTxn(store, { success: [remove('x')] }), { revision: 2 });
   t.match(runTxn(store, {}), { revision: 2, response: { succeeded: true } });
   t.end();
 });
 
-t.test('a txn is read-only if every branch only reads, serializable if every range is', (t) => {
-  const serializable = get('a', { serializable: true });
-  t.equal(isReadOnlyTxn({ success: [get('a')], failure: [get('b')] }), true);
-  t.equal(isReadOnlyTxn({ success: [get('a')], failure: [put('b')] }), false);
-  t.equal(isReadOnlyTxn({ success: [nested([get('a')])] }), false, 'a nested txn goes through the log');
-  t.equal(isReadOnlyTxn({}), true);
-  t.equal(isSerializableTxn({}), true);
-  t.equal(isSerializableTxn({ success: [serializable] }), true);
-  t.equal(isSerializableTxn({ success: [serializable, get('a')] }), false);
-  t.end();
-});
+t.test(
+  'isReadOnlyTxn requires that both branches only read, and isSerializableTxn that every range is serializable',
+  (t) => {
+    const serializable = get('a', { serializable: true });
+    t.equal(isReadOnlyTxn({ success: [get('a')], failure: [get('b')] }), true);
+    t.equal(isReadOnlyTxn({ success: [get('a')], failure: [put('b')] }), false);
+    t.equal(isReadOnlyTxn({ success: [nested([get('a')])] }), false, 'a nested txn goes through the log');
+    t.equal(isReadOnlyTxn({}), true);
+    t.equal(isSerializableTxn({}), true);
+    t.equal(isSerializableTxn({ success: [serializable] }), true);
+    t.equal(isSerializableTxn({ success: [serializable, get('a')] }), false);
+    t.end();
+  },
+);

@@ -1,4 +1,4 @@
-/** Users and roles on disk, over restarts and in snapshots. */
+/** Tests that users and roles are persisted across restarts and included in snapshots. */
 import t from 'tap';
 import { type OpenedState, hashState } from '@flotilla/store';
 import { READ, READWRITE, addUsers, authStore, bytes, read } from '../support/auth-harness.ts';
@@ -41,7 +41,7 @@ t.test('users, roles and the auth revision survive a restart', async (t) => {
   await last.state.close();
 });
 
-t.test('a user that vanished from the disk is noticed', async (t) => {
+t.test("openState fails with STATE_DAMAGED if a user's row has disappeared from the database", async (t) => {
   const machine = createMachine();
   const opened = await machine.open();
   await fill(opened);
@@ -52,7 +52,7 @@ t.test('a user that vanished from the disk is noticed', async (t) => {
   await t.rejects(machine.open(), { code: 'STATE_DAMAGED' });
 });
 
-t.test('a snapshot carries users and roles', async (t) => {
+t.test('a snapshot transfers users, roles and the auth setting to the receiving member', async (t) => {
   const [sender, receiver] = [createMachine(), createMachine()];
   const opened = await sender.open();
   await fill(opened);

@@ -1,4 +1,4 @@
-/** State on disk that shrinks, and state that travels. */
+/** Tests how compaction shrinks the state on disk, and how snapshots transfer the state between members. */
 import { readdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import t from 'tap';
@@ -15,7 +15,7 @@ import {
 } from '../support/persistence-harness.ts';
 import { entryData } from '../support/server.ts';
 
-t.test('old versions are read from disk once they left memory, and compaction gives their room back', async (t) => {
+t.test('old key versions are read from disk after a restart, and compaction frees their space', async (t) => {
   const directory = join(t.testdir(), 'state');
   const { store, state } = await openState(optionsFor(directory));
   const rounds = 400;
@@ -49,44 +49,49 @@ t.test('old versions are read from disk once they left memory, and compaction gi
   await third.state.close();
 });
 
-t.test('what was deleted and compacted stays deleted after a restart, wherever its versions lay', async (t) => {
-  const machine = createMachine();
-  const opened = await machine.open();
-  // A page of 64 changes that live on but for one; then pages in which nothing lives on.
-  await applyAndFlush(opened, [put('gone'), ...Array.from({ length: 63 }, (_, i) => put(`lives${i}`))]);
-  const churn = (key: string) => [put(key), entryData('deleteRange', { key: Buffer.from(key) })];
-  const remove = entryData('deleteRange', { key: Buffer.from('gone') });
-  await applyAndFlush(opened, [remove, ...Array.from({ length: 100 }, () => churn('short')).flat(), put('last')]);
-  const compact = async ({ store, state }: typeof opened): Promise<void> => {
-    await applyAndFlush({ store, state }, [entryData('compact', { revision: store.revision })]);
-    await state.compacted(store.compactRevision);
-  };
-  await compact(opened);
-  const hash = hashState(opened.store);
-  await opened.state.close();
-  const again = await machine.open();
-  const found = again.store.range({ key: Buffer.from('gone') });
-  t.ok(found.ok && found.response.kvs?.length === 0, 'the key is not there');
-  t.equal(hashState(again.store), hash);
-  // Its tombstone goes with the page that it was kept for.
-  await applyAndFlush(again, [
-    entryData('deleteRange', { key: Buffer.from('lives'), range_end: Buffer.from('livet') }),
-    put('last'),
-  ]);
-  await compact(again);
-  const before = again.state.sizeInUseBytes;
-  await applyAndFlush(again, [put('last')]);
-  await compact(again);
-  t.ok(again.state.sizeInUseBytes <= before);
-  const rehashed = hashState(again.store);
-  await again.state.close();
-  const third = await machine.open();
-  t.equal(hashState(third.store), rehashed);
-  t.equal(third.store.range({ key: Buffer.from('gone') }).ok, true);
-  await third.state.close();
-});
+t.test(
+  'a deleted and compacted key stays deleted after a restart, even if an older page still contains one of its versions',
+  async (t) => {
+    const machine = createMachine();
+    const opened = await machine.open();
+    // First write a page of 64 changes, of which only the key `gone` is deleted later. Then write pages that contain only
+    // dead versions.
+    await applyAndFlush(opened, [put('gone'), ...Array.from({ length: 63 }, (_, i) => put(`lives${i}`))]);
+    const churn = (key: string) => [put(key), entryData('deleteRange', { key: Buffer.from(key) })];
+    const remove = entryData('deleteRange', { key: Buffer.from('gone') });
+    await applyAndFlush(opened, [remove, ...Array.from({ length: 100 }, () => churn('short')).flat(), put('last')]);
+    const compact = async ({ store, state }: typeof opened): Promise<void> => {
+      await applyAndFlush({ store, state }, [entryData('compact', { revision: store.revision })]);
+      await state.compacted(store.compactRevision);
+    };
+    await compact(opened);
+    const hash = hashState(opened.store);
+    await opened.state.close();
+    const again = await machine.open();
+    const found = again.store.range({ key: Buffer.from('gone') });
+    t.ok(found.ok && found.response.kvs?.length === 0, 'the key is not there');
+    t.equal(hashState(again.store), hash);
+    // Deleting the other keys empties the first page, so the tombstone of `gone`, which was kept because of that page,
+    // can be removed too.
+    await applyAndFlush(again, [
+      entryData('deleteRange', { key: Buffer.from('lives'), range_end: Buffer.from('livet') }),
+      put('last'),
+    ]);
+    await compact(again);
+    const before = again.state.sizeInUseBytes;
+    await applyAndFlush(again, [put('last')]);
+    await compact(again);
+    t.ok(again.state.sizeInUseBytes <= before);
+    const rehashed = hashState(again.store);
+    await again.state.close();
+    const third = await machine.open();
+    t.equal(hashState(third.store), rehashed);
+    t.equal(third.store.range({ key: Buffer.from('gone') }).ok, true);
+    await third.state.close();
+  },
+);
 
-t.test('a compaction in slices ends as one at once, with writes going on between', async (t) => {
+t.test('a sliced compaction with concurrent writes results in the same state as an immediate compaction', async (t) => {
   const entries = sampleEntries(1200, 15);
   const machine = createMachine();
   const opened = await machine.open();
@@ -105,7 +110,7 @@ t.test('a compaction in slices ends as one at once, with writes going on between
   await again.state.close();
 });
 
-t.test('a snapshot taken under writes makes the same state elsewhere', async (t) => {
+t.test('a snapshot that is exported during writes recreates the state as of its index on another member', async (t) => {
   const entries = sampleEntries(900, 16);
   const root = t.testdir();
   const sender = await openState(optionsFor(join(root, 'sender')));
@@ -137,26 +142,29 @@ t.test('a snapshot taken under writes makes the same state elsewhere', async (t)
   await again.state.close();
 });
 
-t.test('the old state can be read until the new one has taken over', async (t) => {
-  const [sender, receiver] = [createMachine(), createMachine()];
-  const source = await sender.open();
-  await applyAndFlush(source, sampleEntries(200, 18));
-  const snapshot = source.state.exportSnapshot();
-  const old = await receiver.open();
-  const incoming = await old.state.receiveSnapshot(snapshot);
-  for await (const chunk of snapshot.chunks) await incoming.write(chunk);
-  let opened: OpenedState | undefined;
-  await incoming.finish((next) => {
-    opened = next;
-    t.equal(old.state.exportSnapshot().index, 0);
-  });
-  t.throws(() => old.state.exportSnapshot(), /not open/, 'afterwards it is closed');
-  t.equal(opened?.store.appliedIndex, snapshot.index);
-  await opened?.state.close();
-  await source.state.close();
-});
+t.test(
+  'while a received snapshot is installed, the old state stays readable until the new state has replaced it',
+  async (t) => {
+    const [sender, receiver] = [createMachine(), createMachine()];
+    const source = await sender.open();
+    await applyAndFlush(source, sampleEntries(200, 18));
+    const snapshot = source.state.exportSnapshot();
+    const old = await receiver.open();
+    const incoming = await old.state.receiveSnapshot(snapshot);
+    for await (const chunk of snapshot.chunks) await incoming.write(chunk);
+    let opened: OpenedState | undefined;
+    await incoming.finish((next) => {
+      opened = next;
+      t.equal(old.state.exportSnapshot().index, 0);
+    });
+    t.throws(() => old.state.exportSnapshot(), /not open/, 'afterwards it is closed');
+    t.equal(opened?.store.appliedIndex, snapshot.index);
+    await opened?.state.close();
+    await source.state.close();
+  },
+);
 
-t.test('a damaged, cut or foreign snapshot is refused and the old state stays', async (t) => {
+t.test('a corrupt, truncated or mismatched snapshot is rejected, and the receiver keeps its old state', async (t) => {
   const machine = createMachine();
   const opened = await machine.open();
   await applyAndFlush(opened, sampleEntries(200, 17));
@@ -190,7 +198,7 @@ t.test('a damaged, cut or foreign snapshot is refused and the old state stays', 
   await again.state.close();
 });
 
-t.test('a compaction frees the keys of one deletion, whose tombstones fill many pages', async (t) => {
+t.test('a compaction frees the space of a range deletion whose tombstones fill many history pages', async (t) => {
   const opened = await createMachine().open();
   const { store, state } = opened;
   const compact = async (): Promise<void> => {

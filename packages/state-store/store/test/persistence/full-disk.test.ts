@@ -1,4 +1,7 @@
-/** A state whose disk fills in the middle of a batch: it waits, reads go on, and all is there when there is room. */
+/**
+ * Tests a state whose disk fills up during a batch. The write must wait, reads must continue, and nothing may be lost
+ * once there is space again.
+ */
 import { appendFileSync, closeSync, mkdirSync, openSync, readdirSync } from 'node:fs';
 import { readdir } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -23,14 +26,17 @@ import { openOn, puts, listValueFiles } from '../support/disk-harness.ts';
 import { runRange } from '../support/kv-harness.ts';
 import { applyAll, applyAndFlush, finished, optionsFor, put } from '../support/persistence-harness.ts';
 
-/** A disk under databases that a test fills. */
+/** A fake disk that wraps state databases, and that a test can fill up and free. */
 class TestDisk {
   isFull = false;
-  /** Whether a batch that finds no room is written all the same: nobody knows. */
+  /**
+   * If true, a batch that fails on the full disk is written anyway. A real caller cannot tell whether that has
+   * happened.
+   */
   writesAnyhow = false;
-  /** Databases that open while it is full are refused. */
+  /** The number of operations, including attempts to open a database, that have failed because the disk was full. */
   rejections = 0;
-  /** Those that wait for room. */
+  /** The callbacks that resume the writes waiting for disk space. */
   readonly #waiting: (() => void)[] = [];
   #isOver = false;
 
@@ -38,7 +44,10 @@ class TestDisk {
     return this.#waiting.length > 0;
   }
 
-  /** LevelDB as it is on a full disk: once a batch has failed it takes none any more. */
+  /**
+   * Wraps a database opener so that its databases behave like LevelDB on a full disk: after one batch has failed, all
+   * later batches fail too.
+   */
   over(open: OpenDatabase): OpenDatabase {
     return async (options) => {
       if (this.isFull) throw this.#rejection();
@@ -75,7 +84,7 @@ class TestDisk {
     },
   };
 
-  /** Those that wait try again. */
+  /** Makes all waiting writes retry. */
   retry(): void {
     for (const resolve of this.#waiting.splice(0)) resolve();
   }
@@ -90,7 +99,7 @@ class TestDisk {
     this.retry();
   }
 
-  /** Resolves when somebody waits. */
+  /** Resolves when a write is waiting for disk space. */
   async waiting(): Promise<void> {
     while (!this.waits) await nextTurn();
   }
@@ -101,7 +110,7 @@ class TestDisk {
   }
 }
 
-/** Enough of large values that a batch has a value file. */
+/** Returns puts with enough large values that their batch uses a value file. */
 const entriesOf = (round: number): Uint8Array[] =>
   Array.from({ length: 40 }, (_, i) => put(`k${i % 10}`, `${round}/${i}|`.padEnd(4000, String(round))));
 
@@ -147,116 +156,125 @@ const kinds = { onLevel, inMemory };
 for (const [kind, stateIn] of Object.entries(kinds)) {
   for (const writesAnyhow of [false, true]) {
     const which = `${kind}, ${writesAnyhow ? 'written all the same' : 'nothing written'}`;
-    t.test(`a batch that was caught is there once there is room, and reads go on (${which})`, async (t) => {
-      const disk = new TestDisk();
-      disk.writesAnyhow = writesAnyhow;
-      const { options, failures, generations } = stateIn(t.testdir(), disk);
-      const opened = await openState(options);
-      const { store, state } = opened;
-      await applyAndFlush(opened, entriesOf(0));
-      const before = store.revision;
-      for (let round = 1; round <= 4; round++) {
-        const durable = state.durable.index;
-        const snapshot = state.exportSnapshot();
-        disk.isFull = true;
-        applyAll(store, entriesOf(round));
-        state.logSyncedTo(store.appliedIndex);
-        let isWritten = false;
-        const written = state.flush().then(() => (isWritten = true));
-        await disk.waiting();
-        const expected = { keys: 'k3', count: 1, more: false };
-        t.same(runRange(store, { key: Buffer.from('k3'), revision: before }), expected, 'the past can be read');
-        disk.retry();
-        await disk.waiting();
-        t.notOk(isWritten);
-        t.equal(state.durable.index, durable, 'the log keeps what is not on disk');
-        disk.makeSpace();
-        await written;
-        t.equal(state.durable.index, store.appliedIndex);
-        t.same(runRange(store, { key: Buffer.from('k3'), revision: before }), expected);
-        let bytes = 0;
-        for await (const chunk of snapshot.chunks) bytes += chunk.length;
-        t.equal(bytes, snapshot.sizeBytes, 'who reads a snapshot of before reads on');
-        t.equal(snapshot.index, durable);
-        await snapshot.close();
-        await settles(() => generations().length === 1);
-        const hash = await state.hash({ upTo: store.revision });
-        t.ok(hash.ok, 'what is stored can be hashed');
-      }
-      const expected = hashState(store);
-      await state.close();
-      t.same(failures, []);
-      const again = await openState(options);
-      t.equal(hashState(again.store), expected);
-      t.equal(again.store.appliedIndex, store.appliedIndex);
-      await again.state.close();
-      t.equal(generations().length, 1);
-    });
+    t.test(
+      `a state batch that hits a full disk is written once there is space, and reads continue meanwhile (${which})`,
+      async (t) => {
+        const disk = new TestDisk();
+        disk.writesAnyhow = writesAnyhow;
+        const { options, failures, generations } = stateIn(t.testdir(), disk);
+        const opened = await openState(options);
+        const { store, state } = opened;
+        await applyAndFlush(opened, entriesOf(0));
+        const before = store.revision;
+        for (let round = 1; round <= 4; round++) {
+          const durable = state.durable.index;
+          const snapshot = state.exportSnapshot();
+          disk.isFull = true;
+          applyAll(store, entriesOf(round));
+          state.logSyncedTo(store.appliedIndex);
+          let isWritten = false;
+          const written = state.flush().then(() => (isWritten = true));
+          await disk.waiting();
+          const expected = { keys: 'k3', count: 1, more: false };
+          t.same(runRange(store, { key: Buffer.from('k3'), revision: before }), expected, 'the past can be read');
+          disk.retry();
+          await disk.waiting();
+          t.notOk(isWritten);
+          t.equal(state.durable.index, durable, 'the log keeps what is not on disk');
+          disk.makeSpace();
+          await written;
+          t.equal(state.durable.index, store.appliedIndex);
+          t.same(runRange(store, { key: Buffer.from('k3'), revision: before }), expected);
+          let bytes = 0;
+          for await (const chunk of snapshot.chunks) bytes += chunk.length;
+          t.equal(bytes, snapshot.sizeBytes, 'who reads a snapshot of before reads on');
+          t.equal(snapshot.index, durable);
+          await snapshot.close();
+          await settles(() => generations().length === 1);
+          const hash = await state.hash({ upTo: store.revision });
+          t.ok(hash.ok, 'what is stored can be hashed');
+        }
+        const expected = hashState(store);
+        await state.close();
+        t.same(failures, []);
+        const again = await openState(options);
+        t.equal(hashState(again.store), expected);
+        t.equal(again.store.appliedIndex, store.appliedIndex);
+        await again.state.close();
+        t.equal(generations().length, 1);
+      },
+    );
   }
 
-  t.test(`a state that is closed while it waits ends at once, and has what it had (${kind})`, async (t) => {
-    const disk = new TestDisk();
-    const { options, failures, generations } = stateIn(t.testdir(), disk);
-    const { store, state } = await openState(options);
-    await applyAndFlush({ store, state }, entriesOf(0));
-    const expected = hashState(store);
-    const index = store.appliedIndex;
-    disk.isFull = true;
-    applyAll(store, entriesOf(1));
-    state.logSyncedTo(store.appliedIndex);
-    const flushed = state.flush();
-    markHandled(flushed);
-    await disk.waiting();
-    disk.giveUp();
-    await state.close();
-    await t.rejects(flushed, { code: 'STATE_SPENT' });
-    t.match(failures, [{ code: 'STATE_SPENT', message: /free some space/ }], 'who does not wait is told');
-    await t.rejects(openState(options), { code: 'STATE_SPENT' }, 'a start without room is refused');
-    disk.isFull = false;
-    const again = await openState(options);
-    t.equal(hashState(again.store), expected);
-    t.equal(again.store.appliedIndex, index);
-    await again.state.close();
-    t.equal(generations().length, 1);
-  });
+  t.test(
+    `a state that is waiting for disk space can be closed, and reopens with its last written data (${kind})`,
+    async (t) => {
+      const disk = new TestDisk();
+      const { options, failures, generations } = stateIn(t.testdir(), disk);
+      const { store, state } = await openState(options);
+      await applyAndFlush({ store, state }, entriesOf(0));
+      const expected = hashState(store);
+      const index = store.appliedIndex;
+      disk.isFull = true;
+      applyAll(store, entriesOf(1));
+      state.logSyncedTo(store.appliedIndex);
+      const flushed = state.flush();
+      markHandled(flushed);
+      await disk.waiting();
+      disk.giveUp();
+      await state.close();
+      await t.rejects(flushed, { code: 'STATE_SPENT' });
+      t.match(failures, [{ code: 'STATE_SPENT', message: /free some space/ }], 'who does not wait is told');
+      await t.rejects(openState(options), { code: 'STATE_SPENT' }, 'a start without room is refused');
+      disk.isFull = false;
+      const again = await openState(options);
+      t.equal(hashState(again.store), expected);
+      t.equal(again.store.appliedIndex, index);
+      await again.state.close();
+      t.equal(generations().length, 1);
+    },
+  );
 
-  t.test(`a snapshot takes the place of a state that waits for room, and waits itself (${kind})`, async (t) => {
-    const disk = new TestDisk();
-    const source = await openState(stateIn(join(t.testdir(), 'source'), new TestDisk()).options);
-    await applyAndFlush(source, [...entriesOf(1), ...entriesOf(2), ...entriesOf(3)]);
-    const { options, failures, generations } = stateIn(join(t.testdirName, 'target'), disk);
-    const target = await openState(options);
-    await applyAndFlush(target, entriesOf(1));
-    const snapshot = source.state.exportSnapshot();
-    const incoming = await target.state.receiveSnapshot(snapshot);
-    for await (const chunk of snapshot.chunks) await incoming.write(chunk);
-    await snapshot.close();
-    disk.isFull = true;
-    applyAll(target.store, entriesOf(2));
-    target.state.logSyncedTo(target.store.appliedIndex);
-    const flushed = target.state.flush();
-    markHandled(flushed);
-    await disk.waiting();
-    const rejections = disk.rejections;
-    const installed: Promise<OpenedState> = finished(incoming);
-    await settles(() => disk.rejections > rejections);
-    disk.makeSpace();
-    while (!(await Promise.race([installed.then(() => true), nextTurn(false)]))) disk.retry();
-    const received = await installed;
-    await t.resolves(flushed);
-    t.equal(hashState(received.store), hashState(source.store));
-    t.same(failures, []);
-    await applyAndFlush(received, entriesOf(4));
-    const expected = hashState(received.store);
-    await received.state.close();
-    await source.state.close();
-    t.equal(generations().length, 1);
-    const again = await openState(options);
-    t.equal(hashState(again.store), expected);
-    await again.state.close();
-  });
+  t.test(
+    `a received snapshot waits for disk space and then replaces a state that is also waiting for space (${kind})`,
+    async (t) => {
+      const disk = new TestDisk();
+      const source = await openState(stateIn(join(t.testdir(), 'source'), new TestDisk()).options);
+      await applyAndFlush(source, [...entriesOf(1), ...entriesOf(2), ...entriesOf(3)]);
+      const { options, failures, generations } = stateIn(join(t.testdirName, 'target'), disk);
+      const target = await openState(options);
+      await applyAndFlush(target, entriesOf(1));
+      const snapshot = source.state.exportSnapshot();
+      const incoming = await target.state.receiveSnapshot(snapshot);
+      for await (const chunk of snapshot.chunks) await incoming.write(chunk);
+      await snapshot.close();
+      disk.isFull = true;
+      applyAll(target.store, entriesOf(2));
+      target.state.logSyncedTo(target.store.appliedIndex);
+      const flushed = target.state.flush();
+      markHandled(flushed);
+      await disk.waiting();
+      const rejections = disk.rejections;
+      const installed: Promise<OpenedState> = finished(incoming);
+      await settles(() => disk.rejections > rejections);
+      disk.makeSpace();
+      while (!(await Promise.race([installed.then(() => true), nextTurn(false)]))) disk.retry();
+      const received = await installed;
+      await t.resolves(flushed);
+      t.equal(hashState(received.store), hashState(source.store));
+      t.same(failures, []);
+      await applyAndFlush(received, entriesOf(4));
+      const expected = hashState(received.store);
+      await received.state.close();
+      await source.state.close();
+      t.equal(generations().length, 1);
+      const again = await openState(options);
+      t.equal(hashState(again.store), expected);
+      await again.state.close();
+    },
+  );
 
-  t.test(`a defragment that is caught goes on when there is room (${kind})`, async (t) => {
+  t.test(`a defragmentation that hits a full disk resumes once there is space (${kind})`, async (t) => {
     const disk = new TestDisk();
     const { options, failures } = stateIn(t.testdir(), disk);
     const opened = await openState(options);
@@ -276,7 +294,7 @@ for (const [kind, stateIn] of Object.entries(kinds)) {
   });
 }
 
-t.test('who waits for a state that another takes the place of is told of no failure', async (t) => {
+t.test('a flush that is waiting for disk space does not fail when a snapshot replaces its state', async (t) => {
   const source = await openState(inMemory('', new TestDisk()).options);
   await applyAndFlush(source, entriesOf(1));
   const disk = new TestDisk();
@@ -292,7 +310,7 @@ t.test('who waits for a state that another takes the place of is told of no fail
   const flushed = target.state.flush();
   markHandled(flushed);
   await disk.waiting();
-  // There is room, and the batch has not tried again when its state is closed.
+  // Free the disk without waking the waiting batch, so that its state is closed before the batch retries.
   disk.isFull = false;
   const installed: Promise<OpenedState> = finished(incoming);
   for (let turn = 0; turn < 1000; turn++) await nextTurn();
@@ -305,82 +323,88 @@ t.test('who waits for a state that another takes the place of is told of no fail
   await source.state.close();
 });
 
-t.test('a state that lost batches to the full disk stops, and says that the log has them', async (t) => {
-  const disk = new TestDisk();
-  const databases = createMemoryDatabases();
-  const directory = createMemoryStateDirectory('/state', databases);
-  const failures: unknown[] = [];
-  const forgetful = {
-    ...directory,
-    async copyGeneration(name: string, copy: string) {
-      await directory.copyGeneration(name, copy);
-      databases.batches.get(`/state/${copy}`)?.pop();
-      return true;
-    },
-  };
-  const { store, state } = await openState(
-    optionsFor('/state', {
-      openDatabase: disk.over(databases.open),
-      openDirectory: () => forgetful,
-      diskSpace: disk.diskSpace,
-      onFailure: (error) => void failures.push(error),
-    }),
-  );
-  await applyAndFlush({ store, state }, entriesOf(0));
-  disk.isFull = true;
-  applyAll(store, entriesOf(1));
-  state.logSyncedTo(store.appliedIndex);
-  const flushed = state.flush();
-  await disk.waiting();
-  disk.makeSpace();
-  await t.rejects(flushed, { code: 'STATE_WRITE_FAILED', message: /lost batches.*restart/ });
-  t.equal(failures.length, 1);
-  await t.rejects(state.close(), { code: 'STATE_WRITE_FAILED' });
-  t.same([...databases.batches.keys()], ['/state/generation-000001'], 'the copy does not count');
-});
-
-t.test('the record of a copy that could not be written is written later', async (t) => {
-  const disk = new TestDisk();
-  const databases = createMemoryDatabases();
-  const directory = createMemoryStateDirectory('/state', databases);
-  let recordsFail = 0;
-  const openDirectory: OpenStateOptions['openDirectory'] = () => ({
-    ...directory,
-    async writeCurrent(record) {
-      await directory.writeCurrent(record);
-      // The name was there already: only its sync found no room.
-      if (recordsFail-- > 0) throw Object.assign(new Error('a test'), { code: 'ENOSPC' });
-    },
-  });
-  const options = optionsFor('/state', {
-    openDatabase: disk.over(databases.open),
-    openDirectory,
-    diskSpace: disk.diskSpace,
-  });
-  const { store, state } = await openState(options);
-  disk.isFull = true;
-  applyAll(store, [put('a')]);
-  state.logSyncedTo(store.appliedIndex);
-  const flushed = state.flush();
-  await disk.waiting();
-  recordsFail = 2;
-  disk.makeSpace();
-  for (let i = 0; i < 2; i++) {
+t.test(
+  'if the copy made after a full disk has lost batches, the state fails with an error that tells the user to restart',
+  async (t) => {
+    const disk = new TestDisk();
+    const databases = createMemoryDatabases();
+    const directory = createMemoryStateDirectory('/state', databases);
+    const failures: unknown[] = [];
+    const forgetful = {
+      ...directory,
+      async copyGeneration(name: string, copy: string) {
+        await directory.copyGeneration(name, copy);
+        databases.batches.get(`/state/${copy}`)?.pop();
+        return true;
+      },
+    };
+    const { store, state } = await openState(
+      optionsFor('/state', {
+        openDatabase: disk.over(databases.open),
+        openDirectory: () => forgetful,
+        diskSpace: disk.diskSpace,
+        onFailure: (error) => void failures.push(error),
+      }),
+    );
+    await applyAndFlush({ store, state }, entriesOf(0));
+    disk.isFull = true;
+    applyAll(store, entriesOf(1));
+    state.logSyncedTo(store.appliedIndex);
+    const flushed = state.flush();
     await disk.waiting();
-    t.equal(databases.batches.size, 2, 'both stay while nobody knows which counts');
-    disk.retry();
-  }
-  await flushed;
-  t.equal(state.durable.index, 1);
-  const expected = hashState(store);
-  await state.close();
-  t.same([...databases.batches.keys()], ['/state/generation-000002'], 'no third one was made');
-  const again = await openState(options);
-  t.equal(hashState(again.store), expected);
-  await again.state.close();
-});
+    disk.makeSpace();
+    await t.rejects(flushed, { code: 'STATE_WRITE_FAILED', message: /lost batches.*restart/ });
+    t.equal(failures.length, 1);
+    await t.rejects(state.close(), { code: 'STATE_WRITE_FAILED' });
+    t.same([...databases.batches.keys()], ['/state/generation-000001'], 'the copy does not count');
+  },
+);
 
-t.test('a full disk that is tried again and again leaves no value files behind', async (t) => {
+t.test(
+  'if recording a new generation as current fails on a full disk, it is retried without making another copy',
+  async (t) => {
+    const disk = new TestDisk();
+    const databases = createMemoryDatabases();
+    const directory = createMemoryStateDirectory('/state', databases);
+    let recordsFail = 0;
+    const openDirectory: OpenStateOptions['openDirectory'] = () => ({
+      ...directory,
+      async writeCurrent(record) {
+        await directory.writeCurrent(record);
+        // Simulate a record that has been renamed into place, but whose sync then fails on the full disk.
+        if (recordsFail-- > 0) throw Object.assign(new Error('a test'), { code: 'ENOSPC' });
+      },
+    });
+    const options = optionsFor('/state', {
+      openDatabase: disk.over(databases.open),
+      openDirectory,
+      diskSpace: disk.diskSpace,
+    });
+    const { store, state } = await openState(options);
+    disk.isFull = true;
+    applyAll(store, [put('a')]);
+    state.logSyncedTo(store.appliedIndex);
+    const flushed = state.flush();
+    await disk.waiting();
+    recordsFail = 2;
+    disk.makeSpace();
+    for (let i = 0; i < 2; i++) {
+      await disk.waiting();
+      t.equal(databases.batches.size, 2, 'both stay while nobody knows which counts');
+      disk.retry();
+    }
+    await flushed;
+    t.equal(state.durable.index, 1);
+    const expected = hashState(store);
+    await state.close();
+    t.same([...databases.batches.keys()], ['/state/generation-000002'], 'no third one was made');
+    const again = await openState(options);
+    t.equal(hashState(again.store), expected);
+    await again.state.close();
+  },
+);
+
+t.test('repeatedly failing writes on a full disk leave no extra value files behind', async (t) => {
   const directory = join(t.testdir(), 'database');
   let isFull = false;
   const database = await openOn(directory, {

@@ -1,4 +1,7 @@
-/** LevelDB's manifest says which tables are live: a damaged one is refused, one that ends early is not. */
+/**
+ * Tests the verification of LevelDB's manifest, which lists the live tables. A corrupt manifest is rejected, but a
+ * truncated one is accepted.
+ */
 import { readFileSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import t from 'tap';
@@ -20,7 +23,10 @@ import {
 const blockBytes = 32 * 1024;
 const longKey = (i: number): string => `${String(i).padStart(4, '0')}${'.'.repeat(1500)}`;
 
-/** Its manifest, of one life, has an edit for each of `edits` tables that came; the keys in them are `keyOf`. */
+/**
+ * Creates a database in a single LevelDB session, whose manifest has `edits` edits that each add a table. `keyOf`
+ * supplies the keys, which appear in those edits.
+ */
 async function makeDatabase(directory: string, { edits, keyOf }: { edits: number; keyOf: (i: number) => string }) {
   const rows: string[] = [];
   const level = await openLevel(directory, { compression: true });
@@ -38,32 +44,36 @@ function rejectedAt(name: string, offset?: number) {
   return { code: 'STATE_DAMAGED', message: new RegExp(`${place}.*Replace this member`) };
 }
 
-t.test('a manifest of several blocks is read', async (t) => {
-  const root = memoryDirectory(t);
-  const { name, rows } = await makeDatabase(join(root, 'whole'), { edits: 30, keyOf: longKey });
-  const bytes = readFileSync(join(root, 'whole', name));
-  t.ok(bytes.length > 2 * blockBytes, `${bytes.length} bytes`);
-  const [table] = tablesIn(join(root, 'whole')) as [string];
-  const whole = readFileSync(join(root, 'whole', table));
-  copyWith(join(root, 'whole'), join(root, 'damaged'), { name: table, bytes: flipped(whole, 30, 4) });
-  t.match(await tryOpening(join(root, 'damaged')), rejectedAt(table, 0), 'to its end: the last table is checked');
+t.test(
+  'openDiskDatabase reads a LevelDB manifest that spans several blocks, and detects corruption anywhere in it',
+  async (t) => {
+    const root = memoryDirectory(t);
+    const { name, rows } = await makeDatabase(join(root, 'whole'), { edits: 30, keyOf: longKey });
+    const bytes = readFileSync(join(root, 'whole', name));
+    t.ok(bytes.length > 2 * blockBytes, `${bytes.length} bytes`);
+    const [table] = tablesIn(join(root, 'whole')) as [string];
+    const whole = readFileSync(join(root, 'whole', table));
+    copyWith(join(root, 'whole'), join(root, 'damaged'), { name: table, bytes: flipped(whole, 30, 4) });
+    t.match(await tryOpening(join(root, 'damaged')), rejectedAt(table, 0), 'to its end: the last table is checked');
 
-  const randomness = seededRandomness(3);
-  for (let i = 0; i < 60; i++) {
-    const offset = Math.floor(randomness.next() * bytes.length);
-    copyWith(join(root, 'whole'), join(root, 'trial'), { name, bytes: flipped(bytes, offset, 1 << (i % 8)) });
-    t.match(await tryOpening(join(root, 'trial')), rejectedAt(name), `a flip at ${offset}`);
-  }
+    const randomness = seededRandomness(3);
+    for (let i = 0; i < 60; i++) {
+      const offset = Math.floor(randomness.next() * bytes.length);
+      copyWith(join(root, 'whole'), join(root, 'trial'), { name, bytes: flipped(bytes, offset, 1 << (i % 8)) });
+      t.match(await tryOpening(join(root, 'trial')), rejectedAt(name), `a flip at ${offset}`);
+    }
 
-  // A whole record in a later block, behind a block of zeros: LevelDB would forget what was between.
-  const zeros = Buffer.from(bytes);
-  zeros.fill(0, 0, blockBytes);
-  copyWith(join(root, 'whole'), join(root, 'trial'), { name, bytes: zeros });
-  t.match(await tryOpening(join(root, 'trial')), rejectedAt(name, 0));
-  t.strictSame(await tryOpening(join(root, 'whole')), rows);
-});
+    // Zero the first block, so that valid records follow a block of zeros. LevelDB itself would silently skip the lost
+    // records.
+    const zeros = Buffer.from(bytes);
+    zeros.fill(0, 0, blockBytes);
+    copyWith(join(root, 'whole'), join(root, 'trial'), { name, bytes: zeros });
+    t.match(await tryOpening(join(root, 'trial')), rejectedAt(name, 0));
+    t.strictSame(await tryOpening(join(root, 'whole')), rows);
+  },
+);
 
-t.test('a manifest of a small database', async (t) => {
+t.test('openDiskDatabase handles damage to the LevelDB manifest of a small database', async (t) => {
   const root = memoryDirectory(t);
   const [directory, trial] = [join(root, 'whole'), join(root, 'trial')];
   const { name, rows } = await makeDatabase(directory, { edits: 3, keyOf: (i) => `key ${i}` });
@@ -72,7 +82,7 @@ t.test('a manifest of a small database', async (t) => {
   const cutOff: unknown[] = [];
 
   t.test(
-    'may be cut off anywhere, as by a loss of power: it is what it was before, or a table is missing',
+    'a LevelDB manifest truncated at any byte, as by a power loss, yields an earlier state or is rejected as damaged',
     async (t) => {
       for (let length = 0; length < bytes.length; length++) {
         const found = await open({ name, bytes: bytes.subarray(0, length) });
@@ -88,7 +98,7 @@ t.test('a manifest of a small database', async (t) => {
     },
   );
 
-  t.test('may end in zeros, or in half a head of a record', async (t) => {
+  t.test('a LevelDB manifest that ends in zeros or in a partial record is accepted', async (t) => {
     for (const more of [1, 6, 7, 4096, blockBytes, 3 * blockBytes]) {
       t.strictSame(await open({ name, bytes: Buffer.concat([bytes, Buffer.alloc(more)]) }), rows, `${more} zeros`);
     }
@@ -97,10 +107,10 @@ t.test('a manifest of a small database', async (t) => {
     }
   });
 
-  t.test('is refused, or as if it were cut off, when a bit of any byte is flipped', async (t) => {
+  t.test('a LevelDB manifest with a flipped bit is either rejected or treated as truncated', async (t) => {
     const wrong: unknown[] = [];
     let rejections = 0;
-    // Every third bit.
+    // Only every third bit is flipped, to keep the test fast.
     for (let bit = 0; bit < 8 * bytes.length; bit += 3) {
       const found = await open({ name, bytes: flipped(bytes, bit >> 3, 1 << (bit & 7)) });
       if (isRejection(found, trial)) rejections++;
@@ -110,12 +120,12 @@ t.test('a manifest of a small database', async (t) => {
     t.ok(rejections > 2 * bytes.length, `${rejections} refusals`);
   });
 
-  t.test('is refused when it has zeros and then records in a later block', async (t) => {
+  t.test('a LevelDB manifest is rejected if zeros are followed by records in a later block', async (t) => {
     const padded = Buffer.concat([bytes, Buffer.alloc(blockBytes - bytes.length), bytes]);
     t.match(await open({ name, bytes: padded }), rejectedAt(name, bytes.length));
   });
 
-  t.test('is refused when it is missing, or is not the one that CURRENT names', async (t) => {
+  t.test('a LevelDB database is rejected if its CURRENT file is corrupt or names a missing manifest', async (t) => {
     const current = readFileSync(join(directory, 'CURRENT'));
     for (let bit = 0; bit < 8 * current.length; bit++) {
       const changed = flipped(current, bit >> 3, 1 << (bit & 7));
@@ -126,7 +136,7 @@ t.test('a manifest of a small database', async (t) => {
     }
   });
 
-  t.test('leaves the directory as it was when it is refused', async (t) => {
+  t.test('rejecting a corrupt LevelDB manifest leaves the database directory unchanged', async (t) => {
     copyWith(directory, trial, { name, bytes: flipped(bytes, 0, 1) });
     const before = readdirSync(trial).map((file) => [file, readFileSync(join(trial, file), 'hex')]);
     t.match(await tryOpening(trial), rejectedAt(name, 0));

@@ -1,4 +1,4 @@
-/** State on disk: restarts, losses, damage. */
+/** Tests the state on disk across restarts, lost batches and corruption. */
 import { createHash } from 'node:crypto';
 import { mkdir, readFile, readdir, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -28,7 +28,7 @@ import {
 import { applyData } from '../support/server.ts';
 import { createTestClock } from '../support/test-clock.ts';
 
-t.test('a member finds its state again after a restart, on LevelDB', async (t) => {
+t.test('a state stored in LevelDB is the same after a restart', async (t) => {
   const directory = join(t.testdir(), 'state');
   const entries = sampleEntries(1500, 3);
   const first = await openState(optionsFor(directory));
@@ -45,31 +45,34 @@ t.test('a member finds its state again after a restart, on LevelDB', async (t) =
   await second.state.close();
 });
 
-t.test('a store that evicts its values gives the same answers, also after a restart', async (t) => {
-  const options = optionsFor(join(t.testdir(), 'state'), { valueCacheBytes: 0 });
-  const [reference, evicting] = [createStore(), await openState(options)];
-  const entries = sampleEntries(1500, 4);
-  const outcomesOf = (store: Store) => entries.map((data) => applyData(store, data));
-  t.same(outcomesOf(evicting.store), outcomesOf(reference));
-  // More than the history keeps in memory.
-  const large = Array.from({ length: 400 }, (_, index) => put(`large-${index}`, String(index).padEnd(100_000)));
-  applyAll(reference, large);
-  await applyAndFlush(evicting, large);
-  const everything = { key: Uint8Array.of(0), range_end: Uint8Array.of(0) };
-  const digestOf = (store: Store): string => {
-    const answer = store.encodedRange(everything, () => new Uint8Array(0));
-    return answer.ok ? createHash('sha256').update(answer.response).digest('hex') : 'rejected';
-  };
-  t.equal(digestOf(evicting.store), digestOf(reference));
-  await evicting.state.close();
+t.test(
+  'a store that evicts values from memory gives the same responses as one that does not, also after a restart',
+  async (t) => {
+    const options = optionsFor(join(t.testdir(), 'state'), { valueCacheBytes: 0 });
+    const [reference, evicting] = [createStore(), await openState(options)];
+    const entries = sampleEntries(1500, 4);
+    const outcomesOf = (store: Store) => entries.map((data) => applyData(store, data));
+    t.same(outcomesOf(evicting.store), outcomesOf(reference));
+    // These 40 MB of values are more than the history's page cache can hold.
+    const large = Array.from({ length: 400 }, (_, index) => put(`large-${index}`, String(index).padEnd(100_000)));
+    applyAll(reference, large);
+    await applyAndFlush(evicting, large);
+    const everything = { key: Uint8Array.of(0), range_end: Uint8Array.of(0) };
+    const digestOf = (store: Store): string => {
+      const answer = store.encodedRange(everything, () => new Uint8Array(0));
+      return answer.ok ? createHash('sha256').update(answer.response).digest('hex') : 'rejected';
+    };
+    t.equal(digestOf(evicting.store), digestOf(reference));
+    await evicting.state.close();
 
-  const { store, state } = await openState(options);
-  t.ok((store as StateMachine).keyspace.table.slabs.reservedBytes < 4_000_000, 'of 40 MB, little is in memory');
-  t.equal(digestOf(store), digestOf(reference));
-  await state.close();
-});
+    const { store, state } = await openState(options);
+    t.ok((store as StateMachine).keyspace.table.slabs.reservedBytes < 4_000_000, 'of 40 MB, little is in memory');
+    t.equal(digestOf(store), digestOf(reference));
+    await state.close();
+  },
+);
 
-t.test('state is written only as far as the log has synced', async (t) => {
+t.test('the applied state is written only up to the index that the Raft log has synced', async (t) => {
   const machine = createMachine();
   const { store, state } = await machine.open();
   applyAll(store, [put('a'), put('b'), put('c')]);
@@ -87,84 +90,95 @@ t.test('state is written only as far as the log has synced', async (t) => {
   await again.state.close();
 });
 
-t.test('a few changes wait for a second, many do not', async (t) => {
-  const { databases, directory } = createMachine();
-  const clock = createTestClock();
-  const moments: number[] = [];
-  const onWrite = (): void => void moments.push(clock.monotonicMs() - begin);
-  const more = { openDatabase: databases.open, openDirectory: () => directory, clock, onWrite };
-  const { store, state } = await openState(optionsFor('/state', more));
-  const begin = clock.monotonicMs();
-  const apply = (value: string): void => {
-    applyAll(store, [put('key', value)]);
-    state.logSyncedTo(store.appliedIndex);
-  };
-  const pass = async (ms: number): Promise<void> => {
-    clock.advance(ms);
-    await new Promise((resolve) => void setImmediate(resolve));
-  };
-  apply('small');
-  await pass(400);
-  apply('small');
-  await pass(599);
-  t.strictSame(moments, []);
-  await pass(1);
-  t.strictSame(moments, [1000], 'a second after the first of them');
-  await pass(5000);
-  t.strictSame(moments, [1000], 'nothing to write');
-  apply('x'.repeat(1024 * 1024));
-  await pass(0);
-  t.strictSame(moments, [1000, 6000], 'at once');
-  await state.close();
-});
+t.test(
+  'the state writer delays small changes by one second, but writes a megabyte of changes immediately',
+  async (t) => {
+    const { databases, directory } = createMachine();
+    const clock = createTestClock();
+    const moments: number[] = [];
+    const onWrite = (): void => void moments.push(clock.monotonicMs() - begin);
+    const more = { openDatabase: databases.open, openDirectory: () => directory, clock, onWrite };
+    const { store, state } = await openState(optionsFor('/state', more));
+    const begin = clock.monotonicMs();
+    const apply = (value: string): void => {
+      applyAll(store, [put('key', value)]);
+      state.logSyncedTo(store.appliedIndex);
+    };
+    const pass = async (ms: number): Promise<void> => {
+      clock.advance(ms);
+      await new Promise((resolve) => void setImmediate(resolve));
+    };
+    apply('small');
+    await pass(400);
+    apply('small');
+    await pass(599);
+    t.strictSame(moments, []);
+    await pass(1);
+    t.strictSame(moments, [1000], 'a second after the first of them');
+    await pass(5000);
+    t.strictSame(moments, [1000], 'nothing to write');
+    apply('x'.repeat(1024 * 1024));
+    await pass(0);
+    t.strictSame(moments, [1000, 6000], 'at once');
+    await state.close();
+  },
+);
 
-t.test('state of entries that took the place of synced ones waits until these are synced', async (t) => {
-  const machine = createMachine();
-  const { store, state } = await machine.open();
-  state.logSyncedTo(3);
-  applyAll(store, [put('a')]);
-  state.logSyncedTo(1);
-  applyAll(store, [put('b'), put('c')]);
-  await state.flush();
-  t.equal(state.durable.index, 1, 'what the log may lose is not in the state');
-  state.logSyncedTo(3);
-  await state.flush();
-  t.equal(state.durable.index, 3);
-  await state.close();
-});
+t.test(
+  'if synced log entries are overwritten, the state of their replacements is written only once those are synced',
+  async (t) => {
+    const machine = createMachine();
+    const { store, state } = await machine.open();
+    state.logSyncedTo(3);
+    applyAll(store, [put('a')]);
+    state.logSyncedTo(1);
+    applyAll(store, [put('b'), put('c')]);
+    await state.flush();
+    t.equal(state.durable.index, 1, 'what the log may lose is not in the state');
+    state.logSyncedTo(3);
+    await state.flush();
+    t.equal(state.durable.index, 3);
+    await state.close();
+  },
+);
 
-t.test('batches lost from any point leave an earlier state, from which the log goes on', async (t) => {
-  const entries = sampleEntries(400, 11);
-  const property = fc.asyncProperty(
-    fc.array(fc.integer({ min: 1, max: 30 }), { minLength: 1 }),
-    fc.nat(),
-    async (sizes, cut) => {
-      const machine = createMachine();
-      const opened = await machine.open();
-      let at = 0;
-      for (let i = 0; at < entries.length; i++) {
-        const size = sizes[i % sizes.length] ?? 1;
-        applyAll(opened.store, entries.slice(at, at + size));
-        at += size;
-        opened.state.logSyncedTo(Math.min(at, entries.length));
-        await opened.state.flush();
-      }
-      await opened.state.close();
-      const stored = machine.batches();
-      stored.splice(1 + (cut % stored.length));
-      const again = await machine.open();
-      const { appliedIndex } = again.store;
-      if (hashState(again.store) !== hashAfter(entries, appliedIndex)) throw new Error('the state is no earlier one');
-      applyAll(again.store, entries.slice(appliedIndex));
-      if (hashState(again.store) !== hashAfter(entries, entries.length)) throw new Error('the log does not lead on');
-      await again.state.close();
-    },
-  );
-  await t.resolves(fc.assert(property, { numRuns: 25 }));
-});
+t.test(
+  'losing all batches after any point leaves a valid earlier state, from which replaying the log recovers',
+  async (t) => {
+    const entries = sampleEntries(400, 11);
+    const property = fc.asyncProperty(
+      fc.array(fc.integer({ min: 1, max: 30 }), { minLength: 1 }),
+      fc.nat(),
+      async (sizes, cut) => {
+        const machine = createMachine();
+        const opened = await machine.open();
+        let at = 0;
+        for (let i = 0; at < entries.length; i++) {
+          const size = sizes[i % sizes.length] ?? 1;
+          applyAll(opened.store, entries.slice(at, at + size));
+          at += size;
+          opened.state.logSyncedTo(Math.min(at, entries.length));
+          await opened.state.flush();
+        }
+        await opened.state.close();
+        const stored = machine.batches();
+        stored.splice(1 + (cut % stored.length));
+        const again = await machine.open();
+        const { appliedIndex } = again.store;
+        if (hashState(again.store) !== hashAfter(entries, appliedIndex))
+          throw new Error('the state does not match any earlier state');
+        applyAll(again.store, entries.slice(appliedIndex));
+        if (hashState(again.store) !== hashAfter(entries, entries.length))
+          throw new Error('replaying the log does not lead to the final state');
+        await again.state.close();
+      },
+    );
+    await t.resolves(fc.assert(property, { numRuns: 25 }));
+  },
+);
 
-t.test('a batch that vanished from the middle is noticed', async (t) => {
-  // Large enough that every batch fills pages of its own.
+t.test('openState detects a batch that is missing from the middle of the database', async (t) => {
+  // The values are large enough that every batch fills its own history pages.
   const entries = Array.from({ length: 300 }, (_, i) => put(`key ${i}`, 'x'.repeat(2000)));
   const machine = createMachine();
   const opened = await machine.open();
@@ -179,7 +193,7 @@ t.test('a batch that vanished from the middle is noticed', async (t) => {
       rejected++;
       continue;
     }
-    // A batch may vanish without loss when later ones wrote all of its rows anew: then the state is whole.
+    // Losing a batch is harmless if later batches rewrote all of its rows. In that case, the state must be complete.
     const { store, state } = result as OpenedState;
     t.equal(hashState(store), hashState(opened.store));
     await state.close();
@@ -187,7 +201,7 @@ t.test('a batch that vanished from the middle is noticed', async (t) => {
   t.ok(rejected > whole.length / 2, `${rejected} of ${whole.length} losses were real`);
 });
 
-t.test('a flipped bit or a cut in any row is refused', async (t) => {
+t.test('openState rejects a database in which a row has a flipped bit or is truncated', async (t) => {
   const entries = sampleEntries(200, 13);
   const machine = createMachine();
   const opened = await machine.open();
@@ -212,7 +226,7 @@ t.test('a flipped bit or a cut in any row is refused', async (t) => {
   await t.resolves(fc.assert(property, { numRuns: 60 }));
 });
 
-t.test('an emptied or missing database is refused', async (t) => {
+t.test('openState rejects a database that has been emptied or deleted', async (t) => {
   const machine = createMachine();
   const opened = await machine.open();
   await applyAndFlush(opened, [put('a')]);
@@ -223,58 +237,61 @@ t.test('an emptied or missing database is refused', async (t) => {
   await t.rejects(machine.open(), { code: 'STATE_DAMAGED', message: /missing/ });
 });
 
-t.test('files that are flipped, cut or deleted on a real disk are refused or harmless', async (t) => {
-  const directory = join(t.testdir(), 'state');
-  const entries = [
-    ...sampleEntries(600, 14),
-    ...Array.from({ length: 9 }, (_, i) => put(`large ${i}`, 'x'.repeat(9000))),
-  ];
-  const opened = await openState(optionsFor(directory));
-  await applyAndFlush(opened, entries);
-  await opened.state.close();
-  const expected = hashState(opened.store);
-  const generation = join(directory, 'generation-000001');
-  const names = (await readdir(generation, { recursive: true })).filter(
-    (name) => !['LOCK', 'LOG', 'LOG.old', 'values'].includes(name),
-  );
-  t.ok(names.includes('values/000001.values'));
-  const files = await Promise.all(
-    [...names.map((name) => join(generation, name)), join(directory, 'current')].map(async (path) => ({
-      path,
-      bytes: await readFile(path),
-    })),
-  );
-  const restore = async (): Promise<void> => {
-    await rm(directory, { recursive: true });
-    await mkdir(join(generation, 'values'), { recursive: true });
-    for (const { path, bytes } of files) await writeFile(path, bytes);
-  };
-  const openedHash = async (): Promise<number | string> => {
-    try {
-      const again = await openState(optionsFor(directory));
-      const [hash, index] = [hashState(again.store), again.store.appliedIndex];
-      await again.state.close();
-      return hash === expected || hash === hashAfter(entries, index) ? 'an applied state' : 'a wrong state';
-    } catch (error) {
-      return String((error as { code?: unknown }).code);
+t.test(
+  'corrupting, truncating or deleting any state file on disk is either detected or leaves a valid state',
+  async (t) => {
+    const directory = join(t.testdir(), 'state');
+    const entries = [
+      ...sampleEntries(600, 14),
+      ...Array.from({ length: 9 }, (_, i) => put(`large ${i}`, 'x'.repeat(9000))),
+    ];
+    const opened = await openState(optionsFor(directory));
+    await applyAndFlush(opened, entries);
+    await opened.state.close();
+    const expected = hashState(opened.store);
+    const generation = join(directory, 'generation-000001');
+    const names = (await readdir(generation, { recursive: true })).filter(
+      (name) => !['LOCK', 'LOG', 'LOG.old', 'values'].includes(name),
+    );
+    t.ok(names.includes('values/000001.values'));
+    const files = await Promise.all(
+      [...names.map((name) => join(generation, name)), join(directory, 'current')].map(async (path) => ({
+        path,
+        bytes: await readFile(path),
+      })),
+    );
+    const restore = async (): Promise<void> => {
+      await rm(directory, { recursive: true });
+      await mkdir(join(generation, 'values'), { recursive: true });
+      for (const { path, bytes } of files) await writeFile(path, bytes);
+    };
+    const openedHash = async (): Promise<number | string> => {
+      try {
+        const again = await openState(optionsFor(directory));
+        const [hash, index] = [hashState(again.store), again.store.appliedIndex];
+        await again.state.close();
+        return hash === expected || hash === hashAfter(entries, index) ? 'an applied state' : 'a wrong state';
+      } catch (error) {
+        return String((error as { code?: unknown }).code);
+      }
+    };
+    const outcomes = new Set(['STATE_DAMAGED', 'an applied state']);
+    for (const { path, bytes } of files) {
+      for (const damage of ['delete', 'cut', 'flip'] as const) {
+        await restore();
+        const middle = bytes.length >>> 1;
+        const flipped = Buffer.from(bytes);
+        if (flipped.length > 0) flipped[middle] = (flipped[middle] ?? 0) ^ 16;
+        if (damage === 'delete') await rm(path);
+        else await writeFile(path, damage === 'cut' ? bytes.subarray(0, middle) : flipped);
+        const outcome = await openedHash();
+        t.ok(outcomes.has(String(outcome)), `${damage} ${path.slice(directory.length)}: ${outcome}`);
+      }
     }
-  };
-  const outcomes = new Set(['STATE_DAMAGED', 'an applied state']);
-  for (const { path, bytes } of files) {
-    for (const damage of ['delete', 'cut', 'flip'] as const) {
-      await restore();
-      const middle = bytes.length >>> 1;
-      const flipped = Buffer.from(bytes);
-      if (flipped.length > 0) flipped[middle] = (flipped[middle] ?? 0) ^ 16;
-      if (damage === 'delete') await rm(path);
-      else await writeFile(path, damage === 'cut' ? bytes.subarray(0, middle) : flipped);
-      const outcome = await openedHash();
-      t.ok(outcomes.has(String(outcome)), `${damage} ${path.slice(directory.length)}: ${outcome}`);
-    }
-  }
-});
+  },
+);
 
-t.test("another cluster's or member's state, and a second opener, are refused", async (t) => {
+t.test('openState rejects a state that is already open, or that belongs to another cluster or member', async (t) => {
   const directory = join(t.testdir(), 'state');
   const opened = await openState(optionsFor(directory));
   const onLocked = (): void => void t.fail('the files are locked to another');
@@ -284,33 +301,36 @@ t.test("another cluster's or member's state, and a second opener, are refused", 
   await t.rejects(openState(optionsFor(directory, { clusterId: 6n })), { code: 'STATE_FOREIGN' });
 });
 
-t.test('a state of a newer format is refused, and so is one that was only begun, until it is removed', async (t) => {
-  const machine = createMachine();
-  await (await machine.open()).state.close();
-  await machine.directory.writeCurrent(Buffer.from('flotilla-state 2\n'));
-  await t.rejects(machine.open(), { code: 'STATE_FORMAT' });
-  await machine.directory.writeCurrent(Buffer.from('nonsense'));
-  await t.rejects(machine.open(), { code: 'STATE_DAMAGED' });
+t.test(
+  'openState rejects a state in a newer format, and rejects the leftovers of a crashed first start until they are removed',
+  async (t) => {
+    const machine = createMachine();
+    await (await machine.open()).state.close();
+    await machine.directory.writeCurrent(Buffer.from('flotilla-state 2\n'));
+    await t.rejects(machine.open(), { code: 'STATE_FORMAT' });
+    await machine.directory.writeCurrent(Buffer.from('nonsense'));
+    await t.rejects(machine.open(), { code: 'STATE_DAMAGED' });
 
-  const fresh = createMachine();
-  const crash = new Error('power lost');
-  const failing = { ...fresh.directory, writeCurrent: () => Promise.reject(crash) };
-  const openFailing = openState(
-    optionsFor('/state', {
-      openDatabase: fresh.databases.open,
-      openDirectory: () => failing,
-      clock: createTestClock(),
-    }),
-  );
-  await t.rejects(openFailing, crash);
-  await t.rejects(fresh.open(), { code: 'STATE_DAMAGED', message: /current is missing next to generation-000001/ });
-  await fresh.directory.removeGeneration('generation-000001');
-  const opened = await fresh.open();
-  t.equal(opened.store.revision, 1);
-  await opened.state.close();
-});
+    const fresh = createMachine();
+    const crash = new Error('power lost');
+    const failing = { ...fresh.directory, writeCurrent: () => Promise.reject(crash) };
+    const openFailing = openState(
+      optionsFor('/state', {
+        openDatabase: fresh.databases.open,
+        openDirectory: () => failing,
+        clock: createTestClock(),
+      }),
+    );
+    await t.rejects(openFailing, crash);
+    await t.rejects(fresh.open(), { code: 'STATE_DAMAGED', message: /current is missing next to generation-000001/ });
+    await fresh.directory.removeGeneration('generation-000001');
+    const opened = await fresh.open();
+    t.equal(opened.store.revision, 1);
+    await opened.state.close();
+  },
+);
 
-t.test('a write that fails is told once, and nothing is written after it', async (t) => {
+t.test('a failed state write is reported to onFailure once, and nothing is written afterwards', async (t) => {
   const failures: unknown[] = [];
   const full = new Error('disk full');
   let isFull = false;
@@ -340,33 +360,37 @@ t.test('a write that fails is told once, and nothing is written after it', async
   await t.rejects(state.close(), failure);
 });
 
-t.test('rows stay as they are until their batch is written, however late the database reads them', async (t) => {
-  const databases = createMemoryDatabases();
-  const openDatabase = async (options: Parameters<typeof openDiskDatabase>[0]): Promise<StateDatabase> => {
-    const database = await databases.open(options);
-    return {
-      ...database,
-      async batch(rows, how) {
-        for (let turn = 0; turn < 3; turn++) await new Promise((resolve) => void setImmediate(resolve));
-        await database.batch(rows, how);
-      },
+t.test(
+  "the state writer does not reuse a batch's buffers until the database has finished writing that batch",
+  async (t) => {
+    const databases = createMemoryDatabases();
+    const openDatabase = async (options: Parameters<typeof openDiskDatabase>[0]): Promise<StateDatabase> => {
+      const database = await databases.open(options);
+      return {
+        ...database,
+        async batch(rows, how) {
+          for (let turn = 0; turn < 3; turn++) await new Promise((resolve) => void setImmediate(resolve));
+          await database.batch(rows, how);
+        },
+      };
     };
-  };
-  const directory = createMemoryStateDirectory('/state', databases);
-  const open = (): Promise<OpenedState> =>
-    openState(optionsFor('/state', { openDatabase, openDirectory: () => directory, clock: createTestClock() }));
-  const { store, state } = await open();
-  // Batches of some rows and of several MiB, the next one due while one is being written.
-  for (const [round, count] of [1, 40, 3, 400, 2, 1200, 50].entries()) {
-    const entries = Array.from({ length: count }, (_, i) => put(`${round}/${i}`, String(i % 10).repeat(6000)));
-    applyAll(store, entries);
-    state.logSyncedTo(store.appliedIndex);
-    await new Promise((resolve) => void setImmediate(resolve));
-  }
-  await state.flush();
-  const expected = hashState(store);
-  await state.close();
-  const again = await open();
-  t.equal(hashState(again.store), expected);
-  await again.state.close();
-});
+    const directory = createMemoryStateDirectory('/state', databases);
+    const open = (): Promise<OpenedState> =>
+      openState(optionsFor('/state', { openDatabase, openDirectory: () => directory, clock: createTestClock() }));
+    const { store, state } = await open();
+    // The batches range from a few rows to several MiB, and the next batch is due while the previous one is still being
+    // written.
+    for (const [round, count] of [1, 40, 3, 400, 2, 1200, 50].entries()) {
+      const entries = Array.from({ length: count }, (_, i) => put(`${round}/${i}`, String(i % 10).repeat(6000)));
+      applyAll(store, entries);
+      state.logSyncedTo(store.appliedIndex);
+      await new Promise((resolve) => void setImmediate(resolve));
+    }
+    await state.flush();
+    const expected = hashState(store);
+    await state.close();
+    const again = await open();
+    t.equal(hashState(again.store), expected);
+    await again.state.close();
+  },
+);

@@ -1,15 +1,16 @@
+/** Runs the StateDatabase conformance suite against the on-disk and in-memory implementations. */
 import { join } from 'node:path';
 import t from 'tap';
 import { createMemoryDatabases, openDiskDatabase } from '@flotilla/store';
 import { stateDatabaseSuite } from '../support/state-database-suite.ts';
 
-t.test('on disk, in LevelDB alone', (t) => {
+t.test('the on-disk database passes the StateDatabase suite with small values, which stay in LevelDB', (t) => {
   const root = t.testdir();
   stateDatabaseSuite(t, { open: openDiskDatabase, directory: (name) => join(root, name) });
   t.end();
 });
 
-t.test('on disk, with values in files', (t) => {
+t.test('the on-disk database passes the StateDatabase suite with large values, which go to value files', (t) => {
   const root = t.testdir();
   stateDatabaseSuite(t, {
     open: openDiskDatabase,
@@ -19,12 +20,12 @@ t.test('on disk, with values in files', (t) => {
   t.end();
 });
 
-t.test('the twin in memory', (t) => {
+t.test('the in-memory database passes the StateDatabase suite', (t) => {
   stateDatabaseSuite(t, { open: createMemoryDatabases().open, directory: (name) => name });
   t.end();
 });
 
-t.test('the twin in memory that keeps rows alone', (t) => {
+t.test('the in-memory database passes the StateDatabase suite when it keeps only rows instead of batches', (t) => {
   stateDatabaseSuite(t, { open: createMemoryDatabases({ keepsBatches: false }).open, directory: (name) => name });
   t.end();
 });

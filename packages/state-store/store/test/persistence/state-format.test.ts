@@ -1,4 +1,6 @@
-/** States of the format before value files: opened as they are, and of the current format from then on. */
+/**
+ * Tests that a state in format 1, which has no value files, can be opened and is then upgraded to the current format.
+ */
 import { crc32 } from 'node:zlib';
 import { join } from 'node:path';
 import t from 'tap';
@@ -15,7 +17,7 @@ import {
 
 const formatKey = Buffer.from('F');
 
-/** The row that says the format, of another version. */
+/** Returns a copy of the format row with a different version number and a valid checksum. */
 function formatRow(value: Uint8Array, version: number) {
   const changed = Buffer.from(value);
   changed[0] = version;
@@ -24,7 +26,7 @@ function formatRow(value: Uint8Array, version: number) {
   return { key: formatKey, value: changed };
 }
 
-t.test('a state of format 1 becomes one of format 2 once it is accepted, and not before', async (t) => {
+t.test('openState upgrades a state from format 1 to format 2 only after it has accepted the state', async (t) => {
   const machine = createMachine();
   const opened = await machine.open();
   await applyAndFlush(opened, sampleEntries(100, 1));
@@ -58,29 +60,32 @@ t.test('a state of format 1 becomes one of format 2 once it is accepted, and not
   }
 });
 
-t.test('a state of format 1 on disk goes on with its rows in LevelDB and new ones in files', async (t) => {
-  const directory = join(t.testdir(), 'state');
-  const opened = await openState(optionsFor(directory));
-  await applyAndFlush(opened, sampleEntries(100, 2));
-  await opened.state.close();
-  const generation = join(directory, 'generation-000001');
-  t.strictSame(listValueFiles(generation), []);
-  const database = await openOn(generation);
-  await database.batch([formatRow(database.get(formatKey) ?? new Uint8Array(0), 1)], { sync: true });
-  await database.close();
+t.test(
+  'a format 1 state on disk keeps its rows in LevelDB after the upgrade, and stores new large values in files',
+  async (t) => {
+    const directory = join(t.testdir(), 'state');
+    const opened = await openState(optionsFor(directory));
+    await applyAndFlush(opened, sampleEntries(100, 2));
+    await opened.state.close();
+    const generation = join(directory, 'generation-000001');
+    t.strictSame(listValueFiles(generation), []);
+    const database = await openOn(generation);
+    await database.batch([formatRow(database.get(formatKey) ?? new Uint8Array(0), 1)], { sync: true });
+    await database.close();
 
-  const again = await openState(optionsFor(directory));
-  await applyAndFlush(
-    again,
-    Array.from({ length: 30 }, (_, i) => put(`large ${i}`, 'x'.repeat(9000))),
-  );
-  const expected = hashState(again.store);
-  await again.state.close();
-  t.equal(listValueFiles(generation).length, 1);
-  const closed = await openDiskDatabase({ directory: generation, createIfMissing: false });
-  t.equal(closed.get(formatKey)?.[0], 2, 'which an older version refuses');
-  await closed.close();
-  const third = await openState(optionsFor(directory));
-  t.equal(hashState(third.store), expected);
-  await third.state.close();
-});
+    const again = await openState(optionsFor(directory));
+    await applyAndFlush(
+      again,
+      Array.from({ length: 30 }, (_, i) => put(`large ${i}`, 'x'.repeat(9000))),
+    );
+    const expected = hashState(again.store);
+    await again.state.close();
+    t.equal(listValueFiles(generation).length, 1);
+    const closed = await openDiskDatabase({ directory: generation, createIfMissing: false });
+    t.equal(closed.get(formatKey)?.[0], 2, 'which an older version refuses');
+    await closed.close();
+    const third = await openState(optionsFor(directory));
+    t.equal(hashState(third.store), expected);
+    await third.state.close();
+  },
+);

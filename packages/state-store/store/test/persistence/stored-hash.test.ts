@@ -1,10 +1,11 @@
+/** Tests the hash of the stored state, which must not depend on how far a member has got with a compaction. */
 import t from 'tap';
 import { type OpenedState, createMemoryDatabases, createMemoryStateDirectory, openState } from '@flotilla/store';
 import { applyAll, applyAndFlush, optionsFor, put } from '../support/persistence-harness.ts';
 import { entryData } from '../support/server.ts';
 import { createTestClock } from '../support/test-clock.ts';
 
-/** A state whose later slices of work run when the test says so. */
+/** Opens a state whose compaction slices run only when the test triggers them. */
 async function openPausable(): Promise<{ opened: OpenedState; slices: (() => void)[]; run: () => void }> {
   const databases = createMemoryDatabases();
   const slices: (() => void)[] = [];
@@ -32,7 +33,7 @@ const entries = Array.from({ length: 6000 }, (_, i) => put(`k${i % 500}`, `v${i}
 const deletes = Array.from({ length: 20 }, (_, i) => entryData('deleteRange', { key: Buffer.from(`k${i}`) }));
 const compact = (revision: number): Uint8Array => entryData('compact', { revision });
 
-t.test('members in the middle of a compaction, before it and after it have the same hash', async (t) => {
+t.test('the stored hash is the same before, during and after the removal of compacted versions', async (t) => {
   const [paused, done] = [await openPausable(), await openPausable()];
   for (const { opened } of [paused, done]) {
     await applyAndFlush(opened, [...entries, ...deletes]);
@@ -59,43 +60,49 @@ t.test('members in the middle of a compaction, before it and after it have the s
   }
 });
 
-t.test('the hash of a revision stays, and another history has another', async (t) => {
-  const [one, other] = [await openPausable(), await openPausable()];
-  await applyAndFlush(one.opened, entries.slice(0, 100));
-  await applyAndFlush(other.opened, [...entries.slice(0, 99), put('k99', 'x')]);
-  const hash = await hashOf(one.opened);
-  t.not(await hashOf(other.opened), hash);
-  t.equal(await hashOf(other.opened, 100), await hashOf(one.opened, 100));
-  await applyAndFlush(one.opened, entries.slice(100, 200));
-  t.equal(await hashOf(one.opened, 101), hash);
-  for (const { opened } of [one, other]) await opened.state.close();
-});
+t.test(
+  'the stored hash up to a revision is unaffected by later writes, and differs for a different history',
+  async (t) => {
+    const [one, other] = [await openPausable(), await openPausable()];
+    await applyAndFlush(one.opened, entries.slice(0, 100));
+    await applyAndFlush(other.opened, [...entries.slice(0, 99), put('k99', 'x')]);
+    const hash = await hashOf(one.opened);
+    t.not(await hashOf(other.opened), hash);
+    t.equal(await hashOf(other.opened, 100), await hashOf(one.opened, 100));
+    await applyAndFlush(one.opened, entries.slice(100, 200));
+    t.equal(await hashOf(one.opened, 101), hash);
+    for (const { opened } of [one, other]) await opened.state.close();
+  },
+);
 
-t.test('the hash of what a compaction keeps is the same before, while and after it is compacted', async (t) => {
-  const { opened, slices, run } = await openPausable();
-  // The last change up to 6010 is a tombstone, which a compaction there keeps; those below it go.
-  await applyAndFlush(opened, [...entries, ...deletes]);
-  const hashAt = async (upTo: number): Promise<number> => {
-    const outcome = await opened.state.hash({ upTo, isCompacted: true });
-    if (!outcome.ok) throw new Error(outcome.error.code);
-    return outcome.response.revisions;
-  };
-  const revisions = [3000, 5900, 6010, 6021];
-  const before = await Promise.all(revisions.map(hashAt));
-  t.equal(new Set(before).size, revisions.length);
-  for (const [i, revision] of revisions.entries()) {
-    await applyAndFlush(opened, [compact(revision)]);
-    t.strictSame(await Promise.all(revisions.slice(i).map(hashAt)), before.slice(i), `compacted at ${revision}`);
-    slices.shift()?.();
-    t.equal(await hashAt(revision), before[i], 'a part of it is dropped');
-    run();
-    await opened.state.flush();
-    t.strictSame(await Promise.all(revisions.slice(i).map(hashAt)), before.slice(i), 'all of it is dropped');
-  }
-  await opened.state.close();
-});
+t.test(
+  'the stored hash with isCompacted is the same before, during and after a compaction at that revision',
+  async (t) => {
+    const { opened, slices, run } = await openPausable();
+    // The change at revision 6010 is a tombstone. A compaction at 6010 keeps that tombstone and removes the earlier ones.
+    await applyAndFlush(opened, [...entries, ...deletes]);
+    const hashAt = async (upTo: number): Promise<number> => {
+      const outcome = await opened.state.hash({ upTo, isCompacted: true });
+      if (!outcome.ok) throw new Error(outcome.error.code);
+      return outcome.response.revisions;
+    };
+    const revisions = [3000, 5900, 6010, 6021];
+    const before = await Promise.all(revisions.map(hashAt));
+    t.equal(new Set(before).size, revisions.length);
+    for (const [i, revision] of revisions.entries()) {
+      await applyAndFlush(opened, [compact(revision)]);
+      t.strictSame(await Promise.all(revisions.slice(i).map(hashAt)), before.slice(i), `compacted at ${revision}`);
+      slices.shift()?.();
+      t.equal(await hashAt(revision), before[i], 'a part of it is dropped');
+      run();
+      await opened.state.flush();
+      t.strictSame(await Promise.all(revisions.slice(i).map(hashAt)), before.slice(i), 'all of it is dropped');
+    }
+    await opened.state.close();
+  },
+);
 
-t.test('what was applied and not yet written is waited for', async (t) => {
+t.test('StateFiles.hash waits until the applied changes have been written to disk', async (t) => {
   const { opened } = await openPausable();
   applyAll(opened.store, entries.slice(0, 10));
   let hashed = false;
@@ -111,7 +118,7 @@ t.test('what was applied and not yet written is waited for', async (t) => {
   await opened.state.close();
 });
 
-t.test('alarms are stored, and refuse entries until they are disarmed', async (t) => {
+t.test('a NOSPACE alarm is stored in the state and makes puts fail until it is disarmed', async (t) => {
   const { opened } = await openPausable();
   const alarm = (action: number) => entryData('alarm', { action, memberID: 9, alarm: 1 });
   await applyAndFlush(opened, [alarm(1), put('a'), entryData('deleteRange', { key: Buffer.from('a') })]);
@@ -123,7 +130,7 @@ t.test('alarms are stored, and refuse entries until they are disarmed', async (t
   await opened.state.close();
 });
 
-t.test('a compaction that is applied and not yet written is waited for, without holding up the turn', async (t) => {
+t.test('StateFiles.hash waits for an applied compaction to be written, without blocking the event loop', async (t) => {
   const { opened } = await openPausable();
   await applyAndFlush(opened, entries.slice(0, 100));
   applyAll(opened.store, [compact(50)]);

@@ -1,4 +1,7 @@
-/** Large values in files of their own: what of them is there after a crash, a loss, damage, a full disk. */
+/**
+ * Tests the value files, which store large values outside LevelDB, under crashes, power loss, corruption and a full
+ * disk.
+ */
 import {
   appendFileSync,
   closeSync,
@@ -32,7 +35,7 @@ const bytes = (text: string): Uint8Array => Buffer.from(text);
 const small = (name: string, text: string): RowChange => ({ key: bytes(name), value: bytes(text) });
 
 t.test(
-  'large values go to files when a batch has enough of them, and rows say the same wherever they lie',
+  'the disk database stores large values in files if a batch has enough of them, and reads work wherever a value is stored',
   async (t) => {
     const directory = join(t.testdir(), 'database');
     const database = await openOn(directory);
@@ -56,7 +59,7 @@ t.test(
   },
 );
 
-t.test('whatever is written, deleted, moved and opened again is what a plain map says', async (t) => {
+t.test('the disk database matches a plain map after random puts, deletes, compactions and reopens', async (t) => {
   const root = t.testdir();
   let run = 0;
   const name = fc.constantFrom('a', 'b', 'c', 'd', 'e', 'f', 'g', 'h');
@@ -67,7 +70,7 @@ t.test('whatever is written, deleted, moved and opened again is what a plain map
   );
   const property = fc.asyncProperty(fc.array(step, { maxLength: 25 }), async (steps) => {
     const directory = join(root, String(run++));
-    // So small that there is much to move.
+    // The value files are kept small, so that many values have to be moved.
     const options = { fileBytes: 150_000 };
     let database = await openOn(directory, options);
     const expected = new Map<string, string>();
@@ -88,7 +91,7 @@ t.test('whatever is written, deleted, moved and opened again is what a plain map
       }
       for (const name of 'abcdefgh') {
         const found = describe(database.get(bytes(name)));
-        // Ten bytes are less than the whole of what a value says.
+        // A ten-byte value may be too short for its whole label, so a prefix of the label is accepted.
         const whole = expected.get(name) ?? 'absent';
         if (found !== whole && !`${whole}|`.startsWith(found)) throw new Error(`${name} is ${found}, not ${whole}`);
       }
@@ -102,7 +105,7 @@ t.test('whatever is written, deleted, moved and opened again is what a plain map
   await t.resolves(fc.assert(property, { numRuns: 30, seed: 5 }));
 });
 
-t.test('a crash at any step of a batch leaves all of it or nothing', async (t) => {
+t.test('a batch with value files is atomic, whichever step of the write a crash interrupts', async (t) => {
   const root = t.testdir();
   const directory = join(root, 'database');
   const images: string[] = [];
@@ -152,7 +155,7 @@ t.test('a crash at any step of a batch leaves all of it or nothing', async (t) =
 });
 
 t.test(
-  'power that takes batches from LevelDB leaves an earlier state, however much of the values is there',
+  "truncating LevelDB's log, as a power loss can, leaves a valid earlier state even if the value files contain newer data",
   async (t) => {
     const root = t.testdir();
     const directory = join(root, 'database');
@@ -190,7 +193,7 @@ t.test(
 );
 
 t.test(
-  'a file whose values are all dead goes once that is durable, and what a snapshot reads stays until it ends',
+  'a value file without live values is removed only after a synced batch, and only when no snapshot can still read it',
   async (t) => {
     const directory = join(t.testdir(), 'database');
     const database = await openOn(directory, { fileBytes: 100_000 });
@@ -218,7 +221,7 @@ t.test(
 );
 
 t.test(
-  'what is overwritten for long takes a bounded part of the disk, and space that is asked back comes',
+  'the value files stay bounded in size under repeated overwrites, and compact() reclaims the dead space',
   async (t) => {
     const directory = join(t.testdir(), 'database');
     const database = await openOn(directory);
@@ -247,7 +250,7 @@ t.test(
   },
 );
 
-t.test('starts with little written in between leave no crowd of small files', async (t) => {
+t.test('many restarts with few writes in between do not accumulate many small value files', async (t) => {
   const directory = join(t.testdir(), 'database');
   const expected: Record<string, string> = {};
   for (let start = 0; start < 40; start++) {
@@ -264,7 +267,7 @@ t.test('starts with little written in between leave no crowd of small files', as
   await database.close();
 });
 
-t.test('files that no row leads to stay until the opener has written, and are gone then', async (t) => {
+t.test('an unreferenced value file is left alone by reads, and removed after the first synced write', async (t) => {
   const directory = join(t.testdir(), 'database');
   const database = await openOn(directory);
   await database.batch(puts({ a: 1, b: 1 }), { sync: true });
@@ -282,7 +285,7 @@ t.test('files that no row leads to stay until the opener has written, and are go
   await writes.close();
 });
 
-t.test('a full disk under a value file changes nothing, and what is written later has a file of its own', async (t) => {
+t.test('a batch whose value file hits a full disk changes nothing, and later values go to a new file', async (t) => {
   const directory = join(t.testdir(), 'database');
   let isFull = false;
   const createFile: CreateValueFile = (path) => {
@@ -313,28 +316,31 @@ t.test('a full disk under a value file changes nothing, and what is written late
   await again.close();
 });
 
-t.test('a value file that is gone or cut is refused with its name and the place', async (t) => {
-  const root = t.testdir();
-  const directory = join(root, 'database');
-  const database = await openOn(directory);
-  await database.batch(puts({ a: 1, b: 1, c: 1 }), { sync: true });
-  const [path = ''] = listValueFiles(directory);
-  const image = copyCrashImage(directory, join(root, 'image'));
-  truncateSync(path, 2 * valueBytes + 5);
-  const cut = { code: 'STATE_DAMAGED', message: /000001\.values ends before the \d+ bytes at offset \d+.*replace/i };
-  t.equal(describe(database.get(bytes('a'))), 'a@1');
-  t.throws(() => database.get(bytes('c')), cut);
-  await t.rejects(readDatabaseContent(database), cut);
-  await database.close();
-  await t.rejects(openOn(directory), cut);
-  rmSync(path);
-  await t.rejects(openOn(directory), { code: 'STATE_DAMAGED', message: /000001\.values is missing.*replace/i });
-  const whole = await openOn(image);
-  t.strictSame(await readDatabaseContent(whole), { a: 'a@1', b: 'b@1', c: 'c@1' }, 'a refusal leaves no lock behind');
-  await whole.close();
-});
+t.test(
+  'a missing or truncated value file causes STATE_DAMAGED, with the file name and any offset in the message',
+  async (t) => {
+    const root = t.testdir();
+    const directory = join(root, 'database');
+    const database = await openOn(directory);
+    await database.batch(puts({ a: 1, b: 1, c: 1 }), { sync: true });
+    const [path = ''] = listValueFiles(directory);
+    const image = copyCrashImage(directory, join(root, 'image'));
+    truncateSync(path, 2 * valueBytes + 5);
+    const cut = { code: 'STATE_DAMAGED', message: /000001\.values ends before the \d+ bytes at offset \d+.*replace/i };
+    t.equal(describe(database.get(bytes('a'))), 'a@1');
+    t.throws(() => database.get(bytes('c')), cut);
+    await t.rejects(readDatabaseContent(database), cut);
+    await database.close();
+    await t.rejects(openOn(directory), cut);
+    rmSync(path);
+    await t.rejects(openOn(directory), { code: 'STATE_DAMAGED', message: /000001\.values is missing.*replace/i });
+    const whole = await openOn(image);
+    t.strictSame(await readDatabaseContent(whole), { a: 'a@1', b: 'b@1', c: 'c@1' }, 'a refusal leaves no lock behind');
+    await whole.close();
+  },
+);
 
-t.test('more files than may be open are read', async (t) => {
+t.test('the disk database can read from more value files than it keeps open at one time', async (t) => {
   const directory = join(t.testdir(), 'database');
   const database = await openOn(directory, { fileBytes: 1 });
   const versions = Object.fromEntries(Array.from({ length: 60 }, (_, i) => [`k${String(i).padStart(2, '0')}`, i]));

@@ -1,4 +1,4 @@
-/** A store with users and roles, driven by entries as members propose them. */
+/** A test harness for a store with users and roles. It applies entries in the form in which members propose them. */
 import { authpb, type etcdserverpb } from '@flotilla/wire';
 import { type Caller, type Outcome, type Store, type StoreErrorCode, createStore } from '@flotilla/store';
 import { type RequestType, applyData, entryData } from './server.ts';
@@ -9,13 +9,13 @@ export const bytes = (text: string): Uint8Array => Buffer.from(text, 'latin1');
 
 export interface AuthStore {
   readonly store: Store;
-  /** Applies an entry of a caller: `ok`, or the code of the refusal. */
+  /** Applies a request on behalf of a caller. Returns `ok`, or the error code if the request is rejected. */
   apply(type: RequestType, request: object, caller?: Caller): StoreErrorCode | 'ok';
-  /** A user as its token would tell now. */
+  /** Returns the Caller for a user at the current auth revision. */
   as(name: string): Caller;
-  /** A role with one permission. */
+  /** Grants a permission on a key or key range to an existing role. */
   allow(role: string, type: authpb.Permission.Type, key: string, rangeEnd?: string): StoreErrorCode | 'ok';
-  /** Makes root and turns authentication on. */
+  /** Creates the root user and enables authentication. */
   enable(): void;
 }
 
@@ -45,7 +45,7 @@ export function authStore(store: Store = createStore()): AuthStore {
   };
 }
 
-/** Adds users that hold one role each, of the same name. */
+/** Adds the named users, and gives each one a new role with the same name as the user. */
 export function addUsers({ apply, as, store }: AuthStore, ...names: readonly string[]): void {
   for (const name of names) {
     const caller = store.auth.enabled ? as('root') : undefined;

@@ -1,4 +1,7 @@
-/** Requests to compare an etcd by, and what its answers have in common with ours: all but the cluster's own ids. */
+/**
+ * Helpers for differential tests against a real etcd. They send requests to both sides, and normalize the responses by
+ * removing what may legitimately differ, such as cluster and member IDs.
+ */
 import { type ServiceClient, RpcError, etcdserverpb, type kvService, type leaseService } from '@flotilla/wire';
 import { plain } from '@flotilla/wire/test/support/plain';
 import { toRpcError } from '@flotilla/store';
@@ -27,7 +30,9 @@ function call(clients: Clients, { type, request }: Operation): Promise<object> {
   }
 }
 
-/** Returns an endpoint's answer as plain data, or the code and text of its error. */
+/**
+ * Sends a request to an etcd endpoint. Returns the response as plain data, or the gRPC status and message of the error.
+ */
 export async function askEndpoint(clients: Clients, asked: Operation): Promise<unknown> {
   try {
     return plain(await call(clients, asked));
@@ -37,7 +42,7 @@ export async function askEndpoint(clients: Clients, asked: Operation): Promise<u
   }
 }
 
-/** The same of an outcome that crossed no wire. */
+/** Converts an outcome from the local store to the same form as the result of `askEndpoint`. */
 export function ourAnswer(asked: Operation, outcome: AnyOutcome): unknown {
   if (outcome.ok) return asClientSees(asked, outcome);
   const { status, message } = toRpcError(outcome.error.code);
@@ -45,8 +50,9 @@ export function ourAnswer(asked: Operation, outcome: AnyOutcome): unknown {
 }
 
 /**
- * Computes what an etcd of that release must answer, given all requests in turn and what we do. Of a txn with two faults those before
- * 3.7 tell another one: the one that the model finds which checks in their order.
+ * Returns a function that predicts the response of the given etcd release from the store's response. It must be called
+ * for every request, in order. For a txn with two problems, releases before 3.7 report a different error, so the
+ * prediction then comes from a model that checks in their order.
  */
 export function expectedAnswers(level: string): (asked: Operation, ours: unknown) => unknown {
   if (level >= '3.7') return (_, ours) => ours;
@@ -59,7 +65,10 @@ export function expectedAnswers(level: string): (asked: Operation, ours: unknown
   };
 }
 
-/** Without what may differ: the cluster's ids, and the order of ties under a sort. */
+/**
+ * Normalizes a response by removing what may differ between implementations: the cluster and member IDs, and the order
+ * of ties in a sort.
+ */
 export function comparable(asked: Operation, answer: unknown): unknown {
   const sorts = rangesOf(asked).some(({ sort_target }) => (sort_target ?? 0) !== 0);
   return sorts ? withoutOrder(withoutIds(answer)) : withoutIds(answer);
@@ -73,7 +82,7 @@ export function withoutIds(answer: unknown): unknown {
   ) as unknown;
 }
 
-/** Every simple operation in a txn, nested ones too. */
+/** Returns all operations of a txn, with nested txns flattened. */
 function opsOf(txn: etcdserverpb.TxnRequest.$Properties): etcdserverpb.RequestOp.$Properties[] {
   return [...(txn.success ?? []), ...(txn.failure ?? [])].flatMap((op) =>
     op.request_txn ? opsOf(op.request_txn) : [op],
@@ -87,8 +96,9 @@ function rangesOf(asked: Operation): etcdserverpb.RangeRequest.$Properties[] {
 }
 
 /**
- * Makes requests whose answer has one form: no limit among ties of a sort, no keys_only where it shows the lease, no order
- * that there is not where it is not refused.
+ * Modifies a request so that it has only one correct response. A sorted range loses its limit, because ties could be
+ * cut differently. For etcd before 3.7, keys_only is turned off because it shows the lease there, and invalid sort
+ * options are reset because they are not rejected there.
  */
 export function withOneAnswer(asked: Operation, level: string): Operation {
   for (const range of rangesOf(asked)) {
@@ -96,7 +106,8 @@ export function withOneAnswer(asked: Operation, level: string): Operation {
     if ((range.sort_target ?? 0) !== 0) range.limit = 0;
   }
   const ops = asked.type === 'txn' ? opsOf(asked.request) : [];
-  // A put that keeps the value of a key that the same txn deleted crashes an etcd; we refuse it.
+  // These flags are cleared, because etcd crashes on a put that keeps the value of a key that the same txn has deleted.
+  // The store rejects such a put.
   if (ops.some((op) => op.request_delete_range)) {
     for (const { request_put: put } of ops) if (put) Object.assign(put, { ignore_value: false, ignore_lease: false });
   }
@@ -109,7 +120,7 @@ function withKnownOrder(range: etcdserverpb.RangeRequest.$Properties): object {
   return isKnown ? {} : { sort_order: 0, sort_target: 0 };
 }
 
-/** Sorts the answers of ranges under a sort, so that ties may stand in any order. */
+/** Sorts every `kvs` list in a response, so that the order of ties does not affect the comparison. */
 function withoutOrder(answer: unknown): unknown {
   return JSON.parse(JSON.stringify(answer), (name, value: unknown) =>
     name === 'kvs' && Array.isArray(value)

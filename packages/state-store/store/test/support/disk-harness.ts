@@ -1,23 +1,29 @@
-/** Databases on disk for tests: large values, what is in a database, copies of its files as a crash would leave them. */
+/**
+ * Helpers for testing the on-disk database: they generate large values, read a database's content, and copy its files
+ * as a crash would leave them.
+ */
 import { cpSync, readdirSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { type OpenDiskDatabaseOptions, type RowChange, type StateDatabase, openDiskDatabase } from '@flotilla/store';
 
-/** Values of this size go to a file when a batch has some of them. */
+/** The size of a large test value, in bytes. Such values go to a value file if a batch has at least two of them. */
 export const valueBytes = 40_000;
-/** Small, so that a test makes several. */
+/** The size limit of a value file in tests. It is small, so that a test creates several files. */
 export const fileBytes = 512 * 1024;
 
 export function openOn(directory: string, more: Partial<OpenDiskDatabaseOptions> = {}): Promise<StateDatabase> {
   return openDiskDatabase({ directory, createIfMissing: true, fileBytes, ...more });
 }
 
-/** A value that says of which key and version it is, in every byte of it. */
+/** Returns a large value that consists of `name|` repeated, so that every part of it identifies the key and version. */
 export function largeValue(name: string, length = valueBytes): Uint8Array {
   return Buffer.alloc(length, `${name}|`);
 }
 
-/** Puts of large values: name → version. */
+/**
+ * Returns row changes that put a large value for each key. The argument maps each key to the version number for its
+ * value.
+ */
 export function puts(versions: Readonly<Record<string, number>>): RowChange[] {
   return Object.entries(versions).map(([name, version]) => ({
     key: Buffer.from(name),
@@ -29,7 +35,10 @@ export function deletion(name: string): RowChange {
   return { key: Buffer.from(name), value: undefined };
 }
 
-/** Name → what its value says it is, or its text as it is; a value that is not the same throughout is `broken`. */
+/**
+ * Reads all rows of a database, and returns a label for each key: the name that a large value repeats, or a small
+ * value's text. A corrupt large value is labeled `broken`.
+ */
 export async function readDatabaseContent(database: StateDatabase): Promise<Record<string, string>> {
   const snapshot = database.snapshot();
   const content: Record<string, string> = {};
@@ -45,7 +54,7 @@ export function describe(value: Uint8Array | undefined): string {
   return name === text || Buffer.compare(value, largeValue(name, value.length)) === 0 ? name : 'broken';
 }
 
-/** Paths of the value files of a database, in the order of their numbers. */
+/** Returns the paths of a database's value files, sorted by file number. */
 export function listValueFiles(directory: string): string[] {
   const folder = join(directory, 'values');
   return filesIn(folder).map((name) => join(folder, name));
@@ -55,7 +64,7 @@ function filesIn(folder: string): string[] {
   try {
     return readdirSync(folder).sort();
   } catch {
-    // There is none before the first large batch.
+    // The folder does not exist until the first batch with large values is written.
     return [];
   }
 }
@@ -64,7 +73,10 @@ export function sumValueFileBytes(directory: string): number {
   return listValueFiles(directory).reduce((sum, path) => sum + statSync(path).size, 0);
 }
 
-/** The files as they are now: what a process leaves that is killed at this moment. */
+/**
+ * Copies a database's files as they are now, which is what a process killed at this moment would leave. Returns the
+ * target path.
+ */
 export function copyCrashImage(directory: string, target: string): string {
   cpSync(directory, target, { recursive: true });
   return target;

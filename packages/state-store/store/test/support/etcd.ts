@@ -1,4 +1,4 @@
-/** A real etcd on free ports in a directory of its own, where the machine has one. */
+/** Starts a real etcd for tests, on free ports and in a temporary directory, if etcd is installed on this machine. */
 import { spawn } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import { mkdtemp, rm } from 'node:fs/promises';
@@ -9,13 +9,16 @@ import { reservePort } from '@flotilla/wire/test/support/reserve-ports';
 
 const binary = process.env['ETCD_PATH'] ?? '/usr/bin/etcd';
 
-/** Without etcd, tests are skipped, except in CI. */
+/**
+ * True if the tests that need a real etcd should run. Without an etcd binary they are skipped, except in CI, where they
+ * fail.
+ */
 export const hasEtcd = existsSync(binary) || process.env['CI'] === 'true';
 
 export interface RealEtcd {
-  /** `host:port` of the clients' side. */
+  /** The `host:port` address on which etcd serves clients. */
   readonly target: string;
-  /** Its release: `3.7`. */
+  /** The major and minor version of etcd, such as `3.7`. */
   readonly level: string;
   stop(): Promise<void>;
 }

@@ -1,6 +1,6 @@
 /**
- * Random operations with several faults each, as fast-check arbitraries: what is asked first shows only where two things are
- * wrong.
+ * fast-check arbitraries for random requests with several problems each. They test the order of validation, which is
+ * visible only if a request has more than one problem.
  */
 import fc from 'fast-check';
 import type { etcdserverpb } from '@flotilla/wire';
@@ -9,7 +9,7 @@ import { type At, type OperationAt, operation, rangeEnd, text, typed } from './o
 type RequestOp = etcdserverpb.RequestOp.$Properties;
 type TxnRequest = etcdserverpb.TxnRequest.$Properties;
 
-/** A revision: the current one, a future one, or one that is usually compacted. */
+/** Generates a revision for a request: the current one, a future one, or one that has usually been compacted. */
 const revision = fc.constantFrom(
   () => 0,
   (newest: number) => newest + 5,
@@ -17,7 +17,7 @@ const revision = fc.constantFrom(
 );
 const missing = Array.from({ length: 12 }, (_, i) => `missing ${i}`);
 const key = fc.constantFrom('', 'a', 'a', 'b', 'b', 'c', 'd', 'ab', 'aa', ...missing, ...missing).map(text);
-/** 9 is no order, nor a target of one. */
+/** Generates a sort order or sort target. It is usually 0, and sometimes 9, which is invalid for both. */
 const sort = fc.constantFrom(...Array.from({ length: 15 }, () => 0 as const), 9 as 0);
 
 const put = fc
@@ -49,7 +49,10 @@ function requestOp(depth: number): fc.Arbitrary<At<RequestOp>> {
   return fc.oneof(...simple, { weight: 10, arbitrary: nested });
 }
 
-/** A few, or now and then so many that they come near the limit of a txn. */
+/**
+ * Generates the operations of a txn branch: usually a few, and occasionally enough to approach or exceed the txn's
+ * operation limit.
+ */
 function ops(depth: number): fc.Arbitrary<readonly At<RequestOp>[]> {
   const few = { weight: 60, arbitrary: fc.constant(0) };
   const count = fc.oneof(few, { weight: 1, arbitrary: fc.constantFrom(64, 127, 128, 129) });
@@ -70,7 +73,10 @@ function txn(depth: number): fc.Arbitrary<At<TxnRequest>> {
     }));
 }
 
-/** Mostly a txn, and mostly wrong; some others keep the store moving. */
+/**
+ * Generates a request that is usually an invalid txn. Some valid requests are mixed in, so that the store's state keeps
+ * changing.
+ */
 export const faultyOperation: fc.Arbitrary<OperationAt> = fc.oneof(
   { weight: 2, arbitrary: operation },
   { weight: 2, arbitrary: typed('put', put) },

@@ -1,4 +1,7 @@
-/** Short words for requests, stores that have seen some, and answers in a form that is easily compared. */
+/**
+ * Helpers for key-value tests: shorthands for building requests and prefilled stores, and for reducing responses to a
+ * form that is easy to compare.
+ */
 import type { etcdserverpb } from '@flotilla/wire';
 import { type Store, createStore } from '@flotilla/store';
 import { execute } from './server.ts';
@@ -21,7 +24,7 @@ export const nested = (success: RequestOp[], failure: RequestOp[] = []): Request
   request_txn: { success, failure },
 });
 
-/** A store to which the operations were applied, each an entry of its own. */
+/** Returns a new store to which the given puts and deletes have been applied, one log entry each. */
 export function storeWith(...ops: RequestOp[]): Store {
   const store = createStore();
   for (const op of ops) {

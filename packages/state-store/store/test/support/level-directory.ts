@@ -1,4 +1,7 @@
-/** Directories as LevelDB leaves them, with tables that are small but have several blocks; what is in them; damage. */
+/**
+ * Helpers for testing the verification of LevelDB's files. They create databases with small multi-block tables, read
+ * their rows, and corrupt copies of them.
+ */
 import { cpSync, existsSync, mkdtempSync, readFileSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -9,7 +12,7 @@ import { type Row, openDiskDatabase } from '@flotilla/store';
 
 const encoding = { keyEncoding: 'utf8', valueEncoding: 'utf8' } as const;
 
-/** Files in memory are as good, and thousands of syncs faster. */
+/** Creates a temporary directory, on a RAM disk if there is one, because thousands of syncs are much faster there. */
 export function memoryDirectory(t: Test): string {
   const directory = mkdtempSync(join(existsSync('/dev/shm') ? '/dev/shm' : tmpdir(), 'flotilla-level-'));
   t.teardown(() => rmSync(directory, { recursive: true, force: true }));
@@ -27,12 +30,12 @@ export async function openLevel(
   return level as TestLevel;
 }
 
-/** Everything that is in LevelDB's log becomes tables. */
+/** Compacts the whole database, so that everything in LevelDB's log is written to tables. */
 export function compactAll(level: TestLevel): Promise<void> {
   return level.compactRange('', '~');
 }
 
-/** The rows of a directory as text, or with which code and words it is refused. */
+/** The result of opening a database directory: its rows as text, or the code and message of the error. */
 type Opening = readonly string[] | { readonly code: string | undefined; readonly message: string };
 
 export async function tryOpening(directory: string): Promise<Opening> {
@@ -52,7 +55,10 @@ export async function tryOpening(directory: string): Promise<Opening> {
   }
 }
 
-/** True if it was rejected with this message and a remedy. */
+/**
+ * Returns true if opening failed with a `STATE_DAMAGED` error whose message contains `words` and tells the user what to
+ * do.
+ */
 export function isRejection(found: Opening, words: string): boolean {
   if (!('code' in found)) return false;
   return found.code === 'STATE_DAMAGED' && found.message.includes(words) && /Replace this member/.test(found.message);
@@ -72,14 +78,18 @@ export function manifestIn(directory: string): string {
   return readFileSync(join(directory, 'CURRENT'), 'latin1').trim();
 }
 
-/** Opens a copy of `from` at `to` in which a file has other bytes, one after the other; a copy that was refused is used again. */
+/**
+ * Returns a function that replaces one file in a copy of the database `from`, located at `to`, and tries to open that
+ * copy. A copy that was rejected without being modified is reused for the next trial.
+ */
 export function createDamageTrials(from: string, to: string) {
   let isAsItWas = false;
   return async ({ name, bytes }: FileChange): Promise<Opening> => {
     if (isAsItWas) writeFileSync(join(to, name), bytes);
     else copyWith(from, to, { name, bytes });
     const found = await tryOpening(to);
-    // Refused before LevelDB could change a file.
+    // An error with an offset means that the check failed before LevelDB could modify any file, so the copy can be
+    // reused.
     isAsItWas = 'code' in found && found.message.includes('offset');
     if (isAsItWas) cpSync(join(from, name), join(to, name));
     return found;
@@ -91,7 +101,7 @@ export interface FileChange {
   readonly bytes: Uint8Array;
 }
 
-/** A copy of `from` at `to` in which a file has other bytes. */
+/** Copies the directory `from` to `to`, and replaces the contents of one file in the copy. */
 export function copyWith(from: string, to: string, change: FileChange): void {
   rmSync(to, { recursive: true, force: true });
   cpSync(from, to, { recursive: true });

@@ -1,6 +1,6 @@
 /**
- * MVCC as one would write it on a page: a list of all changes and nothing else. Slow and obvious; the store is compared
- * with it. Dropping superseded versions is left out: what a compaction forbids to read is refused by revision.
+ * A slow but obviously correct reference model of the MVCC store, which keeps only a list of all changes. Tests compare
+ * the store with it. The model never drops superseded versions. It simply rejects reads below the compacted revision.
  */
 import { clampInteger, etcdserverpb, fromId, toId } from '@flotilla/wire';
 import type { EntryResponse, RangeResponse, StoreErrorCode } from '@flotilla/store';
@@ -40,12 +40,18 @@ export class Model {
   leases = new Set<bigint>();
   readonly #checksPutsFirst: boolean;
 
-  /** @param order of the checks of a txn, where etcd before 3.7 had another: the key and the lease of each put, then all ranges. */
+  /**
+   * @param order the order in which a txn is validated. With 'puts first', as in etcd before 3.7, the key and lease of
+   *   every put are checked before any range.
+   */
   constructor(order: 'each in its turn' | 'puts first' = 'each in its turn') {
     this.#checksPutsFirst = order === 'puts first';
   }
 
-  /** As a member answers; a refusal leaves everything as it was. */
+  /**
+   * Executes an operation and returns the outcome that a store member would return. A rejected operation leaves the
+   * model unchanged.
+   */
   execute(operation: Operation): AnyOutcome {
     const before = {
       changes: [...this.changes],
@@ -64,7 +70,7 @@ export class Model {
     }
   }
 
-  /** The newest change of a key at a revision that is no delete. */
+  /** Returns the key's latest change at or before `revision`, or undefined if there is none or it is a delete. */
   at(key: string, revision: number): ModelChange | undefined {
     const last = this.changes.findLast((change) => change.key === key && change.main <= revision);
     return last?.isDelete === false ? last : undefined;
@@ -180,7 +186,10 @@ export class Model {
     if (toId(lease) !== 0n && !this.leases.has(toId(lease))) throw new Rejected('leaseNotFound');
   }
 
-  /** All compares are decided before the first write, so the path is drawn first. */
+  /**
+   * Runs a txn. Its path through all nested txns is chosen first, because every compare is evaluated before the first
+   * write.
+   */
   #txn(request: etcdserverpb.TxnRequest.$Properties, next: Nested): etcdserverpb.TxnResponse.$Properties {
     const path = this.#path(request);
     const flat = flatten(path);

@@ -1,6 +1,6 @@
 /**
- * Random client operations, as fast-check arbitraries. Revisions are drawn relative to the newest one and made
- * absolute when the operation runs, so that a sequence keeps its meaning while it is shrunk.
+ * fast-check arbitraries for random client operations. Revisions are generated relative to the newest revision and
+ * resolved when the operation runs, so that a sequence keeps its meaning while fast-check shrinks it.
  */
 import fc from 'fast-check';
 import { etcdserverpb, fromId } from '@flotilla/wire';
@@ -19,7 +19,7 @@ export type Operation =
   | { readonly type: 'leaseGrant'; readonly request: etcdserverpb.LeaseGrantRequest.$Properties }
   | { readonly type: 'leaseRevoke'; readonly request: etcdserverpb.LeaseRevokeRequest.$Properties };
 
-/** An operation that waits for the newest revision. */
+/** A function that builds an operation from the store's newest revision. */
 export type OperationAt = (revision: number) => Operation;
 
 export const text = (value: string): Uint8Array => Buffer.from(value);
@@ -38,7 +38,7 @@ const value = fc.constantFrom('', 'x', 'y', 'zz', 'value').map(text);
 const leaseId = fc.constantFrom(0, 0, 0, 7, 8, 9);
 const rarely = fc.oneof({ weight: 9, arbitrary: fc.constant(false) }, { weight: 1, arbitrary: fc.constant(true) });
 
-/** 0, a revision near the newest, or something odd. */
+/** Generates a revision for a request: 0, a revision near the newest, or a negative number. */
 export const revision = fc.oneof(
   { weight: 6, arbitrary: fc.constant(() => 0) },
   { weight: 6, arbitrary: fc.integer({ min: -2, max: 12 }).map((back) => (newest: number) => newest - back) },
@@ -51,7 +51,7 @@ export type At<T> = (newest: number) => T;
 const put: fc.Arbitrary<At<PutRequest>> = fc
   .record({ key, value, lease: leaseId, prev_kv: fc.boolean(), ignore_value: rarely, ignore_lease: rarely })
   .map((drawn) => {
-    // Mostly requests that the checks let pass.
+    // Conflicting fields are usually cleared, so that most generated puts pass validation.
     const request = {
       ...drawn,
       value: drawn.ignore_value && drawn.value.length < 3 ? text('') : drawn.value,
@@ -150,7 +150,7 @@ export function typed<T extends Operation['type']>(
   return arbitrary.map((at) => (newest) => ({ type, request: at(newest) }) as Operation);
 }
 
-/** One operation of a client. */
+/** Generates one random client operation of any type. */
 export const operation: fc.Arbitrary<OperationAt> = fc.oneof(
   { weight: 24, arbitrary: typed('put', put) },
   { weight: 6, arbitrary: typed('deleteRange', deleteRange) },
@@ -161,7 +161,7 @@ export const operation: fc.Arbitrary<OperationAt> = fc.oneof(
   { weight: 1, arbitrary: typed('leaseRevoke', revoke) },
 );
 
-/** Only what writes keys, for histories. */
+/** Generates a random operation that can write keys or leases, for building a history of changes. */
 export const write: fc.Arbitrary<OperationAt> = fc.oneof(
   { weight: 10, arbitrary: typed('put', put) },
   { weight: 4, arbitrary: typed('deleteRange', deleteRange) },

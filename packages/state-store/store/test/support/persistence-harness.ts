@@ -1,4 +1,4 @@
-/** States on disk or in memory for tests, and entries to fill them with. */
+/** Helpers for persistence tests: they open states on disk or in memory, and generate entries to apply to them. */
 import fc from 'fast-check';
 import { systemClock } from '@flotilla/base';
 import {
@@ -25,7 +25,7 @@ export function optionsFor(directory: string, more: Partial<OpenStateOptions> = 
   return { directory, ...identity, clock: systemClock, onFailure, ...more };
 }
 
-/** A machine in memory whose state can be opened again and again, and damaged in between. */
+/** Creates an in-memory disk on which a state can be opened repeatedly, and corrupted between openings. */
 export function createMachine() {
   const databases = createMemoryDatabases();
   const directory = createMemoryStateDirectory('/state', databases);
@@ -37,17 +37,17 @@ export function createMachine() {
   return { databases, directory, open, batches };
 }
 
-/** The state that a received snapshot becomes. */
+/** Finishes receiving a snapshot and returns the new state. */
 export async function finished(incoming: IncomingSnapshot): Promise<OpenedState> {
   let replaced: OpenedState | undefined;
   await incoming.finish((opened) => {
     replaced = opened;
   });
-  if (!replaced) throw new Error('no state took over');
+  if (!replaced) throw new Error('finish() did not provide a new state');
   return replaced;
 }
 
-/** The entries that random operations become. */
+/** Generates `count` random operations, and returns the log entry data for those that are valid and need an entry. */
 export function sampleEntries(count: number, seed: number): Uint8Array[] {
   const reference = createStore();
   const entries: Uint8Array[] = [];
@@ -65,7 +65,7 @@ export function applyAll(store: Store, entries: readonly Uint8Array[]): void {
   for (const data of entries) applyData(store, data);
 }
 
-/** The hash of a store in memory that applied the first entries. */
+/** Returns the state hash of a new in-memory store after it has applied the first `count` entries. */
 export function hashAfter(entries: readonly Uint8Array[], count: number): number {
   const store = createStore();
   applyAll(store, entries.slice(0, count));

@@ -1,4 +1,7 @@
-/** A store driven as a member drives it, without raft: checks, then an entry or a local read. */
+/**
+ * Helpers that drive a store as a member does, but without Raft: they validate a request, and then apply it as an entry
+ * or serve it as a local read.
+ */
 import { etcdserverpb } from '@flotilla/wire';
 import { plain } from '@flotilla/wire/test/support/plain';
 import {
@@ -47,7 +50,7 @@ const requestTypes = {
   roleRevokePermission: etcdserverpb.AuthRoleRevokePermissionRequest,
 } as const;
 
-/** Types of entries whose body is a request. */
+/** The entry types whose body is a protobuf request. */
 export type RequestType = keyof typeof requestTypes;
 
 const responseTypes = {
@@ -64,22 +67,22 @@ export type AnyOutcome = Outcome<EntryResponse | RangeResponse>;
 
 const source = buildEntrySource({ memberId: 2n, run: 1 });
 
-/** The data of an entry. */
+/** Encodes a request as the data of a log entry. */
 export function entryData(type: RequestType, request: object, caller?: Caller): Uint8Array {
   return entryOfBody(type, requestTypes[type].encode(request).finish(), caller);
 }
 
-/** The data of an entry whose body is no protobuf message, or made already. */
+/** Encodes the data of a log entry from a body that is already encoded or is not a protobuf message. */
 export function entryOfBody(type: EntryType, body: Uint8Array, caller?: Caller): Uint8Array {
   return encodeEntry({ type, source, requestId: 1, caller, body });
 }
 
-/** The entry that follows what a store has applied. */
+/** Returns a committed entry with the given data, at the index after the store's applied index plus `skipped`. */
 export function nextEntry(store: Store, data: Uint8Array, skipped = 0): CommittedEntry {
   return { index: store.appliedIndex + 1 + skipped, term: Math.max(1, store.appliedTerm), data };
 }
 
-/** Runs the checks that a member runs first. */
+/** Runs the stateless validation that a member runs before it serves a request. Returns the error, or undefined. */
 export function checkOperation({ type, request }: Operation): StoreError | undefined {
   switch (type) {
     case 'put':
@@ -97,14 +100,16 @@ export function checkOperation({ type, request }: Operation): StoreError | undef
   }
 }
 
-/** The data of the entry that an operation becomes; undefined for one that needs none. */
+/**
+ * Encodes an operation as the data of a log entry. Returns undefined for a read-only operation, which needs no entry.
+ */
 export function encodeOperation(operation: Operation): Uint8Array | undefined {
   const { type, request } = operation;
   if (type === 'range' || (type === 'txn' && isReadOnlyTxn(request))) return undefined;
   return entryData(type, request);
 }
 
-/** Runs an operation as a member of one would. */
+/** Validates and executes an operation as the only member of a single-member cluster would. */
 export function execute(store: Store, operation: Operation): AnyOutcome {
   const rejected = checkOperation(operation);
   if (rejected) return { ok: false, error: rejected };
@@ -117,11 +122,14 @@ export function execute(store: Store, operation: Operation): AnyOutcome {
 
 export function applyData(store: Store, data: Uint8Array): Outcome<EntryResponse> {
   const applied = store.apply([nextEntry(store, data)])[0];
-  if (!applied) throw new Error('an entry was applied to nothing');
+  if (!applied) throw new Error('apply() returned no result for the entry');
   return applied.outcome;
 }
 
-/** A message as plain data, as it looks to a client after the wire, with the header's revision. */
+/**
+ * Converts an outcome to the plain data that a client would see after protobuf encoding and decoding, including the
+ * header's revision.
+ */
 export function asClientSees(operation: Operation, outcome: AnyOutcome): unknown {
   if (!outcome.ok) return { error: outcome.error.code };
   const type = responseTypes[operation.type];

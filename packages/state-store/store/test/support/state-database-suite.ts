@@ -1,4 +1,4 @@
-/** The tests that every implementation of the state database must pass. */
+/** The conformance suite that every implementation of StateDatabase must pass. */
 import type { Test } from 'tap';
 import type { OpenDatabase, Row, StateDatabase } from '@flotilla/store';
 
@@ -7,7 +7,9 @@ const bytes = (text: string): Uint8Array => Buffer.from(text);
 export interface SuiteOptions {
   readonly open: OpenDatabase;
   readonly directory: (name: string) => string;
-  /** Bytes that follow each value: some databases keep large ones elsewhere. */
+  /**
+   * The number of bytes appended to each value. It lets the suite test databases that store large values separately.
+   */
   readonly paddingBytes?: number;
 }
 
@@ -33,18 +35,18 @@ export function stateDatabaseSuite(t: Test, { open, directory, paddingBytes = 0 
     return rows;
   };
 
-  t.test('a database that must be there is refused when it is not', async (t) => {
+  t.test('opening a missing StateDatabase fails if createIfMissing is false', async (t) => {
     await t.rejects(open({ directory: directory('missing'), createIfMissing: false }), { code: 'STATE_DAMAGED' });
   });
 
-  t.test('a second opener is refused while the first has it', async (t) => {
+  t.test('opening a StateDatabase that is already open fails with STATE_LOCKED', async (t) => {
     const options = { directory: directory('locked'), createIfMissing: true };
     const database = await open(options);
     await t.rejects(open(options), { code: 'STATE_LOCKED' }, 'it says that it is locked');
     await database.close();
   });
 
-  t.test('rows are read as they were written, in key order, after a restart too', async (t) => {
+  t.test('a StateDatabase returns the written rows in key order, also after it is reopened', async (t) => {
     const options = { directory: directory('rows'), createIfMissing: true };
     const database = await open(options);
     await database.batch([change('b', '2'), change('a', '1'), change('c', '3')], { sync: false });
@@ -58,7 +60,7 @@ export function stateDatabaseSuite(t: Test, { open, directory, paddingBytes = 0 
     await again.close();
   });
 
-  t.test('memory of a batch that was written may be used again', async (t) => {
+  t.test("a StateDatabase is unaffected if the caller reuses a batch's buffers after the write", async (t) => {
     const options = { directory: directory('memory'), createIfMissing: true };
     const database = await open(options);
     const changes = [change('a', '1'), change('b', '2')];
@@ -74,7 +76,7 @@ export function stateDatabaseSuite(t: Test, { open, directory, paddingBytes = 0 
     await again.close();
   });
 
-  t.test('a database that was closed answers nothing', async (t) => {
+  t.test('a closed StateDatabase rejects reads, snapshots and batches', async (t) => {
     const database = await open({ directory: directory('closed'), createIfMissing: true });
     await database.close();
     t.throws(() => database.get(bytes('a')), /not open/);
@@ -82,7 +84,7 @@ export function stateDatabaseSuite(t: Test, { open, directory, paddingBytes = 0 
     await t.rejects(database.batch([change('a', '1')], { sync: false }), /not open/);
   });
 
-  t.test('a snapshot shows one moment while batches go on', async (t) => {
+  t.test('a StateDatabase snapshot is unaffected by later batches', async (t) => {
     const database = await open({ directory: directory('snapshot'), createIfMissing: true });
     await database.batch([change('a', '1'), change('b', '1')], { sync: false });
     const snapshot = database.snapshot();

@@ -1,8 +1,8 @@
-/** A clock that a test moves. */
+/** A fake clock whose time advances only when a test calls `advance`. */
 import type { Clock } from '@flotilla/base';
 
 export interface TestClock extends Clock {
-  /** Moves time and runs what falls due, in order. */
+  /** Advances the time by `ms`, and runs the timers that become due, in order. */
   advance(ms: number): void;
 }
 

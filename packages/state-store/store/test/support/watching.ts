@@ -1,4 +1,7 @@
-/** A watch hub whose later slices run when a test says so, and streams that are read one response at a time. */
+/**
+ * Helpers for watch tests: a watch hub whose catch-up slices run only when the test triggers them, and streams that are
+ * read one response at a time.
+ */
 import { seededRandomness } from '@flotilla/base';
 import { Encoded, type EncodedRun, etcdserverpb } from '@flotilla/wire';
 import { type Store, type WatchHub, type WatchHubOptions, type WatchStream, createWatchHub } from '@flotilla/store';
@@ -8,14 +11,14 @@ export type WatchResponse = etcdserverpb.WatchResponse;
 
 export interface TestStream {
   readonly stream: WatchStream;
-  /** How the call was ended, once it was. */
+  /** Undefined while the Watch call is open. After it has ended, this holds the error, if there was one. */
   readonly ended: { readonly error: Error | undefined } | undefined;
   create(request: etcdserverpb.WatchCreateRequest.$Properties): void;
   cancel(id: number): void;
   requestProgress(): void;
-  /** The next response that is ready, if there is one. */
+  /** Reads the next response, or returns undefined if none is ready. */
   next(): Promise<WatchResponse | undefined>;
-  /** All responses that are ready. */
+  /** Reads all responses that are ready. */
   all(): Promise<WatchResponse[]>;
 }
 
@@ -34,7 +37,7 @@ export function createTestHub(store: Store, options: Partial<WatchHubOptions> = 
   return {
     hub,
     clock,
-    /** Runs what waits; true when there was something. */
+    /** Runs the next pending catch-up slice. Returns false if there was none. */
     runSlice(): boolean {
       const slice = slices.shift();
       slice?.();
@@ -53,7 +56,7 @@ function openTestStream(hub: WatchHub, maxFragmentBytes: number): TestStream {
   const stream = hub.openStream({ header, maxFragmentBytes, sink });
   const next = async (): Promise<WatchResponse | undefined> => {
     const response = sink.take();
-    // The responses that wait behind reach the sink before the turn ends.
+    // Wait for one turn of the event loop, so that the stream can write its next queued response to the sink.
     await new Promise((resolve) => setImmediate(resolve));
     return response && decoded(response);
   };
@@ -76,7 +79,7 @@ function openTestStream(hub: WatchHub, maxFragmentBytes: number): TestStream {
 
 type Response = etcdserverpb.WatchResponse.$Properties | Encoded;
 
-/** A sink that holds one response until it is taken. */
+/** Creates a response sink that holds one response, and applies backpressure until the test takes that response. */
 function createPulledSink() {
   let held: Response | undefined;
   let ended: { readonly error: Error | undefined } | undefined;
@@ -92,7 +95,7 @@ function createPulledSink() {
       return response;
     },
     write(response: Response): boolean {
-      if (held) throw new Error('written before it was drained');
+      if (held) throw new Error('a response was written before the sink had drained');
       held = response;
       return false;
     },
@@ -106,7 +109,9 @@ function createPulledSink() {
   };
 }
 
-/** A sink that takes all that comes, single or in runs. */
+/**
+ * Creates a response sink that accepts every response without backpressure, whether it is written singly or in a run.
+ */
 export function createOpenSink() {
   const responses: WatchResponse[] = [];
   let runCount = 0;

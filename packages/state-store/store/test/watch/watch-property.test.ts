@@ -1,6 +1,7 @@
 /**
- * Random histories with watchers that begin anywhere, are read slowly and outrun compactions: each must see every change
- * once, in order, whole, or be told that it cannot.
+ * A property test of watches. It uses random histories, and watchers that start at any revision, are read slowly and
+ * race with compactions. Each watcher must receive every change exactly once, in order and in whole revisions, or be
+ * canceled as compacted.
  */
 import fc from 'fast-check';
 import t from 'tap';
@@ -15,7 +16,10 @@ interface WatcherPlan {
   readonly stream: number;
   readonly key: string;
   readonly rangeEnd: string;
-  /** Start revision relative to the newest; undefined: 0. */
+  /**
+   * How many revisions before the newest the watcher starts. Undefined means start revision 0, which watches only new
+   * changes.
+   */
   readonly back: number | undefined;
   readonly prevKv: boolean;
   readonly fragment: boolean;
@@ -54,11 +58,11 @@ interface Watched {
   readonly responses: WatchResponse[];
 }
 
-/** Runs a plan to its end; throws on the first broken promise. */
+/** Runs the steps and checks what every watcher received. Throws at the first violated guarantee. */
 async function run(steps: readonly Step[]): Promise<void> {
   const store = createStore();
   const model = new Model();
-  // A queue of a few hundred bytes: every stream is slow.
+  // The queue holds only a few hundred bytes, so every stream behaves like a slow consumer.
   const test = createTestHub(store, { maxQueuedBytes: 300 });
   const streams: TestStream[] = Array.from({ length: streamCount }, () => test.open(200));
   const watched: Watched[][] = streams.map(() => []);
@@ -170,7 +174,10 @@ function expect(condition: boolean, promise: string): asserts condition {
   if (!condition) throw new Error(`broken: ${promise}`);
 }
 
-t.test('every watcher sees every change once, in order and whole, or learns that it cannot', async (t) => {
-  const check = fc.asyncProperty(fc.array(step, { maxLength: 80, size: 'max' }), run);
-  await t.resolves(fc.assert(check, { numRuns: 300 }));
-});
+t.test(
+  'every watcher receives each change once, in order and in whole revisions, or is canceled as compacted',
+  async (t) => {
+    const check = fc.asyncProperty(fc.array(step, { maxLength: 80, size: 'max' }), run);
+    await t.resolves(fc.assert(check, { numRuns: 300 }));
+  },
+);

@@ -1,4 +1,7 @@
-/** Events for many watchers of a stream are sent together, and each watcher gets just the events that it would get alone. */
+/**
+ * Tests that the events for many watchers on one stream are sent in a single batch (a "run"), and that each watcher
+ * still receives exactly the events that it would receive if it were the only watcher.
+ */
 import t from 'tap';
 import { clampInteger } from '@flotilla/wire';
 import { createStore } from '@flotilla/store';
@@ -9,7 +12,7 @@ const everything = { key: Buffer.of(0), range_end: Buffer.of(0) };
 const header = () => ({ clusterId: 11n, memberId: 12n, raftTerm: 3 });
 const watchers = 200;
 
-/** Revisions of the events of each watch, by id. */
+/** Returns the revisions of the events that each watcher received, keyed by watch id. */
 function revisionsById(responses: readonly WatchResponse[]): ReadonlyMap<number, readonly number[]> {
   const found = new Map<number, number[]>();
   for (const { watch_id, events } of responses) {
@@ -34,38 +37,44 @@ function setup() {
   return { store, test, put, open };
 }
 
-t.test('watchers of one stream get a change in one run, two streams each in their own', (t) => {
-  const { put, open } = setup();
-  const streams = [open(), open()];
-  for (const { create } of streams) for (let i = 0; i < watchers; i++) create();
-  put(Buffer.from('one'));
-  put(Buffer.from('two'));
-  for (const { sink } of streams) {
-    t.equal(sink.runCount, 2);
+t.test(
+  'the watch hub sends a change to all watchers of a stream in one batch, with a separate batch for each stream',
+  (t) => {
+    const { put, open } = setup();
+    const streams = [open(), open()];
+    for (const { create } of streams) for (let i = 0; i < watchers; i++) create();
+    put(Buffer.from('one'));
+    put(Buffer.from('two'));
+    for (const { sink } of streams) {
+      t.equal(sink.runCount, 2);
+      const found = revisionsById(sink.responses);
+      t.equal(found.size, watchers);
+      for (const revisions of found.values()) t.same(revisions, [2, 3]);
+    }
+    t.end();
+  },
+);
+
+t.test(
+  'watchers with a filter, a later start revision or fragmentation get the right events on a stream with batched watchers',
+  (t) => {
+    const { test, put, open } = setup();
+    const { sink, create } = open();
+    for (let i = 0; i < 10; i++) create();
+    create({ start_revision: 3 });
+    create({ fragment: true });
+    create({ filters: [0] });
+    put(Buffer.from('one'));
+    put(Buffer.from('two'));
+    test.runSlices();
     const found = revisionsById(sink.responses);
-    t.equal(found.size, watchers);
-    for (const revisions of found.values()) t.same(revisions, [2, 3]);
-  }
-  t.end();
-});
+    for (let id = 0; id < 10; id++) t.same(found.get(id), [2, 3]);
+    t.same([found.get(10), found.get(11), found.get(12)], [[3], [2, 3], []]);
+    t.end();
+  },
+);
 
-t.test('those that want less, later or in fragments get theirs beside the others', (t) => {
-  const { test, put, open } = setup();
-  const { sink, create } = open();
-  for (let i = 0; i < 10; i++) create();
-  create({ start_revision: 3 });
-  create({ fragment: true });
-  create({ filters: [0] });
-  put(Buffer.from('one'));
-  put(Buffer.from('two'));
-  test.runSlices();
-  const found = revisionsById(sink.responses);
-  for (let id = 0; id < 10; id++) t.same(found.get(id), [2, 3]);
-  t.same([found.get(10), found.get(11), found.get(12)], [[3], [2, 3], []]);
-  t.end();
-});
-
-t.test('large changes are not gathered, and a stream that is closed meanwhile gets no more', (t) => {
+t.test('the watch hub does not batch large changes, and sends nothing more to a stream after it is closed', (t) => {
   const { put, open } = setup();
   const { sink, stream, create } = open();
   for (let i = 0; i < 3; i++) create();

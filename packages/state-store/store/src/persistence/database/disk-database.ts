@@ -1,15 +1,15 @@
 /**
- * The state database on disk: LevelDB, with large values in files beside it. LevelDB writes what it is given to its
- * log, to a table and again to other tables; a value in a file is written once.
+ * The on-disk state database: LevelDB, plus separate files for large values. LevelDB writes each value several times,
+ * first to its log, then to a table, and again during compactions. A value in a value file is written only once.
  *
- * A batch with enough of large values appends these to a file, syncs it, and only then gives LevelDB the batch, with
- * their places instead. So a value is on disk before any row points to it, and LevelDB's guarantees hold for the whole
- * database.
+ * If a batch contains enough large values, they are appended to a value file and synced. Only then does LevelDB get the
+ * batch, with the locations of those values in place of the values. So a value is on disk before any row points to it,
+ * and LevelDB's guarantees apply to the whole database.
  *
- * A value that was overwritten or deleted is dead. A file with only dead values is removed once a synced batch has made
- * that durable and no snapshot reads it. The live values of a mostly dead file are moved as part of ordinary batches.
- * Nothing is removed before the first synced batch: the caller may still refuse the database, and must then find it
- * unchanged.
+ * An overwritten or deleted value is dead. A file with only dead values is removed once a synced batch has made that
+ * durable and no snapshot can read the file. The live values of a mostly dead file are moved as part of ordinary
+ * batches. No file is removed before the first synced batch, because the caller may still reject the database and must
+ * then find it unchanged.
  */
 import { bytesToText } from '../../encoding/bytes.ts';
 import { type LevelDatabase, type LevelSnapshot, openLevelDatabase } from './level-database.ts';
@@ -31,21 +31,31 @@ import {
 } from './value-place.ts';
 import { readValues, readWindow } from './value-reader.ts';
 
-/** Shorter values always stay in LevelDB. */
+/** The minimum size of a value that is stored in a value file, in bytes. Shorter values always stay in LevelDB. */
 const leastValueBytes = 2 * 1024;
-/** A batch with fewer bytes of large values is not worth an extra sync: all of it goes to LevelDB. */
+/**
+ * The minimum total size of a batch's large values, in bytes, that justifies the extra sync of a value file. Below it,
+ * the whole batch goes to LevelDB.
+ */
 const leastAppendBytes = 64 * 1024;
 /**
- * A file's live values are moved when less than this share of it is in use: in normal operation, and when compacting.
+ * A value file's live values are moved to a new file when less than this fraction of it is live. `mostInUseCompacted`
+ * is the threshold during `compact`.
  */
 const mostInUse = 1 / 2;
 const mostInUseCompacted = 7 / 8;
-/** A deletion with no effect. It is written when an empty batch must be synced, because LevelDB skips empty batches. */
+/**
+ * A deletion that has no effect. It is written when an empty batch must be synced, because LevelDB skips empty batches.
+ */
 const nothing: RowChange = { key: placeRows.gte, value: undefined };
 
 export type OpenDiskDatabaseOptions = OpenDatabaseOptions & ValueFilesOptions;
 
-/** @throws OperatingError `STATE_LOCKED` when another process has it open, `STATE_DAMAGED` when it cannot be opened. */
+/**
+ * Opens the on-disk state database in a directory.
+ * @throws OperatingError `STATE_LOCKED` if another process has the database open, or `STATE_DAMAGED` if it cannot be
+ *   opened
+ */
 export async function openDiskDatabase(options: OpenDiskDatabaseOptions): Promise<StateDatabase> {
   const level = await openLevelDatabase(options);
   try {
@@ -96,9 +106,12 @@ class DiskDatabase {
   readonly #live: LiveValues;
   readonly #moves: ValueMoves;
   readonly #snapshots = new Set<LevelSnapshot>();
-  /** Number of a file that is to be removed → the snapshots that may read it. */
+  /**
+   * The dead value files that cannot be removed yet, by file number, each with the open snapshots that may still read
+   * it.
+   */
   readonly #held = new Map<number, Set<LevelSnapshot>>();
-  /** Resolves when the current write has ended. Only one write runs at a time. */
+  /** A promise that resolves when the last queued write has finished. It ensures that only one write runs at a time. */
   #turn: Promise<unknown> = Promise.resolve();
   #isClosed = false;
 
@@ -112,7 +125,8 @@ class DiskDatabase {
   get(key: Uint8Array): Uint8Array | undefined {
     this.#mustBeOpen();
     const place = this.#live.placeOf(bytesToText(key));
-    // A batch under way may have taken the value out of LevelDB already.
+    // The last fallback is needed because a batch in progress may already have replaced the value in LevelDB with a
+    // file location.
     return place ? this.#files.read(place) : (this.#level.get(key) ?? this.#placed(this.#level.get(placeKey(key))));
   }
 
@@ -175,7 +189,9 @@ class DiskDatabase {
     return encoded && this.#files.read(decodePlace(encoded));
   }
 
-  /** Reads the values that should move to another file, except those of rows that `changes` replaces. */
+  /**
+   * Reads the next values to move out of a mostly dead file. It skips the rows that `changes` overwrites or deletes.
+   */
   async #take(share: number, changes: readonly RowChange[]): Promise<readonly LargeValue[]> {
     const part = this.#moves.take(share);
     if (part.length === 0) return [];
@@ -187,8 +203,9 @@ class DiskDatabase {
   }
 
   /**
-   * @param values `large` are the values of `changes` that go to a file. `moved` go there too, but are not in
-   * `changes`.
+   * Writes one batch: first the large values to a value file, and then the changes to LevelDB.
+   * @param values `large` are the changes whose values go to a file. `moved` are values from a mostly dead file, which
+   *   go there too but are not in `changes`.
    */
   async #write(
     changes: readonly RowChange[],
@@ -224,28 +241,37 @@ class DiskDatabase {
   }
 }
 
-/** A change with a value that goes to a file. */
+/** A row change whose value is written to a value file. */
 type LargeValue = RowChange & { readonly value: Uint8Array };
 
-/** Returns the large values of a batch, or none if together they are too small to be worth a sync. */
+/** Returns the large values of a batch, or an empty list if together they are too small to justify a sync. */
 function largeValues(changes: readonly RowChange[]): readonly LargeValue[] {
   const large = changes.filter((change): change is LargeValue => (change.value?.length ?? 0) >= leastValueBytes);
   const bytes = large.reduce((sum, { value }) => sum + value.length, 0);
   return bytes >= leastAppendBytes ? large : [];
 }
 
-/** The changes as LevelDB gets them. A row holds either its value or the value's place in a file, never both. */
+/**
+ * Translates a batch's row changes into LevelDB operations. LevelDB stores either a row's value or the value's location
+ * in a file, never both.
+ */
 class PlacedChanges {
   readonly ofLevel: RowChange[] = [];
   readonly #live: LiveValues;
-  /** Key as text → the row's place after the changes so far. */
+  /**
+   * The file location of each changed row's value after the changes so far, by row key. Undefined means that the value
+   * is not in a file.
+   */
   readonly #places = new Map<string, ValuePlace | undefined>();
 
   constructor(live: LiveValues) {
     this.#live = live;
   }
 
-  /** @param place of the value, if that is in a file. */
+  /**
+   * Adds the LevelDB operations for one row change.
+   * @param place the location of the value, if it was written to a value file
+   */
   add({ key, value }: RowChange, place: ValuePlace | undefined): void {
     const name = bytesToText(key);
     const before = this.#places.has(name) ? this.#places.get(name) : this.#live.placeOf(name);
@@ -259,7 +285,7 @@ class PlacedChanges {
     this.#places.set(name, place);
   }
 
-  /** Call this once LevelDB has written the changes. */
+  /** Records the new value locations in `LiveValues`. Call it once LevelDB has written the changes. */
   settle(): void {
     for (const [name, place] of this.#places) this.#live.set(name, place);
   }

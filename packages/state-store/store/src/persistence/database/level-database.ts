@@ -1,4 +1,6 @@
-/** LevelDB, as far as the state database needs it: rows by key, batches, snapshots. */
+/**
+ * A thin wrapper around LevelDB with the features that the state database needs: reads by key, batches and snapshots.
+ */
 import { Level } from 'level';
 import { OperatingError, assert, errorCodeOf, errorMessageOf, syncDirectory } from '@flotilla/base';
 import { checkTables } from '../leveldb-files/check-tables.ts';
@@ -13,28 +15,35 @@ import type {
   SyncOptions,
 } from './state-database.ts';
 
-/** Bounds that sort before and after the key of every row. */
+/** `firstKey` and `lastKey` sort before and after the key of every row, so together they cover the whole database. */
 const firstKey = Buffer.of(0);
 const lastKey = Buffer.of(255);
 const encoding = { keyEncoding: 'view', valueEncoding: 'view' } as const;
-/** Rows are pages of about 16 KiB. One read fetches up to `highWaterMarkBytes`. */
+/**
+ * The iterator options for scanning rows, most of which are history pages of about 16 KiB. One read fetches up to
+ * `highWaterMarkBytes`.
+ */
 const scan = { ...encoding, fillCache: false, highWaterMarkBytes: 1024 * 1024 } as const;
 const rowsPerRead = 1024;
 
 /**
- * Measured with a million keys, see docs/decisions/store-history-in-pages.md. Open files are mapped into memory, so
- * `maxOpenFiles` limits that memory. The history caches pages, so LevelDB's block cache can be small.
+ * LevelDB's tuning options, based on measurements with a million keys (docs/decisions/store-history-in-pages.md). Open
+ * files are memory-mapped, so `maxOpenFiles` limits that memory. The block cache can be small, because the history has
+ * its own page cache.
  */
 const tuning = { writeBufferSize: 8 * 1024 * 1024, cacheSize: 1024 * 1024, maxOpenFiles: 74 } as const;
 
-/** Keys from `gte` on, and before `lt`. */
+/** The half-open range of row keys from `gte` (inclusive) to `lt` (exclusive). */
 export interface KeyRange {
   readonly gte: Uint8Array;
   readonly lt: Uint8Array;
 }
 
 export interface LevelSnapshot extends Omit<StateSnapshot, 'rows'> {
-  /** The rows of a range by key, several at a time; LevelDB reads on while these are worked on. */
+  /**
+   * Yields the rows of a range in key order, several at a time. The next rows are read ahead while the caller processes
+   * the current ones.
+   */
   rows(range: KeyRange): AsyncGenerator<readonly Row[], void>;
 }
 
@@ -43,14 +52,16 @@ export interface LevelDatabase extends Omit<StateDatabase, 'snapshot'> {
 }
 
 /**
- * @throws OperatingError `STATE_LOCKED` if another process has it open, `STATE_DISK_FULL` if the disk is full,
- * `STATE_DAMAGED` if it cannot be opened or a table is corrupt.
+ * Verifies the table files of a LevelDB database and opens it.
+ * @throws OperatingError `STATE_LOCKED` if another process has the database open, `STATE_DISK_FULL` if the disk is
+ *   full, or `STATE_DAMAGED` if it cannot be opened or a table is corrupt
  */
 export async function openLevelDatabase(options: OpenDatabaseOptions & SyncOptions): Promise<LevelDatabase> {
   const { directory, createIfMissing, syncs = true } = options;
-  // The copy made after a full disk is checked too: its tables may be as old as the member.
+  // The tables are always verified, even in a fresh copy made after a full disk, because that copy's tables may be as
+  // old as the member.
   await checkTables(directory);
-  // The database opens by itself in the next turn of the event loop.
+  // Constructing `Level` also starts opening the database, in the next turn of the event loop.
   const level = new Level<Uint8Array, Uint8Array>(directory, { ...encoding, ...tuning, createIfMissing });
   try {
     await level.open();
@@ -58,7 +69,8 @@ export async function openLevelDatabase(options: OpenDatabaseOptions & SyncOptio
     throw openFailure(directory, error);
   }
   try {
-    // LevelDB has renamed its CURRENT, and does not wait for that to be durable.
+    // The directory is synced because LevelDB renames its CURRENT file when it opens, and does not make the rename
+    // durable itself.
     if (syncs) await syncDirectory(directory);
   } catch (error) {
     await level.close();
@@ -68,8 +80,8 @@ export async function openLevelDatabase(options: OpenDatabaseOptions & SyncOptio
   return {
     get: (key) => readOrReject(directory, () => level.getSync(key)),
     async batch(changes, { sync }) {
-      // Refuse writes after a failed one: at its next start LevelDB silently drops everything after a half-written
-      // record.
+      // All writes after a failed write are rejected, because at its next start LevelDB silently drops everything that
+      // follows a partial record.
       if (failure !== undefined) throw failure as Error;
       try {
         await level.batch(changes.map(operationOf), { sync: sync && syncs });
@@ -83,7 +95,10 @@ export async function openLevelDatabase(options: OpenDatabaseOptions & SyncOptio
   };
 }
 
-/** Calls LevelDB's `compactRange`. The types of `level` leave it out because browsers lack it. */
+/**
+ * Calls LevelDB's `compactRange` on the whole database. The type definitions of `level` omit this method, because
+ * browsers lack it.
+ */
 async function compactRange(level: object): Promise<void> {
   assert('compactRange' in level && typeof level.compactRange === 'function', 'level runs on LevelDB');
   await level.compactRange(firstKey, lastKey, encoding);
@@ -119,7 +134,7 @@ function snapshotOf(level: Level<Uint8Array, Uint8Array>, directory: string): Le
   };
 }
 
-/** The result of a read. A read ahead may fail before anybody waits for it, so its error is kept here. */
+/** The result of a read-ahead. An error is stored as a value, because the read may fail before anything awaits it. */
 type Result = { readonly entries: [Uint8Array, Uint8Array][] } | { readonly error: unknown };
 
 const toEntries = (entries: [Uint8Array, Uint8Array][]): Result => ({ entries });
@@ -133,7 +148,7 @@ function readOrReject<T>(directory: string, read: () => T): T {
   }
 }
 
-/** Turns LevelDB's own messages about damage into our error. */
+/** Wraps a LevelDB read error in a `STATE_DAMAGED` error. */
 function readFailure(directory: string, error: unknown): OperatingError {
   return stateDamaged(`${directory} cannot be read (${errorMessageOf(error)})`, error);
 }

@@ -1,19 +1,25 @@
-/** Which values of the value files are in use: those that a row of LevelDB leads to. */
+/** Tracks which values in the value files are live, which means that a row in LevelDB points to them. */
 import type { FinishedFile } from './value-files.ts';
 import type { PlacedRow, ValuePlace } from './value-place.ts';
 
 export class LiveValues {
-  /** Name of a row → where its value lies. */
+  /** The file location of each live value, by row key as text. */
   readonly #places = new Map<string, ValuePlace>();
-  /** Number of a file → bytes of it that are in use; none: absent. */
+  /** The number of live bytes in each value file, by file number. A file without live values is absent. */
   readonly #bytes = new Map<number, number>();
 
-  /** @param name of a row: its key as text. */
+  /**
+   * Returns the file location of a row's value, or undefined if the value is not in a value file.
+   * @param name the row's key as text
+   */
   placeOf(name: string): ValuePlace | undefined {
     return this.#places.get(name);
   }
 
-  /** @param place undefined: the row is gone, or LevelDB holds its value. */
+  /**
+   * Records the new file location of a row's value.
+   * @param place undefined if the row was deleted or its value is now stored in LevelDB
+   */
   set(name: string, place: ValuePlace | undefined): void {
     const before = this.#places.get(name);
     if (before) this.#add(before.file, -before.length);
@@ -27,9 +33,10 @@ export class LiveValues {
   }
 
   /**
-   * Returns the file with the smallest share in use, if that share is small enough for its values to be moved.
-   * @param most the largest share in use at which a file is chosen
-   * @param least a smaller file counts as having this many bytes, so that small files are merged
+   * Returns the value file with the smallest fraction of live bytes, or undefined if no file is sparse enough for its
+   * values to be moved.
+   * @param most a file is chosen only if its live fraction is below this value
+   * @param least a smaller file counts as having this many bytes, so that small files get merged
    */
   sparsest(
     files: readonly FinishedFile[],
@@ -46,7 +53,7 @@ export class LiveValues {
     return found;
   }
 
-  /** Returns the rows whose values lie in a file, in the order of those values. */
+  /** Returns the rows whose values are stored in the given file, sorted by offset. */
   rowsIn(file: number): PlacedRow[] {
     const rows: PlacedRow[] = [];
     for (const [name, place] of this.#places) {

@@ -1,6 +1,6 @@
 /**
- * An in-memory state database. Its "disk" is the list of its batches, so a test or a simulator can remove the batches
- * that a real database may lose, and reopen it.
+ * An in-memory state database. Its "disk" is a list of batches, so a test or a simulator can remove batches that a real
+ * database might lose, and then reopen it.
  */
 import { OperatingError } from '@flotilla/base';
 import { bytesToText, compareBytes } from '../../encoding/bytes.ts';
@@ -12,20 +12,21 @@ export interface StoredBatch {
   readonly sync: boolean;
 }
 
-/** An in-memory stand-in for a machine's disks. */
+/** A set of in-memory state databases that stands in for a machine's disk. */
 export interface MemoryDatabases {
   readonly open: OpenDatabase;
-  /** Directory → the batches of the database there, which the holder may change while it is closed. */
+  /** The batches of each database, by directory. A test may modify them while the database is closed. */
   readonly batches: Map<string, StoredBatch[]>;
-  /** Copies a database. */
+  /** Copies the database in directory `from` to directory `to`. */
   copy(from: string, to: string): void;
-  /** Size of an open database's rows, in bytes. */
+  /** Returns the total size of an open database's rows, in bytes. */
   sizeOf(directory: string): number;
 }
 
 /**
- * @param options.keepsBatches whether individual batches can be discarded later; if not, a database's memory use
- * depends only on its rows, however often they change.
+ * Creates an empty set of in-memory state databases.
+ * @param options.keepsBatches whether to keep every batch, so that individual batches can be discarded later. If false,
+ *   a database's memory use depends only on its current rows.
  */
 export function createMemoryDatabases({ keepsBatches = true } = {}): MemoryDatabases {
   const batches = new Map<string, StoredBatch[]>();
@@ -62,7 +63,10 @@ export function createMemoryDatabases({ keepsBatches = true } = {}): MemoryDatab
   };
 }
 
-/** @param stored takes each batch; undefined: the rows are all that is kept. */
+/**
+ * Returns an open in-memory database over the given rows.
+ * @param stored the list to which each batch is appended, or undefined to keep only the rows
+ */
 function openBatches(stored: StoredBatch[] | undefined, rows: Map<string, Row>, onClose: () => void): StateDatabase {
   let isOpen = true;
   const mustBeOpen = (): void => {

@@ -1,11 +1,14 @@
-/** Merges two sorted runs of rows. */
+/** Merges two streams of database rows that are each sorted by key. */
 import { compareBytes } from '../../encoding/bytes.ts';
 import { stateDamaged } from '../format/rows.ts';
 import type { Row } from './state-database.ts';
 
 type Rows = AsyncGenerator<readonly Row[], void>;
 
-/** All rows of two runs, by key. @param runs each by key. @throws OperatingError `STATE_DAMAGED` when both have a row. */
+/**
+ * Yields the rows of both streams in key order. Each stream must be sorted by key.
+ * @throws OperatingError `STATE_DAMAGED` if both streams contain the same key
+ */
 export async function* mergeRows(one: Rows, other: Rows): AsyncGenerator<Row, void> {
   const [a, b] = [new Run(one), new Run(other)];
   try {
@@ -22,7 +25,10 @@ export async function* mergeRows(one: Rows, other: Rows): AsyncGenerator<Row, vo
   }
 }
 
-/** Negative: `one` comes first. Positive: `other` comes first. 0: neither has a row left. */
+/**
+ * Compares the next rows of two streams. Returns a negative number if `one` comes first, a positive number if `other`
+ * does, and 0 if both streams have ended.
+ */
 function orderOf(one: Row | undefined, other: Row | undefined): number {
   if (!one) return other ? 1 : 0;
   if (!other) return -1;
@@ -40,7 +46,7 @@ class Run {
     this.#rows = rows;
   }
 
-  /** The row that is next; undefined at the end. */
+  /** The next row of the stream, or undefined if the stream has ended. */
   get row(): Row | undefined {
     return this.#piece[this.#next];
   }
@@ -50,7 +56,7 @@ class Run {
     return ++this.#next < this.#piece.length;
   }
 
-  /** Fetches more rows, unless the run has ended. */
+  /** Fetches the next rows of the stream into the buffer. The buffer is empty once the stream has ended. */
   async refill(): Promise<void> {
     const { value, done } = await this.#rows.next();
     this.#piece = done === true ? [] : value;

@@ -1,56 +1,61 @@
 /**
- * The seam to the ordered key-value database that holds the applied state. Its failure contract, which the code
- * above it must survive or refuse: unsynced batches may be lost from any point on; any run of batches, synced
- * ones too, may vanish without a word; reads may give wrong bytes; an empty database may be opened.
+ * The interface of the ordered key-value database that stores the applied state. The code that uses it must tolerate or
+ * detect these failures:
+ *
+ * - Unsynced batches may be lost from any point onward.
+ * - Any sequence of batches, even synced ones, may disappear without an error.
+ * - Reads may return wrong bytes.
+ * - Opening may yield an empty database.
  */
 
 export interface Row {
-  /** Must begin with a byte below 0xfe. Higher keys are reserved for the database itself. */
+  /** The row's key. Its first byte must be below 0xfe, because higher keys are reserved for the database itself. */
   readonly key: Uint8Array;
   readonly value: Uint8Array;
 }
 
-/** A change of one row; without a value it deletes. */
+/** A change to one row. An undefined `value` deletes the row. */
 export interface RowChange {
   readonly key: Uint8Array;
   readonly value: Uint8Array | undefined;
 }
 
-/** The rows as of one moment. */
+/** A consistent, read-only view of the database's rows at one moment. */
 export interface StateSnapshot {
   get(key: Uint8Array): Uint8Array | undefined;
-  /** Every row, by key. */
+  /** Yields every row, in key order. */
   rows(): AsyncIterable<Row>;
   close(): Promise<void>;
 }
 
-/** Once it is closed, every call fails. */
+/** An ordered key-value database for the applied state. After it is closed, every call fails. */
 export interface StateDatabase {
-  /** Reads synchronously. */
+  /** Synchronously returns the value of a row, or undefined if the row does not exist. */
   get(key: Uint8Array): Uint8Array | undefined;
   /**
-   * Applies all changes or none; batches take effect in order. With `sync`, this batch and all earlier ones are durable
-   * when the promise resolves. The caller may then reuse the memory of the changes.
-   * @throws an error that `isDiskFull` recognises when the disk is full; the batch may be retried. After `STATE_SPENT`
-   * every batch fails, and only reads work, until the database is opened again.
+   * Applies the changes atomically. Batches take effect in order. With `sync`, this batch and all earlier ones are
+   * durable when the promise resolves. After it resolves, the caller may reuse the buffers of the changes.
+   * @throws an error that `isDiskFull` recognizes if the disk is full. The batch may be retried, except after
+   *   `STATE_SPENT`: then every batch fails and only reads work until the database is reopened.
    */
   batch(changes: readonly RowChange[], options: { sync: boolean }): Promise<void>;
   snapshot(): StateSnapshot;
-  /** Frees the disk space of deleted and overwritten rows. Reads and writes continue meanwhile. */
+  /** Reclaims the disk space of deleted and overwritten rows. Reads and writes can continue during the compaction. */
   compact(): Promise<void>;
   close(): Promise<void>;
 }
 
 export interface OpenDatabaseOptions {
   readonly directory: string;
-  /** If false, the database must exist. */
+  /** Whether to create the database if it does not exist. If false, opening a missing database fails. */
   readonly createIfMissing: boolean;
 }
 
-/** Options for data on a disk. */
+/** Options that control whether writes are synced to disk. */
 export interface SyncOptions {
   /**
-   * False: nothing is synced, whatever other comments promise, so a crash of the machine can lose data. Default: true.
+   * Whether to sync writes to disk. If false, nothing is synced, even where other comments promise durability, so a
+   * machine crash can lose data. Default: true.
    */
   readonly syncs?: boolean;
 }

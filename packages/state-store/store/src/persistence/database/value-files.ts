@@ -1,10 +1,11 @@
 /**
- * Files of values, beside LevelDB's own in a folder `values`. Each value is written once, behind the one before; what
- * is overwritten or deleted stays where it is until its file goes as a whole.
+ * Manages the files for large values, in the folder `values` inside the LevelDB directory. The files are append-only.
+ * An overwritten or deleted value stays in place until its whole file is removed.
  *
- * Invariants: when `append` returns, the values and the file's name are on disk. Only the process that created a file
- * appends to it, and never after a failed write. A file that is empty after a failed write is removed, because a full
- * disk causes many retries.
+ * Invariants:
+ * - When `append` returns, the values and the file's directory entry are durable.
+ * - Only the process that created a file appends to it, and never after a failed write.
+ * - A file that is still empty after a failed write is removed, because a full disk causes many retries.
  */
 import { closeSync, openSync, readSync, readdirSync } from 'node:fs';
 import { type FileHandle, mkdir, open, rm, stat } from 'node:fs/promises';
@@ -15,12 +16,12 @@ import type { SyncOptions } from './state-database.ts';
 import type { ValuePlace } from './value-place.ts';
 
 const defaultFileBytes = 64 * 1024 * 1024;
-/** Files that are kept open for single reads. */
+/** Maximum number of value files that are kept open for reading single values. */
 const openFilesMax = 16;
 
-/** A file that is being written. It is an interface so that a test can make a write fail. */
+/** A value file that is open for appending. It is an interface so that tests can inject write failures. */
 export interface ValueWriter {
-  /** Resolves when the values are durably appended after all earlier ones. */
+  /** Appends the values to the file, and resolves when they are durable. */
   append(values: readonly Uint8Array[]): Promise<void>;
   close(): Promise<void>;
 }
@@ -33,10 +34,10 @@ interface CurrentFile {
 }
 
 export interface ValueFilesOptions extends SyncOptions {
-  /** The folder of the database. */
+  /** The directory of the LevelDB database. The value files are in its `values` subfolder. */
   readonly directory: string;
   readonly createFile?: CreateValueFile;
-  /** A file of this length takes no more values. */
+  /** The size in bytes at which a value file is closed and a new one is started. Default: 64 MiB. */
   readonly fileBytes?: number;
 }
 
@@ -46,18 +47,18 @@ export interface FinishedFile {
 }
 
 export class ValueFiles {
-  /** A file of this length takes no more values. */
+  /** The size in bytes at which a value file is closed and a new one is started. */
   readonly fileBytes: number;
   readonly #folder: string;
   readonly #syncs: boolean;
   readonly #createFile: CreateValueFile;
-  /** Number → bytes. */
+  /** The length of each value file in bytes, by file number. */
   readonly #lengths: Map<number, number>;
   #lastNumber: number;
-  /** The folder's name is on disk. */
+  /** True once the `values` folder has been created and its directory entry is durable. */
   #hasFolder = false;
   #current: CurrentFile | undefined;
-  /** Number → descriptor of those that were read, the longest unused first. */
+  /** The open file descriptors for reading, by file number, least recently used first. */
   readonly #descriptors = new Map<number, number>();
 
   private constructor(options: ValueFilesOptions, lengths: Map<number, number>) {
@@ -73,7 +74,7 @@ export class ValueFiles {
     return new ValueFiles(options, await findLengths(folderOf(options.directory)));
   }
 
-  /** The files that take no more values, with their sizes. */
+  /** Returns the number and length of every value file except the one that is being appended to. */
   finished(): readonly FinishedFile[] {
     const current = this.#current?.number;
     return [...this.#lengths].flatMap(([number, length]) => (number === current ? [] : [{ number, length }]));
@@ -83,13 +84,16 @@ export class ValueFiles {
     return join(this.#folder, nameOf(number));
   }
 
-  /** Writes and syncs values. @throws the file system's error; then nothing was appended. */
+  /**
+   * Appends values to the current file, syncs it, and returns their locations.
+   * @throws the file system's error if the write fails. None of the values then counts as appended.
+   */
   async append(values: readonly Uint8Array[]): Promise<readonly ValuePlace[]> {
     const current = this.#current ?? (await this.#begin());
     try {
       await current.writer.append(values);
     } catch (error) {
-      // It is unknown how much was written, so the file takes no more values.
+      // The file is closed to further appends, because it is unknown how much of the failed write reached it.
       await this.endCurrent();
       if (this.#lengths.get(current.number) === 0) await this.remove(current.number);
       throw error;
@@ -106,14 +110,20 @@ export class ValueFiles {
     return places;
   }
 
-  /** @throws OperatingError `STATE_DAMAGED` if the file is missing or too short. */
+  /**
+   * Checks that a value's location is within an existing value file.
+   * @throws OperatingError `STATE_DAMAGED` if the file is missing or too short
+   */
   check(place: ValuePlace): void {
     const length = this.#lengths.get(place.file);
     if (length === undefined) throw stateDamaged(`${this.pathOf(place.file)} is missing`);
     if (place.offset + place.length > length) throw this.tooShort(place);
   }
 
-  /** Reads without awaiting. @throws OperatingError `STATE_DAMAGED` */
+  /**
+   * Reads a value synchronously.
+   * @throws OperatingError `STATE_DAMAGED` if the file is missing, too short or unreadable
+   */
   read(place: ValuePlace): Uint8Array {
     const bytes = new Uint8Array(place.length);
     try {
@@ -129,7 +139,7 @@ export class ValueFiles {
     return bytes;
   }
 
-  /** The next value goes into a new file. */
+  /** Closes the current value file, so that the next append starts a new one. */
   async endCurrent(): Promise<void> {
     const current = this.#current;
     this.#current = undefined;
@@ -162,7 +172,8 @@ export class ValueFiles {
     await mkdir(this.#folder, { recursive: true });
     if (!this.#hasFolder && this.#syncs) await syncDirectory(dirname(this.#folder));
     this.#hasFolder = true;
-    // A file may exist even if creating it failed, so its number is never used again.
+    // The file number is used up before the file is created, because a failed creation may still leave the file on
+    // disk.
     const number = ++this.#lastNumber;
     const writer = await this.#createFile(this.pathOf(number));
     this.#lengths.set(number, 0);
@@ -214,7 +225,7 @@ function nameOf(number: number): string {
   return `${String(number).padStart(6, '0')}.values`;
 }
 
-/** Makes a file whose name is on disk; there must be none of that name. */
+/** Creates a new value file and makes its directory entry durable. The file must not exist yet. */
 async function createValueFile(path: string, { syncs }: { readonly syncs: boolean }): Promise<ValueWriter> {
   const handle = await open(path, 'wx', 0o600);
   try {
@@ -233,7 +244,7 @@ async function createValueFile(path: string, { syncs }: { readonly syncs: boolea
   };
 }
 
-/** Loops, because one system call may write less than it was given. */
+/** Writes all the values to the file. It loops, because one system call may write only part of them. */
 async function writeAll(handle: FileHandle, values: readonly Uint8Array[]): Promise<void> {
   let left = values;
   while (left.length > 0) {
@@ -242,7 +253,7 @@ async function writeAll(handle: FileHandle, values: readonly Uint8Array[]): Prom
   }
 }
 
-/** Returns the values behind the first `bytes` bytes. */
+/** Returns what remains of the values after the first `bytes` bytes. */
 function behind(values: readonly Uint8Array[], bytes: number): readonly Uint8Array[] {
   let rest = bytes;
   for (const [i, value] of values.entries()) {

@@ -1,19 +1,22 @@
-/** Finds the live values in files that are mostly dead, and moves them a part at a time, so that the files can be deleted. */
+/**
+ * Selects the live values in mostly dead value files, a part at a time, so that they can be moved and the files
+ * deleted.
+ */
 import { bytesToText } from '../../encoding/bytes.ts';
 import type { LiveValues } from './live-values.ts';
 import type { ValueFiles } from './value-files.ts';
 import type { PlacedRow } from './value-place.ts';
 
 /**
- * The size of a part, unless a single value is longer. It is about as much as a batch brings, so that dead values do not outgrow live
- * ones.
+ * Maximum number of bytes to move with one batch, unless a single value is longer. It is about the size of a typical
+ * batch, so that dead values do not outgrow the live ones.
  */
 const partBytes = 1024 * 1024;
 
 export class ValueMoves {
   readonly #files: ValueFiles;
   readonly #live: LiveValues;
-  /** The live rows of the file that is being emptied, as they were when it was chosen. */
+  /** The rows that were live in the file that is being emptied, at the time when that file was chosen. */
   #rows: PlacedRow[] = [];
   #next = 0;
 
@@ -22,7 +25,10 @@ export class ValueMoves {
     this.#live = live;
   }
 
-  /** The next part; empty when no file has so little in use. @param mostInUse see {@link LiveValues.sparsest} */
+  /**
+   * Returns the next rows whose values should be moved, or an empty list if no file is sparse enough.
+   * @param mostInUse the live fraction below which a file is emptied. See {@link LiveValues.sparsest}.
+   */
   take(mostInUse: number): readonly PlacedRow[] {
     if (this.#next === this.#rows.length) this.#choose(mostInUse);
     const part: PlacedRow[] = [];

@@ -1,20 +1,24 @@
 /**
- * Reads many values with few large reads, one window of rows ahead of the caller. Rows come in key order, but their
- * values may alternate between files. So a window is read file by file, and sorted afterwards.
+ * Reads many values from the value files with a few large reads, staying one window of rows ahead of the caller. The
+ * rows arrive in key order, but their values may be spread over several files. So each window is read file by file and
+ * then put back in key order.
  */
 import { type FileHandle, open } from 'node:fs/promises';
 import type { Row } from './state-database.ts';
 import type { ValueFiles } from './value-files.ts';
 import { type PlacedRow, type ValuePlace, valueEndOffset } from './value-place.ts';
 
-/** Maximum bytes of values in a window, unless a single value is longer. */
+/** Maximum total size of the values in one read-ahead window, in bytes, unless a single value is longer. */
 const windowBytes = 4 * 1024 * 1024;
-/** A read brings up to this much, unless a single value is longer. */
+/** Maximum number of bytes in one file read, unless a single value is longer. */
 const pieceBytes = 1024 * 1024;
-/** A gap of up to this size between two values is read too, which saves a second read. */
+/** The largest gap between two values, in bytes, that is read and discarded in order to save a second read. */
 const gapBytes = 64 * 1024;
 
-/** The rows in the order of their places, several at a time. @throws OperatingError `STATE_DAMAGED` */
+/**
+ * Reads the values of the given rows, and yields the complete rows in their input order, several at a time.
+ * @throws OperatingError `STATE_DAMAGED` if a value file is missing, too short or unreadable
+ */
 export async function* readValues(
   placed: AsyncIterable<readonly PlacedRow[]>,
   files: ValueFiles,
@@ -34,7 +38,10 @@ export async function* readValues(
   }
 }
 
-/** The values of some rows, in the order of the rows. @throws OperatingError `STATE_DAMAGED` */
+/**
+ * Reads the values of the given rows, and returns the complete rows in the same order.
+ * @throws OperatingError `STATE_DAMAGED` if a value file is missing, too short or unreadable
+ */
 export async function readWindow(rows: readonly PlacedRow[], files: ValueFiles): Promise<readonly Row[]> {
   const values = new Map<PlacedRow, Uint8Array>();
   for (const [file, rowsThere] of rowsByFile(rows)) {
@@ -57,7 +64,7 @@ function rowsByFile(rows: readonly PlacedRow[]): ReadonlyMap<number, PlacedRow[]
   return byFile;
 }
 
-/** The result of a read. A read ahead may fail before anybody waits for it, so its error is kept here. */
+/** The result of a read-ahead. An error is stored as a value, because the read may fail before anything awaits it. */
 type Result = { readonly rows: readonly Row[] } | { readonly error: unknown };
 
 const toRows = (rows: readonly Row[]): Result => ({ rows });
@@ -98,7 +105,7 @@ async function readFrom(
       }),
     );
   } finally {
-    // `close` waits for the reads that are still running.
+    // Closing is safe even after a failed read, because `close` waits for the reads that are still running.
     await handle.close();
   }
 }
@@ -108,7 +115,10 @@ interface Piece {
   readonly rows: readonly PlacedRow[];
 }
 
-/** @param rows in the order in which they lie. */
+/**
+ * Groups rows whose values are close together in a file, so that each group can be fetched with one read.
+ * @param rows must be sorted by file offset
+ */
 function* piecesOf(rows: readonly PlacedRow[]): Generator<Piece> {
   let taken: PlacedRow[] = [];
   let span: ValuePlace | undefined;

@@ -1,6 +1,6 @@
 /**
- * Reads a bbolt database, which is what etcd's snapshots are: a B+tree of buckets, each again a B+tree. Pages are read as they are
- * needed. Numbers are little-endian.
+ * Reads a bbolt database file, which is the format of etcd's snapshots. The file is a B+tree of buckets, each of which
+ * is again a B+tree. Pages are read on demand. Numbers are little-endian.
  *
  *   page            u64 id   u16 flags   u16 count   u32 overflow pages   elements of 16 bytes
  *   branch element  u32 offset   u32 key length   u64 child page
@@ -24,11 +24,13 @@ export interface BoltEntry {
 }
 
 export interface BoltFile {
-  /** The entries of a top-level bucket, by key; none if there is no such bucket. */
+  /** Yields the entries of a top-level bucket in key order. Yields nothing if the bucket does not exist. */
   entries(bucket: string): AsyncGenerator<BoltEntry, void>;
 }
 
-/** Returns undefined for a file of another format. The caller closes the file. */
+/**
+ * Opens a bbolt database for reading. Returns undefined if the file has a different format. The caller closes the file.
+ */
 export async function openBolt(file: FileHandle): Promise<BoltFile | undefined> {
   const { size } = await file.stat();
   const read = async (position: number, length: number): Promise<Buffer> => {
@@ -40,7 +42,7 @@ export async function openBolt(file: FileHandle): Promise<BoltFile | undefined> 
   const pageBytes = meta.readUInt32LE(headerBytes + 8);
 
   async function* below(id: number, seen: Set<number>): AsyncGenerator<BoltEntry, void> {
-    if (seen.has(id)) throw damaged('its pages form no tree');
+    if (seen.has(id)) throw damaged('its pages do not form a tree');
     seen.add(id);
     const first = await read(id * pageBytes, pageBytes);
     const overflow = first.readUInt32LE(12);

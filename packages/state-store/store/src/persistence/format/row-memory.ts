@@ -1,11 +1,11 @@
 /**
- * Memory for the rows of one batch, used again for the next: pages pass through it all the time, and memory outside of the
- * JavaScript heap that is thrown away makes V8 collect all of the heap.
+ * A buffer for the rows of one database batch, which is reused for the next batch. History pages are written
+ * constantly, and repeatedly discarding off-heap memory would make V8 run full garbage collections.
  *
- * Invariant: a batch has ended before the next one begins.
+ * Invariant: a batch has finished before the next one begins.
  */
 const firstBytes = 64 * 1024;
-/** Larger batches are rare, and do not keep their memory. */
+/** The maximum size of the reusable buffer, in bytes. Larger batches are rare, and their extra memory is not kept. */
 const keptBytes = 8 * 1024 * 1024;
 
 export class RowMemory {
@@ -17,7 +17,7 @@ export class RowMemory {
     this.#used = 0;
   }
 
-  /** Returns a buffer of `length` bytes. It is not cleared. */
+  /** Returns a buffer of `length` bytes, which may contain old data. */
   take(length: number): Uint8Array {
     const start = this.#used;
     if (start + length > this.#bytes.length) return this.#takeMore(length);
@@ -25,7 +25,9 @@ export class RowMemory {
     return this.#bytes.subarray(start, this.#used);
   }
 
-  /** Allocates new memory, twice as large. Buffers in use stay as they are. */
+  /**
+   * Switches to a new buffer of twice the size and takes `length` bytes from it. Slices of the old buffer stay valid.
+   */
   #takeMore(length: number): Uint8Array {
     const larger = 2 * Math.max(this.#bytes.length, length);
     if (larger > keptBytes) return new Uint8Array(length);

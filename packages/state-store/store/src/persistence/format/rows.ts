@@ -1,20 +1,20 @@
 /**
- * The rows of the state database.
+ * Defines the keys and encodings of the rows in the state database.
  *
- *   F                       format version, cluster id, member id
- *   H                       the head: what the state is as of, and the sum over all other rows
- *   l + lease id            granted TTL, seconds; what a checkpoint said is left, ms (absent: the whole of it)
- *   a + member id + type    an active alarm; empty
- *   m + member id           a member, etcdserverpb.Member
- *   x + member id           a member that was removed; empty
+ *   F                       format version, cluster ID, member ID
+ *   H                       the head: the log position and revision of the state, and totals over all other rows
+ *   l + lease ID            granted TTL in seconds; remaining time at the last checkpoint in ms (absent: the full TTL)
+ *   a + member ID + type    an active alarm; the value is empty
+ *   m + member ID           a member, etcdserverpb.Member
+ *   x + member ID           a removed member; the value is empty
  *   u + name                a user, authpb.User
  *   r + name                a role, authpb.Role
- *   Config                  raft's configuration as of the last applied conf change; absent where a member waits for its first snapshot
- *   Auth                    whether authentication is on, and the auth revision; absent as long as it never changed
- *   p + main + sub          a page of history, named by its first revision
+ *   Config                  Raft's configuration as last applied; absent while a member waits for its first snapshot
+ *   Auth                    whether authentication is enabled, and the auth revision; absent until they first change
+ *   p + main + sub          a history page, named by its first revision
  *
- * Numbers in keys are big-endian, so pages lie in the order of revisions. A row's value ends with the CRC-32 of key and
- * content: a row that was damaged, or lies under another key, is refused.
+ * Numbers in keys are big-endian, so pages sort in revision order. Each value ends with the CRC-32 of the row's key and
+ * content, so a row that is damaged or stored under the wrong key is rejected.
  */
 import { crc32 } from 'node:zlib';
 import { OperatingError } from '@flotilla/base';
@@ -29,8 +29,9 @@ import type { Revision } from '../../mvcc/superseded.ts';
 import type { RowMemory } from './row-memory.ts';
 
 /**
- * Format 2 may keep values in files beside the database; otherwise it equals format 1. A database of format 1 is marked
- * as format 2 once it is accepted, before the first such file is written.
+ * The current format version of the state database. Format 2 differs from format 1 only in that it may store large
+ * values in separate files. A format 1 database is marked as format 2 once it has been loaded successfully, before the
+ * first value file is written.
  */
 export const formatVersion = 2;
 const checksumBytes = 4;
@@ -94,7 +95,7 @@ function idKey(prefix: number, id: bigint): Uint8Array {
   return key;
 }
 
-/** The thing that a key names. */
+/** A parsed row key, which identifies what the row stores. */
 export type RowName =
   | { readonly type: 'page'; readonly page: Revision }
   | { readonly type: 'lease'; readonly id: bigint }
@@ -120,13 +121,16 @@ export function parseRowName(key: Uint8Array): RowName {
   return key[0] === prefixes.removedMember ? { type: 'removedMember', id } : { type: 'unknown' };
 }
 
-/** A value as it is stored, and its checksum. */
+/** A row's stored value, which is its content followed by its checksum, and that checksum as a number. */
 export interface SealedRow {
   readonly value: Uint8Array;
   readonly checksum: number;
 }
 
-/** @param memory where the value goes. Default: into memory of its own */
+/**
+ * Builds a row's stored value by appending the checksum of its key and content.
+ * @param memory the buffer from which the value is allocated. Default: a new buffer.
+ */
 export function sealRow(key: Uint8Array, content: Uint8Array, memory?: RowMemory): SealedRow {
   const checksum = crc32(content, crc32(key));
   const length = content.length + checksumBytes;
@@ -136,7 +140,10 @@ export function sealRow(key: Uint8Array, content: Uint8Array, memory?: RowMemory
   return { value, checksum };
 }
 
-/** The content of a stored value: a view. @throws OperatingError `STATE_DAMAGED` */
+/**
+ * Verifies the checksum of a stored row, and returns its content as a view into `value`.
+ * @throws OperatingError `STATE_DAMAGED` if the checksum does not match
+ */
 export function openRow(
   key: Uint8Array,
   value: Uint8Array,
@@ -162,15 +169,18 @@ export function stateLocked(directory: string, cause?: unknown): OperatingError 
   return new OperatingError('STATE_LOCKED', `${directory} is in use by another process: stop it first`, { cause });
 }
 
-/** Adds the database's directory to the error that refused it. */
+/** Prefixes an OperatingError's message with the database's directory, unless the message already contains it. */
 export function rejectedAt(directory: string, error: unknown): unknown {
   if (!(error instanceof OperatingError) || error.message.includes(directory)) return error;
   return new OperatingError(error.code, `${directory}: ${error.message}`, { cause: error });
 }
 
-/** The position of the state. `rowCount`, `rowBytes` and `digest` are over all rows but `F` and `H`. */
+/**
+ * The content of the head row: the log position and revisions of the stored state, and totals for verifying it.
+ * `rowCount`, `rowBytes` and `digest` cover all rows except the format row (`F`) and the head row (`H`).
+ */
 export interface Head {
-  /** Index of the batch before this one. */
+  /** The log index at which the previous batch ended. */
   readonly previousIndex: number;
   readonly index: number;
   readonly term: number;
@@ -178,7 +188,7 @@ export interface Head {
   readonly compactRevision: number;
   readonly rowCount: number;
   readonly rowBytes: number;
-  /** Sum of the rows' checksums: a row that is missing, stale or too many changes it. */
+  /** The sum of all rows' checksums. A missing, stale or extra row changes it. */
   readonly digest: number;
 }
 
@@ -222,7 +232,11 @@ export function encodeFormat({ clusterId, memberId }: Identity): Uint8Array {
   return content;
 }
 
-/** The version of the format. @throws OperatingError `STATE_FORMAT` or `STATE_FOREIGN` */
+/**
+ * Checks the format row and returns the format version.
+ * @throws OperatingError `STATE_FORMAT` if the version is unsupported, or `STATE_FOREIGN` if the state belongs to
+ *   another cluster or member
+ */
 export function checkFormat(content: Uint8Array, expected: Identity): number {
   const [version = 0] = content;
   if (version < 1 || version > formatVersion) {

@@ -1,10 +1,10 @@
 /**
- * Reads every live table of a LevelDB that nobody has opened yet, and refuses the whole when a block is not as it was
- * written. LevelDB itself reads blocks without looking at their checksums, and the binary that npm brings ends the
- * process when what it reads makes no sense; its wrapper can change neither.
+ * Verifies the checksum of every block in every live table of a LevelDB database before it is opened, and rejects the
+ * database if a block is corrupt. This is needed because LevelDB reads blocks without verifying their checksums, and
+ * the prebuilt binary from npm aborts the process on corrupt data. Its Node.js wrapper can change neither behavior.
  *
- * LevelDB does check its manifest and its logs. The manifest is read here because it says which tables are live: a
- * table that it does not name may be half written, and LevelDB removes it.
+ * LevelDB does verify its manifest and its logs. The manifest is read here only because it lists the live tables. A
+ * table that it does not list may be partly written, and LevelDB removes it.
  */
 import { readFileSync } from 'node:fs';
 import { readFile, stat } from 'node:fs/promises';
@@ -17,12 +17,16 @@ import { liveTables } from './manifest.ts';
 import { checkBlocks } from './table-blocks.ts';
 import { readTables, unreadableFileError } from './table-reader.ts';
 
-/** Bytes of blocks that are checked in one turn, unless a single block is longer: some two milliseconds. */
+/**
+ * The number of bytes to verify before yielding to the event loop, unless a single block is longer. That takes about
+ * two milliseconds.
+ */
 const turnBytes = 1024 * 1024;
 
 /**
- * Does nothing where there is no database yet.
- * @throws OperatingError `STATE_DAMAGED` with the file and the place in it, `STATE_LOCKED` when another process is seen to write.
+ * Verifies all live tables of the LevelDB database in `directory`. Does nothing if there is no database yet.
+ * @throws OperatingError `STATE_DAMAGED`, with the file and offset, if a table is corrupt, or `STATE_LOCKED` if another
+ *   process is writing to the database
  */
 export async function checkTables(directory: string): Promise<void> {
   const current = readCurrent(directory);
@@ -35,7 +39,8 @@ export async function checkTables(directory: string): Promise<void> {
     const tables = liveTables({ path, bytes: manifest, codecs });
     for await (const table of readTables(directory, tables)) await checkInTurns({ ...table, codecs });
   } catch (error) {
-    // A process that has the database open removes tables and manifests, but first says so in the manifest or in CURRENT.
+    // The error may be due to another process that has the database open and removes files. Such a process first
+    // updates the manifest or CURRENT, so a change there means "locked" rather than "damaged".
     const isAtRest = readCurrent(directory) === current && (!manifest || (await sizeOf(path)) === manifest.length);
     throw isAtRest ? error : stateLocked(directory, error);
   }
@@ -51,7 +56,10 @@ async function checkInTurns(table: LevelFile): Promise<void> {
   }
 }
 
-/** The name of the manifest and a line's end. */
+/**
+ * Returns the contents of LevelDB's CURRENT file, which is the manifest's name and a newline. Returns undefined if the
+ * file does not exist.
+ */
 function readCurrent(directory: string): string | undefined {
   const path = join(directory, 'CURRENT');
   try {

@@ -1,7 +1,7 @@
 /**
- * Reads the fields that LevelDB's manifests, blocks and footers are made of. Malformed input (a field that is cut off,
- * a number beyond the safe integers) sets `isOdd`; then discard everything that was read. The reader never loops for
- * ever.
+ * Reads the varints and byte strings that LevelDB's manifests, blocks and footers consist of. Malformed input, such as
+ * a truncated field or a number beyond the safe integers, sets `isOdd`. The caller must then discard everything that it
+ * has read. The reader always terminates.
  */
 import { noBytes } from '../../encoding/bytes.ts';
 
@@ -40,7 +40,7 @@ export class FieldReader {
     return this.#bytes.subarray(start, this.#at);
   }
 
-  /** Reads a length, and then that many bytes. */
+  /** Reads a length-prefixed byte string. */
   text(): Uint8Array {
     return this.take(this.number());
   }

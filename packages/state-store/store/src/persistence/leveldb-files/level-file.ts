@@ -1,4 +1,4 @@
-/** A file of LevelDB's, read whole. */
+/** A LevelDB file that has been read into memory, and the codecs for verifying and decompressing it. */
 import { stateDamaged } from '../format/rows.ts';
 
 export interface LevelFile {
@@ -12,13 +12,16 @@ export function damagedAt({ path }: LevelFile, offset: number, reason: string): 
 }
 
 /**
- * The codecs of LevelDB's files: CRC-32C and Snappy. Loaded only when there are files, so that the start of a fresh
- * member does not pay for it.
+ * The codecs that LevelDB's files use: CRC-32C and Snappy. They are loaded only if there are files to check, so that a
+ * new member starts faster.
  */
 interface Codecs {
-  /** Whether `masked` is the masked checksum of these bytes. */
+  /** Returns true if `masked` is LevelDB's masked CRC-32C of the bytes. */
   matches(bytes: Uint8Array, masked: number): boolean;
-  /** @throws Error when it was not compressed by Snappy */
+  /**
+   * Decompresses a Snappy block.
+   * @throws Error if the input is not valid Snappy data
+   */
   uncompress(compressed: Uint8Array): Uint8Array;
 }
 
@@ -35,7 +38,10 @@ export async function loadCodecs(): Promise<Codecs> {
   };
 }
 
-/** LevelDB stores checksums masked, because a CRC over bytes that contain their own CRC is weak. */
+/**
+ * Reverses LevelDB's masking of a checksum. LevelDB masks checksums because a CRC over bytes that contain their own CRC
+ * is weak.
+ */
 function unmasked(masked: number): number {
   const rotated = (masked - mask) | 0;
   return (rotated >>> 17) | (rotated << 15);

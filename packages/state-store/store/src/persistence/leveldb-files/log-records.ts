@@ -1,14 +1,14 @@
 /**
- * The records of a file that LevelDB appends to, such as its manifest. The file is a row of blocks of 32 KiB; a record
- * that does not fit into what is left of one is cut into fragments:
+ * Reads the records of a file in LevelDB's log format, such as its manifest. The file is a sequence of 32 KiB blocks. A
+ * record that does not fit in the rest of a block is split into fragments:
  *
  *     block 0: [full][full][first…]  block 1: […middle…]  block 2: […last][full] zeros or the end of the file
  *
- * A fragment is its masked CRC-32C (4 bytes), the length of its content (2), its kind (1), and the content.
+ * A fragment consists of its masked CRC-32C (4 bytes), the length of its content (2), its kind (1), and the content.
  *
- * Reading ends where LevelDB's does: at a record that the file cuts off, or where zeros take the place of one, which is
- * what a loss of power leaves of the last write. This reader refuses what LevelDB refuses, and also data in blocks
- * after such zeros: LevelDB would go on there as if there had been nothing in between.
+ * Reading stops where LevelDB stops: at a truncated record, or at zeros in place of a record, which is what a power
+ * loss can leave of the last write. This reader rejects everything that LevelDB rejects. It also rejects data in blocks
+ * after such zeros, because LevelDB would silently skip the gap and continue there.
  */
 import { type LevelFile, damagedAt } from './level-file.ts';
 
@@ -30,7 +30,10 @@ interface Fragment extends LogRecord {
   readonly kind: number;
 }
 
-/** @throws OperatingError `STATE_DAMAGED` at the first that is not as it was written. */
+/**
+ * Yields the records of a LevelDB log file in order.
+ * @throws OperatingError `STATE_DAMAGED` at the first corrupt record
+ */
 export function* logRecords(file: LevelFile): Generator<LogRecord, void> {
   let parts: Fragment[] = [];
   for (const fragment of fragmentsOf(file)) {
@@ -44,9 +47,10 @@ export function* logRecords(file: LevelFile): Generator<LogRecord, void> {
   }
 }
 
-/** Whether a fragment of that kind may come behind those of the record so far. */
+/** Returns true if a fragment of the given kind may follow the fragments read so far for the current record. */
 function follows(parts: readonly Fragment[], kind: number): boolean {
-  // Early versions could write an empty beginning at the end of a block, and then the record in the next.
+  // Empty fragments may precede a new record, because early LevelDB versions could write an empty first fragment at the
+  // end of a block and then start the record in the next block.
   if (kind === full || kind === first) return parts.every(({ content }) => content.length === 0);
   return parts.length > 0 && (kind === middle || kind === last);
 }

@@ -1,6 +1,7 @@
 /**
- * Finds the live tables of a database. The manifest is a log of edits that add and remove tables. A table is live if it
- * was added and not removed. Any other table in the directory is unfinished, or is not deleted yet.
+ * Finds the live tables of a LevelDB database by replaying its manifest, which is a log of edits that add and remove
+ * tables. A table is live if it was added and not removed. Any other table in the directory is unfinished or waiting to
+ * be deleted.
  */
 import { FieldReader } from './field-reader.ts';
 import { type LevelFile, damagedAt } from './level-file.ts';
@@ -11,7 +12,7 @@ export interface LiveTable {
   readonly bytes: number;
 }
 
-/** The tags of the fields in an edit. */
+/** The tags of the fields in a manifest edit (LevelDB's VersionEdit). */
 const comparator = 1;
 const logNumber = 2;
 const nextFileNumber = 3;
@@ -21,9 +22,15 @@ const deletedTable = 6;
 const newTable = 7;
 const previousLogNumber = 9;
 
-/** Returns the live tables, sorted by number. @throws OperatingError `STATE_DAMAGED` */
+/**
+ * Returns the live tables, sorted by file number.
+ * @throws OperatingError `STATE_DAMAGED` if the manifest is corrupt
+ */
 export function liveTables(manifest: LevelFile): readonly LiveTable[] {
-  /** Level and number: an edit may move a table to the next level. */
+  /**
+   * The live tables, keyed by `level/number`. The level is part of the key because an edit may move a table to the next
+   * level.
+   */
   const live = new Map<string, LiveTable>();
   for (const { offset, content } of logRecords(manifest)) {
     const reader = new FieldReader(content);
@@ -33,7 +40,10 @@ export function liveTables(manifest: LevelFile): readonly LiveTable[] {
   return [...live.values()].sort((a, b) => a.number - b.number);
 }
 
-/** Within an edit, removed tables are listed before added ones. */
+/**
+ * Reads one field of a manifest edit and applies it to `live`. Applying fields in order is correct, because an edit
+ * lists removed tables before added ones.
+ */
 function applyField(reader: FieldReader, live: Map<string, LiveTable>): void {
   const field = reader.number();
   switch (field) {
@@ -56,7 +66,7 @@ function applyField(reader: FieldReader, live: Map<string, LiveTable>): void {
     case newTable: {
       const level = reader.number();
       const table = { number: reader.number(), bytes: reader.number() };
-      // Its first and last key.
+      // Skip the table's smallest and largest key.
       reader.text();
       reader.text();
       if (!reader.isOdd) live.set(placeOf(level, table.number), table);

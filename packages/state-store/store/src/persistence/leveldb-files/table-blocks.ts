@@ -1,10 +1,11 @@
 /**
- * The blocks of a table. Each is followed by how it is compressed (1 byte) and the masked CRC-32C of both (4); the footer tells where
- * two of them are, which tell where all others are:
+ * Verifies the blocks of a LevelDB table file. Each block is followed by its compression type (1 byte) and the masked
+ * CRC-32C of the block and that type (4 bytes). The 48-byte footer, which ends in an 8-byte magic number, locates the
+ * index and metaindex blocks, and those locate all other blocks:
  *
- *     [data]… [filter] [metaindex: where filters are] [index: where data is] footer (48 bytes, the last 8 are always the same)
+ *     [data]… [filter] [metaindex: locates filters] [index: locates data] footer
  *
- * The footer alone has no checksum: where it leads to a wrong place, what is there does not match its checksum.
+ * Only the footer has no checksum. If a corrupt footer points to the wrong place, the bytes there fail their checksum.
  */
 import { FieldReader } from './field-reader.ts';
 import { type LevelFile, damagedAt } from './level-file.ts';
@@ -16,15 +17,15 @@ const magic = Buffer.from('57fb808b247547db', 'hex');
 const plain = 0;
 const snappy = 1;
 
-/** The place of a block, without its trailer. */
+/** The location of a block in a table file, excluding the block's trailer. */
 interface Block {
   readonly offset: number;
   readonly length: number;
 }
 
 /**
- * Yields the size of each block that matches its checksum.
- * @throws OperatingError `STATE_DAMAGED` at the first block that does not.
+ * Verifies the checksum of each block in a table, and yields each block's size after verifying it.
+ * @throws OperatingError `STATE_DAMAGED` at the first corrupt block
  */
 export function* checkBlocks(table: LevelFile): Generator<number, void> {
   const { metaindex, index } = readFooter(table);
@@ -66,12 +67,15 @@ function checkBlock(table: LevelFile, { offset, length }: Block): void {
   }
 }
 
-/** Returns the blocks that an index or metaindex block points to. That block must have been checked. */
+/**
+ * Returns the blocks that an index or metaindex block points to. The index block's checksum must already have been
+ * verified.
+ */
 function blocksIn(table: LevelFile, directory: Block): readonly Block[] {
   const reader = new FieldReader(entriesOf(contentOf(table, directory)));
   const blocks: Block[] = [];
   while (!reader.isAtEnd) {
-    // How much of its key an entry shares with the one before.
+    // Skip the length of the key prefix that this entry shares with the previous entry.
     reader.number();
     const keyBytes = reader.number();
     const valueBytes = reader.number();
@@ -84,7 +88,10 @@ function blocksIn(table: LevelFile, directory: Block): readonly Block[] {
   return blocks;
 }
 
-/** Behind the entries are the offsets of some of them, and how many offsets there are, 4 bytes each. */
+/**
+ * Returns a block's entries without its trailing restart points. The trailer consists of their offsets and their count,
+ * 4 bytes each.
+ */
 function entriesOf(content: Buffer): Buffer {
   const offsetCount = content.length < 4 ? 0 : content.readUInt32LE(content.length - 4);
   return content.subarray(0, Math.max(0, content.length - 4 * (1 + offsetCount)));

@@ -1,4 +1,4 @@
-/** Reads whole tables. The next table is read while the caller works on the current one. */
+/** Reads LevelDB table files into memory. The next table is read while the caller processes the current one. */
 import { type FileHandle, open } from 'node:fs/promises';
 import { join } from 'node:path';
 import { errorCodeOf, errorMessageOf } from '@flotilla/base';
@@ -11,13 +11,13 @@ interface TableFile {
   readonly bytes: Buffer;
 }
 
-/** The result of a read. A read ahead may fail before anybody waits for it, so its error is kept here. */
+/** The result of a read-ahead. An error is stored as a value, because the read may fail before anything awaits it. */
 type Result = { readonly table: TableFile } | { readonly error: unknown };
 
 /**
- * The tables in their order. A table's buffer is reused for the table after the next, because most tables have the same
- * size, some two megabytes.
- * @throws OperatingError `STATE_DAMAGED` when one is missing, too short, or cannot be read.
+ * Yields the contents of the given tables in order. Each buffer is reused two tables later, because most tables have
+ * the same size of about two megabytes.
+ * @throws OperatingError `STATE_DAMAGED` if a table file is missing, too short or unreadable
  */
 export async function* readTables(directory: string, tables: readonly LiveTable[]): AsyncGenerator<TableFile, void> {
   let memory: Buffer = Buffer.from(noBytes);
@@ -37,7 +37,7 @@ export async function* readTables(directory: string, tables: readonly LiveTable[
       if (result) yield tableOf(result);
     }
   } finally {
-    // Wait for the read ahead: it still writes to its buffer, and must close its file.
+    // Wait for the read-ahead, because it is still writing to its buffer and must close its file.
     await underWay;
   }
 }
@@ -50,7 +50,10 @@ function tableOf(result: Result): TableFile {
   return result.table;
 }
 
-/** A file may be longer than its table: LevelDB does not look behind it. */
+/**
+ * Fills `bytes` from the start of a table file. The file may be longer than the table, because LevelDB ignores any
+ * bytes after it.
+ */
 async function readInto(bytes: Buffer, path: string): Promise<TableFile> {
   try {
     const file = await open(path, 'r');
